@@ -4,26 +4,33 @@ import { ascending } from './compare.ts';
 /**
  * Canonical JSON: keys sorted by code unit, no white space, positions (bigint) as decimal strings, `undefined`
  * members left out. Two values have the same bytes iff they are the same value, so digests can be compared.
- * `known` gives the texts of parts that were made before.
  */
-export function canonicalJson(value: unknown, known?: WeakMap<object, string>): string {
+export function canonicalJson(value: unknown): string {
+  if (typeof value === 'string') return quoted(value);
   if (typeof value === 'bigint') return `"${value}"`;
-  if (value === null || typeof value !== 'object') {
-    if (typeof value === 'number' && !Number.isSafeInteger(value)) {
-      throw new Error(`not canonical: ${value} is not a safe integer`);
-    }
-    return JSON.stringify(value);
-  }
-  const before = known?.get(value);
+  if (typeof value === 'number' && !Number.isSafeInteger(value))
+    throw new Error(`not canonical: ${value} is not a safe integer`);
+  if (value === null || typeof value !== 'object') return JSON.stringify(value);
+  if (Array.isArray(value)) return `[${value.map(canonicalJson).join(',')}]`;
+  const before = textsOfParts.get(value);
   if (before !== undefined) return before;
-  if (Array.isArray(value)) return `[${value.map((one) => canonicalJson(one, known)).join(',')}]`;
-  let text = '';
+  // Joined, not added up: a text that is kept would keep every piece of itself.
+  const members: string[] = [];
   for (const key of Object.keys(value).sort()) {
     const member = (value as Record<string, unknown>)[key];
-    if (member === undefined) continue;
-    text += `${text === '' ? '' : ','}${JSON.stringify(key)}:${canonicalJson(member, known)}`;
+    if (member !== undefined) members.push(`${quoted(key)}:${canonicalJson(member)}`);
   }
-  return `{${text}}`;
+  return `{${members.join(',')}}`;
+}
+
+/** See `digestsOnce`. */
+const textsOfParts = new WeakMap<object, string>();
+
+/** Printable ASCII without quote and backslash: nearly every text, and quicker to test than to escape. */
+const NEEDS_NO_ESCAPE = /^[ !#-[\]-~]*$/;
+
+function quoted(text: string): string {
+  return NEEDS_NO_ESCAPE.test(text) ? `"${text}"` : JSON.stringify(text);
 }
 
 /** Lower-case hex SHA-256 of bytes, or of a string's UTF-8. */
@@ -71,20 +78,15 @@ function* canonicalElements(elements: readonly unknown[]): Iterable<string> {
 /**
  * The digest of a value that never changes, computed once for each object: chains are compared at every step. `parts`
  * are shared between values, as segments are between versions of a chain, and their texts are kept.
+ * `know` takes a digest that was shown otherwise: by the canonical bytes that the value was decoded from.
  */
-export function digestOnce<T extends object>(parts: (value: T) => readonly object[] = () => []) {
-  return digestsOnce(parts).of;
-}
-
-/** The same; `know` takes a digest that was shown otherwise: by the canonical bytes that the value was decoded from. */
 export function digestsOnce<T extends object>(parts: (value: T) => readonly object[] = () => []) {
   const digests = new WeakMap<T, string>();
-  const texts = new WeakMap<object, string>();
   const of = (value: T): string => {
     const before = digests.get(value);
     if (before !== undefined) return before;
-    for (const part of parts(value)) if (!texts.has(part)) texts.set(part, canonicalJson(part));
-    const digest = sha256(canonicalJson(value, texts));
+    for (const part of parts(value)) textsOfParts.set(part, canonicalJson(part));
+    const digest = sha256(canonicalJson(value));
     digests.set(value, digest);
     return digest;
   };

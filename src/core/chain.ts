@@ -1,5 +1,5 @@
 import type { z } from 'zod';
-import { canonicalJson, digestOnce } from './canonical.ts';
+import { canonicalJson, digestsOnce } from './canonical.ts';
 import type { Frozen } from './codec/common.ts';
 import type { chainIdentitySchema, chainSchema } from './codec/shapes.ts';
 import { compareMoments, sameGeneration } from './generation.ts';
@@ -15,7 +15,7 @@ export type SnapshotPolicy = Chain['snapshots'];
 /** What a compare-and-set compares: never an engine's own revision alone. */
 export type ChainIdentity = Frozen<z.infer<typeof chainIdentitySchema>>;
 
-export const chainDigest: (chain: Chain) => string = digestOnce((chain) => chain.segments);
+export const chainDigest = digestsOnce<Chain>((chain) => chain.segments).of;
 
 export function identityOf(chain: Chain): ChainIdentity {
   return { generation: chain.generation, version: chain.version, digest: chainDigest(chain) };
@@ -189,7 +189,7 @@ export function rewrittenSegments(before: Chain, after: Chain): number[] {
       if (now === undefined)
         return segment.index >= first || (segment.end ?? segment.start) > after.trimPoint;
       const isEndKept = segment.end === undefined || segment.end === now.end;
-      return !isEndKept || logletOf(segment) !== logletOf(now);
+      return !isEndKept || (segment !== now && logletOf(segment) !== logletOf(now));
     })
     .map(({ index }) => index);
 }

@@ -1,24 +1,40 @@
 import { z } from 'zod';
 import { type Chain, chainDigest, chainProblems } from '../chain.ts';
 import type { LogId } from '../ids.ts';
+import { LIMITS } from '../limits.ts';
 import {
   clusterIdSchema,
   digestSchema,
+  durabilitySchema,
   type Frozen,
   firstProblem,
   logIdSchema,
+  nodesetSchema,
   roomSchema,
   toJson,
   UNTIL_FIRST_PROBLEM,
 } from './common.ts';
-import { SameText } from './remembered.ts';
-import { chainIdentitySchema, chainSchema } from './shapes.ts';
+import { compiled, SameText, shared, sharedById } from './remembered.ts';
+import { chainIdentitySchema, chainSchema, segmentSchema } from './shapes.ts';
+
+/** Thousands of segments are placed in a few ways. */
+export const SHARED_PLACEMENT = { nodeset: shared(nodesetSchema), durability: shared(durabilitySchema) };
+
+const SEGMENTS_REMEMBERED = 4_096;
+
+/** A version of a chain has nearly all segments of the one before: these are not checked, kept or digested again. */
+export const leanChainSchema = chainSchema.extend({
+  segments: z
+    .array(sharedById(segmentSchema.extend(SHARED_PLACEMENT), SEGMENTS_REMEMBERED))
+    .min(1)
+    .max(LIMITS.segmentsPerChain),
+});
 
 /** One value of a register as it is stored: it carries its own digest, so that damage is seen and never served. */
 const registerSchema = z.strictObject({
   schemaVersion: z.literal(1),
   digest: digestSchema,
-  chain: chainSchema,
+  chain: leanChainSchema,
 });
 
 /** Bytes that were stored, or why they are not a value. */
@@ -64,7 +80,7 @@ export function decodeJson<T>(schema: z.ZodType<T>, text: string): Decoded<T> {
   } catch {
     return { ok: false, problem: 'It is not JSON.' };
   }
-  const parsed = schema.safeParse(json, UNTIL_FIRST_PROBLEM);
+  const parsed = compiled(schema).safeParse(json, UNTIL_FIRST_PROBLEM);
   if (parsed.success) return { ok: true, value: parsed.data };
   return { ok: false, problem: firstProblem(parsed.error) };
 }
@@ -78,13 +94,13 @@ export const metaStoreIdentitySchema = z.strictObject({
 /** Bodies of the MetaStore's HTTP interface. */
 export const compareAndSetRequestSchema = z.strictObject({
   expected: chainIdentitySchema.nullable(),
-  chain: chainSchema,
+  chain: leanChainSchema,
 });
 export const compareAndSetReplySchema = z.discriminatedUnion('outcome', [
   z.strictObject({ outcome: z.literal('installed') }),
-  z.strictObject({ outcome: z.literal('conflict'), current: chainSchema.nullable() }),
+  z.strictObject({ outcome: z.literal('conflict'), current: leanChainSchema.nullable() }),
 ]);
-export const registerReplySchema = z.strictObject({ chain: chainSchema.nullable() });
+export const registerReplySchema = z.strictObject({ chain: leanChainSchema.nullable() });
 export const logListReplySchema = z.strictObject({
   logs: z.array(logIdSchema).max(1_000_000),
   /** One for each log, where they were asked for. An older server tells none. */
@@ -107,7 +123,7 @@ export const metaStoreHealthSchema = z.strictObject({
 export type MetaStoreHealth = Frozen<z.infer<typeof metaStoreHealthSchema>>;
 /** One line of a history: a value, the end, or the failure that cut it short. */
 export const chainLineSchema = z.union([
-  z.strictObject({ chain: chainSchema }),
+  z.strictObject({ chain: leanChainSchema }),
   z.strictObject({ end: z.literal(true) }),
   z.strictObject({ failure: z.string(), message: z.string(), code: z.string().exactOptional() }),
 ]);

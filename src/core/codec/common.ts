@@ -128,20 +128,16 @@ export function* toJsonPieces(value: object): Iterable<string> {
     yield `${before}${JSON.stringify(key)}: `;
     before = ',\n  ';
     if (Array.isArray(member) && member.length > 0) yield* elementsJson(member);
-    else yield indented(toJson(member, 2), '  ');
+    else yield toJson(member, 2).replaceAll('\n', '\n  ');
   }
   yield before.startsWith('{') ? '{}' : '\n}';
 }
 
 function* elementsJson(elements: readonly unknown[]): Iterable<string> {
+  // Inside two arrays an element gets its indentation at no cost.
   for (const [place, element] of elements.entries())
-    yield `${place === 0 ? '[' : ','}\n    ${indented(toJson(element ?? null, 2), '    ')}`;
+    yield `${place === 0 ? '[' : ','}${toJson([[element]], 2).slice('[\n  ['.length, -'\n  ]\n]'.length)}`;
   yield '\n  ]';
-}
-
-/** No string in JSON holds a line's end. */
-function indented(json: string, by: string): string {
-  return json.replaceAll('\n', `\n${by}`);
 }
 
 /** A decoded value, not to be changed: built from core values without copying them. */

@@ -4,16 +4,9 @@ import { type Descriptor, descriptorDigest, knowDescriptorDigest } from '../desc
 import type { LogletId } from '../ids.ts';
 import { LIMITS } from '../limits.ts';
 import type { LogletState } from '../logletState.ts';
-import { decodeJson } from './chain.ts';
-import {
-  durabilitySchema,
-  generationSchema,
-  logletIdSchema,
-  nodesetSchema,
-  snapshotPolicySchema,
-  successorRulesSchema,
-} from './common.ts';
-import { shared, sharedById } from './remembered.ts';
+import { decodeJson, SHARED_PLACEMENT } from './chain.ts';
+import { generationSchema, logletIdSchema, snapshotPolicySchema, successorRulesSchema } from './common.ts';
+import { compiled, shared, sharedById } from './remembered.ts';
 import {
   closeRecordSchema,
   descriptorSchema,
@@ -23,17 +16,20 @@ import {
   storesSchema,
 } from './shapes.ts';
 
-const nodeset = shared(nodesetSchema);
-const durability = shared(durabilitySchema);
+/** Servers that say the same are read side by side, and some are far ahead of others. */
+const NEIGHBOURS = 32_768;
+
+const { nodeset } = SHARED_PLACEMENT;
 
 const leanDescriptorSchema = descriptorSchema.extend({
-  nodeset,
-  durability,
+  ...SHARED_PLACEMENT,
   nextRules: shared(successorRulesSchema),
   snapshots: shared(snapshotPolicySchema),
   generation: shared(generationSchema),
   // Every loglet is in the lineage of the next eight.
-  lineage: z.array(sharedById(lineageEntrySchema.extend({ nodeset, durability }))).max(LIMITS.lineageLength),
+  lineage: z
+    .array(sharedById(lineageEntrySchema.extend(SHARED_PLACEMENT), NEIGHBOURS))
+    .max(LIMITS.lineageLength),
   retired: shared(retiredStoresSchema),
   stores: shared(storesSchema),
 });
@@ -45,6 +41,7 @@ const leanStateSchema = sharedById(
     close: closeRecordSchema.extend({ successor: successor.extend({ nodeset }) }).exactOptional(),
     logletId: logletIdSchema,
   }),
+  NEIGHBOURS,
 );
 type LeanState = z.infer<typeof leanStateSchema>;
 
@@ -62,16 +59,15 @@ export class Descriptors {
     text: string,
     bytes: Uint8Array,
   ): { readonly logletId: LogletId; readonly descriptorDigest: string; readonly state?: LogletState } {
-    const lean = leanStateSchema.parse(JSON.parse(text));
+    const lean = compiled(leanStateSchema).parse(JSON.parse(text));
     const { logletId, descriptorDigest } = lean;
-    const named = { logletId, descriptorDigest };
     const descriptor = this.#decode(bytes, descriptorDigest);
-    if (descriptor?.logletId !== logletId) return named;
+    if (descriptor?.logletId !== logletId) return { logletId, descriptorDigest };
     const before = this.#copies.get(lean);
-    if (before?.descriptor === descriptor) return { ...named, state: before };
+    if (before?.descriptor === descriptor) return { logletId, descriptorDigest, state: before };
     const state = stateOf(lean, descriptor);
     this.#copies.set(lean, state);
-    return { ...named, state };
+    return { logletId, descriptorDigest, state };
   }
 
   /**
@@ -98,8 +94,10 @@ function stateOf({ logletId: _, ...lean }: LeanState, descriptor: Descriptor): L
   return { descriptor, ...lean, ...told };
 }
 
+const utf8 = new TextDecoder();
+
 function decoded(bytes: Uint8Array): Descriptor | undefined {
-  const found = decodeJson(leanDescriptorSchema, new TextDecoder().decode(bytes));
+  const found = decodeJson(leanDescriptorSchema, utf8.decode(bytes));
   return found.ok ? found.value : undefined;
 }
 

@@ -31,12 +31,23 @@ class Remembered<T extends object> {
   }
 }
 
+/** To compile a schema takes as long as this many uses of it: a short command compiles none. */
+const USES_BEFORE_COMPILING = 64;
+const inUse = new WeakMap<z.ZodType, { uses: number; schema: z.ZodType }>();
+
+/** The schema to parse with: once it is used often, the same one as generated code, which is several times as fast. */
+export function compiled<T>(schema: z.ZodType<T>): z.ZodType<T> {
+  const used = inUse.get(schema) ?? { uses: 0, schema };
+  if (used.uses === 0) inUse.set(schema, used);
+  used.uses += 1;
+  if (used.uses === USES_BEFORE_COMPILING) used.schema = z.compile(schema);
+  return used.schema as z.ZodType<T>;
+}
+
 /** There are few: one for each way in which servers were ever chosen. */
 const PARTS = 1_024;
 /** Characters. A thousand longer ones would take too much memory. */
 const LONGEST_PART = 16 * 1024;
-/** Servers that say the same are read side by side, and some are far ahead of others. */
-const NEIGHBOURS = 32_768;
 
 /**
  * The same schema, for values that come again and again inside others: checked once, and then one value, which nobody may
@@ -44,19 +55,21 @@ const NEIGHBOURS = 32_768;
  */
 export function shared<T extends object>(schema: z.ZodType<T>): z.ZodType<T> {
   const known = new Remembered<T>(PARTS);
+  let last: T | undefined;
   return z.unknown().transform((json, context): T => {
+    if (last !== undefined && says(json, last)) return last;
     const text = JSON.stringify(json) ?? '';
-    const before = known.get(text);
-    if (before !== undefined) return before;
+    last = known.get(text);
+    if (last !== undefined) return last;
     return checked(schema, json, context, (value) => {
       if (text.length <= LONGEST_PART) known.set(text, value);
     });
   });
 }
 
-/** The same, kept by the loglet's id: to compare two values costs less than to make a text of one. */
-export function sharedById<T extends object>(schema: z.ZodType<T>): z.ZodType<T> {
-  const known = new Remembered<T>(NEIGHBOURS);
+/** The same for so many loglets, kept by their ids: to compare two values costs less than to make a text of one. */
+export function sharedById<T extends object>(schema: z.ZodType<T>, loglets: number): z.ZodType<T> {
+  const known = new Remembered<T>(loglets);
   return z.unknown().transform((json, context): T => {
     const id = idOf(json);
     const before = known.get(id);
@@ -76,7 +89,7 @@ function checked<T>(
   context: z.core.$RefinementCtx,
   keep: (value: T) => void,
 ): T {
-  const found = schema.safeParse(json, UNTIL_FIRST_PROBLEM);
+  const found = compiled(schema).safeParse(json, UNTIL_FIRST_PROBLEM);
   if (found.success) {
     keep(found.data);
     return found.data;
@@ -90,17 +103,20 @@ function checked<T>(
 function says(json: unknown, value: unknown): boolean {
   if (typeof value === 'bigint') return json === String(value);
   if (value === null || typeof value !== 'object') return json === value;
-  if (json === null || typeof json !== 'object' || Array.isArray(json) !== Array.isArray(value)) return false;
-  const keys = Object.keys(value);
-  return (
-    keys.length === Object.keys(json).length &&
-    keys.every((key) => says(member(json, key), member(value, key)))
-  );
+  if (Array.isArray(value))
+    return (
+      Array.isArray(json) && json.length === value.length && value.every((one, at) => says(json[at], one))
+    );
+  if (json === null || typeof json !== 'object' || Array.isArray(json)) return false;
+  let members = 0;
+  for (const key in value) {
+    if (!says((json as Members)[key], (value as Members)[key])) return false;
+    members += 1;
+  }
+  return members === Object.keys(json).length;
 }
 
-function member(of: object, key: string): unknown {
-  return (of as Record<string, unknown>)[key];
-}
+type Members = Readonly<Record<string, unknown>>;
 
 const REMEMBERED = 16;
 /** Characters. To keep what longer texts decode to would take more memory than the time is worth. */

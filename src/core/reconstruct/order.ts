@@ -74,8 +74,8 @@ export function copiesOf(observation: Observation, logId: LogId): Copy[] {
       serverId,
       storeId,
       offline: answer.offline,
-      ...out,
       state,
+      ...out,
     }));
   });
 }

@@ -124,8 +124,8 @@ function universe(
     for (const { descriptor } of answer.loglets) {
       if (seen.has(descriptor)) continue;
       seen.add(descriptor);
-      for (const member of [...descriptor.nodeset, ...descriptor.lineage.flatMap((entry) => entry.nodeset)])
-        locations.set(member.serverId, member.location);
+      for (const { nodeset } of [descriptor, ...descriptor.lineage])
+        for (const member of nodeset) locations.set(member.serverId, member.location);
       for (const seen of descriptor.stores)
         if (!locations.has(seen.serverId)) locations.set(seen.serverId, '');
     }

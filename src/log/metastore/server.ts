@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { type Chain, chainProblems, identityOf } from '../../core/chain.ts';
 import { compareAndSetRequestSchema } from '../../core/codec/chain.ts';
 import { firstProblem, logIdSchema, toJson, UNTIL_FIRST_PROBLEM } from '../../core/codec/common.ts';
+import { compiled } from '../../core/codec/remembered.ts';
 import { chainIdentitySchema } from '../../core/codec/shapes.ts';
 import { DrError, PortError } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
@@ -102,7 +103,7 @@ function afterOf(request: FastifyRequest) {
 }
 
 function parsed<T>(schema: z.ZodType<T>, value: unknown): T {
-  const result = schema.safeParse(value, UNTIL_FIRST_PROBLEM);
+  const result = compiled(schema).safeParse(value, UNTIL_FIRST_PROBLEM);
   if (result.success) return result.data;
   throw new BadRequest(firstProblem(result.error, 'The request'));
 }

@@ -234,9 +234,9 @@ export class LogServerNode implements LogServer {
   #statusOf({ nextCopy: _, ...server }: ServerRecord): ServerStatus {
     const room = this.#store.room();
     return {
-      ...server,
       incarnation: this.incarnation,
       software: this.#software,
+      ...server,
       ...(room !== undefined && { room }),
     };
   }

@@ -165,10 +165,13 @@ function decodeRecord(bytes: Buffer, descriptors: Descriptors): InventoryItem {
   if (kind === ITEM) return inventoryItemSchema.parse(JSON.parse(body.toString()));
   if (kind !== LOGLET || body.length < 4) throw brokenInventory(`a record of the unknown kind ${kind}`);
   const split = 4 + body.readUInt32BE(0);
-  const { state, ...named } = descriptors.copy(body.toString('utf8', 4, split), body.subarray(split));
+  const { state, logletId, descriptorDigest } = descriptors.copy(
+    body.toString('utf8', 4, split),
+    body.subarray(split),
+  );
   // It exists, and it is not used: an inventory must not end over one damaged record.
   return state === undefined
-    ? { item: 'damaged', ...named, detail: 'its descriptor cannot be read' }
+    ? { item: 'damaged', logletId, descriptorDigest, detail: 'its descriptor cannot be read' }
     : { item: 'loglet', state };
 }
 

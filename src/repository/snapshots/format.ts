@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { digestOf } from '../../core/canonical.ts';
 import { type Chain, chainDigest, chainProblems } from '../../core/chain.ts';
-import { type Decoded, decodeJson } from '../../core/codec/chain.ts';
+import { type Decoded, decodeJson, leanChainSchema } from '../../core/codec/chain.ts';
 import {
   clusterIdSchema,
   digestSchema,
@@ -12,7 +12,6 @@ import {
   versionSchema,
 } from '../../core/codec/common.ts';
 import { SameText } from '../../core/codec/remembered.ts';
-import { chainSchema } from '../../core/codec/shapes.ts';
 import type { Generation } from '../../core/generation.ts';
 import { logId as asLogId, type ClusterId, type LogId, recoveryId } from '../../core/ids.ts';
 
@@ -101,7 +100,7 @@ const snapshotSchema = z.strictObject({
     .strictObject({ generation: generationSchema, version: versionSchema, digest: digestSchema })
     .nullable(),
   chainDigest: digestSchema,
-  chain: chainSchema,
+  chain: leanChainSchema,
   ...made,
 });
 

@@ -28,7 +28,7 @@ const json = fc.oneof(
 
 for (const [name, share] of [
   ['by its text', shared],
-  ['by its id', sharedById],
+  ['by its id', (schema: typeof plain) => sharedById(schema, 2)],
 ] as const) {
   test(`a value known ${name} is decoded as without, whatever came before it`, () => {
     fc.assert(

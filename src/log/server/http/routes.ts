@@ -4,6 +4,7 @@ import type { FastifyReply, RouteHandlerMethod } from 'fastify';
 import type { Registry } from 'prom-client';
 import { z } from 'zod';
 import { toJson, UNTIL_FIRST_PROBLEM } from '../../../core/codec/common.ts';
+import { compiled } from '../../../core/codec/remembered.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
@@ -239,7 +240,7 @@ function reply(status: number, code: string, message: string): FailureReply {
 
 /** A value of a request, or a 400 that says what is wrong with it. */
 function parse<T>(schema: z.ZodType<T>, what: string, given: unknown): T {
-  const parsed = schema.safeParse(given, UNTIL_FIRST_PROBLEM);
+  const parsed = compiled(schema).safeParse(given, UNTIL_FIRST_PROBLEM);
   if (parsed.success) return parsed.data;
   throw new BadRequest(`The ${what} is not usable: ${z.prettifyError(parsed.error)}`);
 }

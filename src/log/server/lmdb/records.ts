@@ -10,6 +10,7 @@ import {
   spanSchema,
   toJson,
 } from '../../../core/codec/common.ts';
+import { compiled } from '../../../core/codec/remembered.ts';
 import {
   descriptorSchema,
   logletStateSchema,
@@ -153,7 +154,7 @@ export function encodeDescriptor(descriptor: Descriptor): Buffer {
 export function decodeRecord<T>(key: string, stored: Buffer, schema: z.ZodType<T>): T {
   const body = soundBody(key, stored);
   try {
-    return schema.parse(JSON.parse(body.toString()));
+    return compiled(schema).parse(JSON.parse(body.toString()));
   } catch (error) {
     throw broken(key, 'it was written by an unknown version of this program', error);
   }

@@ -103,7 +103,7 @@ export function enterData(view: View): Refusal | undefined {
 }
 
 export function stateOf(view: View, record: CheckedRecord): LogletState {
-  return { ...bareStateOf(record), descriptor: mustBeThere(record, view.descriptor(record.logletId)) };
+  return { descriptor: mustBeThere(record, view.descriptor(record.logletId)), ...bareStateOf(record) };
 }
 
 /** What a record says of its loglet, less the descriptor. */
