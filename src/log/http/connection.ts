@@ -1,4 +1,4 @@
-import { Agent, buildConnector } from 'undici';
+import { Agent, buildConnector, type Dispatcher } from 'undici';
 import { DrError, PortError } from '../../core/errors.ts';
 import { codesOf, isOverheard, NOT_SENT, socketPathOf, tlsFailure } from '../../system/network.ts';
 
@@ -40,6 +40,11 @@ export interface Call {
   readonly timeoutMs?: number;
 }
 
+export interface Reply {
+  readonly status: number;
+  readonly body: Buffer;
+}
+
 const NONE: Credentials = {};
 
 /** Kept-alive connections to one server, made with the credentials of that moment. */
@@ -65,7 +70,41 @@ export class Connection {
     });
   }
 
-  request({ path, body, timeoutMs, accept, contentType = 'application/json' }: Call, signal?: AbortSignal) {
+  /** For an answer that is read as it comes. */
+  request(call: Call) {
+    return this.#agent.request(this.#optionsOf(call));
+  }
+
+  /** A whole answer, within so long if that is given. A stream and an `AbortSignal` for each would cost more than a small call. */
+  ask(call: Call, withinMs?: number): Promise<Reply> {
+    let timer: NodeJS.Timeout | undefined;
+    return new Promise<Reply>((resolve, reject) => {
+      const chunks: Buffer[] = [];
+      let status = 0;
+      let sending: Dispatcher.DispatchController | undefined;
+      let late: Error | undefined;
+      // While there is no connection, its own failure is waited for: only that says that nothing was sent.
+      const giveUp = () => {
+        late = new DOMException(`no answer within ${withinMs} ms`, 'TimeoutError');
+        sending?.abort(late);
+      };
+      if (withinMs !== undefined) timer = setTimeout(giveUp, withinMs).unref();
+      this.#agent.dispatch(this.#optionsOf(call), {
+        onRequestStart(controller) {
+          sending = controller;
+          if (late !== undefined) controller.abort(late);
+        },
+        onResponseStart(_, statusCode) {
+          status = statusCode;
+        },
+        onResponseData: (_, chunk) => void chunks.push(chunk),
+        onResponseEnd: () => resolve({ status, body: Buffer.concat(chunks) }),
+        onResponseError: (_, error) => reject(error),
+      });
+    }).finally(() => clearTimeout(timer));
+  }
+
+  #optionsOf({ path, body, timeoutMs, accept, contentType = 'application/json' }: Call) {
     const { token } = this.#credentials();
     if (token !== undefined && this.#isOverheard) throw overheard(this.#origin);
     const headers = {
@@ -73,15 +112,14 @@ export class Connection {
       ...(body === undefined ? {} : { 'content-type': contentType }),
       ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
     };
-    return this.#agent.request({
+    return {
       origin: this.#origin,
       path,
       method: body === undefined ? 'GET' : 'POST',
       headers,
       ...(body === undefined ? {} : { body }),
-      ...(signal && { signal }),
       ...(timeoutMs !== undefined && { headersTimeout: timeoutMs }),
-    });
+    };
   }
 
   async close(): Promise<void> {

@@ -1,23 +1,24 @@
 import { z } from 'zod';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
-import { SameText } from '../../core/codec/remembered.ts';
+import { compiled, SameText } from '../../core/codec/remembered.ts';
 import { isPortError, messageOf, PortError } from '../../core/errors.ts';
 import { Turns } from '../../system/lanes.ts';
 import type { Answer, InventoryItem } from '../LogServer.ts';
 import { decodeInventory, INVENTORY_TYPE } from '../wire/frames.ts';
 import { errorBodySchema, inventoryItemSchema, refusedSchema } from '../wire/logServer.ts';
-import { type Call, Connection, type ConnectionOptions, failureOf, linesOf } from './connection.ts';
+import {
+  type Call,
+  Connection,
+  type ConnectionOptions,
+  failureOf,
+  linesOf,
+  type Reply,
+} from './connection.ts';
 
 export interface TransportOptions
   extends Pick<ConnectionOptions, 'url' | 'requestTimeoutMs' | 'credentials'> {
   /** Path of a question that changes nothing: given, a silent server costs one time-out in all. */
   readonly probePath?: string;
-}
-
-interface Reply {
-  readonly status: number;
-  readonly contentType: string;
-  readonly body: Buffer;
 }
 
 /** Calls at a time that the server answers itself, and those that wait for others behind it: an append for each loglet. */
@@ -33,7 +34,8 @@ export class Transport {
   readonly #turns = { own: new Turns(CONNECTIONS.own), behind: new Turns(CONNECTIONS.behind) };
 
   constructor({ probePath: path, ...options }: TransportOptions) {
-    if (path !== undefined) this.#silence = new Silence(() => this.#probe(path));
+    if (path !== undefined)
+      this.#silence = new Silence(() => this.#connection.ask({ subject: 'probe', path }, this.#timeoutMs));
     this.#timeoutMs = options.requestTimeoutMs;
     this.#connection = new Connection({ ...options, connections: CONNECTIONS.own });
     this.#behind = new Connection({ ...options, connections: CONNECTIONS.behind });
@@ -50,12 +52,11 @@ export class Transport {
     if (this.#silence?.lasts) throw unsent(call);
     const answersBefore = this.#silence?.answers;
     try {
-      const response = await connection.request(call, AbortSignal.timeout(call.timeoutMs ?? this.#timeoutMs));
-      const body = Buffer.from(await response.body.arrayBuffer());
+      const reply = await connection.ask(call, call.timeoutMs ?? this.#timeoutMs);
       this.#silence?.answered();
-      const { statusCode: status } = response;
-      if (status !== 200 && status !== 409) throw refused(call, status, body.toString());
-      return { status, contentType: String(response.headers['content-type'] ?? ''), body };
+      if (reply.status !== 200 && reply.status !== 409)
+        throw refused(call, reply.status, reply.body.toString());
+      return reply;
     } catch (error) {
       // A longer wait is one for others, behind the server: it says nothing about the server itself.
       if (call.timeoutMs === undefined) this.#silence?.heard(error, answersBefore);
@@ -92,12 +93,6 @@ export class Transport {
 
   async close(): Promise<void> {
     await Promise.all([this.#connection.close(), this.#behind.close()]);
-  }
-
-  async #probe(path: string): Promise<void> {
-    const call = { subject: 'probe', path };
-    const { body } = await this.#connection.request(call, AbortSignal.timeout(this.#timeoutMs));
-    await body.dump();
   }
 }
 
@@ -218,7 +213,7 @@ export function decode<T>(call: Call, schema: z.ZodType<T>, reply: Reply): T {
 
 function decodeText<T>(call: Call, schema: z.ZodType<T>, text: string): T {
   try {
-    return schema.parse(JSON.parse(text));
+    return compiled(schema).parse(JSON.parse(text));
   } catch (error) {
     throw broken(call, problemOf(error));
   }

@@ -96,10 +96,9 @@ export class HttpMetaStore implements MetaStore {
 
   async #send(call: Call): Promise<string> {
     try {
-      const response = await this.#connection.request(call);
-      const text = await response.body.text();
-      if (response.statusCode === 200) return text;
-      throw refused(call, response.statusCode, text);
+      const { status, body } = await this.#connection.ask(call);
+      if (status === 200) return body.toString();
+      throw refused(call, status, body.toString());
     } catch (error) {
       throw failureOf(call, error);
     }
