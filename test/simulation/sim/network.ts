@@ -78,7 +78,8 @@ export class Network {
    */
   call<T>(from: SimProcess, to: string, call: Call, execute: () => Promise<T>): Promise<T> {
     const spent = from.spend();
-    if (spent === 'dead') return NEVER as Promise<T>;
+    // A promise of its own: one that all shared would keep every world in which somebody died.
+    if (spent === 'dead') return new Promise(() => {});
     const { weather } = this;
     return new Promise<T>((resolve, reject) => {
       let open = true;
@@ -159,9 +160,6 @@ export class Network {
     return 0.1 + this.#rng.next() * weather.spreadMs;
   }
 }
-
-/** Answers to the dead. */
-const NEVER = new Promise<never>(() => {});
 
 export function failure(
   to: string,
