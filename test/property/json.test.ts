@@ -33,3 +33,9 @@ test('the digest of an object is that of its canonical JSON', () => {
     { numRuns: 500 },
   );
 });
+
+test('canonical JSON escapes every character as JSON does: stored digests depend on it', () => {
+  const texts = Array.from({ length: 0x1_0000 }, (_, unit) => `a${String.fromCharCode(unit)}`);
+  const objects = texts.map((text) => ({ [text]: text }));
+  expect(objects.filter((one) => canonicalJson(one) !== JSON.stringify(one))).toEqual([]);
+});

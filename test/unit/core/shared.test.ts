@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { positionSchema } from '../../../src/core/codec/common.ts';
-import { shared, sharedById } from '../../../src/core/codec/remembered.ts';
+import { compiled, shared, sharedById } from '../../../src/core/codec/remembered.ts';
 
 const plain = z.strictObject({
   logletId: z.string().min(1),
@@ -53,3 +53,17 @@ for (const [name, share] of [
     expect(schema.parse({ ...one, tail: '2' })).toEqual({ ...first, tail: 2n });
   });
 }
+
+test('a schema that is used often is compiled, and takes and refuses the same', () => {
+  const schema = z.array(shared(plain));
+  expect(compiled(schema)).toBe(schema);
+  fc.assert(
+    fc.property(json, (one) => {
+      const [ours, theirs] = [compiled(schema).safeParse([one]), z.array(plain).safeParse([one])];
+      expect(ours.data).toEqual(theirs.data);
+      expect(ours.error?.issues[0]?.message).toBe(theirs.error?.issues[0]?.message);
+    }),
+    { numRuns: 1_000 },
+  );
+  expect(compiled(schema)).not.toBe(schema);
+});
