@@ -28,13 +28,10 @@ const { values } = parseArgs({
 });
 
 const off = values.off.split(',').filter((one) => one !== '');
+const options = { off: new Set(off), ...(values.advised && { change: advised }) };
 
 async function replay(profile: string, seed: number): Promise<number> {
-  const result = await runSeed(profile, seed, {
-    told: true,
-    off: new Set(off),
-    ...(values.advised && { change: advised }),
-  });
+  const result = await runSeed(profile, seed, { ...options, told: true });
   for (const line of values.full ? result.story : readable(result.story)) console.log(line);
   console.log(
     `\nevents ${result.events}, fingerprint ${result.fingerprint}, verdicts ${JSON.stringify(result.verdicts)}`,
@@ -159,14 +156,15 @@ function share(part: number, whole: number): string {
 }
 
 async function tellStory({ profile, seed }: RunReport): Promise<void> {
-  const small = await minimise(profile, seed);
+  const small = await minimise(profile, seed, options);
   if (small === undefined) return;
   console.error(`\nThe story of ${profile} ${seed}, without ${small.off.join(', ') || 'anything left out'}:`);
   for (const line of readable(small.result.story).slice(-120)) console.error(line);
   for (const { invariant, message } of small.result.violations)
     console.error(`VIOLATED ${invariant}: ${message}`);
   const without = small.off.length === 0 ? '' : ` --off ${small.off.join(',')}`;
-  console.error(`\nAgain: npm run simulate -- --profile ${profile} --replay ${seed}${without}`);
+  const operator = values.advised ? ' --advised' : '';
+  console.error(`\nAgain: npm run simulate -- --profile ${profile} --replay ${seed}${operator}${without}`);
 }
 
 process.exitCode =

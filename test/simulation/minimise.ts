@@ -5,16 +5,17 @@ import { LEAVABLE } from './scenario.ts';
 export async function minimise(
   profile: string,
   seed: number,
+  options: Parameters<typeof runSeed>[2],
 ): Promise<{ off: string[]; result: RunResult } | undefined> {
-  const whole = await runSeed(profile, seed);
+  const whole = await runSeed(profile, seed, options);
   const wanted = whole.violations[0]?.invariant;
   if (wanted === undefined) return undefined;
-  const off = new Set<string>();
+  const off = new Set(options?.off);
   for (const one of LEAVABLE) {
-    const tried = await runSeed(profile, seed, { off: new Set([...off, one]) });
+    const tried = await runSeed(profile, seed, { ...options, off: new Set([...off, one]) });
     if (tried.violations.some(({ invariant }) => invariant === wanted)) off.add(one);
   }
-  return { off: [...off], result: await runSeed(profile, seed, { off, told: true }) };
+  return { off: [...off], result: await runSeed(profile, seed, { ...options, off, told: true }) };
 }
 
 const NOISE = / → .* (store \d|states|status|acknowledgedTail|read \d|get|list|proveWritable|inventory)/;

@@ -166,7 +166,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'call an installed loglet active',
-    profiles: ['crash'],
+    profiles: ['slowwriter', 'worst'],
     edits: [
       {
         code: 'if (!showsActive(segment, copies)) return false;',

@@ -13,6 +13,7 @@ import { oneLivingControlPlane } from './oneLivingControlPlane.ts';
 import { pointsAreConsistent } from './pointsAreConsistent.ts';
 import { provenIsTheOnlyOne } from './provenIsTheOnlyOne.ts';
 import { servedStaysServed } from './servedStaysServed.ts';
+import { snapshotComesFirst } from './snapshotComesFirst.ts';
 import { tailsAreTrue } from './tailsAreTrue.ts';
 
 export interface Violation {
@@ -31,6 +32,7 @@ const CHECKERS: readonly Checker[] = [
   chainIsTheOldOne,
   nothingNewerIsHidden,
   installedIsStored,
+  snapshotComesFirst,
   lossIsWithinThePlan,
   tailsAreTrue,
   pointsAreConsistent,

@@ -84,6 +84,8 @@ export class Oracle {
   /** Of each log, the last position that the writer of a payload had read or been told of when it wrote. */
   readonly seenBefore = new Map<string, ReadonlyMap<LogId, Position>>();
   readonly loglets = new Map<LogletId, LogletTruth>();
+  /** When the repository first took each key. */
+  readonly writtenAt = new Map<string, number>();
   /** Found at the moment at which it happened. */
   readonly violations: { readonly invariant: string; readonly message: string; readonly at: number }[] = [];
   /** Told of every moment at which a disaster could strike. */
@@ -112,6 +114,10 @@ export class Oracle {
       } else if (write.write === 'entry') this.onMoment('stored');
       else if (write.write === 'loglet') this.#marked(serverId, storeId, write.record);
     }
+  }
+
+  written(key: string): void {
+    if (!this.writtenAt.has(key)) this.writtenAt.set(key, this.#elapsed());
   }
 
   /** `from`: by whom it was given its position, and the log's trim point when the append began. */

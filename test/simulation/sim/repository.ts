@@ -18,6 +18,7 @@ export class SimRepository {
   careless = false;
   /** How long a call of this process takes there. */
   delay: (from: SimProcess) => Promise<void> = async () => {};
+  onWrite: (key: string) => void = () => {};
   readonly #damaged = new Map<string, Uint8Array>();
   readonly #hidden = new Set<string>();
 
@@ -73,6 +74,7 @@ export class SimRepository {
   }
 
   async #putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
+    this.onWrite(key);
     if (!this.careless) return this.objects.putIfAbsent(key, bytes);
     await this.objects.put(key, bytes);
     return 'created';

@@ -87,6 +87,7 @@ export class World {
     this.addMetaStore('metastore');
     const slow = new Rng(seed, 'repository');
     this.repository.delay = (from) => this.#repositoryDelay(from, slow);
+    this.repository.onWrite = (key) => this.oracle.written(key);
   }
 
   /** Only the way of the clients is slow: an operator stands beside it. */

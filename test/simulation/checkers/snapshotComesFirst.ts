@@ -1,0 +1,20 @@
+import { documentKey } from '../../../src/repository/snapshots/format.ts';
+import type { Checker, Violation } from './checkers.ts';
+
+/**
+ * A loglet whose snapshot is required is not active before it is written: the proof by the repository's fence rests on it.
+ * Checked up to the first recovery, which may release a log from its repository.
+ */
+export const snapshotComesFirst: Checker = function* ({ world: { oracle } }): Iterable<Violation> {
+  const recoveredAt = oracle.installed.find(({ chain }) => chain.generation.number > 1)?.at;
+  for (const { chain } of oracle.installed) {
+    const last = chain.segments.at(-1);
+    if (last?.snapshotRequired !== true || !oracle.wasActive(last.logletId, recoveredAt)) continue;
+    if (oracle.loglets.get(last.logletId)?.descriptor.chainVersion !== chain.version) continue;
+    if (oracle.wasActive(last.logletId, oracle.writtenAt.get(documentKey(chain.clusterId, chain))))
+      yield {
+        invariant: 'a required snapshot comes before the activation',
+        message: `${last.logletId} of ${chain.logId} was active before version ${chain.version} was in the repository`,
+      };
+  }
+};
