@@ -20,8 +20,9 @@ export interface Repository {
    * Writes the object iff no object has this key; durable when it resolves. Idempotent for the same bytes: a retry
    * that meets its own first try answers `exists`. Throws `outcomeUnknown` when the write may have happened.
    * Whether the engine really enforces "if absent" is not taken on trust: see `probe`.
+   * `digest` is the SHA-256 of the bytes, where the caller has it already.
    */
-  putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'>;
+  putIfAbsent(key: string, bytes: Uint8Array, digest?: string): Promise<'created' | 'exists'>;
 
   /** Writes or overwrites. Only for hints that nothing depends on. */
   put(key: string, bytes: Uint8Array): Promise<void>;

@@ -1,4 +1,4 @@
-import { createHash, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import {
   DeleteObjectCommand,
   GetObjectCommand,
@@ -9,6 +9,7 @@ import {
   type PutObjectCommandInput,
   S3Client,
 } from '@aws-sdk/client-s3';
+import { sha256 } from '../core/canonical.ts';
 import { DrError, isPortError, PortError } from '../core/errors.ts';
 import { codesOf } from '../system/network.ts';
 import {
@@ -67,10 +68,10 @@ class S3Repository implements Repository {
   }
 
   /** After a lost answer the object itself says whether this call wrote it. */
-  async putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
+  async putIfAbsent(key: string, bytes: Uint8Array, digest = sha256(bytes)): Promise<'created' | 'exists'> {
     mustBeKey(key);
     try {
-      return await this.#create(key, bytes);
+      return await this.#create(key, bytes, digest);
     } catch (error) {
       if (!isPortError(error, 'outcomeUnknown')) throw error;
       const there = await this.get(key).catch(() => undefined);
@@ -82,7 +83,7 @@ class S3Repository implements Repository {
   async put(key: string, bytes: Uint8Array): Promise<void> {
     mustBeKey(key);
     try {
-      await this.#send(key, bytes, {});
+      await this.#send(key, bytes, sha256(bytes));
     } catch (error) {
       throw translate(`put ${key}`, error, { writes: true });
     }
@@ -160,10 +161,10 @@ class S3Repository implements Repository {
     this.#client.destroy();
   }
 
-  async #create(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
+  async #create(key: string, bytes: Uint8Array, digest: string): Promise<'created' | 'exists'> {
     for (let conflicts = 0; ; conflicts += 1) {
       try {
-        await this.#send(key, bytes, { IfNoneMatch: '*', ...this.#lockOf(key) });
+        await this.#send(key, bytes, digest, { IfNoneMatch: '*', ...this.#lockOf(key) });
         return 'created';
       } catch (error) {
         if (statusOf(error) === 412) return 'exists';
@@ -175,26 +176,21 @@ class S3Repository implements Repository {
   }
 
   /** A Buffer, never a stream; with the algorithm named: servers check the SHA-256 only then. */
-  async #send(key: string, bytes: Uint8Array, condition: Partial<PutObjectCommandInput>): Promise<void> {
-    const sha256 = createHash('sha256').update(bytes).digest();
+  async #send(
+    key: string,
+    bytes: Uint8Array,
+    digest: string,
+    condition: Partial<PutObjectCommandInput> = {},
+  ): Promise<void> {
     const put = new PutObjectCommand({
       ...this.#object(key),
       Body: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
       ChecksumAlgorithm: 'SHA256',
-      ChecksumSHA256: sha256.toString('base64'),
+      ChecksumSHA256: Buffer.from(digest, 'hex').toString('base64'),
       ContentType: 'application/json',
       ...encryptionHeaders(this.#protection.encryption),
       ...condition,
     });
-    // The signature covers the same digest: told of it, the SDK does not compute it again.
-    put.middlewareStack.add(
-      (next) => (args) => {
-        const { headers } = args.request as { readonly headers: Record<string, string> };
-        headers['x-amz-content-sha256'] = sha256.toString('hex');
-        return next(args);
-      },
-      { step: 'build' },
-    );
     await this.#client.send(put);
   }
 
@@ -251,6 +247,7 @@ export async function openS3Repository(url: string, options: S3Options = {}): Pr
     forcePathStyle: pathStyle,
     maxAttempts: ATTEMPTS,
     retryMode: 'standard',
+    cacheMiddleware: true,
     // Whatever is read is held against its own digest by whoever asked for it: hashing it twice proves no more.
     responseChecksumValidation: 'WHEN_REQUIRED',
     requestHandler: {
@@ -259,8 +256,25 @@ export async function openS3Repository(url: string, options: S3Options = {}): Pr
       throwOnRequestTimeout: true,
     },
   });
+  // It copies every request and answer for a log that nobody keeps.
+  client.middlewareStack.remove('loggerMiddleware');
+  signByChecksum(client);
   hurryFirst(client.config, Math.min(firstAnswerMs, requestTimeoutMs));
   return new S3Repository(client, location, options);
+}
+
+/** The signature covers the same digest as the checksum: told of it, the SDK does not compute it again. */
+function signByChecksum({ middlewareStack }: S3Client): void {
+  middlewareStack.add(
+    (next) => (args) => {
+      const { headers } = args.request as { readonly headers: Record<string, string> };
+      const checksum = headers['x-amz-checksum-sha256'];
+      if (checksum !== undefined)
+        headers['x-amz-content-sha256'] = Buffer.from(checksum, 'base64').toString('hex');
+      return next(args);
+    },
+    { step: 'build' },
+  );
 }
 
 /**

@@ -80,7 +80,7 @@ export class LogArchive {
     const span = spanOf(entries);
     const bytes = encodeDataObject({ clusterId: this.clusterId, logId, logletId, ...span }, entries);
     const object = { ...span, sizeBytes: bytes.length, sha256: sha256(bytes) };
-    await this.#create(objectKey(this.clusterId, logId, logletId, object), bytes);
+    await this.#create(objectKey(this.clusterId, logId, logletId, object), bytes, object.sha256);
     return object;
   }
 
@@ -161,10 +161,10 @@ export class LogArchive {
   }
 
   /** Content-addressed: whoever was quicker wrote the same. */
-  async #create(key: string, bytes: Uint8Array): Promise<void> {
+  async #create(key: string, bytes: Uint8Array, digest?: string): Promise<void> {
     for (let tries = 1; ; tries += 1) {
       try {
-        await this.repository.putIfAbsent(key, bytes);
+        await this.repository.putIfAbsent(key, bytes, digest);
         return;
       } catch (error) {
         if (!isPortError(error, 'outcomeUnknown') || tries === TRIES) throw error;

@@ -10,7 +10,7 @@ export function keyless(repository: Repository): Repository {
   if (repository.signed !== undefined) return repository;
   return {
     url: repository.url,
-    putIfAbsent: (key, bytes) => repository.putIfAbsent(key, bytes),
+    putIfAbsent: (...args) => repository.putIfAbsent(...args),
     put: (key, bytes) => repository.put(key, bytes),
     get: (key) => repository.get(key),
     list: (prefix) => unsignedNames(repository, prefix),
