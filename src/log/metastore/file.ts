@@ -1,4 +1,6 @@
-import { open, readdir, readFile, stat, unlink } from 'node:fs/promises';
+import { readFileSync, statSync } from 'node:fs';
+import { readdir, readFile, unlink } from 'node:fs/promises';
+import { setImmediate } from 'node:timers/promises';
 import type { Chain, ChainIdentity } from '../../core/chain.ts';
 import {
   decodeJson,
@@ -104,7 +106,11 @@ class FileMetaStore implements MetaStore {
   async *history(logId: LogId, after?: ChainIdentity): AsyncIterable<Chain> {
     const register = registerPath(this.#dir, logId);
     const subject = `history ${logId}`;
-    const read = (revision: number) => translated(subject, () => readRevision(register, logId, revision));
+    const read = async (revision: number) => {
+      // A long history lets other calls in.
+      await setImmediate();
+      return await translated(subject, () => readRevision(register, logId, revision));
+    };
     const highest = await translated(subject, () => this.#highest(logId));
     let revision = await placeAfter(after, highest, (place) => read(place + 1).catch(orDamaged));
     while (revision < highest) {
@@ -143,7 +149,7 @@ class FileMetaStore implements MetaStore {
     const register = registerPath(this.#dir, logId);
     const known = this.#durable.get(logId) ?? 0;
     const highest = await highestRevision(register, known);
-    if (highest === 0) await mustBeThere(this.#dir);
+    if (highest === 0) mustBeThere(this.#dir);
     if (highest > 0 && highest !== known) {
       await syncDirectory(register);
       await syncDirectory(logsPath(this.#dir));
@@ -154,7 +160,7 @@ class FileMetaStore implements MetaStore {
 
   async #prepare(logId: LogId): Promise<string> {
     const register = registerPath(this.#dir, logId);
-    await mustBeThere(this.#dir);
+    mustBeThere(this.#dir);
     await makeDirectory(register);
     return register;
   }
@@ -235,9 +241,9 @@ function revisionPath(register: string, revision: number): string {
 
 /** The highest revision of a register; 0 when it has none. Revisions have no gaps and are never taken away. */
 async function highestRevision(register: string, known: number): Promise<number> {
-  if (known > 0 && (await isThere(revisionPath(register, known)))) {
+  if (known > 0 && isThere(revisionPath(register, known))) {
     let highest = known;
-    while (await isThere(revisionPath(register, highest + 1))) highest += 1;
+    while (isThere(revisionPath(register, highest + 1))) highest += 1;
     return highest;
   }
   const names = await namesIn(register);
@@ -255,35 +261,23 @@ async function namesIn(dir: string): Promise<string[]> {
 }
 
 /** A directory that was unmounted or deleted must not look like one whose registers are empty. */
-async function mustBeThere(dir: string): Promise<void> {
-  if (await isThere(logsPath(dir))) return;
+function mustBeThere(dir: string): void {
+  if (isThere(logsPath(dir))) return;
   throw new PortError('unavailable', {
     subject: `MetaStore ${dir}`,
     message: 'The directory is not there any more.',
   });
 }
 
-async function isThere(path: string): Promise<boolean> {
-  try {
-    await stat(path);
-    return true;
-  } catch (error) {
-    if (isFileError(error, 'ENOENT')) return false;
-    throw error;
-  }
+/** Not through the thread pool, nor is a value read so: each way there and back costs many times the call. */
+function isThere(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
 /** A value that fails its check is said, and never passed over for an older one. */
 async function readRevision(register: string, logId: LogId, revision: number): Promise<Chain> {
   const path = revisionPath(register, revision);
-  const handle = await open(path, 'r');
-  let text: string;
-  try {
-    text = await handle.readFile('utf8');
-  } finally {
-    await handle.close();
-  }
-  const decoded = decodeRegister(logId, text);
+  const decoded = decodeRegister(logId, readFileSync(path, 'utf8'));
   if (decoded.ok) return decoded.value;
   throw new PortError('corrupt', {
     subject: `register of log ${logId}`,
