@@ -60,6 +60,7 @@ export default defineConfig({
     // Bounds against a hang, not expectations: machines are shared and slow.
     testTimeout: 600_000,
     hookTimeout: 600_000,
+    expect: { poll: { timeout: 60_000 } },
     // Files share what a worker has loaded: half of the time of a small one was loading.
     isolate: false,
     sequence: { sequencer: DrillsFirst },

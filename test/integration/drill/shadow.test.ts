@@ -17,6 +17,17 @@ interface Shadow {
   }[];
 }
 
+/** Copies that hold more than they know to be committed. */
+function untold(inventory: string): string[] {
+  return inventory
+    .trim()
+    .split('\n')
+    .filter((line) => {
+      const { state } = JSON.parse(line);
+      return state?.knownCommitted !== state?.localTail;
+    });
+}
+
 describe('drill shadow', () => {
   let sandbox: CliSandbox;
   let urls: readonly string[];
@@ -30,14 +41,19 @@ describe('drill shadow', () => {
     );
     urls = logServers.map((server) => server.url);
     await sandbox.must(0, 'sandbox', 'load', '--entries', '400', '--reconfigure-every', '50');
+    // A sequencer tells the stores what it has acknowledged a moment after the last append.
+    await expect.poll(async () => (await inventories()).flatMap(([, text]) => untold(text))).toEqual([]);
   });
   afterAll(() => sandbox.down());
 
-  /** Everything that a control plane could change, byte for byte. */
-  async function everything(): Promise<Record<string, string>> {
-    const inventories = await Promise.all(
+  function inventories() {
+    return Promise.all(
       urls.map(async (url) => [url, await (await fetch(`${url}/v1/inventory`)).text()] as const),
     );
+  }
+
+  /** Everything that a control plane could change, byte for byte. */
+  async function everything(): Promise<Record<string, string>> {
     const files = await Promise.all(
       [sandbox.file('metastore'), `${sandbox.dir}.repo`].map(async (root) => {
         const entries = await readdir(root, { recursive: true, withFileTypes: true });
@@ -46,7 +62,7 @@ describe('drill shadow', () => {
       }),
     );
     return Object.fromEntries(
-      [...inventories, ...files.flat()].map(([name, text]) => [
+      [...(await inventories()), ...files.flat()].map(([name, text]) => [
         name,
         createHash('sha256').update(text).digest('hex'),
       ]),

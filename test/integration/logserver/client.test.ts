@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { toJson } from '../../../src/core/codec/common.ts';
 import { isPortError, type PortFailure } from '../../../src/core/errors.ts';
 import { logletId, serverId, storeId } from '../../../src/core/ids.ts';
@@ -87,7 +87,7 @@ test('what is cut off because its client disconnects had reached the server: its
     isAsked = true;
   });
   const appended = expect(client.append(ID, [new Uint8Array(1)])).rejects.toEqual(failing('outcomeUnknown'));
-  await vi.waitFor(() => expect(isAsked).toBe(true));
+  await expect.poll(() => isAsked).toBe(true);
   await client.disconnect();
   await appended;
 });
@@ -113,12 +113,9 @@ test('a silent server is waited for once, and asked again as soon as it answers'
   expect(asked).toBe(1);
   // The second call is not sent, so it certainly did nothing; a probe goes out in its place.
   await expect(client.adopt(GENERATION)).rejects.toEqual(failing('unavailable'));
-  await vi.waitFor(() => expect(asked).toBe(2));
+  await expect.poll(() => asked).toBe(2);
   answer('{}')(held[1] as Socket);
-  await vi.waitFor(async () => {
-    await client.adopt(GENERATION).catch(() => undefined);
-    expect(asked).toBeGreaterThan(2);
-  });
+  await expect.poll(() => client.adopt(GENERATION).catch(() => asked)).toBeGreaterThan(2);
 });
 
 test('however many are asked at once, a call has its whole time from when it can be sent', async () => {
@@ -137,7 +134,7 @@ test('a server that answers others meanwhile is busy, not silent: the next call 
   const client = await clientOf((socket) => asked.push(socket), { waitOnce: true });
   const late = client.adopt(GENERATION);
   const other = client.pledge(GENERATION).catch(() => undefined);
-  await vi.waitFor(() => expect(asked).toHaveLength(2));
+  await expect.poll(() => asked).toHaveLength(2);
   answer('{}')(asked[1] as Socket);
   await other;
   await expect(late).rejects.toEqual(failing('outcomeUnknown'));

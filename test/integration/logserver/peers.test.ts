@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, it, vi } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { serverId } from '../../../src/core/ids.ts';
 import { draftConfig } from '../../../src/engines/config/draft.ts';
 import { Peers } from '../../../src/peers.ts';
@@ -52,7 +52,7 @@ it('a server that is back at another address is found there, and one that was ad
   expect([old.asked, now.asked]).toEqual([1, 0]);
 
   await write({ s1: now.url, s2: added.url });
-  await vi.waitFor(async () => expect(await ask('s2')).toBe('asked'));
+  await expect.poll(() => ask('s2')).toBe('asked');
   const before = old.asked;
   await ask('s1');
   expect([old.asked, now.asked]).toEqual([before, 1]);

@@ -113,7 +113,7 @@ test('dropping and trimming give the room back, also after a restart in between'
   const store = new LmdbLogStore(databases, new Reserve(dataFile(join(cluster.dir, 's1'))), () =>
     databases.root.close(),
   );
-  await expect.poll(() => databases.entries.getCount(), { timeout: 20_000 }).toBe(10);
+  await expect.poll(() => databases.entries.getCount()).toBe(10);
   await store.close();
 });
 
