@@ -1,93 +1,90 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Chain, extendChain, identityOf, lastSegment, trimChain } from '../src/core/chain.ts';
 import { isPortError } from '../src/core/errors.ts';
 import { type LogId, logId, logletId } from '../src/core/ids.ts';
+import { linesOf } from '../src/log/http/connection.ts';
 import { documentRefs } from '../src/repository/snapshots/read.ts';
 import type { FollowEvent } from '../src/verbs/backup/follow/status.ts';
-import type { Benchmark, Setting } from './harness/benchmark.ts';
+import type { Benchmark, Line, Outcome, Setting } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { statisticsOf } from './harness/measure.ts';
 import { BIN } from './harness/programs.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
 const GOAL_MS = 250;
-const PER_SECOND = 200;
+/** Changes a second. At the higher rate two cores are too few for the MetaStore, the follower and the S3 server. */
+const RATES = [50, 200];
 const LOGS = 20;
 
 /**
- * A follower beside a MetaStore whose registers change 200 times a second; it is killed once and started again. The
+ * A follower beside a MetaStore whose registers change all the time; it is killed once and started again. The
  * changes are made in the registers alone, as reconfigurations make them: the LogServers would be the bottleneck.
  */
 export const backupFollow: Benchmark = {
   name: 'backup-follow',
   async run(setting) {
-    const { quick, say } = setting;
     const missing = s3Missing();
-    const repository =
-      missing.length > 0 ? ['--repo', `file://${setting.dir}/repo`] : (await startS3(setting)).flags;
-    const logs = Array.from({ length: LOGS }, (_, place) => logId(String(place + 1)));
-    const flags = ['--logs', String(LOGS), '--servers', '3', ...repository];
-    const cluster = await BenchCluster.up(setting, 'one', ...flags);
-    const seen = new Seen();
-    const first = await Follower.start(setting, cluster, seen);
-    const changes = new Changes(cluster, seen);
-    const seconds = quick ? 6 : 60;
-    const changing = changes.run(logs, seconds);
-    // Awaited below; a failure until then is not nobody's.
-    changing.catch(() => undefined);
-    await sleep((seconds / 2) * 1_000);
-    say('killing the follower');
-    const killedAt = performance.now();
-    await first.kill();
-    const second = await Follower.start(setting, cluster, seen);
-    const made = await changing;
-    const perSecond = made / seconds;
-    const left = await seen.caughtUp(quick ? 20_000 : 180_000);
-    await second.stop();
-    const missed = await countMissed(cluster, seen, logs);
-    const { steady, behind } = seen.lags(killedAt);
-    // A slow machine may give the follower no time to keep up at all.
-    const lag = steady.length > 0 ? await statisticsOf(steady) : undefined;
-    const counted = await statisticsOf([missed], 'versions');
+    const s3 = missing.length > 0 ? undefined : await startS3(setting);
+    const outcomes: Outcome[] = [];
+    for (const rate of setting.quick ? RATES.slice(0, 1) : RATES)
+      outcomes.push(await follow(setting, rate, s3?.flags ?? ['--repo', `file://${setting.dir}/repo`]));
     return {
-      lines: [
-        {
-          what: `missed of ${made} versions, ${perSecond.toFixed(0)}/s`,
-          ours: counted,
-          goal: { says: '0', met: missed === 0 },
-        },
-        ...(lag === undefined
-          ? []
-          : [
-              {
-                what: 'lag while it runs, p99',
-                ours: { ...lag, median: lag.p99, samples: [] },
-                goal: { says: `≤ ${GOAL_MS} ms`, met: lag.p99 <= GOAL_MS },
-              },
-            ]),
-        ...(behind.length === 0
-          ? []
-          : [
-              {
-                what: 'lag of what was made while it was down',
-                ours: { ...(await statisticsOf(behind)), samples: [] },
-              },
-            ]),
-      ],
+      lines: outcomes.flatMap(({ lines }) => lines),
+      notes: outcomes.flatMap(({ notes = [] }) => notes),
       missing,
-      notes: [
-        ...(lag === undefined ? ['the follower never kept up while it ran'] : []),
-        ...(perSecond < PER_SECOND * 0.95
-          ? [`only ${perSecond.toFixed(0)} changes a second were reached`]
-          : []),
-        ...(left > 0 ? [`the follower was still ${left} versions behind when it was stopped`] : []),
-      ],
     };
   },
 };
+
+async function follow(setting: Setting, rate: number, repository: readonly string[]): Promise<Outcome> {
+  const { quick, say } = setting;
+  const logs = Array.from({ length: LOGS }, (_, place) => logId(String(place + 1)));
+  const flags = ['--logs', String(LOGS), '--servers', '3', ...repository];
+  const cluster = await BenchCluster.up(setting, `at-${rate}`, ...flags);
+  const seen = new Seen();
+  const first = await Follower.start(setting, cluster, seen);
+  const seconds = quick ? 6 : 60;
+  const changing = new Changes(cluster, seen, rate).run(logs, seconds);
+  // Awaited below; a failure until then is not nobody's.
+  changing.catch(() => undefined);
+  await sleep((seconds / 2) * 1_000);
+  say('killing the follower');
+  const killedAt = performance.now();
+  await first.kill();
+  const second = await Follower.start(setting, cluster, seen);
+  const made = await changing;
+  const left = await seen.caughtUp(quick ? 20_000 : 180_000);
+  await second.stop();
+  const missed = await countMissed(cluster, seen, logs);
+  const { steady, behind } = seen.lags(killedAt);
+  const at = `${(made / seconds).toFixed(0)}/s`;
+  const ours = await statisticsOf([missed], 'versions');
+  const lines: Line[] = [
+    { what: `${at}, missed of ${made} versions`, ours, goal: { says: '0', met: missed === 0 } },
+  ];
+  const notes: string[] = [];
+  // A slow machine may give the follower no time to keep up at all.
+  if (steady.length === 0) notes.push(`at ${at} the follower never kept up while it ran`);
+  else {
+    const lag = await statisticsOf(steady);
+    const goal = { says: `≤ ${GOAL_MS} ms`, met: lag.p99 <= GOAL_MS };
+    lines.push({
+      what: `${at}, lag while it runs, p99`,
+      ours: { ...lag, median: lag.p99, samples: [] },
+      goal,
+    });
+  }
+  if (behind.length > 0)
+    lines.push({
+      what: `${at}, lag from its death until it caught up`,
+      ours: { ...(await statisticsOf(behind)), samples: [] },
+    });
+  if (made < rate * seconds * 0.95) notes.push(`${rate} changes a second were not reached`);
+  if (left > 0) notes.push(`at ${at} the follower was still ${left} versions behind when it was stopped`);
+  return { lines, notes };
+}
 
 /** When each version was made, and when the follower said that it is in the repository. */
 class Seen {
@@ -174,12 +171,15 @@ class Follower {
     let following = 0;
     await new Promise<void>((resolve, reject) => {
       child.once('exit', () => reject(new Error('the follower ended')));
-      createInterface(child.stdout).on('line', (line) => {
-        const event = JSON.parse(line) as FollowEvent;
-        if (event.event === 'following' && ++following === LOGS) resolve();
-        if (event.event !== 'snapshot') return;
-        for (const version of [...event.added, event.version]) seen.kept(event.logId, version);
-      });
+      const listen = async () => {
+        for await (const line of linesOf(child.stdout)) {
+          const event = JSON.parse(line) as FollowEvent;
+          if (event.event === 'following' && ++following === LOGS) resolve();
+          if (event.event !== 'snapshot') continue;
+          for (const version of [...event.added, event.version]) seen.kept(event.logId, version);
+        }
+      };
+      listen().catch(reject);
     });
     return follower;
   }
@@ -204,8 +204,10 @@ class Follower {
 class Changes {
   readonly #cluster: BenchCluster;
   readonly #seen: Seen;
+  readonly #perSecond: number;
 
-  constructor(cluster: BenchCluster, seen: Seen) {
+  constructor(cluster: BenchCluster, seen: Seen, perSecond: number) {
+    this.#perSecond = perSecond;
     this.#cluster = cluster;
     this.#seen = seen;
   }
@@ -221,7 +223,7 @@ class Changes {
     const began = performance.now();
     let chain = await metaStore.get(log);
     for (let count = 0; ; count += 1) {
-      const due = began + (count * 1_000 * LOGS) / PER_SECOND;
+      const due = began + (count * 1_000 * LOGS) / this.#perSecond;
       if (due >= began + seconds * 1_000 || performance.now() >= began + seconds * 1_000) return count;
       await sleep(Math.max(0, due - performance.now()));
       if (chain === undefined) throw new Error(`log ${log} is gone`);

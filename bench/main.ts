@@ -21,7 +21,7 @@ import { startup } from './startup.ts';
 import { virtualisation } from './virtualisation.ts';
 
 /**
- * `npm run bench -- [NAME…] [--quick] [--size MIB]`: measures, prints one table, and writes `bench/results/NAME.json` with the
+ * `npm run bench -- [NAME…] [--quick] [--size MIB] [--segments N]`: measures, prints one table, and writes `bench/results/NAME.json` with the
  * machine, the versions and every sample. Without names, everything, and with `--write` the table in the docs is that of this run.
  * Exit 1 only when a benchmark broke.
  */
@@ -47,6 +47,7 @@ const { values, positionals } = parseArgs({
   options: {
     quick: { type: 'boolean', default: false },
     size: { type: 'string' },
+    segments: { type: 'string' },
     write: { type: 'boolean', default: false },
   },
 });
@@ -70,7 +71,10 @@ async function runOne(benchmark: Benchmark, machine: Machine): Promise<Outcome> 
   const say = (text: string) => process.stderr.write(`${benchmark.name}: ${text}\n`);
   const began = performance.now();
   try {
-    const sized = values.size === undefined ? {} : { sizeMib: Number(values.size) };
+    const sized = {
+      ...(values.size !== undefined && { sizeMib: Number(values.size) }),
+      ...(values.segments !== undefined && { segments: Number(values.segments) }),
+    };
     const defer = (one: () => Promise<unknown>) => undo.push(one);
     const outcome = await benchmark.run({ quick: values.quick, ...sized, dir, say, defer });
     await keep(benchmark.name, { quick: values.quick, machine, ...outcome });

@@ -23,7 +23,8 @@ export const rebuild: Benchmark = {
     const missing = etcdMissing();
     const lines: Line[] = [];
     const medians = new Map<number, number>();
-    for (const segments of setting.quick ? [200] : [1_000, 10_000, 100_000]) {
+    const usual = setting.quick ? [200] : [1_000, 10_000, 100_000];
+    for (const segments of setting.segments === undefined ? usual : [setting.segments]) {
       const one = await measure(setting, segments, missing.length === 0);
       lines.push(...one.lines);
       medians.set(segments, one.median);
@@ -68,7 +69,7 @@ async function linesOf(
   return [
     {
       ...{ what, ours, peer: { name: 'five raw downloads', measured: limit }, ratio },
-      ...(segments === 10_000 && { goal: { says: `≤ ${GOAL} ×`, met: ratio <= GOAL } }),
+      ...(segments >= 10_000 && { goal: { says: `≤ ${GOAL} ×`, met: ratio <= GOAL } }),
     },
     ...(etcd === undefined
       ? []

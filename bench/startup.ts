@@ -1,14 +1,16 @@
 import { spawnSync } from 'node:child_process';
-import type { Benchmark, Line } from './harness/benchmark.ts';
+import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
+import { BenchCluster } from './harness/cluster.ts';
 import { interleaved, type Work } from './harness/measure.ts';
 import { BIN, findProgram, findRestatectl, HOW_TO_GET } from './harness/programs.ts';
 
 const GOAL = 1.5;
+const CONNECTING_GOAL_MS = 250;
 
 /** How long the shortest commands take, from fork to exit. */
 export const startup: Benchmark = {
   name: 'startup',
-  async run({ quick }) {
+  async run(setting) {
     const etcdctl = findProgram('etcdctl');
     const restatectl = findRestatectl();
     const works = [
@@ -18,7 +20,7 @@ export const startup: Benchmark = {
       ...(etcdctl === undefined ? [] : [starting('etcdctl version', etcdctl, 'version')]),
       ...(restatectl === undefined ? [] : [starting('restatectl --version', restatectl, '--version')]),
     ];
-    const found = await interleaved(works, { rounds: quick ? 3 : 41 });
+    const found = await interleaved(works, { rounds: setting.quick ? 3 : 41 });
     const lines = ['vlog-dr --version', 'vlog-dr --help'].flatMap((what): Line[] => {
       const ours = found.get(what);
       if (ours === undefined) return [];
@@ -37,9 +39,29 @@ export const startup: Benchmark = {
       ...(etcdctl === undefined ? [HOW_TO_GET.etcdctl] : []),
       ...(restatectl === undefined ? [HOW_TO_GET.restatectl] : []),
     ];
-    return { lines, missing: missing.filter((one) => one !== undefined) };
+    return {
+      lines: [...lines, ...(await connecting(setting))],
+      missing: missing.filter((one) => one !== undefined),
+    };
   },
 };
+
+/** Commands that read a configuration and ask a small cluster. */
+async function connecting(setting: Setting): Promise<Line[]> {
+  const { config } = await BenchCluster.up(setting, 'one', '--repo', `file://${setting.dir}/repo`);
+  const name = 'node -e 0';
+  const commands = ['assess', 'log read 1'].map((words) =>
+    starting(`vlog-dr ${words}`, process.execPath, BIN, ...words.split(' '), '--config', config),
+  );
+  const works = [starting(name, process.execPath, '-e', '0'), ...commands];
+  const found = await interleaved(works, { rounds: setting.quick ? 1 : 15 });
+  const measured = found.get(name);
+  return [...found].flatMap(([what, ours]) => {
+    if (measured === undefined || what === name) return [];
+    const goal = { says: `≤ ${CONNECTING_GOAL_MS} ms`, met: ours.median <= CONNECTING_GOAL_MS };
+    return [{ what, ours, peer: { name, measured }, ratio: ours.median / measured.median, goal }];
+  });
+}
 
 function starting(name: string, path: string, ...args: string[]): Work {
   return {

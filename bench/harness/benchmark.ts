@@ -6,6 +6,8 @@ export interface Setting {
   readonly quick: boolean;
   /** How much log data, where one was asked for. */
   readonly sizeMib?: number;
+  /** How many segments are rebuilt, where one number was asked for. */
+  readonly segments?: number;
   /** A directory of its own, on the disk that everything is measured on; deleted afterwards. */
   readonly dir: string;
   /** Told while it runs. */
