@@ -96,6 +96,7 @@ describe('seeds that once failed', () => {
     ['advice', 7242259],
     ['chores', 7318570],
     ['calm', 7407080],
+    ['quorums', 13042],
   ])('%s %i, advised', async (profile, seed) => {
     expect((await runSeed(profile, seed, { change: advised })).violations).toEqual([]);
   });

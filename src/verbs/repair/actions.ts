@@ -34,6 +34,8 @@ const newCopySchema = z.strictObject({
   to: nodesetMemberSchema,
   /** Where the copy begins: what is below was trimmed. */
   from: positionSchema,
+  /** The end that the chain has. A source may have another one on record, from a successor that a recovery left out. */
+  close: closeRecordSchema,
   /** What nobody has, and an operator gave up: the copy goes on without it. */
   lost: z.array(spanSchema).exactOptional(),
   sources: z.array(serverIdSchema),

@@ -10,7 +10,7 @@ import type { RestateConnection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { mustBeCurrent } from '../../engines/native/currentRegister.ts';
 import { askAll, describeReplies } from '../../log/client/askAll.ts';
-import { askStates, stopIfFenced } from '../../log/client/loglets/loglet.ts';
+import { stopIfFenced } from '../../log/client/loglets/loglet.ts';
 import { logletOf } from '../../log/client/loglets/loglets.ts';
 import { lookAt } from '../assess/command.ts';
 import { type Applying, finishPlan, type PlanKind, refuseByDecision } from '../planFlow.ts';
@@ -32,7 +32,7 @@ import {
   type SegmentRepair,
   untrimmed,
 } from './actions.ts';
-import { copyEntries, deliver, Pace, recordCopies } from './copies.ts';
+import { copyEntries, deliver, descriptorFrom, Pace, recordCopies } from './copies.ts';
 import { planRepair } from './plan.ts';
 import { lookAtCopies, restateRepairKind } from './restateApply.ts';
 import { planCopies } from './restatePlan.ts';
@@ -246,10 +246,7 @@ async function giveDescriptor(
   { logServers }: Pick<Cluster, 'logServers'>,
   { server, logletId, generation, sources }: DescriptorRepair,
 ): Promise<void> {
-  const replies = await askStates(logServers, sources, logletId);
-  const [known] = replies.flatMap((reply) => (reply.said === 'yes' ? [reply.value.descriptor] : []));
-  if (known === undefined)
-    throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(replies) });
+  const known = await descriptorFrom(logServers, sources, logletId);
   const given = await askAll(logServers, [server], (target) => target.provision(generation, known));
   stopIfFenced(generation, given);
   if (given.every((reply) => reply.said === 'yes')) return;

@@ -1,5 +1,6 @@
 import { holds, without } from '../../core/archive.ts';
 import type { Chain, Segment } from '../../core/chain.ts';
+import type { Descriptor } from '../../core/descriptor.ts';
 import { DrError, isPortError, PortError } from '../../core/errors.ts';
 import type { Generation } from '../../core/generation.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
@@ -64,23 +65,24 @@ async function mustBeEqual(
   });
 }
 
-/** Descriptor and end as a source has them. Resolves with the first position that the copy lacks. */
+export async function descriptorFrom(
+  servers: Cluster['logServers'],
+  sources: readonly ServerId[],
+  logletId: LogletId,
+): Promise<Descriptor> {
+  const replies = await askStates(servers, sources, logletId);
+  for (const reply of replies) if (reply.said === 'yes') return reply.value.descriptor;
+  throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(replies) });
+}
+
+/** Resolves with the first position that the copy lacks. */
 async function begin(
   servers: Cluster['logServers'],
   generation: Generation,
   { logletId, copy }: { readonly logletId: SegmentRepair['logletId']; readonly copy: NewCopy },
 ): Promise<bigint> {
-  const { to, from, lost, sources } = copy;
-  const replies = await askStates(servers, sources, logletId);
-  const known = replies.flatMap((reply) =>
-    reply.said === 'yes' && reply.value.close !== undefined ? [reply.value] : [],
-  );
-  const [{ descriptor, close } = {}] = known;
-  if (descriptor === undefined || close === undefined)
-    throw new PortError('unavailable', {
-      subject: `loglet ${logletId}`,
-      message: `no source says where it ended (${describeReplies(replies)})`,
-    });
+  const { to, from, close, lost, sources } = copy;
+  const descriptor = await descriptorFrom(servers, sources, logletId);
   const begun = await askAll(servers, [to.serverId], (server) =>
     server.provisionCopy(generation, { descriptor, close, from, ...(lost && { lost }) }),
   );

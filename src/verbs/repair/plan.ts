@@ -84,7 +84,7 @@ function repairOf(segment: Redundancy, register: Chain): SegmentRepair[] {
       sources: live.filter((one) => one !== copy).map((one) => one.serverId),
     }),
   );
-  const newCopies = segment.newCopies.map((member) => newCopy(member, segment));
+  const newCopies = newCopiesOf(segment);
   const listed = inRegister?.copies ?? [];
   const isListed = sameStores(listed, segment.laterCopies);
   if (copies.length + newCopies.length === 0 && close === undefined && isListed) return [];
@@ -97,8 +97,10 @@ function repairOf(segment: Redundancy, register: Chain): SegmentRepair[] {
   ];
 }
 
-function newCopy(to: NodesetMember, { live, from, lost }: Redundancy): NewCopy {
-  return { to, from, ...(lost.length > 0 && { lost }), sources: live.map((copy) => copy.serverId) };
+function newCopiesOf({ newCopies, live, from, lost, record: close }: Redundancy): NewCopy[] {
+  if (close === undefined) return [];
+  const sources = live.map((copy) => copy.serverId);
+  return newCopies.map((to) => ({ to, from, close, ...(lost.length > 0 && { lost }), sources }));
 }
 
 function sameStores(a: readonly NodesetMember[], b: readonly NodesetMember[]): boolean {
