@@ -52,6 +52,9 @@ const { values, positionals } = parseArgs({
   },
 });
 
+// Node 20 reads all these certificates at every start: that would be measured, on our side and on that of a bare Node.
+delete process.env.NODE_EXTRA_CA_CERTS;
+
 /** What was started and is not stopped yet: also an interrupted run leaves no cluster behind. */
 const undo: (() => Promise<unknown>)[] = [];
 

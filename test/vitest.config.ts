@@ -52,6 +52,9 @@ const runsEtcd =
   process.env.VLOG_DR_REQUIRE_ALL === '1' || ['etcd', 'etcdctl'].every((program) => isInPath(program));
 if (!runsEtcd) console.warn('tests skipped: recoveries on etcd (apt-get install etcd-server etcd-client)');
 
+// Node 20 reads all these certificates at every start, which triples it. Tests start thousands of processes, and stay on loopback.
+delete process.env.NODE_EXTRA_CA_CERTS;
+
 export default defineConfig({
   test: {
     root: new URL('..', import.meta.url).pathname,
