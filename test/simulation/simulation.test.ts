@@ -97,6 +97,7 @@ describe('seeds that once failed', () => {
     ['chores', 7318570],
     ['calm', 7407080],
     ['quorums', 13042],
+    ['crash', 47749],
   ])('%s %i, advised', async (profile, seed) => {
     expect((await runSeed(profile, seed, { change: advised })).violations).toEqual([]);
   });

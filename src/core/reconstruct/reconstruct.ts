@@ -209,7 +209,7 @@ function chainOf(input: ChainInput): Reconstruction['chain'] {
     logId,
     trimPoint,
     retired,
-    segments: [...segments.slice(0, -1), withLoss(last, end, trim.claimed)],
+    segments: [...segments.slice(0, -1), withLoss(last, end, trim)],
     ...terms,
     frozen: true,
     ...dismissedIn(chains),
@@ -265,9 +265,13 @@ function sequencerIn(facts: LogletFacts): Pick<Segment, 'sequencer'> {
 }
 
 /** Whoever of the nodeset is silent could still acknowledge alone: the operator states that it is cut off. */
-function withLoss(segment: Segment, end: EndOfChain, claimed: Position): Segment {
+function withLoss(segment: Segment, end: EndOfChain, { claimed, trimPoint }: TrimFinding): Segment {
   const from = lossFrom(end, claimed);
-  if (from === undefined) return segment;
+  if (from === undefined) {
+    // A loss that was accepted earlier stands. But servers that came back since may tell of a trim beyond it.
+    const { loss } = segment;
+    return loss && loss.from < trimPoint ? { ...segment, loss: { ...loss, from: trimPoint } } : segment;
+  }
   const live = new Set(liveMembers(end.tip).map((copy) => copy.serverId));
   const fencedOutside = end.tip.nodeset.map((member) => member.serverId).filter((id) => !live.has(id));
   return { ...segment, loss: { from, fencedOutside, reason: 'loss accepted by the operator' } };

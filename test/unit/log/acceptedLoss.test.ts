@@ -1,9 +1,12 @@
 import { expect, test } from 'vitest';
 import { memoryJournal } from '../../../src/cli/runs/journal.ts';
+import { identityOf } from '../../../src/core/chain.ts';
+import { situationOf } from '../../../src/core/findings/situation.ts';
 import { assess, lookAt } from '../../../src/verbs/assess/command.ts';
 import { findHeld, heldLines, type Written } from '../../../src/verbs/log/held.ts';
 import { applyRepair } from '../../../src/verbs/repair/apply.ts';
 import { planRepair } from '../../../src/verbs/repair/plan.ts';
+import { laterGeneration } from '../../contract/logServerWorld.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
@@ -70,3 +73,21 @@ test.each([1n, 0n])(
     expect(written).toEqual({ entries: 4 - Number(from), missing: [] });
   },
 );
+
+test('what servers were trimmed to before a recovery takes nothing that was appended after it', async () => {
+  const cluster = await TestCluster.start();
+  await cluster.client().append(payloads('a', 'b', 'c', 'd', 'e'));
+  const before = await cluster.client().chain();
+  for (const server of cluster.servers.values()) await server.trim(before.generation, LOG, 5n);
+  // A recovery that heard none of them goes on at 1. Then they come back.
+  const recovered = { ...before, generation: laterGeneration(2), version: 1_001, generationStart: 1_001 };
+  await cluster.metaStore.compareAndSet(LOG, identityOf(before), recovered);
+  await cluster.acceptLoss(1n);
+  for (const text of ['x', 'y', 'z']) await cluster.client().append(payloads(text));
+  await cluster.client().reconfigure();
+  await cluster.client().trim(2n);
+  expect(await texts(cluster.client())).toEqual(['y', 'z']);
+  // Loglets alone tell of the new trim, too: `x` is not lost.
+  cluster.metaStore.lose();
+  expect(situationOf(await lookAt(operationsOn(cluster))).logs[0]?.rebuilt.trimPoint).toBe(2n);
+});

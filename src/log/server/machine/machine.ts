@@ -1,7 +1,7 @@
 import { without } from '../../../core/archive.ts';
-import { descriptorDigest } from '../../../core/descriptor.ts';
+import { type Descriptor, descriptorDigest } from '../../../core/descriptor.ts';
 import { isPortError } from '../../../core/errors.ts';
-import { type Generation, sameGeneration } from '../../../core/generation.ts';
+import { compareGenerations, type Generation, sameGeneration } from '../../../core/generation.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import type { CloseRecord, LogTrim } from '../../../core/logletState.ts';
 import type { Refusal, SealedLoglet } from '../../LogServer.ts';
@@ -98,21 +98,35 @@ function retire(view: View, { generation, storeId, pledged }: Commands['retire']
   return done(record, [{ write: 'server', record }]);
 }
 
-/** Records the trim point, then lets go of what lies below it. A trim point never falls. */
+/**
+ * Records the trim point, then lets go of what lies below it. A trim point never falls, unless a recovery that did not hear of it
+ * let the log go on below it. So one of an earlier generation deletes nothing any more.
+ */
 function trim(view: View, command: Commands['trim']): Step<Replies['trim']> {
   const entered = enterControl(view, command.generation);
   if (entered.refusal) return refuse(entered.refusal);
   const { logId, trimPoint, generation } = command;
+  const records = [...view.logletsOf(logId)].flatMap((logletId) => soundRecord(view, logletId) ?? []);
   const held = view.trim(logId);
-  const kept: LogTrim =
-    held !== undefined && held.trimPoint >= trimPoint ? held : { logId, trimPoint, generation };
+  const isKept = held !== undefined && held.trimPoint >= trimPoint && !isOverruled(view, held, records);
+  const kept: LogTrim = isKept ? held : { logId, trimPoint, generation };
   const writes: Write[] = [...entered.writes];
-  if (kept !== held) writes.push({ write: 'trim', trim: kept });
-  for (const logletId of view.logletsOf(logId)) {
-    const record = soundRecord(view, logletId);
-    if (record !== undefined) writes.push(...trimmed(record, kept.trimPoint));
-  }
+  if (!isKept) writes.push({ write: 'trim', trim: kept });
+  const below = sameGeneration(kept.generation, generation) ? kept.trimPoint : trimPoint;
+  for (const record of records) writes.push(...trimmed(record, below));
   return done(kept, writes);
+}
+
+/** A later generation began a loglet below it. */
+function isOverruled(
+  view: View,
+  { trimPoint, generation }: LogTrim,
+  records: readonly LogletRecord[],
+): boolean {
+  return records.some((record) => {
+    const descriptor = record.start < trimPoint ? soundDescriptor(view, record) : undefined;
+    return descriptor !== undefined && compareGenerations(descriptor.generation, generation) > 0;
+  });
 }
 
 /** A damaged record keeps what it has; it must not keep the others from being trimmed. */
@@ -168,7 +182,7 @@ function provision(view: View, command: Commands['provision']): Step<Replies['pr
     if (held.descriptorDigest !== digest)
       return refuse({ code: 'descriptorDiffers', heldDigest: held.descriptorDigest }, writes);
     // The digest says that it is the one that was there: what was damaged is healed, and the copy is what it was.
-    const healed: Write[] = holdsDescriptor(view, held) ? [] : [{ write: 'descriptor', descriptor }];
+    const healed: Write[] = soundDescriptor(view, held) ? [] : [{ write: 'descriptor', descriptor }];
     return done({ ...bareStateOf(held), descriptor }, [...writes, ...healed]);
   }
   // The store counts, not the server: on a replaced disk the nodeset's promise would be empty.
@@ -184,12 +198,15 @@ function provision(view: View, command: Commands['provision']): Step<Replies['pr
   });
 }
 
-function holdsDescriptor(view: View, { logletId, descriptorDigest: digest }: LogletRecord): boolean {
+function soundDescriptor(
+  view: View,
+  { logletId, descriptorDigest: digest }: LogletRecord,
+): Descriptor | undefined {
   try {
     const stored = view.descriptor(logletId);
-    return stored !== undefined && descriptorDigest(stored) === digest;
+    return stored !== undefined && descriptorDigest(stored) === digest ? stored : undefined;
   } catch (error) {
-    if (isPortError(error, 'corrupt')) return false;
+    if (isPortError(error, 'corrupt')) return undefined;
     throw error;
   }
 }
