@@ -98,6 +98,7 @@ describe('seeds that once failed', () => {
     ['calm', 7407080],
     ['quorums', 13042],
     ['crash', 47749],
+    ['crash', 88629],
   ])('%s %i, advised', async (profile, seed) => {
     expect((await runSeed(profile, seed, { change: advised })).violations).toEqual([]);
   });

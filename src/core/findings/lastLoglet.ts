@@ -79,13 +79,12 @@ function idsOf(copies: readonly Copy[]): ServerId[] {
 }
 
 /**
- * A sequencer is one process, and a restarted server is another. It stores on its own copy too: where that one is sealed,
- * it gives no positions, though a commit quorum of others may be open.
+ * A sequencer is one process, and a restarted server is another. It ends at the first sealed copy that it meets,
+ * though a commit quorum of others may be open.
  */
 function hasSequencer(facts: LogletFacts, { live, servers, refused }: Seen): boolean {
   const sequencer = facts.descriptor?.sequencer ?? facts.segment?.sequencer;
-  const own = live.find((copy) => copy.serverId === sequencer?.serverId);
-  if (own?.state.sealed === true || refused?.has(facts.logletId) === true) return false;
+  if (live.some(({ state }) => state.sealed) || refused?.has(facts.logletId) === true) return false;
   const answer = sequencer && servers.get(sequencer.serverId)?.answer;
   return answer?.kind === 'answered' && answer.status.incarnation === sequencer?.incarnation;
 }

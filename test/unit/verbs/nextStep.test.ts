@@ -51,20 +51,23 @@ describe('the next command', () => {
     expect(await next(cluster)).toBe('vlog-dr rebuild-metastore --repository-destroyed');
   });
 
-  it('a sequencer that ended in a living process: the log takes no appends, and is not called well', async () => {
-    const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
-    await cluster.client().append(payloads('a'));
-    const sequencer = await cluster.sequencer();
-    const chain = await cluster.client().chain();
-    // Its own copy alone is sealed: a commit quorum of others would take entries, and nobody gives them positions.
-    await sequencer.seal(chain.generation, [lastSegment(chain).logletId]);
-    const assessment = await assess(operationsOn(cluster));
-    expect(assessment.logs[0]?.writable).toBe(false);
-    expect(assessment.next).toMatchObject({
-      because: 'SEQUENCER_GONE',
-      command: `vlog-dr reconfigure ${LOG}`,
-    });
-  });
+  it.each([0, 1, 2])(
+    'member %i alone is sealed: that ends the sequencer, and the log is not called well',
+    async (place) => {
+      const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
+      await cluster.client().append(payloads('a'));
+      const member = (await cluster.members())[place];
+      const chain = await cluster.client().chain();
+      // A commit quorum of others would take entries, and nobody gives them positions.
+      await member?.seal(chain.generation, [lastSegment(chain).logletId]);
+      const assessment = await assess(operationsOn(cluster));
+      expect(assessment.logs[0]?.writable).toBe(false);
+      expect(assessment.next).toMatchObject({
+        because: 'SEQUENCER_GONE',
+        command: `vlog-dr reconfigure ${LOG}`,
+      });
+    },
+  );
 });
 
 describe('what can be read', () => {

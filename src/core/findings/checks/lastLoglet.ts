@@ -19,7 +19,7 @@ const notTaking: Check = (situation) =>
 
 function inTheWay(
   logId: LogId,
-  { taking, missing, margin, facts }: LastLoglet,
+  { taking, missing, margin, facts, live }: LastLoglet,
   canGoOn: boolean,
 ): Finding | undefined {
   switch (taking) {
@@ -42,11 +42,14 @@ function inTheWay(
         message: `Log ${logId} takes no appends: without ${listed(missing)} its last loglet has no commit quorum. ${!margin.sealable ? 'It cannot be sealed either.' : canGoOn ? 'It can be sealed, and go on in a new loglet.' : 'It can be sealed, and has no place to go on.'}`,
       };
     // It never survives its process, and may end before it. Clients notice it; without one nobody does.
-    case 'appends after a new sequencer':
+    case 'appends after a new sequencer': {
+      const sealed = live.filter(({ state }) => state.sealed).map(({ serverId }) => serverId);
+      const fate = sealed.length > 0 ? `cannot go on: the loglet is sealed on ${listed(sealed)}` : 'is gone';
       return {
         code: 'SEQUENCER_GONE',
-        message: `The sequencer of the last loglet of log ${logId}, on ${facts.descriptor?.sequencer.serverId ?? 'a server'}, is gone. The log takes appends again after a reconfiguration, which a client does by itself.`,
+        message: `The sequencer of the last loglet of log ${logId}, on ${facts.descriptor?.sequencer.serverId ?? 'a server'}, ${fate}. The log takes appends again after a reconfiguration, which a client does by itself.`,
       };
+    }
   }
 }
 
