@@ -58,13 +58,22 @@ export function shared<T extends object>(schema: z.ZodType<T>): z.ZodType<T> {
   let last: T | undefined;
   return z.unknown().transform((json, context): T => {
     if (last !== undefined && says(json, last)) return last;
-    const text = JSON.stringify(json) ?? '';
+    const text = textOf(json);
     last = known.get(text);
     if (last !== undefined) return last;
     return checked(schema, json, context, (value) => {
       if (text.length <= LONGEST_PART) known.set(text, value);
     });
   });
+}
+
+/** Nobody has checked it yet. What is nested too deep to be written gets no text, and the schema refuses it. */
+function textOf(json: unknown): string {
+  try {
+    return JSON.stringify(json) ?? '';
+  } catch {
+    return '';
+  }
 }
 
 /** The same for so many loglets, kept by their ids: to compare two values costs less than to make a text of one. */
@@ -94,8 +103,8 @@ function checked<T>(
     keep(found.data);
     return found.data;
   }
-  for (const { path, message } of found.error.issues)
-    context.issues.push({ code: 'custom', input: json, path, message });
+  for (const issue of found.error.issues)
+    context.issues.push({ ...issue, input: json } as z.core.$ZodRawIssue);
   return z.NEVER;
 }
 

@@ -38,11 +38,16 @@ for (const [name, share] of [
           const [ours, theirs] = [schema.safeParse(one), plain.safeParse(one)];
           expect(ours.success).toBe(theirs.success);
           expect(ours.data).toEqual(theirs.data);
-          expect(ours.error?.issues[0]?.path).toEqual(theirs.error?.issues[0]?.path);
+          expect(ours.error?.issues[0]).toEqual(theirs.error?.issues[0]);
         }
       }),
       { numRuns: 300 },
     );
+  });
+
+  test(`known ${name}, what is nested without end is refused`, () => {
+    const deep: unknown = JSON.parse('['.repeat(100_000) + ']'.repeat(100_000));
+    expect(share(plain).safeParse({ logletId: 'a', tail: '1', on: deep }).success).toBe(false);
   });
 
   test(`known ${name}, it is one value`, () => {
