@@ -2,7 +2,7 @@ import type { ServerId } from '../../src/core/ids.ts';
 import { MemoryMetaStore } from '../support/memory/metaStore.ts';
 import { followAdvice } from './advice.ts';
 import { admit, start, wipe } from './faults.ts';
-import { forgottenLoglets } from './oracle/forgotten.ts';
+import { forget } from './oracle/forgotten.ts';
 import { type Recovery, type RecoveryWish, recover, type Started } from './recovery.ts';
 import type { Rng } from './sim/rng.ts';
 import type { SimProcess } from './sim/simProcess.ts';
@@ -45,7 +45,7 @@ export async function disasterStrikes(
   const silence = silenceSome(world, rng, aftermath.oldAlive);
   // Where no rebuild is made, no plan says what may be lost.
   if (world.scenario.advised && world.scenario.disaster === 'lost, old register restored')
-    world.oracle.forget(forgottenLoglets(world, caches.values()));
+    forget(world, world.scenario.caches ? caches.values() : []);
   for (const server of world.serverList())
     if (!silence.servers.includes(server.serverId)) start(world, server.serverId);
   if (world.scenario.returns) returnLater(world, silence, rng);

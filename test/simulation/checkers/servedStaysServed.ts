@@ -13,6 +13,7 @@ export const servedStaysServed: Checker = function* (run): Iterable<Violation> {
     const holes = run.world.finalHoles.get(logId) ?? [];
     for (const { position, payload, reader, at, logId: log } of oracle.served) {
       if (log !== logId || position < trimPoint || content.get(position) === payload) continue;
+      if (oracle.forgotten.has(payload)) continue;
       if (applied.some((one) => saidLost(one.log, position)) || isGivenUp(losses, { position, at })) continue;
       const isHole = holes.some(({ from, to }) => position >= from && position < to);
       if (isHole && !content.has(position)) continue;

@@ -1,12 +1,35 @@
-import type { Chain } from '../../../src/core/chain.ts';
+import { type Chain, segmentAt } from '../../../src/core/chain.ts';
 import type { LogletId } from '../../../src/core/ids.ts';
 import type { World } from '../sim/world.ts';
 
 /**
- * Loglets that were in a register, and that nothing names any more: no disk, no client's cache, no repository. Once an old
+ * Marks the entries that went with forgotten loglets: their own, and those before their start that no sequencer had
+ * acknowledged. Only the reconfiguration that made the loglet had kept these.
+ */
+export function forget(world: World, caches: Iterable<Chain>): void {
+  const { oracle } = world;
+  const gone = forgottenLoglets(world, caches);
+  const bySequencer = new Set(oracle.acked.flatMap((one) => (one.logletId === undefined ? [] : one.payload)));
+  for (const { logletId, payload } of oracle.acked)
+    if (logletId !== undefined && gone.has(logletId)) oracle.forgotten.add(payload);
+  const settled = [...oracle.acked, ...oracle.served].filter(({ payload }) => !bySequencer.has(payload));
+  for (const { logId, position, payload } of settled) {
+    const isGone = oracle.installed.some(({ chain }) => {
+      const own = chain.logId === logId ? segmentAt(chain, position) : undefined;
+      if (own === undefined || world.exists(own.logletId, position)) return false;
+      return chain.segments.some(
+        ({ index, logletId }) => gone.has(logletId) && [own.index, own.index + 1].includes(index),
+      );
+    });
+    if (isGone) oracle.forgotten.add(payload);
+  }
+}
+
+/**
+ * Loglets that were in a register, and that nothing names any more: no disk, no cache at hand, no repository. Once an old
  * register is put back, it cannot be told from the last one: the log goes on from there, whatever anybody looks at.
  */
-export function forgottenLoglets(world: World, caches: Iterable<Chain>): Set<LogletId> {
+function forgottenLoglets(world: World, caches: Iterable<Chain>): Set<LogletId> {
   const { snapshots, repositoryGone } = world.scenario;
   if (snapshots.mode !== 'off' && !repositoryGone) return new Set();
   const named = new Set<LogletId>();

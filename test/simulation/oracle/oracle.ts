@@ -144,11 +144,6 @@ export class Oracle {
     this.served.push({ logId, position: entry.position, payload, at: this.#elapsed(), reader });
   }
 
-  forget(loglets: ReadonlySet<LogletId>): void {
-    for (const { logletId, payload } of this.acked)
-      if (logletId !== undefined && loglets.has(logletId)) this.forgotten.add(payload);
-  }
-
   deny(logId: LogId, payload: string): void {
     this.denied.push({ logId, payload, at: this.#elapsed() });
   }
