@@ -99,6 +99,8 @@ describe('seeds that once failed', () => {
     ['quorums', 13042],
     ['crash', 47749],
     ['crash', 88629],
+    ['long', 130870],
+    ['advice', 154720],
   ])('%s %i, advised', async (profile, seed) => {
     expect((await runSeed(profile, seed, { change: advised })).violations).toEqual([]);
   });

@@ -74,7 +74,7 @@ const CODES = {
     playbook: 'metastore-stale',
     next: 'vlog-dr rebuild-metastore --from-loglets',
     many: ({ logs }) =>
-      `The MetaStore holds old chains of ${logs}: segments that were added since are missing in them. Do not reconfigure.`,
+      `The MetaStore holds old chains of ${logs}: segments are missing in them. Do not reconfigure.`,
   },
   REGISTER_UNREADABLE: {
     severity: 'critical',

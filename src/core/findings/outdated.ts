@@ -1,4 +1,5 @@
 import { type Chain, registerState } from '../chain.ts';
+import { largest } from '../compare.ts';
 import type { ChainEvidence, Observation } from '../evidence.ts';
 import { compareGenerations, describeGeneration, greatestGeneration } from '../generation.ts';
 import type { LogletFacts } from '../reconstruct/facts.ts';
@@ -18,15 +19,27 @@ interface Outdated {
 export function outdated(
   register: Chain,
   { servers, chains }: Pick<Observation, 'servers' | 'chains'>,
-  { branching }: Pick<Reconstruction, 'branching'>,
+  { branching, chain }: Pick<Reconstruction, 'branching' | 'chain'>,
 ): Outdated | undefined {
   // First: an old control plane that is still alive sees its own register so, and must not take the cluster back.
   const locked = lockedOut(register, servers);
   if (locked !== undefined) return locked;
   const newer =
     installedAfter(register, branching.path) ?? remembered(register, chains, branching.forks.length > 0);
-  if (newer === undefined) return undefined;
+  if (newer === undefined) return chain && lacksBeginning(register, chain);
   const message = `The register of log ${register.logId} holds version ${register.version}, and ${newer}. It may be a restored old backup: what a reconfiguration builds on it would hide entries.`;
+  return { how: 'older', message };
+}
+
+/** A recovery found nothing of the first segments. Servers that came back since know them. */
+function lacksBeginning(
+  { logId, segments }: Chain,
+  found: Pick<Chain, 'segments' | 'trimPoint'>,
+): Outdated | undefined {
+  const begins = segments[0]?.start ?? 0n;
+  const from = largest(found.segments[0]?.start ?? begins, found.trimPoint);
+  if (from >= begins) return undefined;
+  const message = `The register of log ${logId} begins at position ${begins}, and segments from position ${from} on have been found. Nobody can read them until the register is rebuilt. Appends go on.`;
   return { how: 'older', message };
 }
 

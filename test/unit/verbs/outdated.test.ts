@@ -173,3 +173,18 @@ describe('what this machine read last makes no healthy cluster look ill', () => 
     expect(await currentRegister(ops, LOG)).toMatchObject({ version: 1 });
   });
 });
+
+test('the beginning of a log comes back with its servers: a rebuild is proposed, and puts it into the chain', async () => {
+  const cluster = await TestCluster.start();
+  const ops = operationsOn(cluster);
+  await cluster.client().append(payloads('a'));
+  await cluster.client().reconfigure();
+  await cluster.client().append(payloads('b'));
+  // As a recovery leaves it that heard nothing of the first segment.
+  const chain = await registerIn(cluster);
+  await putBack(cluster, { ...chain, segments: chain.segments.slice(1) });
+  expect((await assess(ops)).next?.command).toBe('vlog-dr rebuild-metastore --from-loglets');
+  await rebuild(ops);
+  expect(await codes(ops)).toEqual([]);
+  expect(await texts(cluster.client())).toEqual(['a', 'b']);
+});
