@@ -41,8 +41,6 @@ describe('drill shadow', () => {
     );
     urls = logServers.map((server) => server.url);
     await sandbox.must(0, 'sandbox', 'load', '--entries', '400', '--reconfigure-every', '50');
-    // A sequencer tells the stores what it has acknowledged a moment after the last append.
-    await expect.poll(async () => (await inventories()).flatMap(([, text]) => untold(text))).toEqual([]);
   });
   afterAll(() => sandbox.down());
 
@@ -75,6 +73,8 @@ describe('drill shadow', () => {
   }
 
   it('finds every chain again, proven, and leaves every byte as it was', async () => {
+    // A sequencer tells the stores what it has acknowledged a moment after the last append.
+    await expect.poll(async () => (await inventories()).flatMap(([, text]) => untold(text))).toEqual([]);
     const before = await everything();
     expect(Object.keys(before).length).toBeGreaterThan(10);
     expect(Object.values(before)).not.toContain(createHash('sha256').update('').digest('hex'));
