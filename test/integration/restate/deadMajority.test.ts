@@ -89,8 +89,19 @@ async function backToTwoCopies(dead: readonly string[], counters: readonly Count
   const playbook = 'restate-fewer-copies';
   const answers = sandbox.cli.file('answers.json');
   await writeFile(answers, JSON.stringify({ schemaVersion: 1, playbook, answers: { nodes: 'started' } }));
-  await sandbox.cli.must(3, 'playbook', 'run', playbook, '--answers', answers, '--yes', '--no-input');
-  expect(await sandbox.cli.json(0, 'repair')).toMatchObject({ decision: 'nothing to do' });
+  const led = await sandbox.cli.must(
+    3,
+    'playbook',
+    'run',
+    playbook,
+    '--answers',
+    answers,
+    '--yes',
+    '--no-input',
+  );
+  expect(await sandbox.cli.json(0, 'repair'), led.stdout + led.stderr).toMatchObject({
+    decision: 'nothing to do',
+  });
   await sandbox.cli.must(0, 'sandbox', 'kill', 'n1');
   const ingress = sandbox.ingress.slice(1);
   const values = counters.map(({ key }) => readCounter(ingress, key));
