@@ -1,10 +1,12 @@
 import { toJson } from '../../src/core/codec/common.ts';
+import { compareMoments } from '../../src/core/generation.ts';
 import type { LogId, Position } from '../../src/core/ids.ts';
+import type { ChainCache } from '../../src/log/MetaStore.ts';
 import { assess } from '../../src/verbs/assess/command.ts';
 import type { Assessment } from '../../src/verbs/assess/result.ts';
 import type { World } from './sim/world.ts';
 import { type Typist, typed } from './typed.ts';
-import { expected, pause, readAll, recordAppend } from './workload.ts';
+import { type Caches, expected, pause, readAll, recordAppend } from './workload.ts';
 
 /** How the operator who does what `assess` says came out. */
 export interface Advised {
@@ -16,6 +18,16 @@ export interface Advised {
 const MOST_COMMANDS = 40;
 /** A command may fail once, for a server that was slow. */
 const PATIENCE = 2;
+
+/** The operator sits at a machine on which clients ran: every command finds their chains there, and leaves its own. */
+export async function cacheAtHand(world: World, ofClients: Caches): Promise<ChainCache | undefined> {
+  if (!world.scenario.caches) return undefined;
+  for (const chain of ofClients.values()) {
+    const held = await world.chainCache.load(chain.logId);
+    if (held === undefined || compareMoments(chain, held) > 0) await world.chainCache.save(chain);
+  }
+  return world.chainCache;
+}
 
 /** Looks, types the command that the look ends with, looks again, until nothing is proposed or nothing changes. */
 export async function followAdvice(world: World, typist: Typist): Promise<Advised> {
@@ -49,7 +61,7 @@ function isUntrue({ scenario }: World, command: string): boolean {
 async function look(world: World, typist: Typist): Promise<Assessment> {
   const process = world.process(typist.name);
   typist.isolate(process);
-  return assess(world.cluster(process, typist.metaStore));
+  return assess(world.cluster(process, typist.metaStore, typist.chainCache));
 }
 
 /** What is wrong, and the chains: everything but times. */

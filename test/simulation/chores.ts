@@ -3,6 +3,7 @@ import { isPortError } from '../../src/core/errors.ts';
 import type { LogId, ServerId } from '../../src/core/ids.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { observe } from '../../src/engines/native/observe.ts';
+import type { ChainCache } from '../../src/log/MetaStore.ts';
 import { lookAt } from '../../src/verbs/assess/command.ts';
 import { applyFence } from '../../src/verbs/fence/apply.ts';
 import { planFence } from '../../src/verbs/fence/plan.ts';
@@ -61,6 +62,7 @@ export async function chore(
   by: {
     readonly name: string;
     readonly metaStore: string;
+    readonly chainCache?: ChainCache | undefined;
     readonly isolate: (process: SimProcess) => void;
   },
   work: (chore: Chore) => Promise<unknown>,
@@ -70,7 +72,7 @@ export async function chore(
   const [logId] = world.logIds;
   const [server] = world.serverList();
   if (logId === undefined || server === undefined) throw new Error('an empty world');
-  const cluster = world.cluster(process, by.metaStore);
+  const cluster = world.cluster(process, by.metaStore, by.chainCache);
   const one = {
     cluster,
     journal: journalOf(process),

@@ -145,7 +145,10 @@ function show(all: Tally, perProfile: ReadonlyMap<string, Tally>, seconds: numbe
     `${all.runs} seeds in ${seconds.toFixed(1)} s (${(all.runs / seconds).toFixed(1)}/s), ${all.acked} entries acknowledged, ${(all.virtualMs / 3_600_000).toFixed(1)} virtual hours`,
   );
   console.log(
-    `over-cautious: ${share(all.overCautious, all.oneChain)} logs of which enumeration leaves one chain; ${share(all.returnedRefused, all.returned)} whose every server came back whole`,
+    `refused, of ${all.oneChain} logs with one possible chain: ${JSON.stringify(all.overCautious)}`,
+  );
+  console.log(
+    `refused, of logs whose every server came back whole: ${share(all.returnedRefused, all.returned)}`,
   );
   console.log(`errors of recoveries: ${JSON.stringify(all.errors)}`);
   if (all.violated > 0) console.log(`violated: ${JSON.stringify(all.invariants)}`);

@@ -1,6 +1,6 @@
 import type { ServerId } from '../../src/core/ids.ts';
 import { MemoryMetaStore } from '../support/memory/metaStore.ts';
-import { followAdvice } from './advice.ts';
+import { cacheAtHand, followAdvice } from './advice.ts';
 import { admit, start, wipe } from './faults.ts';
 import { forget } from './oracle/forgotten.ts';
 import { type Recovery, type RecoveryWish, recover, type Started } from './recovery.ts';
@@ -224,7 +224,7 @@ async function seekAdvice(
   await followAdvice(world, {
     name: 'advised',
     metaStore: aftermath?.into[0] ?? 'metastore',
-    caches: world.scenario.caches ? caches : new Map(),
+    chainCache: await cacheAtHand(world, caches),
     recoveries,
     consents: world.scenario.consents,
     oldMetaStoreDestroyed: aftermath?.oldAlive !== true,

@@ -1,6 +1,6 @@
 import type { DrError } from '../../src/core/errors.ts';
 import type { LogId, Position } from '../../src/core/ids.ts';
-import { mustEndHealthy } from './advice.ts';
+import { cacheAtHand, mustEndHealthy } from './advice.ts';
 import type { Aftermath } from './disaster.ts';
 import { admit, start } from './faults.ts';
 import { isEarlier } from './oracle/generations.ts';
@@ -64,7 +64,7 @@ async function advisedPlane(
   await mustEndHealthy(world, {
     name: 'advised',
     metaStore,
-    caches: world.scenario.caches ? caches : new Map(),
+    chainCache: await cacheAtHand(world, caches),
     recoveries,
     consents: true,
     oldMetaStoreDestroyed: true,

@@ -4,6 +4,7 @@ import { DrError, isPortError, type PortError } from '../../src/core/errors.ts';
 import { type LogId, type LogletId, recoveryId } from '../../src/core/ids.ts';
 import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts';
 import { type ExtraEvidence, observe } from '../../src/engines/native/observe.ts';
+import type { ChainCache } from '../../src/log/MetaStore.ts';
 import { applyRebuild } from '../../src/verbs/rebuild-metastore/apply.ts';
 import { planRebuild } from '../../src/verbs/rebuild-metastore/plan.ts';
 import { type LogResult, planSchema, type RebuildPlan } from '../../src/verbs/rebuild-metastore/schema.ts';
@@ -29,7 +30,9 @@ export interface Recovery {
 export interface RecoveryWish {
   readonly operator: string;
   readonly into: string;
+  /** Given with `--from-caches`. */
   readonly caches: Caches;
+  readonly chainCache?: ChainCache | undefined;
   readonly consents: boolean;
   /** It is true that nothing can write the old register any more. */
   readonly oldMetaStoreDestroyed: boolean;
@@ -93,7 +96,7 @@ async function attempt(
   recovery: Recovery,
   box: { started?: Started },
 ): Promise<void> {
-  const cluster = world.cluster(process, wish.into);
+  const cluster = world.cluster(process, wish.into, wish.chainCache);
   const into = cluster.metaStore;
   try {
     const started = wish.resume ?? (await plan(world, process, wish));
@@ -127,7 +130,7 @@ async function attempt(
 }
 
 async function plan(world: World, process: SimProcess, wish: RecoveryWish): Promise<Started> {
-  const cluster = world.cluster(process, wish.into);
+  const cluster = world.cluster(process, wish.into, wish.chainCache);
   const extra: ExtraEvidence = {
     caches: [...wish.caches.values()].map((chain) => ({ source: 'cache', name: 'a cache', chain })),
   };

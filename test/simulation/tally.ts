@@ -13,7 +13,7 @@ export interface Tally {
   readonly errors: Record<string, number>;
   /** Logs of which enumeration of the evidence leaves one chain, and how many of them were refused all the same. */
   oneChain: number;
-  overCautious: number;
+  readonly overCautious: Record<string, number>;
   /** Logs whose every server came back whole, and how many of them were refused. */
   returned: number;
   returnedRefused: number;
@@ -30,7 +30,7 @@ export interface RunReport {
   readonly errors: Readonly<Record<string, number>>;
   readonly violations: readonly { readonly invariant: string; readonly message: string }[];
   readonly oneChain: number;
-  readonly overCautious: number;
+  readonly overCautious: Readonly<Record<string, number>>;
   readonly returned: number;
   readonly returnedRefused: number;
 }
@@ -47,7 +47,7 @@ export function emptyTally(): Tally {
     invariants: {},
     errors: {},
     oneChain: 0,
-    overCautious: 0,
+    overCautious: {},
     returned: 0,
     returnedRefused: 0,
   };
@@ -59,9 +59,9 @@ export function count(tally: Tally, run: RunReport): void {
   tally.acked += run.acked;
   tally.virtualMs += run.elapsedMs;
   tally.oneChain += run.oneChain;
-  tally.overCautious += run.overCautious;
   tally.returned += run.returned;
   tally.returnedRefused += run.returnedRefused;
+  addAll(tally.overCautious, run.overCautious);
   addAll(tally.verdicts, run.verdicts);
   addAll(tally.errors, run.errors);
   if (run.violations.length === 0) return;

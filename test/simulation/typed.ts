@@ -1,6 +1,7 @@
 import { acceptedLogs } from '../../src/cli/options.ts';
 import type { Journal } from '../../src/cli/runs/journal.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
+import type { ChainCache } from '../../src/log/MetaStore.ts';
 import { backupNow } from '../../src/verbs/backup/command.ts';
 import { applyDismiss, planDismiss } from '../../src/verbs/log/dismissal.ts';
 import { logsThatNeed } from '../../src/verbs/severalLogs/command.ts';
@@ -9,13 +10,12 @@ import { admit, type Chore, chore, fence, reconfigure, repair, seal } from './ch
 import { type Recovery, recover } from './recovery.ts';
 import type { SimProcess } from './sim/simProcess.ts';
 import type { World } from './sim/world.ts';
-import type { Caches } from './workload.ts';
 
 /** Who types, and what is true of the cluster when consent is asked for. */
 export interface Typist {
   readonly name: string;
   readonly metaStore: string;
-  readonly caches: Caches;
+  readonly chainCache: ChainCache | undefined;
   readonly recoveries: Recovery[];
   readonly consents: boolean;
   readonly oldMetaStoreDestroyed: boolean;
@@ -45,6 +45,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     const { name, metaStore, ...wish } = typist;
     const { recovery } = await recover(world, {
       ...wish,
+      caches: new Map(),
       choosesSides: true,
       repositoryDestroyed: flags.has('--repository-destroyed'),
       operator: name,

@@ -1,11 +1,14 @@
+import { lastSegment } from '../../../src/core/chain.ts';
 import type { Observation } from '../../../src/core/evidence.ts';
 import type { LogPlan } from '../../../src/verbs/rebuild-metastore/schema.ts';
 import { type Possible, possibleChains } from '../possible.ts';
 import type { RunRecord } from '../run.ts';
+import type { RunReport } from '../tally.ts';
 import type { Checker, Violation } from './checkers.ts';
 
 /** A plan beside what enumeration says of the same evidence. */
 interface Judged {
+  readonly observation: Observation;
   readonly log: LogPlan;
   readonly possible: Exclude<Possible, { kind: 'not judged' }>;
 }
@@ -23,10 +26,25 @@ export const provenIsTheOnlyOne: Checker = function* (run): Iterable<Violation> 
   }
 };
 
-/** Of the logs with one possible chain, how many a plan refused all the same. */
-export function cautionOf(run: RunRecord): { readonly oneChain: number; readonly overCautious: number } {
+/** Of the logs with one possible chain, how many a plan refused all the same, and where. */
+export function cautionOf(run: RunRecord): Pick<RunReport, 'oneChain' | 'overCautious'> {
   const one = judgedIn(run).filter(({ possible }) => possible.kind === 'one chain');
-  return { oneChain: one.length, overCautious: one.filter(({ log }) => log.verdict !== 'proven').length };
+  const overCautious: Record<string, number> = {};
+  for (const where of one.filter(({ log }) => log.verdict !== 'proven').map(circumstanceOf))
+    overCautious[where] = (overCautious[where] ?? 0) + 1;
+  return { oneChain: one.length, overCautious };
+}
+
+/** Enumeration takes a required repository for current. The product doubts it where a cache names a loglet that it lacks. */
+function circumstanceOf({ log, observation: { servers, chains } }: Judged): string {
+  if (servers.every(({ answer }) => answer.kind === 'answered')) return 'all servers answer';
+  const from = (wanted: string) =>
+    chains.flatMap(({ source, chain }) => (source === wanted && chain.logId === log.logId ? chain : []));
+  const listed = new Set(from('snapshot').flatMap(({ segments }) => segments.map((one) => one.logletId)));
+  const isAhead = from('cache').some(
+    (chain) => chain.snapshots.mode === 'required' && !listed.has(lastSegment(chain).logletId),
+  );
+  return isAhead ? 'a cache is ahead of the repository' : 'servers are silent';
 }
 
 const JUDGED = new WeakMap<Observation, Judged[]>();
@@ -37,7 +55,7 @@ function judgedIn({ world: { observations } }: RunRecord): Judged[] {
     if (before !== undefined) return before;
     const judged = plan.logs.flatMap((log): Judged[] => {
       const possible = possibleChains(observation, log.logId);
-      return possible.kind === 'not judged' ? [] : [{ log, possible }];
+      return possible.kind === 'not judged' ? [] : [{ observation, log, possible }];
     });
     JUDGED.set(observation, judged);
     return judged;

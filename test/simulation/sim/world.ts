@@ -16,9 +16,11 @@ import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import type { LogletPolicy } from '../../../src/log/client/context.ts';
 import { VirtualLog } from '../../../src/log/client/VirtualLog.ts';
 import type { LogServer } from '../../../src/log/LogServer.ts';
+import type { ChainCache } from '../../../src/log/MetaStore.ts';
 import { ensureRepositoryIdentity } from '../../../src/repository/snapshots/identity.ts';
 import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
 import type { RebuildPlan } from '../../../src/verbs/rebuild-metastore/schema.ts';
+import { MemoryChainCache } from '../../support/chainCache.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { soundCopyExists } from '../oracle/disks.ts';
@@ -62,6 +64,8 @@ export class World {
   readonly files = new Map<string, ReadonlySet<string>>();
   /** No accidents any more. */
   scenarioOver = false;
+  /** Of the machine at which the operator follows advice. */
+  readonly chainCache = new MemoryChainCache();
   /** What recoveries saw, and what was planned from it without any consent. */
   readonly observations: {
     /** When the first server was asked. */
@@ -242,7 +246,7 @@ export class World {
   }
 
   /** The cluster as an operator's process sees it. */
-  cluster(process: SimProcess, metaStore: string): Cluster {
+  cluster(process: SimProcess, metaStore: string, chainCache?: ChainCache): Cluster {
     const snapshots = this.snapshotsFor(process);
     return {
       clusterId: CLUSTER_ID,
@@ -251,6 +255,7 @@ export class World {
       locations: new Map(this.serverList().map((server) => [server.serverId, server.disk.server.location])),
       metaStore: this.metaStore(metaStore).seenBy(process, this.network),
       ...(snapshots && { snapshots }),
+      ...(chainCache && { chainCache }),
       policy: this.policy(0),
       clock: process.clock,
       random: process.random,
