@@ -3,6 +3,8 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
 import { NODES } from '../../core/restate/values.ts';
+import type { ExtendRequest } from '../../engines/restate/Cluster.ts';
+import { mustTakeChains } from '../../engines/restate/extend.ts';
 import { decodeNodes } from '../../engines/restate/format/decode.ts';
 import { patchNodes } from '../../engines/restate/format/encode.ts';
 import { formatReplication } from '../../engines/restate/format/flexbuffers.ts';
@@ -18,6 +20,7 @@ import {
   copiesOf,
   copiesResultSchema,
   type RestateRepairPlan,
+  smallerSegments,
   type ThinLog,
   thinLogs,
 } from './restatePlan.ts';
@@ -150,7 +153,8 @@ async function awaitCopies({ plan, parts, clock }: Input): Promise<readonly Copi
     const thin = plan.snapshots ? thinLogs(situation) : [];
     const isWhole = copies.every((one) => one.isWhole);
     if ((isWhole && (thin.length === 0 || refused === TRIMS)) || clock.now() > deadline) return copies;
-    for (const log of thin) await trim(parts, log);
+    await extend(parts, smallerSegments(situation, plan.replication)).catch(passPortErrors);
+    for (const log of thin) await trim(parts, log).catch(passPortErrors);
     if (isWhole) refused += 1;
     await clock.sleep(thin.length > 0 ? TRIM_AGAIN_MS : LOOK_AGAIN_MS);
   }
@@ -158,12 +162,18 @@ async function awaitCopies({ plan, parts, clock }: Input): Promise<readonly Copi
 
 /** Where too few log-servers of a segment are left it stays in the chain: what they can trim is enough for readers. */
 async function trim({ cluster }: RestateParts, { logId, end, archived }: ThinLog): Promise<void> {
-  try {
-    if (archived + 1n < end) await cluster.snapshotPartition(logId);
-    else await cluster.trim(logId, archived);
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-  }
+  if (archived + 1n < end) await cluster.snapshotPartition(logId);
+  else await cluster.trim(logId, archived);
+}
+
+async function extend({ cluster }: RestateParts, requests: readonly ExtendRequest[]): Promise<void> {
+  if (requests.length > 0) await mustTakeChains(cluster);
+  for (const request of requests) await cluster.sealAndExtend(request);
+}
+
+/** The next look finds the same work again. */
+function passPortErrors(error: unknown): void {
+  if (!isPortError(error)) throw error;
 }
 
 export const restateRepairKind: PlanKind<RestateRepairPlan> = {

@@ -11,6 +11,7 @@ import {
   type Segment,
   serverIdOf,
 } from '../../core/restate/values.ts';
+import type { ExtendRequest } from '../../engines/restate/Cluster.ts';
 import { formatReplication } from '../../engines/restate/format/flexbuffers.ts';
 import { actionsIn, type PlanAction, plannedResult, withPlanId } from '../plan.ts';
 import { replicationSchema, restateHead } from '../rebuild-metastore/restate/schema.ts';
@@ -165,7 +166,7 @@ export interface ThinLog {
 }
 
 export function thinLogs({ chains, nodes, replicas }: CopiesSituation): ThinLog[] {
-  const lost = new Set(nodes.flatMap(({ id, storageState }) => (storageState === 'disabled' ? [id] : [])));
+  const lost = givenUp(nodes);
   return [...chains.logs].flatMap(([logId, segments]) => {
     const ended = segments.slice(0, -1);
     const thin = ended.findLastIndex((one) => isReplicated(one) && one.nodeset.some((id) => lost.has(id)));
@@ -173,6 +174,28 @@ export function thinLogs({ chains, nodes, replicas }: CopiesSituation): ThinLog[
     if (thin < 0 || end === undefined) return [];
     return [{ logId, end, archived: highest(replicas, logId, (one) => one.archivedLsn) }];
   });
+}
+
+/** Restate never moves a log to fewer nodes: where none took the place of one that was given up, it stays in the last segment. */
+export function smallerSegments(
+  { chains, nodes, answering }: CopiesSituation,
+  replication: Replication,
+): ExtendRequest[] {
+  const lost = givenUp(nodes);
+  const nodeset = nodes.flatMap(({ id, storageState }) => (storageState === 'read-write' ? id : []));
+  const here = nodeset.filter((id) => answering.has(id));
+  const [first] = here;
+  if (first === undefined || !canExtend(replication, here, nodes)) return [];
+  return [...chains.logs].flatMap(([logId, segments]) => {
+    const last = segments.at(-1);
+    if (last?.kind !== 'replicated' || last.nodeset.length <= nodeset.length) return [];
+    const sequencer = answering.has(last.sequencer.id) ? last.sequencer.id : first;
+    return last.nodeset.some((id) => lost.has(id)) ? { logId, replication, nodeset, sequencer } : [];
+  });
+}
+
+function givenUp(nodes: readonly ClusterNode[]): Set<number> {
+  return new Set(nodes.flatMap(({ id, storageState }) => (storageState === 'disabled' ? id : [])));
 }
 
 function highest(
@@ -210,13 +233,13 @@ export function copiesOf(
 ): CopiesResult {
   const last = (chains.logs.get(partition) ?? []).findLast(isReplicated);
   const nodeset = (last?.nodeset ?? []).filter((id) => answering.has(id));
-  const isGivenUp = (id: number) => nodes.find((node) => node.id === id)?.storageState === 'disabled';
+  const lost = givenUp(nodes);
   const holders = replicas.filter(
     (one) => one.partitionId === partition && one.replay === 'active' && answering.has(one.node.id),
   );
   const isLogWhole =
     last !== undefined &&
-    !last.nodeset.some(isGivenUp) &&
+    !last.nodeset.some((id) => lost.has(id)) &&
     formatReplication(last.replication) === formatReplication(replication) &&
     canExtend(replication, nodeset, nodes);
   const ids = holders.map(({ node }) => node.id);
@@ -246,7 +269,7 @@ function actionsOf(plan: Omit<RestateRepairPlan, 'planId' | 'actions'>): PlanAct
     })),
     ...actionsIn({
       replication: `Have ${formatReplication(replication)} for logs and partitions: Restate makes the copies.`,
-      'await the copies': `Wait until every log and every partition has them.${snapshots ? trimmed : ''}`,
+      'await the copies': `Wait until every log and every partition has them. A log that still counts on a lost node gets a new segment.${snapshots ? trimmed : ''}`,
     }),
   ];
 }

@@ -23,3 +23,15 @@ test('a frozen node is sent nothing that would change something, wherever it is 
   }
   expect(await sandbox.panics()).toEqual([]);
 });
+
+test('one that never wakes is given up, and no new node comes: the logs go on without it', async () => {
+  await sandbox.settled();
+  // Where a leader moves, Restate makes a new segment by itself.
+  const lost = await sandbox.followerOnly();
+  await sandbox.cli.must(0, 'sandbox', 'kill', lost);
+  await eventually(`a write without ${lost}`, () => isDone(sandbox.cluster.registers.proveWritable()));
+  await sandbox.cli.must(0, 'repair', '--replace', lost, '--apply', '--yes');
+  for (const segments of (await sandbox.chains()).logs.values())
+    expect(segments.at(-1)).toHaveProperty('nodeset.length', 2);
+  await sandbox.until(sandbox.startLoad(), 20);
+});

@@ -1,6 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import type { Segment } from '../../../../src/core/restate/values.ts';
-import { type CopiesSituation, planCopies, thinLogs } from '../../../../src/verbs/repair/restatePlan.ts';
+import {
+  type CopiesSituation,
+  planCopies,
+  smallerSegments,
+  thinLogs,
+} from '../../../../src/verbs/repair/restatePlan.ts';
 import { node, segment } from '../../../support/restate/evidence.ts';
 
 const ONE = { node: 1 };
@@ -83,6 +88,12 @@ describe('a Restate cluster that lost copies', () => {
     expect(planCopies(behind, { replace: ['n2'] }).problems.join()).toContain('on silent nodes alone');
     const unkept = { ...next, snapshots: 'none' as const };
     expect(planCopies(unkept, { replace: ['n2'] }).problems.join()).toContain('on silent nodes alone');
+  });
+
+  it('moves a log off nodes that were given up only where Restate does not: to fewer nodes, if they suffice', () => {
+    const moved = (...joined: number[]) =>
+      smallerSegments(afterLostMajority(joined, { nodeset: [1, 2, 3] }), TWO).map(({ nodeset }) => nodeset);
+    expect([moved(), moved(4), moved(4, 5)]).toEqual([[], [[1, 4]], []]);
   });
 
   it('trims what a node that was given up had a copy of, up to the end of its last such segment', () => {
