@@ -75,11 +75,12 @@ export class RestateSandbox {
   }
 
   /** Calls counters until it is stopped. */
-  startLoad(): CallLoad {
+  startLoad({ isPaced = true } = {}): CallLoad {
     const stop = new AbortController();
     const load = new CallLoad({
       ingress: this.ingress,
       before: this.#told,
+      isPaced,
       clock: realClock,
     });
     this.#loads.push({ load, stop, ended: load.run(stop.signal) });
@@ -96,7 +97,7 @@ export class RestateSandbox {
 
   /** Until the load has so many additions more than now. */
   async until(load: CallLoad, more: number): Promise<void> {
-    const wanted = load.acknowledged + more;
+    const wanted = load.hurry(more);
     await eventually(`${wanted} additions`, () => load.acknowledged >= wanted);
   }
 

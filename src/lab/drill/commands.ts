@@ -241,7 +241,7 @@ function nothingYet(
 
 async function stopEverything(app: App, dir: string, keep: boolean): Promise<void> {
   const sandbox = await openSandbox(dir).catch(() => undefined);
-  if (sandbox !== undefined) await stopSandbox(sandbox, { clock: app.clock, deleteData: false });
+  if (sandbox !== undefined) await stopSandbox(sandbox, { clock: app.clock, deleteData: !keep });
   if (keep) return;
   await rm(dir, { recursive: true, force: true });
   await rm(`${dir}.repository`, { recursive: true, force: true });

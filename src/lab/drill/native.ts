@@ -148,13 +148,16 @@ interface BackgroundLoad {
   isRunning(): boolean;
 }
 
+/** At full speed a client takes the processor from the recovery that is timed. */
+const PACE_MS = 50;
+
 /** A client that appends all through the disaster, and knows nothing of it. */
 function startLoad(scene: Scene, { clients }: Scenario): BackgroundLoad {
   const ending = new AbortController();
   const log = openLog(scene.access.connection, scene.logId, {
     mayReconfigure: clients !== 'only wait',
   });
-  const running = runLoad({ ...loadOptions(scene), log, signal: ending.signal });
+  const running = runLoad({ ...loadOptions(scene), log, pauseMs: PACE_MS, signal: ending.signal });
   let isRunning = true;
   // Its failure is told by `stop`; until then it must not be an unhandled one.
   const ended = () => {

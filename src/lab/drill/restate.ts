@@ -224,7 +224,7 @@ class Callers {
   constructor(scene: StartedScene) {
     const { ingress, app } = scene;
     this.#scene = scene;
-    this.load = new CallLoad({ ingress, clock: app.clock });
+    this.load = new CallLoad({ ingress, isPaced: true, clock: app.clock });
     // Also when the drill is interrupted: calls under way would go on while their cluster is taken down.
     app.signal.addEventListener('abort', () => this.#running?.ending.abort(), { once: true });
   }
@@ -243,7 +243,7 @@ class Callers {
   }
 
   async more(additions: number): Promise<void> {
-    const wanted = this.load.acknowledged + additions;
+    const wanted = this.load.hurry(additions);
     await this.#until(`${additions} more calls`, () => this.load.acknowledged >= wanted || undefined);
   }
 

@@ -17,6 +17,8 @@ interface LoadOptions {
   readonly entries?: number;
   readonly sizeBytes: number;
   readonly reconfigureEvery?: number;
+  /** Between two appends. */
+  readonly pauseMs?: number;
   readonly ackedFile: string;
   /** Told apart from the entries of other loads by this. */
   readonly loadId: string;
@@ -59,13 +61,14 @@ class Load {
   }
 
   async run(): Promise<LoadSummary> {
-    const { clock, reporter, logId, ackedFile } = this.#options;
+    const { clock, reporter, logId, ackedFile, pauseMs } = this.#options;
     const startedAt = clock.now();
     const stage = reporter.stage(`appending to log ${logId}`);
     for (let size = this.#nextBatch(); size > 0; size = this.#nextBatch()) {
       if (!(await this.#appendBatch(size))) break;
       stage.update(`${this.#acknowledged} acknowledged`);
       await this.#reconfigureIfDue();
+      if (pauseMs !== undefined) await clock.sleep(pauseMs);
     }
     stage.done(`${this.#acknowledged} of ${this.#given} acknowledged`);
     return {

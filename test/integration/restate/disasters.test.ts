@@ -85,7 +85,7 @@ test(`${DISASTERS} drawn disasters in a row on one cluster, with calls all along
     const told = `${turn}. ${name}, with ${backup} backup`;
     console.info(told);
     if (backup === 'a new') await sandbox.cli.must(0, 'backup');
-    await sandbox.until(sandbox.startLoad(), 50);
+    await sandbox.until(sandbox.startLoad({ isPaced: false }), 50);
     const isBlind = forgets === true && backup === 'no';
     // What is under way when all services are forgotten stays pinned to a deployment that nobody knows any more.
     if (isBlind) await sandbox.stopLoad();

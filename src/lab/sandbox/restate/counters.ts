@@ -18,6 +18,8 @@ interface CallLoadRequest {
   readonly additions?: number;
   /** What earlier loads were told: counted on from there. */
   readonly before?: Counters;
+  /** Callers pause between their calls unless they are hurried: at full speed they take the processor from what is being watched. */
+  readonly isPaced?: boolean;
   readonly clock: Clock;
 }
 
@@ -27,6 +29,7 @@ const WORKERS = 4;
 const CALL_MS = 15_000;
 const TIMEOUTS = { headersTimeout: CALL_MS, bodyTimeout: CALL_MS, connectTimeout: 1_000 };
 const PAUSE_MS = 100;
+const PACE_MS = 200;
 
 /** Calls counters through Restate's ingress, continuously, and remembers what each call was told. */
 export class CallLoad {
@@ -41,6 +44,7 @@ export class CallLoad {
   readonly #request: CallLoadRequest;
   #agent = new Agent(TIMEOUTS);
   #begun = 0;
+  #wanted = 0;
 
   constructor(request: CallLoadRequest) {
     this.#request = request;
@@ -57,12 +61,19 @@ export class CallLoad {
     }
   }
 
+  /** No pauses until so many more additions are acknowledged. Answers how many there are then. */
+  hurry(more: number): number {
+    this.#wanted = this.acknowledged + more;
+    return this.#wanted;
+  }
+
   async #work(worker: number, signal: AbortSignal): Promise<void> {
-    const { additions } = this.#request;
+    const { additions, isPaced, clock } = this.#request;
     for (let turn = worker; !signal.aborted && this.#begun < (additions ?? Infinity); turn += 1) {
       this.#begun += 1;
       const key = `c${(turn * 7 + worker) % COUNTERS}`;
       await this.#add(key, turn);
+      if (isPaced && this.acknowledged >= this.#wanted) await clock.sleep(PACE_MS);
     }
   }
 
