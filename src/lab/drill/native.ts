@@ -189,7 +189,7 @@ export function loadOptions({ app, access, logId }: Scene) {
 }
 
 /** What was acknowledged so far, in the order of the acknowledgements. */
-export async function acknowledged({ access, logId }: Scene): Promise<readonly AckedEntry[]> {
+async function acknowledged({ access, logId }: Scene): Promise<readonly AckedEntry[]> {
   const file = paths.acked(access.sandbox.dir);
   return parseAcked(await readFile(file, 'utf8'), file).get(logId) ?? [];
 }

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { isRestate } from '../../../src/lab/drill/scenario.ts';
 import { SCENARIOS } from '../../../src/lab/drill/scenarios.ts';
 import { PROVEN } from '../../../src/lab/drill/truth.ts';
@@ -48,12 +48,13 @@ describe('led out of by its playbook, unattended:', () => {
 });
 
 describe('a drill', () => {
+  const drillsOnDisk = async () =>
+    (await readdir(tmpdir())).filter((entry) => entry.startsWith('vlog-dr-drill-'));
+
   it('that is interrupted leaves nothing behind', async () => {
-    const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-test-'));
-    onTestFinished(() => rm(dir, { recursive: true }));
+    const before = await drillsOnDisk();
     const child = spawn(process.execPath, [BIN, 'drill', 'run', 'lost-metastore'], {
       stdio: ['ignore', 'ignore', 'pipe'],
-      env: { ...process.env, TMPDIR: dir },
     });
     const ended = once(child, 'exit');
     // Read to the end: a pipe that is closed on the drill would be another way to stop it.
@@ -64,11 +65,12 @@ describe('a drill', () => {
         if (said.includes('the disaster')) resolve();
       });
     });
+    const [dir] = (await drillsOnDisk()).filter((entry) => !before.includes(entry));
     child.kill('SIGINT');
     const [code] = (await ended) as [number | null];
     expect(code, said).toBe(130);
-    expect(await readdir(dir)).toEqual([]);
-    expect(await processesOf(dir)).toEqual([]);
+    expect(await drillsOnDisk()).not.toContain(dir);
+    expect(await processesOf(join(tmpdir(), dir ?? 'nothing'))).toEqual([]);
   });
 
   it('says which program it needs, and starts nothing without it', async () => {

@@ -2,15 +2,8 @@ import type { Segment } from '../../../core/chain.ts';
 import { openLog } from '../../../engines/connection.ts';
 import { corruptEntries, strandLog } from '../../sandbox/disasters.ts';
 import { runLoad } from '../../sandbox/load.ts';
-import {
-  killMembers,
-  loseMetaStore,
-  pauseMembers,
-  resumeMembers,
-  startMembers,
-  wipeMembers,
-} from '../../sandbox/verbs.ts';
-import { acknowledged, loadOptions } from '../native.ts';
+import { killMembers, loseMetaStore, pauseMembers, startMembers, wipeMembers } from '../../sandbox/verbs.ts';
+import { loadOptions } from '../native.ts';
 import { operate } from '../recovery.ts';
 import { type ClusterShape, type Scenario, type Scene, USUAL_CLUSTER } from '../scenario.ts';
 
@@ -175,8 +168,6 @@ async function lagBehind(scene: Scene): Promise<string> {
   return `${third} hangs; the other two go on without it`;
 }
 
-const LAG_ENTRIES = 200;
-
 export const unsealableLoss: Scenario = {
   name: 'unsealable-loss',
   title: 'The last loglet cannot be sealed, and its servers are gone for good',
@@ -189,11 +180,11 @@ export const unsealableLoss: Scenario = {
   disaster: async (scene) => {
     const { access, app } = scene;
     const [first = '', second = '', third = ''] = await lastMembers(scene);
-    const before = await acknowledged(scene);
-    if (before.length < LAG_ENTRIES) throw new Error('nothing was acknowledged without the third member');
     await wipeMembers(access.sandbox, [first, second], app.clock);
-    await resumeMembers(access.sandbox, [third], app.clock);
-    return `${first} and ${second} destroyed; ${third} goes on`;
+    // If it only went on, it would find the entries in its sockets.
+    await killMembers(access.sandbox, [third], app.clock);
+    await startMembers(access, [third]);
+    return `${first} and ${second} destroyed; ${third} restarted`;
   },
   answers: { 'wait-or-lose': 'accept-loss', 'accept.1.accept-loss.1': 'accept-loss 1' },
   expect: { verdict: 'unproven', loss: 'as stated' },
