@@ -95,7 +95,7 @@ describe('rebuild-metastore and apply', () => {
   it('apply a kept plan once, however often it is killed, and find it out of date afterwards', async () => {
     const kept = ['apply', sandbox.file('plan.json'), '--yes'];
     expect(await sandbox.run(kept, { killAtRecord: 6 })).toMatchObject({ signal: 'SIGKILL' });
-    expect((await run('doctor')).stdout).toMatch(/1 run was not finished.*`vlog-dr runs resume/s);
+    expect((await run('doctor')).stdout).toMatch(/1\s+run\s+was\s+not\s+finished.*`vlog-dr runs resume/s);
     const first = await run(...kept, '--json');
     expect(first.code, first.stderr).toBe(0);
     const done = validated<{ runId: string; steps: { step: string }[] }>('rebuild-metastore', first.stdout);
