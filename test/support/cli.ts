@@ -1,5 +1,5 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex, Readable, Writable } from 'node:stream';
@@ -86,6 +86,15 @@ export function startCli(args: readonly string[], options: CliOptions = {}): Run
     child.once('exit', () => resolve(false));
   });
   return { held, ended, goOn: () => void control.write('on') };
+}
+
+/** A `TMPDIR` for one command, so that a test can see what it leaves there. Which ports are taken stays known to all. */
+export async function ownTmpdir(): Promise<string> {
+  const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-tmp-'));
+  const ports = `vlog-dr-ports-${process.getuid?.() ?? 0}`;
+  await mkdir(join(tmpdir(), ports), { recursive: true });
+  await symlink(join(tmpdir(), ports), join(dir, ports));
+  return dir;
 }
 
 /** A sandbox of real processes for one test, and commands on it. */

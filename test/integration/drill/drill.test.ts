@@ -1,8 +1,7 @@
-import { mkdir, mkdtemp, readdir, readFile, rm, symlink } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { runCli } from '../../support/cli.ts';
+import { ownTmpdir, runCli } from '../../support/cli.ts';
 import { validated } from '../../support/inProcess.ts';
 
 interface Drill {
@@ -18,12 +17,8 @@ describe('lost-metastore', () => {
   let drill: Drill;
 
   beforeAll(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'vlog-dr-records-'));
+    directory = await ownTmpdir();
     const args = ['--seed', '3', '--report', directory, '--json'];
-    // Drills of other tests lie elsewhere; which ports are taken is known to all.
-    const ports = `vlog-dr-ports-${process.getuid?.() ?? 0}`;
-    await mkdir(join(tmpdir(), ports), { recursive: true });
-    await symlink(join(tmpdir(), ports), join(directory, ports));
     // Whoever drills has a cluster in production, too.
     const production = {
       VLOG_DR_CLUSTER: 'production',

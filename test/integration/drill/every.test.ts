@@ -1,13 +1,11 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdir, readFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { readdir, readFile, rm } from 'node:fs/promises';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { isRestate } from '../../../src/lab/drill/scenario.ts';
 import { SCENARIOS } from '../../../src/lab/drill/scenarios.ts';
 import { PROVEN } from '../../../src/lab/drill/truth.ts';
-import { runCli } from '../../support/cli.ts';
+import { ownTmpdir, runCli } from '../../support/cli.ts';
 import { runMain, validated } from '../../support/inProcess.ts';
 import { needs } from '../../support/programs.ts';
 
@@ -48,12 +46,13 @@ describe('led out of by its playbook, unattended:', () => {
 });
 
 describe('a drill', () => {
-  const drillsOnDisk = async () =>
-    (await readdir(tmpdir())).filter((entry) => entry.startsWith('vlog-dr-drill-'));
-
   it('that is interrupted leaves nothing behind', async () => {
-    const before = await drillsOnDisk();
+    const dir = await ownTmpdir();
+    onTestFinished(() => rm(dir, { recursive: true, force: true }));
+    const drillsOnDisk = async () =>
+      (await readdir(dir)).filter((entry) => entry.startsWith('vlog-dr-drill-'));
     const child = spawn(process.execPath, [BIN, 'drill', 'run', 'lost-metastore'], {
+      env: { ...process.env, TMPDIR: dir },
       stdio: ['ignore', 'ignore', 'pipe'],
     });
     const ended = once(child, 'exit');
@@ -65,12 +64,12 @@ describe('a drill', () => {
         if (said.includes('the disaster')) resolve();
       });
     });
-    const [dir] = (await drillsOnDisk()).filter((entry) => !before.includes(entry));
+    expect(await drillsOnDisk()).toHaveLength(1);
     child.kill('SIGINT');
     const [code] = (await ended) as [number | null];
     expect(code, said).toBe(130);
-    expect(await drillsOnDisk()).not.toContain(dir);
-    expect(await processesOf(join(tmpdir(), dir ?? 'nothing'))).toEqual([]);
+    expect(await drillsOnDisk()).toEqual([]);
+    expect(await processesOf(dir)).toEqual([]);
   });
 
   it('says which program it needs, and starts nothing without it', async () => {
