@@ -5,9 +5,9 @@ import { request } from 'undici';
 
 /**
  * What becomes of a request: answered; done and its answer lost; lost itself; or kept back until `release`, after its
- * sender was cut off.
+ * sender was cut off; or refused as at the end of an election.
  */
-export type Fate = 'answer' | 'loseAnswer' | 'loseRequest' | 'delay';
+export type Fate = 'answer' | 'loseAnswer' | 'loseRequest' | 'delay' | 'leaderChanged';
 
 /** Between a client and one member of etcd. */
 export class EtcdProxy {
@@ -54,6 +54,10 @@ export class EtcdProxy {
   async #handle(path: string, body: string, outgoing: ServerResponse): Promise<void> {
     const send = () => request(`${this.#target}${path}`, { method: 'POST', body });
     const fate = await this.fateOf(path, body);
+    if (fate === 'leaderChanged') {
+      outgoing.writeHead(503).end(JSON.stringify({ code: 14, message: 'etcdserver: leader changed' }));
+      return;
+    }
     if (fate === 'delay')
       this.#delayed.push(async () => {
         await (await send()).body.dump();

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { type Chain, identityOf } from '../../../src/core/chain.ts';
 import { logId } from '../../../src/core/ids.ts';
 import { EtcdMetaStore } from '../../../src/log/metastore/etcd/etcdMetaStore.ts';
@@ -38,6 +38,17 @@ describeWith('etcd', 'a compare-and-set whose answer is lost', () => {
 
   const move = (store: EtcdMetaStore, from: Chain, to: Chain) =>
     store.compareAndSet(LOG, identityOf(from), to);
+
+  test('a read that waited through a long election asks the new leader', async () => {
+    const { far, chains } = await clients();
+    onTestFinished(() => void vi.useRealTimers());
+    proxy.fateOf = () => {
+      vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 60_000 });
+      proxy.fateOf = () => 'answer';
+      return 'leaderChanged';
+    };
+    expect(await far.get(LOG)).toEqual(chains[0]);
+  });
 
   test('was done: it is found in the register', async () => {
     const { far, chains } = await clients();

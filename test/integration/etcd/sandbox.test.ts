@@ -36,7 +36,7 @@ describeWith('etcd', 'a sandbox whose MetaStore is an etcd', () => {
   });
 
   test('without one member it is degraded, and logs are still reconfigured', async () => {
-    await sandbox.must(0, 'sandbox', 'kill', 'm2');
+    await sandbox.killMember('m2');
     expect(await codes()).toContain('METASTORE_DEGRADED');
     await reconfigure(0);
     await sandbox.must(0, 'sandbox', 'start', 'm2');

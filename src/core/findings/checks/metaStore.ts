@@ -3,7 +3,12 @@ import type { Check, Finding } from '../finding.ts';
 import { outdated } from '../outdated.ts';
 import type { Situation } from '../situation.ts';
 
-const metaStoreDegraded: Check = ({ metaStore }) => {
+const metaStoreDegraded: Check = ({ metaStore, observation }) => {
+  if (metaStore.health === 'lost' && observation.registerReadable) {
+    const message =
+      'The MetaStore answered one read and failed another. It may be electing a leader: run `vlog-dr assess` again.';
+    return [{ code: 'METASTORE_DEGRADED', message }];
+  }
   const gone = metaStore.members
     .filter((member) => member.state === 'unreachable')
     .map((member) => member.id);

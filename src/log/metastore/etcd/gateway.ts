@@ -54,7 +54,7 @@ export class EtcdGateway {
    * leader are electing one, and are asked again for as long as one request may take: an election is no disaster.
    */
   async read<Request, Reply>(call: Call<Request, Reply>, request: NoInfer<Request>): Promise<Reply> {
-    const deadline = Date.now() + this.#options.requestTimeoutMs;
+    let deadline: number | undefined;
     for (;;) {
       try {
         return await this.#failOver(
@@ -63,6 +63,8 @@ export class EtcdGateway {
         );
       } catch (error) {
         const isElecting = error instanceof EtcdError && error.reason === 'noLeader';
+        // From the first such answer: etcd holds a read back during an election, and refuses it when the new leader is there.
+        deadline ??= Date.now() + this.#options.requestTimeoutMs;
         if (!isElecting || Date.now() >= deadline) throw error;
       }
       await sleep(ELECTION_PAUSE_MS);

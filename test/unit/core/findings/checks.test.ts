@@ -183,6 +183,11 @@ describe('the MetaStore', () => {
     expect(wrong(healthyWorld(), { metaStore })).toEqual(['METASTORE_DEGRADED']);
   });
 
+  test('that answered one read and failed another is not called healthy', () => {
+    const metaStore = { kind: 'etcd', health: 'lost' as const, members: [] };
+    expect(wrong(healthyWorld(), { metaStore })).toEqual(['METASTORE_DEGRADED']);
+  });
+
   test('with little room, or none, is said to fill, and how to make room', () => {
     const said = (kind: string, room: 'little' | 'none') => {
       const members = [{ id: 'm1', endpoint: 'a', state: 'ok' as const, room }];
