@@ -40,10 +40,10 @@ export function parseCommandLine(
   argv: readonly string[],
   about: { readonly version: string; readonly columns: number },
 ): ParsedCommandLine {
-  // No shell passes one on, and no path may hold one.
-  if (argv.some((word) => word.includes('\0')))
+  // No shell passes one on, and no path or URL may hold one.
+  if (argv.some((word) => word.includes('\0') || /\p{Surrogate}/u.test(word)))
     throw new DrError('E_USAGE', {
-      message: 'A word of the command line holds a NUL character. Nothing was done.',
+      message: 'A word of the command line holds a NUL or half a character. Nothing was done.',
     });
   if (argv.length === 0) return { printed: table.start };
   let printed = '';

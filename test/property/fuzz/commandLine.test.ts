@@ -100,6 +100,7 @@ const HELD_BACK = [
   '--when-left-alone',
   '--config',
   '--html',
+  '--out',
   '--plan-out',
   '--state-dir',
   '--chain-cache',
@@ -121,6 +122,11 @@ test('every command line is understood or refused as one', async () => {
     }),
     { numRuns: 800 },
   );
+});
+
+test.each(['\0', '\ud800'])('a word that no path or URL can hold is refused: %j', (log) => {
+  const argv = ['backups', 'verify', '--log', log];
+  expect(() => parseCommandLine(COMMAND_TABLE, argv, { version: '0', columns: 80 })).toThrow(DrError);
 });
 
 /** Those that start nothing on this machine. */
