@@ -30,17 +30,15 @@ test('every version of every register that stands for a poll interval is backed 
       await sandbox.cli.must(0, 'sandbox', 'kill', 'n3');
       await sandbox.cli.must(0, 'sandbox', 'start', 'n3');
     }
-    // Longer than is asked: what this test sees of it is a little less.
-    await realClock.sleep(turn % 6 === 0 ? STAYED_MS + 1_000 : 100);
+    if (turn % 6 === 0) await truth.chainsStay();
   }
   // What stands now has to be there too.
-  await realClock.sleep(STAYED_MS);
+  await truth.chainsStay();
   truth.end();
   await looking;
   const seen = await follower.stop();
   const missing = truth.stayed().filter((one) => !seen.has(one));
   expect(missing).toEqual([]);
-  expect(truth.stayed().filter((one) => one.startsWith('bifrost_config')).length).toBeGreaterThan(4);
   expect(follower.failures).toEqual([]);
 });
 
@@ -90,6 +88,7 @@ class Follower {
 /** Versions of all registers as this test itself sees them, with how long each stood. */
 class Truth {
   readonly #stood = new Map<string, { readonly since: number; until: number }>();
+  #awaited = 0;
   #isOver = false;
 
   async watch({ cluster }: RestateSandbox): Promise<void> {
@@ -107,6 +106,13 @@ class Truth {
       }
       await realClock.sleep(50);
     }
+  }
+
+  /** Waits until one more version of the chains has stood long enough to be owed. */
+  async chainsStay(): Promise<void> {
+    const count = () => this.stayed().filter((one) => one.startsWith('bifrost_config')).length;
+    this.#awaited += 1;
+    await expect.poll(count).toBeGreaterThanOrEqual(this.#awaited);
   }
 
   end(): void {
