@@ -227,14 +227,24 @@ export class RestateSandbox {
   }
 
   /** What the nodes said since they were started: a panic is not to be overlooked. */
-  async panics(): Promise<string[]> {
+  panics(): Promise<string[]> {
+    return this.said(/panicked|PANIC/);
+  }
+
+  /** The last lines of each node that match. */
+  async said(pattern: RegExp): Promise<string[]> {
     const nodes = [...this.state.logServers, ...this.state.metaStore.members];
     const files = nodes.flatMap(({ id }) => [
       this.cli.file('output', `${id}.txt`),
       this.cli.file('run', `${id}.output.txt`),
     ]);
     const texts = await Promise.all(files.map((file) => readFile(file, 'utf8').catch(() => '')));
-    return texts.flatMap((text) => text.split('\n').filter((line) => /panicked|PANIC/.test(line)));
+    return texts.flatMap((text) =>
+      text
+        .split('\n')
+        .filter((line) => pattern.test(line))
+        .slice(-40),
+    );
   }
 
   /** Deletes the nodes' parts of the built-in store under their feet: they go on with what they have in memory. */

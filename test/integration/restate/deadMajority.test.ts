@@ -1,4 +1,5 @@
 import { rm, writeFile } from 'node:fs/promises';
+import { inspect } from 'node:util';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type CounterVerdict, readCounter } from '../../../src/lab/sandbox/restate/counters.ts';
 import { needs } from '../../support/programs.ts';
@@ -99,7 +100,14 @@ async function backToTwoCopies(dead: readonly string[], counters: readonly Count
     '--yes',
     '--no-input',
   );
-  expect(await sandbox.cli.json(0, 'repair'), led.stdout + led.stderr).toMatchObject({
+  // On a loaded machine a partition has stayed with one copy. Only the nodes can tell why.
+  const why = [
+    led.stdout,
+    led.stderr,
+    inspect(await sandbox.cluster.replicas()),
+    ...(await sandbox.said(/\S/)),
+  ];
+  expect(await sandbox.cli.json(0, 'repair'), why.join('\n')).toMatchObject({
     decision: 'nothing to do',
   });
   await sandbox.cli.must(0, 'sandbox', 'kill', 'n1');
