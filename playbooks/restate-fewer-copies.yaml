@@ -25,7 +25,7 @@ steps:
     id: nodes
     phase: activation
     title: New nodes in the place of the lost ones
-    why: Copies need nodes to lie on. A new one joins by itself, and takes part in nothing until the next step.
+    why: Copies need nodes to lie on. A new one joins by itself, and the next step gives it its copies.
     question: Have new nodes been started, each with a new name and an empty directory?
     options:
       - id: started
@@ -48,7 +48,7 @@ steps:
     needs: { metaStore: [ok, degraded], not: { finding: [LOGLET_UNSEALABLE, WRONG_CLUSTER] } }
     verify: { writable: true, not: { finding: SEGMENT_UNDER_REPLICATED } }
     ifItFails: Nothing is lost by it. The cluster goes on with the copies that it has.
-    undo: Nothing to undo, it only adds copies.
+    undo: Not possible. It adds copies, and trims records that the snapshots have made needless.
   - do: run
     id: backup
     phase: reconstitution

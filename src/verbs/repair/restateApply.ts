@@ -2,11 +2,11 @@ import type { Journal } from '../../cli/runs/journal.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
-import { NODES } from '../../core/restate/values.ts';
+import { CHAINS, type Chains, NODES } from '../../core/restate/values.ts';
 import type { ExtendRequest } from '../../engines/restate/Cluster.ts';
 import { mustTakeChains } from '../../engines/restate/extend.ts';
 import { decodeNodes } from '../../engines/restate/format/decode.ts';
-import { patchNodes } from '../../engines/restate/format/encode.ts';
+import { patchChains, patchNodes } from '../../engines/restate/format/encode.ts';
 import { formatReplication } from '../../engines/restate/format/flexbuffers.ts';
 import { decodeSet } from '../../engines/restate/look.ts';
 import { type RestateParts, storeKindOf } from '../../engines/restate/observe.ts';
@@ -23,6 +23,7 @@ import {
   smallerSegments,
   type ThinLog,
   thinLogs,
+  withoutThin,
 } from './restatePlan.ts';
 
 /** Nodes tell some things together, and one that is busy, or has just died, can cost the whole answer. */
@@ -146,24 +147,44 @@ async function takeOut(input: Input): Promise<void> {
  * it begins again with a snapshot once these are trimmed.
  */
 async function awaitCopies({ plan, parts, clock }: Input): Promise<readonly CopiesResult[]> {
+  const { cluster } = parts;
   const deadline = clock.now() + COPIES_MS;
-  for (let refused = 0; ; ) {
+  const trims = new Map<number, number>();
+  for (;;) {
     const situation = await lookAtCopies(parts);
     const copies = plan.partitions.map((id) => copiesOf(situation, id, plan.replication));
     const thin = plan.snapshots ? thinLogs(situation) : [];
     const isWhole = copies.every((one) => one.isWhole);
-    if ((isWhole && (thin.length === 0 || refused === TRIMS)) || clock.now() > deadline) return copies;
+    if ((isWhole && thin.length === 0) || clock.now() > deadline) return copies;
     await extend(parts, smallerSegments(situation, plan.replication)).catch(passPortErrors);
-    for (const log of thin) await trim(parts, log).catch(passPortErrors);
-    if (isWhole) refused += 1;
+    const refused = thin.filter(({ logId }) => (trims.get(logId) ?? 0) >= TRIMS);
+    await dropFromChains(parts, situation.chains, refused).catch(passPortErrors);
+    for (const { logId, end, archived } of thin) {
+      const isKept = archived + 1n >= end;
+      if (isKept) trims.set(logId, (trims.get(logId) ?? 0) + 1);
+      await (isKept ? cluster.trim(logId, archived) : cluster.snapshotPartition(logId)).catch(passPortErrors);
+    }
     await clock.sleep(thin.length > 0 ? TRIM_AGAIN_MS : LOOK_AGAIN_MS);
   }
 }
 
-/** Where too few log-servers of a segment are left it stays in the chain: what they can trim is enough for readers. */
-async function trim({ cluster }: RestateParts, { logId, end, archived }: ThinLog): Promise<void> {
-  if (archived + 1n < end) await cluster.snapshotPartition(logId);
-  else await cluster.trim(logId, archived);
+/**
+ * Restate's trim ends at the first segment that has too few log-servers left, every time, and never reaches those behind it.
+ * So its last step is done for it: readers take what is below the first segment for trimmed.
+ */
+async function dropFromChains(
+  { cluster }: RestateParts,
+  seen: Chains,
+  thin: readonly ThinLog[],
+): Promise<void> {
+  const shorter = withoutThin(seen, thin);
+  if (shorter.size === 0) return;
+  await mustTakeChains(cluster);
+  const current = await cluster.registers.get(CHAINS);
+  if (current?.version !== seen.version) return;
+  const version = current.version + 1;
+  const bytes = patchChains(current.bytes, version, shorter);
+  await cluster.registers.compareAndSet(CHAINS, current.version, { version, bytes });
 }
 
 async function extend({ cluster }: RestateParts, requests: readonly ExtendRequest[]): Promise<void> {

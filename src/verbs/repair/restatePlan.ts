@@ -176,6 +176,17 @@ export function thinLogs({ chains, nodes, replicas }: CopiesSituation): ThinLog[
   });
 }
 
+/** The chains of these logs without their thin segments. A log whose snapshot lacks a record of them keeps them. */
+export function withoutThin({ logs }: Chains, thin: readonly ThinLog[]): Map<number, Segment[]> {
+  return new Map(
+    thin.flatMap(({ logId, end, archived }) => {
+      const kept = (logs.get(logId) ?? []).filter(({ base }) => base >= end);
+      // A new segment is made like the last loglet: a seal alone is no chain.
+      return archived + 1n >= end && kept.some(isReplicated) ? [[logId, kept]] : [];
+    }),
+  );
+}
+
 /** Restate never moves a log to fewer nodes: where none took the place of one that was given up, it stays in the last segment. */
 export function smallerSegments(
   { chains, nodes, answering }: CopiesSituation,

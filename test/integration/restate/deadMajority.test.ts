@@ -48,8 +48,16 @@ test('with the store down nothing is sealed, and calls go on', async () => {
 });
 
 test('two of three nodes gone with their disks: one plan for all logs, and every partition takes calls again', async () => {
-  await sandbox.until(sandbox.startLoad(), 200);
-  await sandbox.stopLoad();
+  // The survivor misses records, and not in the first segment: a new node stops there, where Restate's own trim never gets.
+  for (const log of LOGS) await sandbox.reconfigure(Number(log));
+  await sandbox.cli.must(0, 'sandbox', 'kill', 'n1');
+  const load = sandbox.startLoad();
+  await sandbox.until(load, 100);
+  await sandbox.cli.must(0, 'sandbox', 'start', 'n1');
+  await sandbox.answers(3);
+  await sandbox.settled();
+  await sandbox.until(load, 100);
+  await sandbox.applied();
   const dead = ['n2', 'n3'];
   const partitionOf = await sandbox.partitionsOfCounters();
   const left = (await sandbox.idsByName()).get('n1');
@@ -100,7 +108,7 @@ async function backToTwoCopies(dead: readonly string[], counters: readonly Count
     '--yes',
     '--no-input',
   );
-  // On a loaded machine a partition has stayed with one copy. Only the nodes can tell why.
+  // Only the nodes can tell why a partition stays with one copy.
   const why = [
     led.stdout,
     led.stderr,
@@ -110,6 +118,10 @@ async function backToTwoCopies(dead: readonly string[], counters: readonly Count
   expect(await sandbox.cli.json(0, 'repair'), why.join('\n')).toMatchObject({
     decision: 'nothing to do',
   });
+  // A segment that is left of the lost nodes would stop every later trim of Restate's.
+  const [ids, { logs }] = await Promise.all([sandbox.idsByName(), sandbox.chains()]);
+  const members = [...logs.values()].flat().flatMap((one) => (one.kind === 'replicated' ? one.nodeset : []));
+  for (const name of dead) expect(members, name).not.toContain(ids.get(name));
   await sandbox.cli.must(0, 'sandbox', 'kill', 'n1');
   const ingress = sandbox.ingress.slice(1);
   const values = counters.map(({ key }) => readCounter(ingress, key));

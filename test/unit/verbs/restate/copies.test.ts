@@ -5,6 +5,7 @@ import {
   planCopies,
   smallerSegments,
   thinLogs,
+  withoutThin,
 } from '../../../../src/verbs/repair/restatePlan.ts';
 import { node, segment } from '../../../support/restate/evidence.ts';
 
@@ -102,6 +103,14 @@ describe('a Restate cluster that lost copies', () => {
       { logId: 0, end: 40n, archived: 41n },
     ]);
     expect(thinLogs({ ...afterLostMajority([4]), nodes: [1, 2, 3, 4].map((id) => node(id)) })).toEqual([]);
+  });
+
+  it('drops segments from a chain only if the snapshot has all their records, and a loglet is left', () => {
+    const left = (archived: bigint, last?: Partial<Segment>) =>
+      withoutThin(afterLostMajority([4], last).chains, [{ logId: 0, end: 40n, archived }]).get(0);
+    expect(left(39n)).toMatchObject([{ base: 40n }]);
+    expect(left(38n)).toBeUndefined();
+    expect(left(39n, { kind: 'sealed' })).toBeUndefined();
   });
 
   it('has nothing to do once every copy is there', () => {
