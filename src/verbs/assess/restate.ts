@@ -19,6 +19,7 @@ import { nodeIdAt } from '../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../core/restate/sets.ts';
 import {
   CHAINS,
+  type Chains,
   type ClusterNode,
   EPOCH_PREFIX,
   type Problem,
@@ -62,11 +63,12 @@ function callSealed({ cluster }: RestateParts, { findings }: Assessment): void {
     if (code === 'LOG_STUCK_SEALED') cluster.answers(Number(logId)).catch(() => undefined);
 }
 
-/** A log between two segments, or nodes too slow to tell of one: all its members are there. */
+/** A log between two segments, a node that catches up, or nodes too slow to tell of a log whose members are all there. */
 function mayPass({ code, servers }: Assessment['findings'][number]): boolean {
   return (
     code === 'LOG_STUCK_SEALED' ||
     code === 'METASTORE_STALE' ||
+    (code === 'SEGMENT_UNDER_REPLICATED' && servers !== undefined) ||
     (code === 'LOG_NOT_WRITABLE' && servers?.length === 0)
   );
 }
@@ -102,6 +104,7 @@ async function lookOnce(parts: RestateParts, clock: Clock): Promise<Assessment> 
     problems: [...rebuilt.problems.map(({ message }) => message), ...observation.damaged],
     appliedSchema: Math.max(0, ...(evidence.replicas ?? []).map(({ schemaVersion = 0 }) => schemaVersion)),
     isWithheld: chains?.isWithheld === true,
+    waiting: waitingCopies(observation, rebuilt, chains),
     copies: {
       now: copiesIn(chains?.defaultReplication ?? {}),
       before: chains === undefined ? 0 : copiesIn(mostCopies(chains)),
@@ -221,6 +224,18 @@ function partitionsOf(
       ...(answer?.detail !== undefined && { detail: answer.detail }),
       archivedLsn: archived.length === 0 ? null : archived.reduce((a, b) => (a > b ? a : b)).toString(),
     };
+  });
+}
+
+/** Copies whose next record is in a segment of a lost node, or in one that has left the chain. */
+function waitingCopies({ evidence }: RestateObservation, { nodes }: RebuiltSet, chains: Chains | undefined) {
+  const byId = new Map(nodes.map((node) => [node.id, node]));
+  const isLost = (id: number) => byId.get(id)?.storageState === 'disabled';
+  return (evidence.replicas ?? []).flatMap(({ partitionId, node, replay, appliedLsn }) => {
+    const next = chains?.logs.get(partitionId)?.findLast(({ base }) => base <= appliedLsn + 1n);
+    const mayBeGone = next === undefined || (next.kind === 'replicated' && next.nodeset.some(isLost));
+    if (replay !== 'catching_up' || !mayBeGone) return [];
+    return { partitionId, node: byId.get(node.id)?.name ?? serverIdOf(node.id) };
   });
 }
 

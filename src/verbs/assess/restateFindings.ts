@@ -22,6 +22,8 @@ type Facts = Pick<Assessment, 'metaStore' | 'logServers' | 'logs'> & {
   readonly isWithheld: boolean;
   /** Copies of what is new, and of what was written before nodes were given up. */
   readonly copies: { readonly now: number; readonly before: number };
+  /** Copies of partitions that have yet to read records of which a lost node may have had the last copy. */
+  readonly waiting: readonly { readonly partitionId: number; readonly node: string }[];
 };
 
 /** Without `playbook` or `next` there is none: those of the catalogue are for native clusters. */
@@ -200,18 +202,24 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
       };
     }),
 
-  SEGMENT_UNDER_REPLICATED: ({ copies: { now, before }, logServers, isWithheld }) => {
+  SEGMENT_UNDER_REPLICATED: ({ copies: { now, before }, logServers, isWithheld, waiting }) => {
     const lost = logServers.filter(({ node }) => node?.storage === 'disabled').map(({ id }) => id);
-    if (isWithheld || lost.length === 0 || now >= before) return undefined;
+    if (isWithheld || lost.length === 0) return undefined;
+    const advice = { playbook: 'restate-fewer-copies', next: 'vlog-dr repair' };
+    if (now >= before)
+      return waiting.map(({ partitionId, node }) => ({
+        ...advice,
+        servers: [node],
+        message: `The copy of partition ${partitionId} on ${node} has not caught up: it needs records that may have gone with ${listed(lost)}. The command lets it begin with a snapshot. Before Restate 1.7.3, restart ${node} afterwards.`,
+      }));
     const taking = logServers.filter(({ state, node }) => state === 'ok' && node?.storage === 'read-write');
     const then =
       taking.length < before
         ? 'Start new nodes, with new names and empty directories. Then the command makes the copies.'
         : 'There are nodes enough for them: the command makes the copies.';
     return {
-      playbook: 'restate-fewer-copies',
+      ...advice,
       message: `Since the cluster goes on without ${listed(lost)}, what is new has ${now} ${now === 1 ? 'copy' : 'copies'}, not ${before}. ${then}`,
-      next: 'vlog-dr repair',
     };
   },
 

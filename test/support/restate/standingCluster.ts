@@ -19,19 +19,21 @@ export interface Standing {
   readonly room?: 'little' | 'none';
   /** What new segments are to have. */
   readonly replication?: Replication;
+  /** A node that was given up. */
+  readonly lost?: number;
 }
 
 const IDS = [1, 2, 3];
 const addressOf = (id: number) => `http://n${id}/`;
 
 /** Registers of a cluster of three with one log of one loglet. */
-export function registersOfThree(replication: Replication = REPLICATION): RegisterSet {
+export function registersOfThree(replication: Replication = REPLICATION, lost?: number): RegisterSet {
   const nodes = {
     version: 7,
     clusterName: 'lab',
     fingerprint: FINGERPRINT,
     features: [],
-    nodes: IDS.map((id) => node(id)),
+    nodes: IDS.map((id) => (id === lost ? { ...node(id), storageState: 'disabled' as const } : node(id))),
   };
   const chains = { version: 7, logs: new Map([[0, [segment(0, 0, 1n)]]]), defaultReplication: replication };
   return new Map([
@@ -48,8 +50,9 @@ export function standingCluster({
   store = 'serves',
   room,
   replication,
+  lost,
 }: Standing): RestateCluster {
-  const registers = registersOfThree(replication);
+  const registers = registersOfThree(replication, lost);
   const gone = (subject: string) => new PortError('unavailable', { subject, message: 'connection refused' });
   const evidenceOf = (id: number): NodeEvidence => ({
     address: addressOf(id),

@@ -51,6 +51,21 @@ describe('assess, of a Restate cluster', () => {
     expect(findings).toContainEqual(expect.objectContaining(untold));
   });
 
+  test.each([
+    ['stays before records of a lost node: a finding', { lost: 3 }, Infinity, ['vlog-dr repair']],
+    ['gets past them in a moment: none', { lost: 3 }, 1_000, []],
+    ['is slow where no node was lost: none', {}, Infinity, []],
+  ])('a copy of a partition that %s', async (_, standing, caughtUpAfter, advice) => {
+    const clock = new VirtualClock();
+    const caughtUpAt = clock.now() + caughtUpAfter;
+    const copy = { partitionId: 0, node: { id: 2, generation: 1 }, leads: false, appliedLsn: 4n };
+    const replicas = async () => [{ ...copy, replay: clock.now() < caughtUpAt ? 'catching_up' : 'active' }];
+    const cluster = { ...standingCluster({ held: HELD, tail: 10n, ...standing }), replicas };
+    const { findings } = await assessRestate({ name: 'lab', cluster, hands }, clock);
+    const short = findings.filter(({ code }) => code === 'SEGMENT_UNDER_REPLICATED');
+    expect(short.map(({ next }) => next)).toEqual(advice);
+  });
+
   test('the store is lost: that comes first, and who remembers what it held', async () => {
     const { codes, logServers } = await assess({ store: 'lost' });
     expect(codes[0]).toBe('METASTORE_LOST');
