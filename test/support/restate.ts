@@ -188,14 +188,18 @@ export class RestateSandbox {
   async partitionsOfCounters(): Promise<ReadonlyMap<string, number>> {
     const [{ adminPort } = { adminPort: 0 }] = this.state.restate?.nodes ?? [];
     const query = 'SELECT DISTINCT target_service_key, partition_key FROM sys_invocation_status';
-    const response = await fetch(`http://127.0.0.1:${adminPort}/query`, {
-      method: 'POST',
-      headers: { 'content-type': 'application/json', accept: 'application/json' },
-      body: JSON.stringify({ query }),
+    let rows: readonly { target_service_key: string; partition_key: number }[] = [];
+    // A node that was just restarted may not answer queries yet.
+    await eventually('the calls of all partitions', async () => {
+      const response = await fetch(`http://127.0.0.1:${adminPort}/query`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json', accept: 'application/json' },
+        body: JSON.stringify({ query }),
+      }).catch(() => undefined);
+      const answer = (await response?.json().catch(() => undefined)) as { rows?: typeof rows } | undefined;
+      rows = answer?.rows ?? [];
+      return rows.length > 0;
     });
-    const { rows } = (await response.json()) as {
-      rows: readonly { target_service_key: string; partition_key: number }[];
-    };
     // Equal ranges of 64 bits: what a double leaves out of a key does not matter.
     const size = 2 ** 64 / this.state.logs.length;
     return new Map(rows.map((row) => [row.target_service_key, Math.floor(row.partition_key / size)]));
