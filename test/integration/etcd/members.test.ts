@@ -62,7 +62,7 @@ describeWith('etcd', 'an etcd of three members', () => {
   }, 60_000);
 
   test('the leader is killed: what was begun ends, and the history misses nothing', async () => {
-    const store = etcd.store({ prefix: '/leader', requestTimeoutMs: 1_500 });
+    const store = etcd.store({ prefix: '/leader' });
     const chains = chainVersions(aChain(), 5);
     await store.compareAndSet(LOG, undefined, chains[0] as Chain);
     let killed = '';
@@ -87,7 +87,7 @@ describeWith('etcd', 'an etcd of three members', () => {
     const follower = (await leader()) === 'm1' ? 'm2' : 'm1';
     const others = etcd.endpoints.filter((endpoint) => endpoint !== etcd.endpointOf(follower));
     const endpoints = [etcd.endpointOf(follower), ...others];
-    const store = etcd.store({ prefix: '/hangs', endpoints, requestTimeoutMs: 1_000 });
+    const store = etcd.store({ prefix: '/hangs', endpoints });
     etcd.signal(follower, 'SIGSTOP');
     try {
       expect(await store.get(LOG)).toEqual(aChain());
@@ -167,7 +167,7 @@ describeWith('etcd', 'an etcd of three members', () => {
   });
 
   test('without a majority nothing is concluded, and nothing hangs', async () => {
-    const store = etcd.store({ prefix: '/alone', requestTimeoutMs: 1_000 });
+    const store = etcd.store({ prefix: '/alone' });
     await store.compareAndSet(LOG, undefined, aChain());
     await etcd.kill('m2', 'm3');
     const down = { failure: 'unavailable' };
@@ -190,7 +190,7 @@ test('the address of a server that is no etcd is told from one that is down', as
   await once(server, 'listening');
   const { port } = server.address() as { port: number };
   const endpoints = [`http://127.0.0.1:${port}`];
-  const store = new EtcdMetaStore({ endpoints, prefix: '/x', requestTimeoutMs: 500 });
+  const store = new EtcdMetaStore({ endpoints, prefix: '/x', requestTimeoutMs: 60_000 });
   await expect(store.get(LOG)).rejects.toMatchObject({
     isTransient: false,
     message: expect.stringContaining('no etcd of version 3.4 or later'),

@@ -1,12 +1,13 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { toJson } from '../../../src/core/codec/common.ts';
 import { isPortError, type PortFailure } from '../../../src/core/errors.ts';
 import { logletId, serverId, storeId } from '../../../src/core/ids.ts';
 import { HttpLogServer } from '../../../src/log/http/httpLogServer.ts';
 import { encodeFrame } from '../../../src/log/wire/frames.ts';
 import { all, CLUSTER, entries, GENERATION, random } from '../../contract/logServerWorld.ts';
+import { holdTimeOuts, LONG_MS } from '../../support/timeOuts.ts';
 
 const opened: (() => Promise<void>)[] = [];
 afterEach(async () => {
@@ -19,7 +20,7 @@ async function clientOf(speak: (socket: Socket) => void, options = {}): Promise<
   const server: Server = createServer((socket) => {
     sockets.add(socket);
     socket.on('error', () => undefined);
-    socket.once('data', () => speak(socket));
+    socket.on('data', () => speak(socket));
   });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -39,8 +40,8 @@ function connect(
   const client = new HttpLogServer({
     serverId: serverId('s1'),
     url,
-    requestTimeoutMs: 300,
-    appendTimeoutMs: 300,
+    requestTimeoutMs: LONG_MS,
+    appendTimeoutMs: LONG_MS,
     waitOnce,
   });
   opened.push(async () => {
@@ -57,6 +58,21 @@ const answer =
     socket.write(`HTTP/1.1 ${status}\r\ncontent-type: application/json\r\ncontent-length: ${size}\r\n\r\n`);
     socket.write(body);
   };
+
+/** A client whose server answers only when the test does. */
+async function unanswered(options = {}) {
+  const asked: Socket[] = [];
+  const timeOuts = holdTimeOuts();
+  const client = await clientOf((socket) => asked.push(socket), options);
+  /** The call reaches the server, and its time runs out. */
+  const timedOut = async (call: Promise<unknown>) => {
+    const before = asked.length;
+    await Promise.race([call, vi.waitUntil(() => asked.length > before, 60_000)]);
+    timeOuts.runOut();
+    return await call;
+  };
+  return { client, asked, timeOuts, timedOut };
+}
 
 const failing = (...failures: PortFailure[]) =>
   expect.toSatisfy((error: unknown) => isPortError(error, ...failures));
@@ -93,52 +109,46 @@ test('what is cut off because its client disconnects had reached the server: its
 });
 
 test('a server that does not answer in time: a read failed, the outcome of a change is unknown', async () => {
-  const client = await clientOf(() => undefined);
-  await expect(client.status()).rejects.toEqual(failing('unavailable'));
-  await expect(client.adopt(GENERATION)).rejects.toEqual(failing('outcomeUnknown'));
-  await expect(client.append(ID, [new Uint8Array(1)])).rejects.toEqual(failing('outcomeUnknown'));
+  const { client, timedOut } = await unanswered();
+  await expect(timedOut(client.status())).rejects.toEqual(failing('unavailable'));
+  await expect(timedOut(client.adopt(GENERATION))).rejects.toEqual(failing('outcomeUnknown'));
+  await expect(timedOut(client.append(ID, [new Uint8Array(1)]))).rejects.toEqual(failing('outcomeUnknown'));
 });
 
 test('a silent server is waited for once, and asked again as soon as it answers', async () => {
-  let asked = 0;
-  const held: Socket[] = [];
-  const client = await clientOf(
-    (socket) => {
-      asked += 1;
-      held.push(socket);
-    },
-    { waitOnce: true },
-  );
-  await expect(client.adopt(GENERATION)).rejects.toEqual(failing('outcomeUnknown'));
-  expect(asked).toBe(1);
+  const { client, asked, timeOuts, timedOut } = await unanswered({ waitOnce: true });
+  await expect(timedOut(client.adopt(GENERATION))).rejects.toEqual(failing('outcomeUnknown'));
   // The second call is not sent, so it certainly did nothing; a probe goes out in its place.
   await expect(client.adopt(GENERATION)).rejects.toEqual(failing('unavailable'));
-  await expect.poll(() => asked).toBe(2);
-  answer('{}')(held[1] as Socket);
-  await expect.poll(() => client.adopt(GENERATION).catch(() => asked)).toBeGreaterThan(2);
+  await expect.poll(() => asked).toHaveLength(2);
+  answer('{}')(asked[1] as Socket);
+  await expect.poll(timeOuts.count).toBe(0);
+  await expect(timedOut(client.adopt(GENERATION))).rejects.toEqual(failing('outcomeUnknown'));
 });
 
 test('however many are asked at once, a call has its whole time from when it can be sent', async () => {
-  const busy = (socket: Socket) => {
-    const refuse = () => setTimeout(() => answer('{}', '503 Busy')(socket), 60);
-    socket.on('data', refuse);
-    refuse();
-  };
-  const client = await clientOf(busy, { waitOnce: true });
-  const asked = Array.from({ length: 400 }, () => client.adopt(GENERATION).catch(String));
-  expect([...new Set(await Promise.all(asked))]).toEqual([expect.stringContaining('answered 503')]);
+  const { client, asked, timeOuts } = await unanswered();
+  const calls = Array.from({ length: 400 }, () => client.adopt(GENERATION).catch(String));
+  for (let left = calls.length; left > 0; ) {
+    // Time runs only for those that have reached the server.
+    await expect.poll(() => asked.length > 0 && timeOuts.count() - asked.length).toBe(0);
+    left -= asked.length;
+    for (const socket of asked.splice(0)) answer('{}', '503 Busy')(socket);
+  }
+  expect([...new Set(await Promise.all(calls))]).toEqual([expect.stringContaining('answered 503')]);
 });
 
 test('a server that answers others meanwhile is busy, not silent: the next call is sent', async () => {
-  const asked: Socket[] = [];
-  const client = await clientOf((socket) => asked.push(socket), { waitOnce: true });
+  const { client, asked, timeOuts, timedOut } = await unanswered({ waitOnce: true });
   const late = client.adopt(GENERATION);
+  await expect.poll(() => asked).toHaveLength(1);
   const other = client.pledge(GENERATION).catch(() => undefined);
   await expect.poll(() => asked).toHaveLength(2);
   answer('{}')(asked[1] as Socket);
   await other;
+  timeOuts.runOut();
   await expect(late).rejects.toEqual(failing('outcomeUnknown'));
-  await expect(client.adopt(GENERATION)).rejects.toEqual(failing('outcomeUnknown'));
+  await expect(timedOut(client.adopt(GENERATION))).rejects.toEqual(failing('outcomeUnknown'));
 });
 
 test('what is no LogServer is not taken for one', async () => {

@@ -10,6 +10,7 @@ import { aChain, chainVersions } from '../../support/chains.ts';
 import { describeWith } from '../../support/programs.ts';
 import { type S3, startS3 } from '../../support/s3/s3.ts';
 import { collect, fixedParts } from '../../support/snapshots.ts';
+import { holdTimeOuts, LONG_MS } from '../../support/timeOuts.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
@@ -180,26 +181,30 @@ describe('an S3 server that misbehaves', () => {
     await expect(repository.get('k')).rejects.toMatchObject({ failure: 'unavailable' });
   });
 
+  const patience = { firstAnswerMs: LONG_MS, requestTimeoutMs: 2 * LONG_MS };
+
   test('a server that never answered is asked once, and soon again', async () => {
-    let asked = 0;
-    const silent = await repositoryAt(() => void asked++, { firstAnswerMs: 100 });
-    const began = Date.now();
-    for (const look of [() => silent.get('k'), () => collect(silent.list('')), () => silent.probe()])
-      await expect(look()).rejects.toThrow('no answer: nothing came within 100 ms');
-    expect({ asked, isSoon: Date.now() - began < 5_000 }).toEqual({ asked: 1, isSoon: true });
-    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 60_000 });
+    const runOut = vi.fn(holdTimeOuts().runOut);
+    const silent = await repositoryAt(runOut, patience);
+    vi.useFakeTimers({ toFake: ['Date'] });
     stops.push(async () => vi.useRealTimers());
+    for (const look of [() => silent.get('k'), () => collect(silent.list('')), () => silent.probe()])
+      await expect(look()).rejects.toThrow(`no answer: nothing came within ${LONG_MS} ms`);
+    expect(runOut).toHaveBeenCalledTimes(1);
+    vi.setSystemTime(Date.now() + 60_000);
     await expect(silent.get('k')).rejects.toThrow();
-    expect(asked).toBe(2);
+    expect(runOut).toHaveBeenCalledTimes(2);
   });
 
   test('a server that has answered has all the time that it needs', async () => {
-    let pauseMs = 0;
-    const slow = await repositoryAt((_, response) => setTimeout(() => response.end('there'), pauseMs), {
-      firstAnswerMs: 300,
-    });
+    const timeOuts = holdTimeOuts();
+    let isSlow = false;
+    const slow = await repositoryAt((_, response) => {
+      if (isSlow) timeOuts.runOut();
+      response.end('there');
+    }, patience);
     await slow.get('k');
-    pauseMs = 900;
+    isSlow = true;
     expect(await slow.get('k')).toEqual(bytes('there'));
   });
 
