@@ -14,15 +14,29 @@ if (!isNewEnough) {
   process.stderr.write(`vlog-dr needs Node.js 20.18.1 or newer; this is ${process.versions.node}.\n`);
   process.exit(2);
 }
-// Node 20 optimises the parser of HTTP (WebAssembly) after a few answers, and a short command would wait 0.1 s for that
-// when it ends. Later releases wait for more answers by themselves.
-if (major === 20) setFlagsFromString('--wasm-tiering-budget=100000000');
+if (major === 20) leaveParserUnoptimised();
 
 const LONG_MS = 5_000;
 const DAY_MS = 86_400_000;
 const DIGEST_BYTES = 20;
 const argv = process.argv.slice(2);
 await load(fileURLToPath(new URL('../dist/bundle/main.cjs', import.meta.url)), argv[0]).runAsProcess(argv);
+
+/**
+ * Node 20 optimises the parser of HTTP (WebAssembly) after a few answers, and a short command would wait 0.1 s for that when it ends.
+ * The flag is set only while the parser is made: under another flag V8 refuses the compiled code of Node's own modules.
+ */
+function leaveParserUnoptimised() {
+  const construct = (target, args) => {
+    setFlagsFromString('--wasm-tiering-budget=100000000');
+    try {
+      return new target(...args);
+    } finally {
+      setFlagsFromString('--wasm-tiering-budget=1800000');
+    }
+  };
+  WebAssembly.Module = new Proxy(WebAssembly.Module, { construct });
+}
 
 /**
  * Runs the program from compiled code that an earlier start of the same command kept: to compile it takes longer than most

@@ -71,6 +71,21 @@ test('compiled code that is damaged, or cannot be kept, stops no command', async
   expect(first).toMatchObject({ code: 0, stderr: '' });
 });
 
+test("a command leaves V8's flags as they were: under others, Node's own modules are compiled anew", async () => {
+  const watcher = join(dir, 'flags.cjs');
+  await writeFile(
+    watcher,
+    `const { cachedDataVersionTag: tag } = require('node:v8');
+    const before = tag();
+    process.on('exit', () => {
+      new WebAssembly.Module(Buffer.from('0061736d01000000', 'hex'));
+      console.error(tag() === before);
+    });`,
+  );
+  const { stderr } = await runCli(['--version'], { env: { NODE_OPTIONS: `--require "${watcher}"` } });
+  expect(stderr).toBe('true\n');
+});
+
 test('every command that is declared can be loaded', async () => {
   for (const spec of COMMAND_TABLE.commands) {
     const command = await spec.load();
