@@ -34,22 +34,31 @@ import type { Clock } from '../../system/ports.ts';
 import { newestPoint } from '../restore-point/keeper.ts';
 import { backupOf } from './keptRegisters.ts';
 import { findingsOf } from './restateFindings.ts';
-import type { AssessedLog, AssessedServer, Assessment } from './result.ts';
+import type { AssessedLog, AssessedServer, Assessment, ReportedFinding } from './result.ts';
 
-/** A new leader seals the log of its partition, and extends it a moment later: no operator has to. Of many, some log is in that often. */
-const EXTENDING_MS = 5_000;
+/** A new leader or a new node has a log sealed, and extended a moment later: no operator has to. */
+const PASSING_MS = 5_000;
+/** Of many logs, some log may be between two segments in every look. */
+const PATIENCE_MS = 20_000;
 const LOOK_AGAIN_MS = 250;
 
 /** A read-only look at everything, also with most nodes dead. Nodes go by their names: people know them by nothing else. */
 export async function assessRestate(parts: RestateParts, clock: Clock): Promise<Assessment> {
+  // Each finding has its own time: what is new in the last look is no more lasting than what was in the first.
+  const firstSeenAt = new Map<string, number>();
   let deadline: number | undefined;
   for (;;) {
     const seen = await lookOnce(parts, clock);
-    if (!seen.findings.some(mayPass)) return seen;
-    if (deadline === undefined) callSealed(parts, seen);
+    const now = clock.now();
+    const passing = seen.findings.filter((finding) => mayPass(finding, seen));
+    for (const finding of passing.filter(({ message }) => !firstSeenAt.has(message))) {
+      firstSeenAt.set(finding.message, now);
+      callIfSealed(parts, finding);
+    }
     // From the end of the first look on, which can take longer than that where there are many logs.
-    deadline ??= clock.now() + EXTENDING_MS;
-    if (clock.now() > deadline) return seen;
+    deadline ??= now + PATIENCE_MS;
+    const haveLasted = passing.every(({ message }) => now - (firstSeenAt.get(message) ?? now) > PASSING_MS);
+    if (haveLasted || now > deadline) return seen;
     await clock.sleep(LOOK_AGAIN_MS);
   }
 }
@@ -58,18 +67,18 @@ export async function assessRestate(parts: RestateParts, clock: Clock): Promise<
  * Restate extends a sealed log with its next record: one to which nobody writes stays sealed, and is well. A call without effect makes a
  * record. Nobody waits for the answer: the next look shows what became of it.
  */
-function callSealed({ cluster }: RestateParts, { findings }: Assessment): void {
-  for (const { code, logId } of findings)
-    if (code === 'LOG_STUCK_SEALED') cluster.answers(Number(logId)).catch(() => undefined);
+function callIfSealed({ cluster }: RestateParts, { code, logId }: ReportedFinding): void {
+  if (code === 'LOG_STUCK_SEALED') cluster.answers(Number(logId)).catch(() => undefined);
 }
 
-/** A log between two segments, a node that catches up, or nodes too slow to tell of a log whose members are all there. */
-function mayPass({ code, servers }: Assessment['findings'][number]): boolean {
+/** A log between two segments, a node that catches up, or a log whose nodes all answer: they are slow, or are just joining. */
+function mayPass({ code, servers }: ReportedFinding, { logServers }: Assessment): boolean {
+  const isJoining = (name: string) => logServers.some(({ id, state }) => id === name && state === 'waiting');
   return (
     code === 'LOG_STUCK_SEALED' ||
     code === 'METASTORE_STALE' ||
     (code === 'SEGMENT_UNDER_REPLICATED' && servers !== undefined) ||
-    (code === 'LOG_NOT_WRITABLE' && servers?.length === 0)
+    (code === 'LOG_NOT_WRITABLE' && servers?.every(isJoining) === true)
   );
 }
 

@@ -21,6 +21,8 @@ export interface Standing {
   readonly replication?: Replication;
   /** A node that was given up. */
   readonly lost?: number;
+  /** Nodes that answer, and have not joined. */
+  readonly waiting?: readonly number[];
 }
 
 const IDS = [1, 2, 3];
@@ -51,6 +53,7 @@ export function standingCluster({
   room,
   replication,
   lost,
+  waiting = [],
 }: Standing): RestateCluster {
   const registers = registersOfThree(replication, lost);
   const gone = (subject: string) => new PortError('unavailable', { subject, message: 'connection refused' });
@@ -65,7 +68,7 @@ export function standingCluster({
             ident: {
               status: 'ALIVE',
               clusterName: 'lab',
-              node: { id, generation: 1 },
+              ...(!waiting.includes(id) && { node: { id, generation: 1 } }),
               roles: ['log-server', 'worker', 'metadata-server'],
               metadataServer: 'MEMBER',
               versions: new Map([...registers].map(([key, { version }]) => [key, version])),

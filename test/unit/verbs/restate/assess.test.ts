@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { toJson } from '../../../../src/core/codec/common.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { withheld } from '../../../../src/core/restate/atPoint.ts';
-import type { NodeHands } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeHands, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import { SetBackups } from '../../../../src/repository/registerSets.ts';
 import { assessmentPage } from '../../../../src/verbs/assess/page/page.ts';
 import { assessRestate } from '../../../../src/verbs/assess/restate.ts';
@@ -120,6 +120,38 @@ describe('assess, of a Restate cluster', () => {
     });
     const { logs } = await assessRestate(parts, clock);
     expect(logs).toMatchObject([{ writable: true }]);
+  });
+
+  test('slow looks find one thing under way, and then another: neither is an alarm', async () => {
+    const clock = new VirtualClock();
+    const well = standingCluster({ held: HELD, tail: 10n });
+    const sealed = standingCluster({ held: HELD, tail: 10n, state: 'sealed' });
+    const untold = async () => {
+      throw new PortError('unavailable', { subject: 'GetLogletInfo', message: 'too late' });
+    };
+    const looks = [sealed.copies, untold];
+    let copies = well.copies;
+    const look = async () => {
+      await clock.sleep(6_000);
+      copies = looks.shift() ?? well.copies;
+      return await well.look();
+    };
+    const cluster: RestateCluster = { ...well, look, copies: (...asked) => copies(...asked) };
+    const { logs } = await assessRestate({ name: 'lab', cluster, hands }, clock);
+    expect(logs).toMatchObject([{ writable: true }]);
+  });
+
+  test.each([
+    ['join in a moment: no alarm', 1_000, 'appends'],
+    ['never join: their log takes nothing', Infinity, 'nothing: members missing'],
+  ])('new nodes are in the chain, and %s', async (_, joinedAfter, taking) => {
+    const clock = new VirtualClock();
+    const joinedAt = clock.now() + joinedAfter;
+    const well = standingCluster({ held: HELD, tail: 10n });
+    const joining = standingCluster({ held: HELD, tail: 10n, waiting: [2, 3] });
+    const look = () => (clock.now() < joinedAt ? joining : well).look();
+    const { logs } = await assessRestate({ name: 'lab', cluster: { ...well, look }, hands }, clock);
+    expect(logs).toMatchObject([{ taking }]);
   });
 
   test('a damaged newest backup is a finding, and ends no look', async () => {
