@@ -14,7 +14,9 @@ declare module 'vitest' {
  * One S3 server for the whole run, owned by the run's main process, where teardown is sure to happen.
  * It starts when the first test file asks, so a run without S3 tests pays nothing.
  */
-export default async function setup(project: TestProject): Promise<() => Promise<void>> {
+export default async function setup(project: TestProject): Promise<(() => Promise<void>) | undefined> {
+  // Every project inherits this file from the root, and what the root provides.
+  if (!project.isRootProject()) return undefined;
   let gateway: Promise<Gateway> | undefined;
   const broker = createServer((_request, response) => {
     gateway ??= launchGateway();
