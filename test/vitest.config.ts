@@ -37,6 +37,9 @@ const IMPATIENT = {
   RESTATE_ADMIN__HEARTBEAT_INTERVAL: '250ms',
   RESTATE_METADATA_SERVER__STATUS_UPDATE_INTERVAL: '500ms',
   RESTATE_BIFROST__SEAL_RETRY_INTERVAL: '500ms',
+  // No test reads Restate's metrics.
+  RESTATE_DISABLE_PROMETHEUS: 'true',
+  RESTATE_ROCKSDB_PERF_LEVEL: 'disable',
 };
 
 /** Vitest begins with the largest files. This small one takes minutes: last, it would run alone. */

@@ -5,6 +5,7 @@ import { validated } from '../../support/inProcess.ts';
 import { realClock } from '../../support/realClock.ts';
 import { shareSandbox } from '../../support/restate/sharedSandbox.ts';
 import type { RestateSandbox } from '../../support/restate.ts';
+import { SeededRandom } from '../../support/seededRandom.ts';
 
 // Each playbook through a disaster is in drills.test.ts; here is what a drill does not show.
 let sandbox: RestateSandbox;
@@ -93,7 +94,7 @@ test('nodes that ask to be provisioned are not: the tempting way ends with what 
   expect(await waiting()).toBe(3);
 });
 
-test('killed with -9 after each thing that it wrote down, and resumed, it ends as if it had not been', async () => {
+test('killed with -9 again and again, and resumed, it ends as if it had not been', async () => {
   await loseStore();
   const id = 'restate-awaiting-provisioning';
   // Whether the ends are proven depends on what the log-servers had been told when they died.
@@ -104,11 +105,13 @@ test('killed with -9 after each thing that it wrote down, and resumed, it ends a
   const [open] = (await guided()).open;
   const runId = open?.runId ?? '';
   let kills = 0;
-  // One that came no further than the one before is given one record more.
-  for (let records = 3; killed.signal !== null; kills += 1) {
+  // FAULTS_ALL=1: after each thing that it wrote down. One that came no further than the one before is given more records.
+  const random = new SeededRandom(id.length);
+  const more = () => (process.env.FAULTS_ALL === '1' ? 1 : 1 + random.below(6));
+  for (let records = 2 + more(); killed.signal !== null; kills += 1) {
     const before = await doneIn(runId);
     killed = await sandbox.cli.run(['playbook', 'resume', runId, ...flags], { killAtRecord: records });
-    records = (await doneIn(runId)) > before ? 3 : records + 1;
+    records = (await doneIn(runId)) > before ? 2 + more() : records + more();
   }
   expect([0, 3], killed.stdout + killed.stderr).toContain(killed.code);
   expect(kills).toBeGreaterThan(3);
@@ -120,7 +123,7 @@ test('killed with -9 after each thing that it wrote down, and resumed, it ends a
   expect(await sandbox.panics()).toEqual([]);
   const report = await sandbox.cli.must(0, 'playbook', 'report', runId);
   expect(report.stdout).toContain('`restatectl provision`');
-  // A bound against a hang: it starts thirty processes, and the machine may be busy.
+  // A bound against a hang: it starts up to thirty processes, and the machine may be busy.
 }, 1_200_000);
 
 async function doneIn(runId: string): Promise<number> {

@@ -4,8 +4,10 @@ import { toJson } from '../../../src/core/codec/common.ts';
 import { type Damaged, damagedBytes, damagedJson, damagedLines, shown } from './damage.ts';
 import { type Document, documents, isRefusal, playbooks } from './documents.ts';
 
-const RUNS = { numRuns: 250 };
 const all = [...(await documents()), ...(await playbooks())];
+
+/** All playbooks have one reader: together they try it more often than any other is tried. */
+const runsOf = ({ name }: Document) => (name.startsWith('playbook ') ? 40 : 250);
 
 function damaged({ form, sound }: Document): fc.Arbitrary<Damaged> {
   const text = Buffer.from(sound).toString();
@@ -39,7 +41,7 @@ describe.each(all)('$name', (document) => {
         // Where a digest covers it: a change that says something else is never taken for the truth.
         if (document.digest && said !== undefined) expect(said).toBe(sound);
       }),
-      RUNS,
+      { numRuns: runsOf(document) },
     );
   });
 });
