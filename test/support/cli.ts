@@ -126,8 +126,10 @@ export class CliSandbox {
     const place = args[0] === 'sandbox' ? ['--dir', this.dir] : ['--config', join(this.dir, 'vlog-dr.yaml')];
     const all = args.includes('--dir') || args.includes('--config') ? args : [...args, ...place];
     const { stdin, ...forProcess } = options;
-    if (Object.keys(forProcess).length > 0) return await runCli(all, options);
-    const result = await runMain(all, { env: process.env, ...(stdin !== undefined && { stdin }) });
+    // Without a `stateDir`, as `init` writes it, all sandboxes would share one lock in the user's home.
+    const env = { XDG_STATE_HOME: this.file('home'), ...options.env };
+    if (Object.keys(forProcess).length > 0) return await runCli(all, { ...options, env });
+    const result = await runMain(all, { env: { ...process.env, ...env }, stdin: stdin ?? '' });
     return { ...result, signal: null };
   }
 
