@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { runsDirectory } from '../../../src/cli/runs/directory.ts';
-import { encodeLine } from '../../../src/cli/runs/store.ts';
+import { encodeLine, type OpenRun } from '../../../src/cli/runs/store.ts';
 import type { Config } from '../../../src/engines/config/config.ts';
 import { systemClock, systemRandom } from '../../../src/system/machine.ts';
 import { identifyProcess, isAlive } from '../../../src/system/processes.ts';
@@ -17,7 +17,12 @@ let stateDir = '';
 beforeEach(async () => {
   stateDir = await mkdtemp(join(tmpdir(), 'vlog-dr-runs-'));
 });
-afterEach(() => rm(stateDir, { recursive: true }));
+/** Runs that play dead. Their journals are open all the same. */
+const unfinished: OpenRun[] = [];
+afterEach(async () => {
+  for (const run of unfinished.splice(0)) await run.finish('interrupted');
+  await rm(stateDir, { recursive: true });
+});
 
 const configOf = (id: string) =>
   ({ file: `${id}.yaml`, driver: 'native', cluster: { name: 'prod', id } }) as Config;
@@ -28,6 +33,7 @@ const journalOf = (runId: string) => join(stateDir, 'runs', runId, 'journal.json
 /** A run that was killed after its first step: the lock of a process that is gone, and a journal without end. */
 async function killedRun(): Promise<string> {
   const run = await store().open(head, '{"plan":1}');
+  unfinished.push(run);
   await run.journal.step('seal', async () => 12n, asPosition);
   const child = spawn('sleep', ['60']);
   await once(child, 'spawn');
@@ -75,7 +81,8 @@ test('while one run applies, another is refused and told which one', async () =>
 
 test('of many that start at once, one gets the lock', async () => {
   const tries = await Promise.allSettled(Array.from({ length: 12 }, () => store().open(head, '{}')));
-  expect(tries.filter((one) => one.status === 'fulfilled')).toHaveLength(1);
+  unfinished.push(...tries.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])));
+  expect(unfinished).toHaveLength(1);
 });
 
 test('the lock of a dead process is taken over, and its run goes on where it was', async () => {
@@ -89,6 +96,7 @@ test('the lock of a dead process is taken over, and its run goes on where it was
 
 test('a process that was given the pid of a dead holder does not keep the lock', async () => {
   const run = await store().open(head, '{}');
+  unfinished.push(run);
   const [lock = ''] = await readdir(join(stateDir, 'lock'));
   const self = await identifyProcess(process.pid);
   const reused = { runId: run.runId, process: { ...self, startedAt: 'earlier' } };
