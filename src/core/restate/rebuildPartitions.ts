@@ -187,7 +187,8 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
         epoch: isRaised ? highEpoch(evidence) : look.leaderEpoch,
         ...(leader !== undefined && !isRaised && { leader }),
         replicaSet: look.currentReplicaSet,
-        currentVersion: isRaised ? look.currentVersion + 1 : look.currentVersion,
+        // The log may tell of moves that this node missed. Nodes stop themselves when one version names two replica sets.
+        currentVersion: versionAbove(look.currentVersion, evidence.guessed),
         replication: known?.replication ?? replicationFor(evidence, look.currentReplicaSet.length),
       },
     };

@@ -48,6 +48,16 @@ describe('disaster after disaster', () => {
     );
   });
 
+  test.each([false, true])(
+    'a replica set is put above moves that nodes missed; passed over: %s',
+    (isPassedOver) => {
+      const look = { partitionId: 0, leaderEpoch: 9n, currentVersion: 7, currentReplicaSet: [1, 2] };
+      const guessed = guessedVersion(1_797_501_000);
+      const { epoch } = rebuilt({ look, guessed, isPassedOver });
+      expect(epoch).toMatchObject({ replicaSet: [1, 2], currentVersion: guessed });
+    },
+  );
+
   test('what a partition store has applied counts more than any clock', () => {
     const applied = 3_000_000_000n;
     for (const kept of [{}, { backup: register(5n, 5) }, { stored: register(5n, 5) }])

@@ -43,7 +43,7 @@ describe('from the caches of live nodes', () => {
     const epoch = set.register('pp_epoch_0')?.content;
     expect(epoch).toMatchObject({
       kind: 'epoch',
-      epoch: { epoch: 9n, replicaSet: [2, 3], currentVersion: 5, leader: { id: 2 } },
+      epoch: { epoch: 9n, replicaSet: [2, 3], leader: { id: 2 } },
     });
   });
 
