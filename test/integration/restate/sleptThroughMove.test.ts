@@ -19,7 +19,7 @@ test('a survivor slept while its partition moved, and now it moves elsewhere: no
   const follower = named((id) => id !== leader?.id && currentReplicaSet.includes(id));
   const third = named((id) => !currentReplicaSet.includes(id));
   await cli.must(0, 'sandbox', 'pause', sleeper);
-  // Without their old connections: it would read the news there when it wakes.
+  // The restart closes their connections to the sleeper, which would otherwise read of the move when it wakes.
   await cli.must(0, 'sandbox', 'kill', follower, third);
   await cli.must(0, 'sandbox', 'start', follower, third);
   await eventually(`the partition without ${sleeper}`, async () => {

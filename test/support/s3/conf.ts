@@ -47,7 +47,7 @@ rgw_data = ${dir}/rgw
 rgw_gc_obj_min_wait = 1
 rgw_gc_processor_period = 1
 rgw_gc_processor_max_time = 1
-# One list of it. To look at 32 every second takes a tenth of a core.
+# One list of deleted objects, not 32: each is read every second.
 rgw_gc_max_objs = 1
 # Without it every answer waits 40 ms for the acknowledgement of its own head.
 rgw_frontends = beast endpoint=127.0.0.1:${gatewayPort} tcp_nodelay=1
