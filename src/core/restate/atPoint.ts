@@ -1,7 +1,7 @@
 import { type Span, without } from '../archive.ts';
 import type { Interval } from '../evidence.ts';
 import type { RegisterSet } from '../registerSet.ts';
-import { logletIdOf, placeOf, showsExistence } from './loglets.ts';
+import { fMajority, logletIdOf, membersOf, placeOf, showsExistence } from './loglets.ts';
 import { rebuildEpochs, rebuildTable } from './rebuildPartitions.ts';
 import { rebuildNodes } from './rebuildSet.ts';
 import {
@@ -16,6 +16,7 @@ import { newestCopy } from './sets.ts';
 import {
   CHAINS,
   type Chains,
+  type ClusterNode,
   EPOCH_PREFIX,
   type Loglet,
   lastReplicated,
@@ -23,27 +24,37 @@ import {
   RULES,
   SCHEMA,
   type Segment,
+  serverIdOf,
 } from './values.ts';
 
 /** What copies of the nodes' volumes hold of one log, up to the moment at which its chain ended with a seal. */
-interface LogAtPoint {
+interface LogAtPoint extends GoingOn {
   readonly logId: number;
   readonly end: bigint;
   /** LSNs before the end that no copy holds. */
   readonly missing: readonly Interval[];
   /** Records in segments that were made after the moment. */
   readonly later: bigint;
-  /** A segment that no copy has anything of. */
-  readonly unused: number;
 }
 
-/**
- * `stored`: what each log-server that answers holds, of every loglet that can be found. `from`: the first record that a log's
- * partition has to apply.
- */
+/** What the copies make different in the chain of a log. */
+interface GoingOn {
+  /** A segment that no copy has anything of. */
+  readonly unused: number;
+  /** Segments whose last record too few copies hold, with the nodes that are there to be asked for it. */
+  readonly thin: readonly { readonly index: number; readonly nodeset: readonly number[] }[];
+}
+
+interface Copies {
+  readonly nodes: readonly ClusterNode[];
+  /** By node id: what each log-server that answers holds, of every loglet that can be found. */
+  readonly stored: ReadonlyMap<number, readonly StoredLoglet[]>;
+}
+
+/** `from`: the first record that a log's partition has to apply. */
 export function logsAtPoint(
   { logs }: Chains,
-  stored: ReadonlyMap<string, readonly StoredLoglet[]>,
+  { nodes, stored }: Copies,
   from: ReadonlyMap<number, bigint>,
 ): LogAtPoint[] {
   const copies = [...stored.values()].flat();
@@ -51,6 +62,7 @@ export function logsAtPoint(
     const lastIndex = segments.at(-1)?.index ?? 0;
     const found = copies.filter((copy) => placeOf(copy.logletId).logId === logId && showsExistence(copy));
     const newer = found.filter(({ logletId }) => placeOf(logletId).index > lastIndex);
+    const first = from.get(logId) ?? 1n;
     return {
       logId,
       end: segments.at(-1)?.base ?? 1n,
@@ -58,11 +70,31 @@ export function logsAtPoint(
         // Trimmed, and the chain does not tell of it any more.
         { from: 1n, to: segments[0]?.base ?? 1n },
         ...segments.flatMap((segment, place) => missingOf(segment, segments[place + 1]?.base, found)),
-      ].flatMap((span) => without(span, [{ from: 0n, to: from.get(logId) ?? 1n }])),
+      ].flatMap((span) => without(span, [{ from: 0n, to: first }])),
       later: recordsIn(newer),
       unused: Math.max(lastIndex, ...newer.map(({ logletId }) => placeOf(logletId).index)) + 1,
+      thin: segments.flatMap((segment, place) => {
+        const end = segments[place + 1]?.base ?? 0n;
+        if (segment.kind !== 'replicated' || end <= first || end === segment.base) return [];
+        if (isEndFound(segment, end, { nodes, stored })) return [];
+        return [{ index: segment.index, nodeset: segment.nodeset.filter((id) => stored.has(id)) }];
+      }),
     };
   });
+}
+
+/**
+ * A reader takes the tail of a loglet from the first f-majority that answers, also where the chain names the end, and never asks
+ * again. So there must be one, and each must hold the last record. Copies of different ages do not promise that.
+ */
+function isEndFound(loglet: Loglet, end: bigint, { nodes, stored }: Copies): boolean {
+  const members = membersOf(loglet.nodeset, nodes);
+  const areEnough = (ids: readonly number[]) =>
+    fMajority(loglet.replication, members, new Set(ids.map(serverIdOf))) !== 'no';
+  const isAtEnd = ({ logletId, localTail }: StoredLoglet) =>
+    logletId === loglet.logletId && loglet.base + localTail - 1n >= end;
+  const there = [...stored.keys()];
+  return areEnough(there) && !areEnough(there.filter((id) => !stored.get(id)?.some(isAtEnd)));
 }
 
 function missingOf(segment: Segment, end: bigint | undefined, copies: readonly StoredLoglet[]): Span[] {
@@ -78,22 +110,28 @@ function recordsIn(copies: readonly StoredLoglet[]): bigint {
   return [...tails.values()].reduce((sum, tail) => sum + tail - 1n, 0n);
 }
 
-/** Each log ends where it ended at the moment, and goes on in a segment that no copy has anything of. */
+/**
+ * Each log ends where it ended at the moment, and goes on in a segment that no copy has anything of. A thin segment says that its
+ * records have one copy: then only all of its nodes are an f-majority.
+ */
 export function goneOnAt(
   { logs }: Chains,
-  unused: ReadonlyMap<number, number>,
+  goingOn: ReadonlyMap<number, GoingOn>,
 ): ReadonlyMap<number, readonly Segment[]> {
   return new Map(
     [...logs].map(([logId, segments]) => {
       const mark = segments.at(-1);
       const before = segments.slice(0, -1);
-      const index = unused.get(logId);
+      const { unused: index, thin = [] } = goingOn.get(logId) ?? {};
       if (mark?.kind !== 'sealed' || index === undefined)
         throw new Error(`log ${logId} does not stand still`);
       return [
         logId,
         [
-          ...before,
+          ...before.map((segment) => {
+            const { nodeset } = thin.find((one) => one.index === segment.index) ?? {};
+            return nodeset === undefined ? segment : { ...segment, nodeset, replication: { node: 1 } };
+          }),
           {
             ...(lastReplicated(before) ?? shapeOf(logs)),
             index,
@@ -119,13 +157,13 @@ function shapeOf(logs: Chains['logs']): Loglet {
  */
 export function registersAtPoint(
   evidence: SetEvidence,
-  unused: ReadonlyMap<number, number>,
+  goingOn: ReadonlyMap<number, GoingOn>,
 ): readonly RebuiltRegister[] {
   const { register: nodesRegister, nodes } = rebuildNodes(evidence, undefined);
   const chains = newestCopy(CHAINS, evidence.sets);
   const found = chains?.set.chains;
   if (chains === undefined || found === undefined) throw new Error('a point has chains');
-  const logs = goneOnAt(found, unused);
+  const logs = goneOnAt(found, goingOn);
   const content = {
     kind: 'chains' as const,
     base: chains.value,

@@ -35,6 +35,28 @@ test(
   TIMEOUT_MS,
 );
 
+test('two of three copies are older than the point: partitions read on to what only the third holds', async () => {
+  sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO', '--logs', '8');
+  const { cli, state } = sandbox;
+  const volumes = volumesOf({ dir: cli.dir, state }, realClock);
+  bank = await Bank.open(sandbox, new SeededRandom(SEED));
+  bank.start();
+  await bank.more(40);
+  await volumes.copy('n1');
+  // From here on no record is acknowledged without n3.
+  await cli.must(0, 'sandbox', 'kill', 'n1');
+  await volumes.copy('n2');
+  await bank.more(40);
+  const point = JSON.parse((await cli.must(0, 'restore-point', 'create', '--json')).stdout) as Point;
+  await volumes.copy('n3');
+  await volumes.replace(sandbox.names);
+  await bank.stop();
+  await cli.must(0, 'restore', '--to', point.id, '--apply', '--yes');
+  // Followers too: one that stands still shows only when it has to lead.
+  await sandbox.applied();
+  await bank.mustStandAt(point);
+});
+
 test('a restore point was broken off, and who watched over it died too: the next command says so', async () => {
   sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO');
   const { cli, cluster } = sandbox;
@@ -108,6 +130,7 @@ async function loseAllAndRestore(
       expect((await sandbox.cli.run(['assess'])).stdout).not.toContain('BACKUP_MISSING');
       expect((await sandbox.cli.run(['guide'])).stdout).toContain('playbook run restate-cluster-lost');
       const point = await restoreNewest(sandbox, points.made, copiedFrom);
+      await sandbox.applied();
       await bank.mustStandAt(point);
       console.log(
         `round ${round}: copies of ${copies}, point ${points.made.indexOf(point) + 1} of ${points.made.length}`,

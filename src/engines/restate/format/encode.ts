@@ -173,7 +173,7 @@ function changedNode(node: Fields, { generation, storageState }: NodeChange): Fi
   };
 }
 
-/** The chains of these logs replaced; segments that were there are kept as they were written, but for another sequencer. */
+/** The chains of these logs replaced; segments that were there are kept as they were written, but for sequencer, replication and nodeset. */
 export function patchChains(
   bytes: Uint8Array,
   version: number,
@@ -188,9 +188,7 @@ export function patchChains(
   );
   for (const [logId, segments] of logs) {
     const log = before.get(logId) ?? {};
-    const chain = segments.map(
-      (segment): Value => [segment.base, withSequencer(rawIn(log, segment), segment)],
-    );
+    const chain = segments.map((segment): Value => [segment.base, withParams(rawIn(log, segment), segment)]);
     before.set(logId, { ...log, chain });
   }
   const after = [...before].map(([logId, log]): Value => [BigInt(logId), log]);
@@ -220,12 +218,13 @@ function rawIn(log: Fields, { base, index, kind }: Segment): Fields | undefined 
   return undefined;
 }
 
-function withSequencer(raw: Fields | undefined, segment: Segment): Value {
+function withParams(raw: Fields | undefined, segment: Segment): Value {
   if (raw === undefined) return segmentValue(segment);
   if (segment.kind !== 'replicated' || typeof raw.params !== 'string') return raw;
+  const now = { ...segment, sequencer: formatIncarnation(segment.sequencer) };
   const params = raw.params.replace(
-    /("sequencer"\s*:\s*)"[^"]*"/,
-    (_, name: string) => `${name}"${formatIncarnation(segment.sequencer)}"`,
+    /"(sequencer|replication|nodeset)"\s*:\s*(?:"[^"]*"|\{[^}]*\}|\[[^\]]*\]|\d+)/g,
+    (_, name: 'sequencer' | 'replication' | 'nodeset') => `"${name}":${JSON.stringify(now[name])}`,
   );
   return params === raw.params ? raw : { ...raw, params };
 }

@@ -2,6 +2,7 @@ import type { Journal } from '../../../cli/runs/journal.ts';
 import { momentText } from '../../../cli/text.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
+import { logsText } from '../../../core/logNames.ts';
 import { registersAtPoint } from '../../../core/restate/atPoint.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
@@ -17,7 +18,7 @@ import { type PlanKind, refuseByDecision } from '../../planFlow.ts';
 import { missingStepSchema } from '../../rebuild-metastore/restate/schema.ts';
 import { findTail, mayPassWhileFilling, placeOf, until } from '../../rebuild-metastore/restate/steps.ts';
 import { insist, restateParts } from '../../restate.ts';
-import { endingText, notJoined, titleOf } from '../../words.ts';
+import { endingText, listOf, notJoined, titleOf } from '../../words.ts';
 import { restatePoint } from '../create.ts';
 import { pointTitle } from '../results.ts';
 import { beginWith } from './create.ts';
@@ -120,7 +121,7 @@ async function checkCopies(input: RestoreInput): Promise<readonly HeldLog[]> {
   const copies = plan.nodes.filter(hasCopy);
   const addresses = copies.map(({ address }) => address);
   await awaitAnswers(input, addresses);
-  const ask = () => askForCopies(parts.cluster, { point, addresses, logs: plan.logs });
+  const ask = () => askForCopies(parts.cluster, { point, copies, logs: plan.logs });
   let { logs, silent } = await ask();
   for (let tries = 1; silent.length > 0 && tries < MOST_TRIES; tries += 1) ({ logs, silent } = await ask());
   const names = copies.filter(({ address }) => silent.includes(address)).map(({ name }) => name);
@@ -155,13 +156,12 @@ async function beginWithSnapshots({ plan, partitionSnapshots, journal }: Restore
 
 async function keepRegisters({ plan, point, parts, keep, journal }: RestoreInput, held: readonly HeldLog[]) {
   const set = setOf(point);
-  const unused = new Map(held.map((log) => [Number(log.logId), log.unused]));
   const evidence = {
     configured: { name: parts.name, fingerprint: BigInt(point.cluster.fingerprint) },
     ...{ sets: [set], markers: [], looks: [], stored: new Map() },
     stated: { plannedAt: plan.plannedAt },
   };
-  const registers = registersAtPoint(evidence, unused);
+  const registers = registersAtPoint(evidence, new Map(held.map((log) => [Number(log.logId), log])));
   const values = new Map(registers.map((register) => [register.key, registerValue(register)]));
   return await keep.save(journal.runId, values);
 }
@@ -244,6 +244,7 @@ function restoreRegistersText(plan: RestoreRegistersPlan): string {
 
 function restoredRegistersText({ point }: RestoreRegistersPlan, { logs, missing }: Restored): string {
   const silent = logs.filter(({ writable }) => !writable);
+  const thin = logs.filter((log) => log.thin.length > 0).map(({ logId }) => logId);
   return [
     `${silent.length + missing.length === 0 ? 'OK' : 'WARN'}: the cluster is as it was on ${momentText(point.at)}.`,
     ...logs.map(({ logId, end, later, writable, detail }) =>
@@ -253,6 +254,10 @@ function restoredRegistersText({ point }: RestoreRegistersPlan, { logs, missing 
           ? `Partition ${logId} answers calls.`
           : `Partition ${logId} DOES NOT ANSWER yet (${detail ?? 'no answer'}).`,
       ].join(' '),
+    ),
+    ...listOf(
+      thin.length > 0 &&
+        `Some copies were missing or older than the point, so records of ${logsText(thin)} may be on one node only. Keep the copies until Restate has snapshots of these partitions.`,
     ),
     ...notJoined(missing),
     'Next: `vlog-dr assess`',

@@ -5,7 +5,7 @@ import { logsAtPoint, standstill } from '../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { type ClusterNode, serverIdOf } from '../../../core/restate/values.ts';
+import { type ClusterNode, nodeIdOf, serverIdOf } from '../../../core/restate/values.ts';
 import type { NodeHands, NodePlace, RestateCluster } from '../../../engines/restate/Cluster.ts';
 import type { PartitionSnapshot } from '../../../engines/restate/format/partitionSnapshots.ts';
 import { decodeSet, observeLoglets } from '../../../engines/restate/look.ts';
@@ -129,23 +129,33 @@ export async function askForCopies(
   cluster: RestateCluster,
   {
     point,
-    addresses,
+    copies,
     logs,
   }: {
     readonly point: RestatePoint;
-    readonly addresses: readonly string[];
+    readonly copies: RestoreRegistersPlan['nodes'];
     readonly logs: RestoreRegistersPlan['logs'];
   },
 ): Promise<HeldLogs> {
-  const { chains } = setOf(point);
-  if (chains === undefined) throw new Error(`restore point ${point.id} has no chains`);
+  const { chains, nodes } = setOf(point);
+  if (chains === undefined || nodes === undefined) throw new Error(`restore point ${point.id} is not whole`);
+  const addresses = copies.map(({ address }) => address);
   const segments = [...chains.logs.values()].flat();
   const known = segments.flatMap((one) => (one.kind === 'replicated' ? [one.logletId] : []));
-  const stored = await observeLoglets(cluster, addresses, { known, isWhole: true });
+  const answers = await observeLoglets(cluster, addresses, { known, isWhole: true });
+  const stored = new Map(
+    copies.flatMap(({ id, address }) => {
+      const answer = answers.get(address);
+      return answer === undefined ? [] : [[nodeIdOf(id), answer]];
+    }),
+  );
   const from = new Map(logs.map((log) => [Number(log.logId), log.from]));
   return {
-    logs: logsAtPoint(chains, stored, from).map((log) => ({ ...log, logId: logId(String(log.logId)) })),
-    silent: addresses.filter((address) => !stored.has(address)),
+    logs: logsAtPoint(chains, { nodes: nodes.nodes, stored }, from).map((log) => ({
+      ...log,
+      logId: logId(String(log.logId)),
+    })),
+    silent: addresses.filter((address) => !answers.has(address)),
   };
 }
 
@@ -193,9 +203,10 @@ async function problemsOf(
   if (!isMoment) return ['Its chains do not show a moment at which all logs stood still.'];
   const trimmed = trimmedIn(look);
   if (trimmed.length > 0) return trimmed;
-  const { logs } = planRestore(look, { plannedAt: 0, acceptLoss: new Set() });
+  const { nodes, logs } = planRestore(look, { plannedAt: 0, acceptLoss: new Set() });
   if (addresses.length === 0) return [];
-  const lacking = lackingText((await askForCopies(cluster, { point, addresses, logs })).logs);
+  const copies = nodes.filter(({ address }) => addresses.includes(address));
+  const lacking = lackingText((await askForCopies(cluster, { point, copies, logs })).logs);
   if (lacking.length === 0) return [];
   return [
     `The nodes that answer do not hold all records up to it any more: ${lacking.join('; ')}. Only copies that were taken earlier can bring it back.`,

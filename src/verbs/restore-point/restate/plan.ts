@@ -74,6 +74,7 @@ export const copiesStepSchema = z.array(
     missing: z.array(intervalSchema),
     later: positionSchema,
     unused: z.number().int().min(0),
+    thin: z.array(z.object({ index: z.number().int(), nodeset: z.array(z.number().int()) })).default([]),
   }),
 );
 export type HeldLog = Frozen<z.infer<typeof copiesStepSchema>>[number];

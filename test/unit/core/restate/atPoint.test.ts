@@ -1,6 +1,7 @@
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { goneOnAt, logsAtPoint, registersAtPoint } from '../../../../src/core/restate/atPoint.ts';
-import { logletIdOf } from '../../../../src/core/restate/loglets.ts';
+import { fMajority, logletIdOf, membersOf } from '../../../../src/core/restate/loglets.ts';
 import type { StoredLoglet } from '../../../../src/core/restate/setEvidence.ts';
 import {
   CHAINS,
@@ -9,8 +10,11 @@ import {
   RULES,
   SCHEMA,
   type Segment,
+  serverIdOf,
 } from '../../../../src/core/restate/values.ts';
-import { copy, evidence, found, segment } from '../../../support/restate/evidence.ts';
+import { decodeChains } from '../../../../src/engines/restate/format/decode.ts';
+import { encodeChains, patchChains } from '../../../../src/engines/restate/format/encode.ts';
+import { copy, evidence, found, node, segment } from '../../../support/restate/evidence.ts';
 
 /** Log 0 at the point: records 1 to 10 and 11 to 20, as [1, 11) and [11, 21). */
 const chain: readonly Segment[] = [
@@ -29,28 +33,31 @@ function held(index: number, ...ranges: readonly [from: bigint, to: bigint][]): 
   };
 }
 
-function look(copies: readonly (readonly StoredLoglet[])[], from = 1n) {
-  const stored = new Map(copies.map((copy, place) => [`http://n${place + 1}/`, copy]));
-  return logsAtPoint(chains, stored, new Map([[0, from]]))[0];
+/** `copies`: of N1, N2 and so on. */
+function look(copies: readonly (readonly StoredLoglet[])[], from = 1n, at = chains) {
+  const stored = new Map(copies.map((copy, place) => [place + 1, copy]));
+  const nodes = [1, 2, 3, 4, 5].map((id) => node(id));
+  const [log] = logsAtPoint(at, { nodes, stored }, new Map([[0, from]]));
+  if (log === undefined) throw new Error('no log');
+  return log;
 }
 
 test('copies hold a log together; what none of them holds is named', () => {
   const first = held(0, [1n, 11n]);
-  expect(look([[first, held(1, [1n, 6n])], [held(1, [6n, 11n])]])?.missing).toEqual([]);
-  expect(look([[first, held(1, [1n, 6n])], [held(1, [8n, 11n])]])?.missing).toEqual([{ from: 16n, to: 18n }]);
-  expect(look([[first]])?.missing).toEqual([{ from: 11n, to: 21n }]);
+  expect(look([[first, held(1, [1n, 6n])], [held(1, [6n, 11n])]]).missing).toEqual([]);
+  expect(look([[first, held(1, [1n, 6n])], [held(1, [8n, 11n])]]).missing).toEqual([{ from: 16n, to: 18n }]);
+  expect(look([[first]]).missing).toEqual([{ from: 11n, to: 21n }]);
 });
 
 test('records behind the end do not count, those before a partition’s snapshot are not needed', () => {
-  expect(look([[held(0, [1n, 11n]), held(1, [1n, 14n])]])?.missing).toEqual([]);
-  expect(look([[held(1, [3n, 11n])]], 13n)?.missing).toEqual([]);
-  expect(look([[held(1, [3n, 11n])]], 12n)?.missing).toEqual([{ from: 12n, to: 13n }]);
+  expect(look([[held(0, [1n, 11n]), held(1, [1n, 14n])]]).missing).toEqual([]);
+  expect(look([[held(1, [3n, 11n])]], 13n).missing).toEqual([]);
+  expect(look([[held(1, [3n, 11n])]], 12n).missing).toEqual([{ from: 12n, to: 13n }]);
 });
 
 test('a log whose head the chain does not tell of any more lacks it, unless a snapshot reaches so far', () => {
   const trimmed = { version: 9, logs: new Map([[0, chain.slice(1)]]) };
-  const stored = new Map([['http://n1/', [held(1, [1n, 11n])]]]);
-  const missing = (from: bigint) => logsAtPoint(trimmed, stored, new Map([[0, from]]))[0]?.missing;
+  const missing = (from: bigint) => look([[held(1, [1n, 11n])]], from, trimmed).missing;
   expect(missing(1n)).toEqual([{ from: 1n, to: 11n }]);
   expect(missing(11n)).toEqual([]);
 });
@@ -60,7 +67,7 @@ test('a log goes on where it ended, in a segment that no copy has anything of', 
   const others = [held(4, [1n, 3n]), copy(0, 7, 'open 1/1')];
   const log = look([[held(0, [1n, 11n]), held(1, [1n, 11n]), held(2, [1n, 4n])], others]);
   expect(log).toMatchObject({ end: 21n, later: 5n, unused: 5 });
-  const after = goneOnAt(chains, new Map([[0, log?.unused ?? 0]])).get(0);
+  const after = goneOnAt(chains, new Map([[0, log]])).get(0);
   expect(after?.slice(0, -1)).toEqual(chain.slice(0, -1));
   expect(after?.at(-1)).toMatchObject({
     kind: 'replicated',
@@ -70,14 +77,53 @@ test('a log goes on where it ended, in a segment that no copy has anything of', 
   });
 });
 
+test('where two of three copies end too soon, the chain says that one copy is all there is', () => {
+  const [first, whole] = [held(0, [1n, 11n]), held(1, [1n, 11n])];
+  const copies = [[first], [first, held(1, [1n, 10n])], [first, whole]];
+  const logs = goneOnAt(chains, new Map([[0, look(copies)]]));
+  const written = decodeChains(patchChains(encodeChains(chains), 10, logs));
+  expect(written.ok && written.value.logs.get(0)).toEqual([
+    chain[0],
+    { ...chain[1], replication: { node: 1 } },
+    segment(0, 2, 21n),
+  ]);
+  expect(look(copies, 21n).thin, 'behind a snapshot nobody reads it').toEqual([]);
+  expect(look([[first], [first, whole], [first, whole]]).thin).toEqual([]);
+});
+
+test('whichever f-majority of the copies answers first, a reader gets to the end of a segment', () => {
+  const nodeset = [1, 2, 3, 4, 5];
+  const nodes = nodeset.map((id) => node(id));
+  const tails = fc.array(fc.constantFrom(1n, 10n, 11n, 12n), { minLength: 1, maxLength: 5 });
+  const isWhole = (all: readonly bigint[]) => all.some((tail) => tail >= 11n);
+  fc.assert(
+    fc.property(tails.filter(isWhole), fc.integer({ min: 1, max: 4 }), (all, copies) => {
+      const segments = [{ ...segment(0, 1, 11n), nodeset, replication: { node: copies } }, ...chain.slice(2)];
+      const at = { version: 9, logs: new Map([[0, segments]]) };
+      const log = look(
+        all.map((tail) => [held(1, [1n, tail])]),
+        11n,
+        at,
+      );
+      const [read] = goneOnAt(at, new Map([[0, log]])).get(0) ?? [];
+      if (read?.kind !== 'replicated') throw new Error('no segment');
+      const areEnough = (ids: readonly number[]) =>
+        fMajority(read.replication, membersOf(read.nodeset, nodes), new Set(ids.map(serverIdOf))) !== 'no';
+      expect(areEnough(nodeset.slice(0, all.length))).toBe(true);
+      expect(areEnough(all.flatMap((tail, place) => (tail < 11n ? [place + 1] : [])))).toBe(false);
+    }),
+  );
+});
+
 test('a cluster begins again above all that it was: partitions apply their logs anew, and keep to the newest services', () => {
   const point = found('backup', 'the point', { chains: chains.logs });
   const rules = { version: 2, bytes: Buffer.from('rules') };
   const sets = [{ ...point, registers: new Map([...point.registers, [RULES, rules]]) }];
-  const registers = registersAtPoint(evidence({ sets }), new Map([[0, 5]]));
+  const goingOn = new Map([[0, { unused: 5, thin: [] }]]);
+  const registers = registersAtPoint(evidence({ sets }), goingOn);
   expect(registers.map(({ key }) => key)).toEqual([NODES, CHAINS, PARTITIONS, 'pp_epoch_0', SCHEMA, RULES]);
   const contentOf = (wanted: string) => registers.find(({ key }) => key === wanted)?.content;
-  expect(contentOf(CHAINS)).toMatchObject({ chains: { logs: goneOnAt(chains, new Map([[0, 5]])) } });
+  expect(contentOf(CHAINS)).toMatchObject({ chains: { logs: goneOnAt(chains, goingOn) } });
   const [was] = point.epochs;
   const epoch = contentOf('pp_epoch_0');
   expect(epoch?.kind === 'epoch' && epoch.epoch.epoch).toBeGreaterThan(was?.epoch ?? 0n);
