@@ -261,16 +261,16 @@ function epochOf(around: Around, partitionId: number): RebuiltRegister {
   const guessed = guessedVersion(evidence.stated.plannedAt);
   const key = `${EPOCH_PREFIX}${partitionId}`;
   const seen = evidence.sets.flatMap(({ epochs }) => epochs.filter((one) => one.partitionId === partitionId));
+  const live = (evidence.partitions ?? []).filter((one) => one.partitionId === partitionId);
   const shown = [
     ...seen.map(({ epoch }) => epoch),
-    ...(evidence.partitions ?? []).flatMap((one) =>
-      one.partitionId === partitionId ? [one.leaderEpoch] : [],
-    ),
+    ...live.map(({ leaderEpoch }) => leaderEpoch),
     ...(evidence.replicas ?? []).flatMap((one) =>
       one.partitionId === partitionId && one.leaderEpoch !== undefined ? [one.leaderEpoch] : [],
     ),
   ];
-  const aboveAll = (versions: readonly number[]) => versionAbove(Math.max(0, ...versions), guessed);
+  const aboveAll = (versions: readonly number[]) =>
+    versionAbove(Math.max(0, ...versions, ...live.map(({ currentVersion }) => currentVersion)), guessed);
   const version = aboveAll(seen.map((one) => one.version));
   const epoch: PartitionEpoch = {
     ...{ partitionId, version, replication },

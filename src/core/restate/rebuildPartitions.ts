@@ -174,7 +174,9 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
   if (stored !== undefined && stored.epoch >= shown && evidence.isPassedOver !== true)
     return { epoch: stored, from: 'kept' };
   const known = stored ?? backup;
-  const version = versionAbove(Math.max(stored?.version ?? 0, backup?.version ?? 0), evidence.guessed);
+  // No node shows the register's version. A recovery raises it with that of the replica set, which nodes do show.
+  const seen = Math.max(stored?.version ?? 0, backup?.version ?? 0, look?.currentVersion ?? 0);
+  const version = versionAbove(seen, evidence.guessed);
   if (look !== undefined) {
     const { leader } = look;
     const isRaised = evidence.isPassedOver === true || applied > look.leaderEpoch;

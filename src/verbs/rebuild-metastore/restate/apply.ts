@@ -122,8 +122,10 @@ export async function settle(input: KeptInput): Promise<RegistersApplied> {
  * joined; and their partitions keep to those. Answers which nodes go on with an epoch that is passed over.
  */
 async function raiseEpochs(input: KeptInput): Promise<string[]> {
-  const { parts, extra, plan: written } = input;
-  const observation = await observeRestate(parts, extra);
+  const { parts, extra, clock, plan: written } = input;
+  // Raised from the plan's second once more, versions would run ahead of the clock, and the next recovery would stay below them.
+  const stated = { ...extra.stated, plannedAt: Math.floor(clock.now() / 1_000) };
+  const observation = await observeRestate(parts, { ...extra, stated });
   const consent = consentOf(written);
   const { plan, values } = planRegisters({
     ...{ command: 'rebuild-metastore', observation, consent, stated: written.stated },

@@ -58,6 +58,15 @@ describe('disaster after disaster', () => {
     },
   );
 
+  test('a register is put above one that an earlier recovery put ahead of the clock: the replica set shows it', () => {
+    const guessed = guessedVersion(1_797_501_000);
+    const ahead = guessed + 900;
+    const look = { partitionId: 0, leaderEpoch: 9n, currentVersion: ahead, currentReplicaSet: [1, 2] };
+    const elections = 20;
+    for (const kept of [{}, { backup: register(5n, 5) }])
+      expect(rebuilt({ look, guessed, ...kept }).epoch.version).toBeGreaterThan(ahead + elections);
+  });
+
   test('what a partition store has applied counts more than any clock', () => {
     const applied = 3_000_000_000n;
     for (const kept of [{}, { backup: register(5n, 5) }, { stored: register(5n, 5) }])

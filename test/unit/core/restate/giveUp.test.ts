@@ -72,6 +72,17 @@ describe('two of three nodes are gone for good', () => {
     });
   });
 
+  test('versions of a partition rise above what an earlier recovery put ahead of the clock', () => {
+    const ahead = 2_000_000_000;
+    const partitions = [
+      { partitionId: 0, leaderEpoch: 9n, currentVersion: ahead, currentReplicaSet: [1, 2] },
+    ];
+    const { registers } = goneOn([WHOLE], { partitions }).set;
+    const content = registers.find(({ key }) => key === 'pp_epoch_0')?.content;
+    if (content?.kind !== 'epoch') throw new Error('no epoch');
+    expect(Math.min(content.epoch.version, content.epoch.currentVersion)).toBeGreaterThan(ahead);
+  });
+
   test('nodes that an earlier try has disabled already are as lost', () => {
     const sets = [found('store', 'the store', { chains: CHAIN })];
     const nodes = sets[0]?.nodes;

@@ -14,19 +14,20 @@ import { exists, registersOfThree, standingCluster } from '../../../support/rest
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
 const KEY = `${EPOCH_PREFIX}0`;
-const STATED = { nodes: [], plannedAt: 1_800_000_000 };
+const STATED = { nodes: [], plannedAt: Math.floor(new VirtualClock().now() / 1_000) };
 const EXTRA = { useRepository: false, backups: [], dataDirs: [], stated: STATED };
 
 test('a partition that keeps to a later leader than was written gets an epoch above that one', async () => {
   const partitions = [{ id: 0, logId: 0, from: 0n, to: (1n << 64n) - 1n }];
-  const epoch = { version: 4, partitionId: 0, epoch: 4n, replicaSet: [1, 2], currentVersion: 2 };
+  const version = STATED.plannedAt;
+  const epoch = { version, partitionId: 0, epoch: 4n, replicaSet: [1, 2], currentVersion: version };
   const store = new Map<string, RegisterValue>([
     ...registersOfThree(),
     [
       PARTITIONS,
       { version: 1, bytes: encodePartitionTable({ version: 1, partitions, replication: REPLICATION }) },
     ],
-    [KEY, { version: 4, bytes: encodeEpoch({ ...epoch, replication: REPLICATION }, 1n) }],
+    [KEY, { version, bytes: encodeEpoch({ ...epoch, replication: REPLICATION }, 1n) }],
   ]);
   const written = () => {
     const decoded = decodeEpoch(0, store.get(KEY)?.bytes ?? new Uint8Array());
@@ -63,4 +64,7 @@ test('a partition that keeps to a later leader than was written gets an epoch ab
   const settled = await settle({ parts, extra: EXTRA, plan, journal, keep, clock, keptAs: '0' });
   expect(settled.results).toMatchObject([{ logId: '0', writable: true }]);
   expect(written()).toBeGreaterThan(7n);
+  // The next recovery may have nothing but the clock to rise above it.
+  expect(store.get(KEY)?.version).toBeGreaterThan(version);
+  expect(store.get(KEY)?.version).toBeLessThanOrEqual(clock.now() / 1_000);
 });
