@@ -106,7 +106,7 @@ steps:
     when: { finding: BACKUP_BEHIND }
     why: The repository holds the old map and not the new one. The next disaster must find the new one.
     command: backup
-    verify: { not: { finding: BACKUP_BEHIND } }
+    exits: [0]
     ifItFails: The log works. The repository proves less until a snapshot is written.
     undo: Nothing to undo, it only adds snapshots.
 afterwards:

@@ -83,7 +83,7 @@ steps:
     when: { finding: [BACKUP_BEHIND, BACKUP_MISSING], backup: some }
     why: What the repository holds is as old as what caused this. The next disaster must find the new map.
     command: backup
-    verify: { not: { finding: [BACKUP_BEHIND, BACKUP_MISSING] } }
+    exits: [0]
     ifItFails: The log works. The repository proves less until a snapshot is written.
     undo: Nothing to undo, it only adds snapshots.
 afterwards:

@@ -136,7 +136,6 @@ steps:
     when: { finding: BACKUP_BEHIND }
     why: The repository holds the old map and not the new one. The next disaster must find the new one.
     command: backup
-    verify: { not: { finding: BACKUP_BEHIND } }
     ifItFails: The cluster works. A recovery knows less until a backup is written.
     undo: Nothing to undo, it only adds a backup.
 afterwards:

@@ -56,6 +56,5 @@ steps:
     when: { finding: BACKUP_BEHIND }
     why: The next disaster must find the new nodes in it.
     command: backup
-    verify: { not: { finding: BACKUP_BEHIND } }
     ifItFails: The cluster works. A recovery knows less until a backup is written.
     undo: Nothing to undo, it only adds a backup.

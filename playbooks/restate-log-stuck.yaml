@@ -96,7 +96,6 @@ steps:
     when: { finding: BACKUP_BEHIND }
     why: The repository has the chain without the new segment.
     command: backup
-    verify: { not: { finding: BACKUP_BEHIND } }
     ifItFails: The cluster works. A recovery knows less until a backup is written.
     undo: Nothing to undo, it only adds a backup.
 afterwards:

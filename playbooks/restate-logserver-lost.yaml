@@ -120,7 +120,6 @@ steps:
     when: { finding: BACKUP_BEHIND }
     why: The repository holds the map with the lost nodes in it. The next disaster must find the new one.
     command: backup
-    verify: { not: { finding: BACKUP_BEHIND } }
     ifItFails: The cluster works. A recovery knows less until a backup is written.
     undo: Nothing to undo, it only adds a backup.
 afterwards:

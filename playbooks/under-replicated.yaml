@@ -47,7 +47,7 @@ steps:
     when: { finding: BACKUP_BEHIND }
     why: The next disaster must find the newest map.
     command: backup
-    verify: { not: { finding: BACKUP_BEHIND } }
+    exits: [0]
     ifItFails: The log works. The repository proves less until a snapshot is written.
     undo: Nothing to undo, it only adds snapshots.
 afterwards:

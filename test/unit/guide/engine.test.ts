@@ -93,6 +93,34 @@ it('in the end nobody is sent after what was never lost', () => {
   expect(told(['SERVER_UNREACHABLE'])).toContain('silent');
 });
 
+describe('the backup after a recovery', () => {
+  const backups = shipped.flatMap((playbook) =>
+    playbook.steps
+      .filter(({ id, phase }) => id === 'backup' && phase === 'reconstitution')
+      .map((step) => ({ ...playbook, steps: [step] })),
+  );
+  const backup = { lastVersion: 1, behind: 1, ageSeconds: 0 };
+  const changing = () => new ScriptedHands({ ...seen(['BACKUP_BEHIND']), backup });
+
+  it.each(backups)('$id: is done, though the cluster has changed a chain since', async (playbook) => {
+    const cluster = changing();
+    const { outcome } = await walked({ playbook, hands: cluster.hands(), events: [] });
+    expect([outcome, cluster.ran]).toEqual(['done', ['backup']]);
+  });
+
+  const native = backups.filter(({ drivers }) => drivers.includes('native'));
+  it.each(native)('$id: fails if it refused a log, and a resume makes it again', async (playbook) => {
+    const cluster = changing();
+    const events: PlaybookEvent[] = [];
+    const refusing = { ...cluster.hands(), run: async () => ({ exit: 3, text: 'Log 1: NOT BACKED UP.' }) };
+    await expect(walked({ playbook, hands: refusing, events })).rejects.toMatchObject({
+      code: 'E_STEP_FAILED',
+    });
+    await walked({ playbook, hands: cluster.hands(), events });
+    expect(cluster.ran).toEqual(['backup']);
+  });
+});
+
 describe('a walk with plans only', () => {
   it.each(shipped.map((playbook) => [playbook.id, playbook] as const))(
     '%s: comes to its end, asks nobody, and changes nothing',
