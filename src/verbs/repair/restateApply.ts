@@ -13,14 +13,14 @@ import { type RestateParts, storeKindOf } from '../../engines/restate/observe.ts
 import type { Clock } from '../../system/ports.ts';
 import type { PlanKind } from '../planFlow.ts';
 import { insist, restateParts } from '../restate.ts';
-import { endingText, titleOf } from '../words.ts';
+import { endingText, listOf, titleOf } from '../words.ts';
 import {
   type CopiesResult,
   type CopiesSituation,
   copiesOf,
   copiesResultSchema,
+  newSegments,
   type RestateRepairPlan,
-  smallerSegments,
   type ThinLog,
   thinLogs,
   withoutThin,
@@ -91,7 +91,7 @@ const TRY_MS = 60_000;
 const LOOK_AGAIN_MS = 250;
 /** A node that has just become the controller takes a trim, and does nothing. */
 const TRIMS = 5;
-const TRIM_AGAIN_MS = 1_000;
+const CHANGE_AGAIN_MS = 1_000;
 
 /**
  * Snapshots first: partitions move to new nodes as soon as the settings let them, and one that begins without a snapshot reads
@@ -150,13 +150,20 @@ async function awaitCopies({ plan, parts, clock }: Input): Promise<readonly Copi
   const { cluster } = parts;
   const deadline = clock.now() + COPIES_MS;
   const trims = new Map<number, number>();
+  let failed = new Map<number, string>();
   for (;;) {
     const situation = await lookAtCopies(parts);
     const copies = plan.partitions.map((id) => copiesOf(situation, id, plan.replication));
     const thin = plan.snapshots ? thinLogs(situation) : [];
     const isWhole = copies.every((one) => one.isWhole);
-    if ((isWhole && thin.length === 0) || clock.now() > deadline) return copies;
-    await extend(parts, smallerSegments(situation, plan.replication)).catch(passPortErrors);
+    if (isWhole && thin.length === 0) return copies;
+    if (clock.now() > deadline)
+      return copies.map((one) => ({
+        ...one,
+        problems: listOf(...one.problems, !one.isWhole && (failed.get(one.partition) ?? false)),
+      }));
+    const moves = newSegments(situation, plan.replication);
+    failed = await extend(parts, moves);
     const refused = thin.filter(({ logId }) => (trims.get(logId) ?? 0) >= TRIMS);
     await dropFromChains(parts, situation.chains, refused).catch(passPortErrors);
     for (const { logId, end, archived } of thin) {
@@ -164,7 +171,7 @@ async function awaitCopies({ plan, parts, clock }: Input): Promise<readonly Copi
       if (isKept) trims.set(logId, (trims.get(logId) ?? 0) + 1);
       await (isKept ? cluster.trim(logId, archived) : cluster.snapshotPartition(logId)).catch(passPortErrors);
     }
-    await clock.sleep(thin.length > 0 ? TRIM_AGAIN_MS : LOOK_AGAIN_MS);
+    await clock.sleep(thin.length + moves.length > 0 ? CHANGE_AGAIN_MS : LOOK_AGAIN_MS);
   }
 }
 
@@ -187,9 +194,25 @@ async function dropFromChains(
   await cluster.registers.compareAndSet(CHAINS, current.version, { version, bytes });
 }
 
-async function extend({ cluster }: RestateParts, requests: readonly ExtendRequest[]): Promise<void> {
-  if (requests.length > 0) await mustTakeChains(cluster);
-  for (const request of requests) await cluster.sealAndExtend(request);
+/** Ends at the first failure, for the store may be gone. Tells why, for each log that got no segment. */
+async function extend(
+  { cluster }: RestateParts,
+  requests: readonly ExtendRequest[],
+): Promise<Map<number, string>> {
+  let done = 0;
+  try {
+    if (requests.length > 0) await mustTakeChains(cluster);
+    for (const request of requests) {
+      await cluster.sealAndExtend(request);
+      done += 1;
+    }
+    return new Map();
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    return new Map(
+      requests.slice(done).map(({ logId }) => [logId, `It got no new segment (${error.message}).`]),
+    );
+  }
 }
 
 /** The next look finds the same work again. */
@@ -214,10 +237,7 @@ export const restateRepairKind: PlanKind<RestateRepairPlan> = {
     const short = copies.filter(({ isWhole }) => !isWhole);
     const text = [
       `${copies.length - short.length} of ${copies.length} partitions and their logs have ${formatReplication(plan.replication)}.`,
-      ...short.map(
-        ({ partition, copies: has, nodeset }) =>
-          `  WARN partition ${partition}: ${has} copies of its state, its log on ${nodeset.join(', ') || 'nobody'}`,
-      ),
+      ...short.map(({ partition, problems }) => `  WARN partition ${partition}: ${problems.join(' ')}`),
       short.length === 0 ? 'Next: `vlog-dr backup`' : 'Next: `vlog-dr assess`',
     ].join('\n');
     return { results: { copies }, text, exit: short.length === 0 ? EXIT.done : EXIT.attention };

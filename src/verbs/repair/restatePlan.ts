@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { type Frozen, serverIdSchema } from '../../core/codec/common.ts';
-import { canExtend, mostCopies } from '../../core/restate/endLog.ts';
+import { canExtend, copiesIn, mostCopies } from '../../core/restate/endLog.ts';
 import type { ReplicaLook, StoreKind } from '../../core/restate/evidence.ts';
 import { fMajority, membersOf } from '../../core/restate/loglets.ts';
 import {
@@ -44,6 +44,8 @@ export const copiesResultSchema = z.object({
   /** Log-servers of the last segment. */
   nodeset: z.array(serverIdSchema),
   isWhole: z.boolean(),
+  /** Why it is not whole. */
+  problems: z.array(z.string()).default([]),
 });
 export type CopiesResult = Frozen<z.infer<typeof copiesResultSchema>>;
 export const restateRepairResultSchema = plannedResult(restateRepairPlanSchema.shape, {
@@ -187,22 +189,39 @@ export function withoutThin({ logs }: Chains, thin: readonly ThinLog[]): Map<num
   );
 }
 
-/** Restate never moves a log to fewer nodes: where none took the place of one that was given up, it stays in the last segment. */
-export function smallerSegments(
+/**
+ * New segments for logs that count on a node that was given up, or have other copies than they are to have.
+ * Restate may move them itself, but never to fewer nodes, and not at all without a leader or with `disable-auto-improvement`.
+ */
+export function newSegments(
   { chains, nodes, answering }: CopiesSituation,
   replication: Replication,
 ): ExtendRequest[] {
-  const lost = givenUp(nodes);
-  const nodeset = nodes.flatMap(({ id, storageState }) => (storageState === 'read-write' ? id : []));
-  const here = nodeset.filter((id) => answering.has(id));
+  const here = nodes.flatMap(({ id, storageState }) =>
+    storageState === 'read-write' && answering.has(id) ? id : [],
+  );
   const [first] = here;
   if (first === undefined || !canExtend(replication, here, nodes)) return [];
   return [...chains.logs].flatMap(([logId, segments]) => {
-    const last = segments.at(-1);
-    if (last?.kind !== 'replicated' || last.nodeset.length <= nodeset.length) return [];
+    const [last, end] = [segments.findLast(isReplicated), segments.at(-1)];
+    const isClosed = end?.kind === 'other' || (end?.kind === 'sealed' && end.permanent);
+    if (last === undefined || isClosed || whyMove(last, nodes, replication) === undefined) return [];
+    // Each log begins at another spare node, so that they share the load. The least size is Restate's own.
+    const spare = here.filter((id) => !last.nodeset.includes(id));
+    const rotated = [...spare.splice(logId % spare.length), ...spare];
+    const size = Math.max(last.nodeset.length, 2 * copiesIn(replication) - 1);
+    const chosen = [...last.nodeset.filter((id) => here.includes(id)), ...rotated].slice(0, size);
+    const nodeset = canExtend(replication, chosen, nodes) ? chosen : here;
     const sequencer = answering.has(last.sequencer.id) ? last.sequencer.id : first;
-    return last.nodeset.some((id) => lost.has(id)) ? { logId, replication, nodeset, sequencer } : [];
+    return { logId, replication, nodeset, sequencer };
   });
+}
+
+function whyMove(last: Loglet, nodes: readonly ClusterNode[], replication: Replication): string | undefined {
+  const lost = [...givenUp(nodes)].filter((id) => last.nodeset.includes(id));
+  if (lost.length > 0) return `Its log still counts on ${lost.map(serverIdOf).join(', ')}.`;
+  const has = formatReplication(last.replication);
+  return has === formatReplication(replication) ? undefined : `Its log still has ${has}.`;
 }
 
 function givenUp(nodes: readonly ClusterNode[]): Set<number> {
@@ -244,19 +263,18 @@ export function copiesOf(
 ): CopiesResult {
   const last = (chains.logs.get(partition) ?? []).findLast(isReplicated);
   const nodeset = (last?.nodeset ?? []).filter((id) => answering.has(id));
-  const lost = givenUp(nodes);
-  const holders = replicas.filter(
-    (one) => one.partitionId === partition && one.replay === 'active' && answering.has(one.node.id),
+  const holders = replicas.flatMap(({ partitionId, replay, node }) =>
+    partitionId === partition && replay === 'active' && answering.has(node.id) ? node.id : [],
   );
-  const isLogWhole =
-    last !== undefined &&
-    !last.nodeset.some((id) => lost.has(id)) &&
-    formatReplication(last.replication) === formatReplication(replication) &&
-    canExtend(replication, nodeset, nodes);
-  const ids = holders.map(({ node }) => node.id);
+  const problems = listOf(
+    last !== undefined && (whyMove(last, nodes, replication) ?? false),
+    !canExtend(replication, nodeset, nodes) && 'Too few nodes of its log answer and take records.',
+    !canExtend(replication, holders, nodes) &&
+      `Too few working nodes have its state: ${holders.map(serverIdOf).join(', ') || 'none'}.`,
+  );
   return {
     ...{ partition, copies: holders.length, nodeset: nodeset.map(serverIdOf) },
-    isWhole: isLogWhole && canExtend(replication, ids, nodes),
+    ...{ isWhole: problems.length === 0, problems },
   };
 }
 

@@ -2,8 +2,9 @@ import { describe, expect, it } from 'vitest';
 import type { Segment } from '../../../../src/core/restate/values.ts';
 import {
   type CopiesSituation,
+  copiesOf,
+  newSegments,
   planCopies,
-  smallerSegments,
   thinLogs,
   withoutThin,
 } from '../../../../src/verbs/repair/restatePlan.ts';
@@ -91,10 +92,27 @@ describe('a Restate cluster that lost copies', () => {
     expect(planCopies(unkept, { replace: ['n2'] }).problems.join()).toContain('on silent nodes alone');
   });
 
-  it('moves a log off nodes that were given up only where Restate does not: to fewer nodes, if they suffice', () => {
+  it('moves a log off nodes that were given up, to as many others as it had, if they suffice', () => {
     const moved = (...joined: number[]) =>
-      smallerSegments(afterLostMajority(joined, { nodeset: [1, 2, 3] }), TWO).map(({ nodeset }) => nodeset);
-    expect([moved(), moved(4), moved(4, 5)]).toEqual([[], [[1, 4]], []]);
+      newSegments(afterLostMajority(joined, { nodeset: [1, 2, 3] }), TWO).map(({ nodeset }) => nodeset);
+    expect([moved(), moved(4), moved(4, 5, 6)]).toEqual([[], [[1, 4]], [[1, 4, 5]]]);
+  });
+
+  it('moves a log that has too few copies, and leaves one that is whole or sealed for good', () => {
+    const short = afterLostMajority([4]);
+    expect(newSegments(short, TWO)).toMatchObject([{ replication: TWO, nodeset: [1, 4] }]);
+    expect(newSegments(short, ONE)).toEqual([]);
+    const sealed = (permanent: boolean) => afterLostMajority([4], { kind: 'sealed', permanent });
+    expect(newSegments(sealed(false), TWO)).toHaveLength(1);
+    expect(newSegments(sealed(true), TWO)).toEqual([]);
+  });
+
+  it('says what a partition lacks', () => {
+    expect(copiesOf(afterLostMajority([4], { nodeset: [1, 2, 4] }), 0, TWO).problems).toEqual([
+      'Its log still counts on N2.',
+      'Too few working nodes have its state: N1.',
+    ]);
+    expect(copiesOf(afterLostMajority([4]), 0, TWO).problems).toContain('Its log still has {node: 1}.');
   });
 
   it('trims what a node that was given up had a copy of, up to the end of its last such segment', () => {
