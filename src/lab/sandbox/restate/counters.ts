@@ -257,13 +257,13 @@ export async function settle(cluster: RestateCluster, clock: Clock, signal?: Abo
     // One after the other: all chains are one register.
     for (const { logId, last, leader } of hasHeard ? apart : [])
       if (last?.kind === 'replicated' && leader !== undefined)
-        await moveSequencer(cluster, { logId, ...last, sequencer: leader.id });
+        await tryToExtend(cluster, { logId, ...last, sequencer: leader.id });
     await clock.sleep(LOOK_AGAIN_MS, signal);
   }
 }
 
 /** Restate may be quicker, or not be able to yet: whoever asked looks again. */
-async function moveSequencer(cluster: RestateCluster, request: ExtendRequest): Promise<void> {
+export async function tryToExtend(cluster: RestateCluster, request: ExtendRequest): Promise<void> {
   try {
     await cluster.sealAndExtend(request);
   } catch (error) {

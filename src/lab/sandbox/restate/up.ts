@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { request as httpRequest } from 'undici';
 import type { App } from '../../../cli/app.ts';
 import { DrError, isPortError, messageOf } from '../../../core/errors.ts';
-import { NODES } from '../../../core/restate/values.ts';
+import { lastReplicated, NODES } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { RestateClient } from '../../../engines/restate/client.ts';
 import { decodeNodes } from '../../../engines/restate/format/decode.ts';
@@ -12,6 +12,7 @@ import { freePorts } from '../../../system/network.ts';
 import { paths, type Sandbox, urlOf } from '../layout.ts';
 import type { SandboxState, SandboxStatus } from '../results.ts';
 import { designMetaStore, ETCD_MEMBERS, type MadeWith, makeSandbox } from '../up.ts';
+import { readChains, tryToExtend } from './counters.ts';
 import { nodeConfig, nodeConfigPath, restateSandbox, restateSandboxConfig } from './members.ts';
 
 interface RestateUpRequest {
@@ -121,8 +122,12 @@ interface Wanted {
   readonly partitions: number;
 }
 
-/** All nodes have joined, and every partition has a leader that applied its log. */
-async function awaitServing(app: App, cluster: RestateCluster, wanted: Wanted): Promise<void> {
+/** Until the cluster can lose any node: all have joined, and every partition has a leader, a follower and a log on three nodes. */
+export async function awaitServing(
+  app: Pick<App, 'clock' | 'signal'>,
+  cluster: RestateCluster,
+  wanted: Wanted,
+): Promise<void> {
   const deadline = app.clock.now() + READY_MS;
   while (!(await serves(cluster, wanted))) {
     app.signal.throwIfAborted();
@@ -135,18 +140,37 @@ async function awaitServing(app: App, cluster: RestateCluster, wanted: Wanted): 
 }
 
 async function serves(cluster: RestateCluster, { nodes, partitions }: Wanted): Promise<boolean> {
-  const looks = await cluster.look();
-  const joined = looks.filter(
-    ({ answer }) => answer.kind === 'answered' && answer.ident.status === 'ALIVE' && answer.ident.node,
+  const joined = (await cluster.look()).filter(
+    ({ answer }) =>
+      answer.kind === 'answered' &&
+      answer.ident.status === 'ALIVE' &&
+      answer.ident.node &&
+      answer.ident.metadataServer !== 'STANDBY',
   );
   if (joined.length < nodes) return false;
-  const replicas = await cluster.replicas();
-  const led = new Set(replicas?.filter(({ leads, replay }) => leads && replay === 'active').map(partitionOf));
-  return led.size === partitions;
+  const replicas = (await cluster.replicas())?.filter(({ replay }) => replay === 'active') ?? [];
+  const kept = replicas.filter(
+    (one) => one.leads && replicas.some((other) => other !== one && other.partitionId === one.partitionId),
+  );
+  if (new Set(kept.map(({ partitionId }) => partitionId)).size < partitions) return false;
+  return await widenLogs(cluster);
 }
 
-function partitionOf({ partitionId }: { readonly partitionId: number }): number {
-  return partitionId;
+/** Two copies, and a node to spare. */
+const NODESET = 3;
+
+/**
+ * A log that was made before the third node joined has only two, and stops for good when one dies: Restate moves only a log whose
+ * partition has a leader, and no leader is elected without the log. Answers whether every log had its three nodes.
+ */
+async function widenLogs(cluster: RestateCluster): Promise<boolean> {
+  const narrow = [...(await readChains(cluster)).logs].flatMap(([logId, segments]) => {
+    const last = lastReplicated(segments);
+    return last !== undefined && last.nodeset.length < NODESET ? { logId, ...last } : [];
+  });
+  // Restate adds nodes to those that are asked for, up to three.
+  for (const log of narrow) await tryToExtend(cluster, { ...log, sequencer: log.sequencer.id });
+  return narrow.length === 0;
 }
 
 async function fingerprintOf(cluster: RestateCluster): Promise<bigint> {
