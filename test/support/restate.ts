@@ -1,6 +1,6 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect } from 'vitest';
+import { expect, TestRunner } from 'vitest';
 import { parse } from 'yaml';
 import { isPortError } from '../../src/core/errors.ts';
 import { type Chains, NODES, type Segment } from '../../src/core/restate/values.ts';
@@ -258,6 +258,9 @@ export class RestateSandbox {
   }
 
   async down(): Promise<void> {
+    // Only the nodes can tell why they stopped or stood still, and their output goes with the cluster.
+    if (TestRunner.getCurrentTest()?.result?.state === 'fail')
+      console.error((await this.said(/\S/)).join('\n'));
     await this.stopLoad();
     await this.cluster.close();
     await this.cli.down();

@@ -12,10 +12,8 @@ const { DISASTERS = '4', SEED = '1', METASTORE = 'builtin', KEEP } = process.env
 let sandbox: RestateSandbox;
 afterEach(async ({ task }) => {
   vi.unstubAllEnvs();
-  const hasFailed = task.result?.state === 'fail';
-  // Only the nodes can tell why they stood still, and their output goes with the cluster.
-  if (hasFailed) console.error((await sandbox.said(/\S/)).join('\n'));
-  if (KEEP !== undefined && hasFailed) console.info(`It still runs, in ${sandbox.cli.dir}.`);
+  if (KEEP !== undefined && task.result?.state === 'fail')
+    console.info(`It still runs, in ${sandbox.cli.dir}.`);
   else await sandbox.down();
 });
 

@@ -189,7 +189,10 @@ export class Bank {
 const ATTEMPT_MS = 15_000;
 
 async function post(url: string, body?: { readonly uri: string } | Order, signal?: AbortSignal) {
-  const signals = [AbortSignal.timeout(ATTEMPT_MS), ...(signal === undefined ? [] : [signal])];
+  // Not `AbortSignal.timeout`: inside `AbortSignal.any`, Node 20 may collect it before it fires.
+  const late = new AbortController();
+  const timer = setTimeout(() => late.abort(), ATTEMPT_MS);
+  const signals = [late.signal, ...(signal === undefined ? [] : [signal])];
   try {
     const response = await fetch(url, {
       method: 'POST',
@@ -203,5 +206,7 @@ async function post(url: string, body?: { readonly uri: string } | Order, signal
     return { ok: response.ok, text: await response.text() };
   } catch {
     return undefined;
+  } finally {
+    clearTimeout(timer);
   }
 }

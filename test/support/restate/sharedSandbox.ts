@@ -21,10 +21,7 @@ export function shareSandbox(
     await begin(sandbox);
   });
   afterEach(async ({ task }) => {
-    if (task.result?.state !== 'fail') return;
-    // Only the nodes can tell why they stopped or stood still, and their output goes with the cluster.
-    console.error((await sandbox?.said(/\S/))?.join('\n'));
-    await end();
+    if (task.result?.state === 'fail') await end();
   });
   afterAll(end);
 }
