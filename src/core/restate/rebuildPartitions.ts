@@ -2,7 +2,7 @@ import { largest } from '../compare.ts';
 import type { NodeIncarnation, PartitionLook } from './evidence.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import { asCopy, asMade, isLive, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
-import { epochAbove, guessedVersion, newestCopy, versionAbove } from './sets.ts';
+import { epochAbove, FIRST_GUESS, guessedVersion, newestCopy, versionAbove } from './sets.ts';
 import {
   type ClusterNode,
   EPOCH_PREFIX,
@@ -60,8 +60,15 @@ export function rebuildEpochs(
   evidence: SetEvidence,
   { nodes, table, logs }: Around,
 ): { readonly epochs: readonly RebuiltEpoch[]; readonly registers: readonly RebuiltRegister[] } {
+  const keys = evidence.sets.flatMap(({ source, registers }) =>
+    source === 'store' ? [...registers.keys()] : [],
+  );
+  const isBegunAnew = keys.length > 0 && keys.every((key) => key.startsWith(EPOCH_PREFIX));
   const rebuilt = table.partitions.map(({ id }) => {
-    const epoch = rebuildEpoch(epochEvidence(evidence, { partitionId: id, nodes, table, logs }));
+    const epoch = rebuildEpoch({
+      ...epochEvidence(evidence, { partitionId: id, nodes, table, logs }),
+      isBegunAnew,
+    });
     return { epoch, register: registerOf(evidence, `${EPOCH_PREFIX}${id}`, epoch) };
   });
   return {
@@ -132,6 +139,8 @@ export interface EpochEvidence {
   readonly partitionId: number;
   /** What the store holds now. */
   readonly stored?: PartitionEpoch;
+  /** The store was emptied, and live nodes write epochs into it. They count from 1 again. */
+  readonly isBegunAnew?: boolean;
   /** What live nodes do now. */
   readonly look?: PartitionLook;
   /** The highest epoch whose records a partition store has applied. */
@@ -169,14 +178,17 @@ export interface RebuiltEpoch {
  * although the partition has a leader.
  */
 export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
-  const { stored, look, backup, applied = 0n } = evidence;
+  const { look, backup, applied = 0n, isBegunAnew = false, guessed } = evidence;
+  // In an emptied store only what a recovery wrote counts. Nodes reuse numbers that the log already has.
+  const isOfNodes = isBegunAnew && (evidence.stored?.currentVersion ?? 0) < FIRST_GUESS;
+  const stored = isOfNodes ? undefined : evidence.stored;
   const shown = largest(look?.leaderEpoch ?? 0n, applied);
   if (stored !== undefined && stored.epoch >= shown && evidence.isPassedOver !== true)
     return { epoch: stored, from: 'kept' };
   const known = stored ?? backup;
   // No node shows the register's version. A recovery raises it with that of the replica set, which nodes do show.
   const seen = Math.max(stored?.version ?? 0, backup?.version ?? 0, look?.currentVersion ?? 0);
-  const version = versionAbove(seen, evidence.guessed);
+  const version = versionAbove(seen, guessed);
   if (look !== undefined) {
     const { leader } = look;
     const isRaised = evidence.isPassedOver === true || applied > look.leaderEpoch;
@@ -186,18 +198,19 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
       epoch: {
         version,
         partitionId: evidence.partitionId,
-        epoch: isRaised ? highEpoch(evidence) : look.leaderEpoch,
+        // Nodes go on electing while this is written, and the later epoch stands.
+        epoch: isRaised || isOfNodes ? highEpoch(evidence) : look.leaderEpoch,
         ...(leader !== undefined && !isRaised && { leader }),
         replicaSet: look.currentReplicaSet,
         // The log may tell of moves that this node missed. Nodes stop themselves when one version names two replica sets.
-        currentVersion: versionAbove(look.currentVersion, evidence.guessed),
+        currentVersion: versionAbove(look.currentVersion, guessed),
         replication: known?.replication ?? replicationFor(evidence, look.currentReplicaSet.length),
       },
     };
   }
   if (known !== undefined) {
     const { leader: _, ...rest } = known;
-    const currentVersion = versionAbove(known.currentVersion, evidence.guessed);
+    const currentVersion = versionAbove(known.currentVersion, guessed);
     return { from: 'backup', epoch: { ...rest, version, epoch: highEpoch(evidence), currentVersion } };
   }
   return { from: evidence.holders === undefined ? 'guessed' : 'held', epoch: guess(evidence, version) };

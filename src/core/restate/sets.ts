@@ -34,7 +34,7 @@ export function newestCopy(key: string, sets: readonly FoundSet[]): FoundRegiste
 }
 
 /** Above every version that a cluster reaches by itself, where no recovery has lifted it. */
-const FIRST_GUESS = 1_000_000;
+export const FIRST_GUESS = 1_000_000;
 /** A version is a u32. */
 const HIGHEST_VERSION = 0xffff_ffff - FIRST_GUESS;
 /** How far a value may have come since it was seen last, where the clock does not tell. */

@@ -72,6 +72,9 @@ export interface RestateCluster {
   /** What new segments and partitions are made like. Durable when it resolves; nodes hear of it from each other. */
   setReplication(replication: { readonly log: Replication; readonly partition?: Replication }): Promise<void>;
 
+  /** Asks the controller to read the partitions' epochs from the store now. It does so by itself every 30 seconds. */
+  rereadEpochs(): Promise<void>;
+
   /** Has a node write to its disk what its partitions have applied: they begin there when it is restarted. */
   flushPartitions(address: string): Promise<void>;
 

@@ -234,6 +234,10 @@ export class GrpcRestateCluster implements RestateCluster {
     );
   }
 
+  async rereadEpochs(): Promise<void> {
+    await this.#control('SyncEpochMetadata', {}, false, this.#requestTimeoutMs);
+  }
+
   async flushPartitions(address: string): Promise<void> {
     const { results } = await this.#client.ask<{ results: readonly CompactionResult[] }>(address, {
       method: 'node_ctl_svc.NodeCtlSvc/TriggerCompaction',

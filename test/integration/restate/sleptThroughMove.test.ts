@@ -1,13 +1,16 @@
 import { expect, test } from 'vitest';
+import { EPOCH_PREFIX } from '../../../src/core/restate/values.ts';
+import { encodeEpoch } from '../../../src/engines/restate/format/encode.ts';
+import { REPLICATION } from '../../support/restate/evidence.ts';
 import { shareSandbox } from '../../support/restate/sharedSandbox.ts';
-import { eventually, type RestateSandbox } from '../../support/restate.ts';
+import { eventually, isDone, type RestateSandbox } from '../../support/restate.ts';
 
 let sandbox: RestateSandbox;
 shareSandbox(['etcd', '--logs', '1'], (begun) => {
   sandbox = begun;
 });
 
-test('a survivor slept while its partition moved, and now it moves elsewhere: no node stops itself', async () => {
+test('a survivor slept while its partition moved, and moves it elsewhere through the empty store: no node stops itself', async () => {
   const { cli, cluster } = sandbox;
   await sandbox.until(sandbox.startLoad(), 20);
   await sandbox.applied();
@@ -26,11 +29,31 @@ test('a survivor slept while its partition moved, and now it moves elsewhere: no
     const [now] = (await cluster.partitions()) ?? [];
     return now?.currentReplicaSet.every((id) => id !== leader?.id) === true;
   });
+  // A move gets into the log with the next leader.
+  await cli.must(0, 'sandbox', 'kill', follower, third);
+  await cli.must(0, 'sandbox', 'start', follower, third);
   await eventually('a call', async () => (await cluster.answers(0)).state === 'yes');
+  const [{ currentVersion = 0 } = {}] = (await cluster.partitions()) ?? [];
 
   await cli.must(0, 'sandbox', 'kill', follower, third);
   await cli.must(0, 'sandbox', 'lose-metastore');
+  // As the sleeper does by itself in some runs: it begins the register anew, and gives the same version to other nodes.
+  const replicaSet = ids.flatMap(([name, id]) => (name === follower ? [] : [id]));
+  const anew = {
+    partitionId: 0,
+    version: 4,
+    epoch: 2n,
+    replicaSet,
+    currentVersion,
+    replication: REPLICATION,
+  };
+  const value = { version: anew.version, bytes: encodeEpoch(anew, 1n) };
+  await eventually('the etcd', () => isDone(cluster.registers.fill(new Map([[`${EPOCH_PREFIX}0`, value]]))));
   await cli.must(0, 'sandbox', 'resume', sleeper);
+  await eventually('the second move', async () => {
+    await isDone(cluster.rereadEpochs());
+    return ((await cluster.partitions())?.[0]?.currentVersion ?? 0) >= currentVersion;
+  });
   await cli.must(0, 'sandbox', 'start', third);
   await sandbox.answers(2);
   // Whether the end of the first loglet is proven depends on what the third node had been told.

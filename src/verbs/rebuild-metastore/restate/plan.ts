@@ -243,9 +243,11 @@ export function nodesToFlush({
 function writeText({ store, registers }: Body, writes: RegistersPlan['registers']): string {
   const keys = writes.map(({ key, version }) => `${key} (version ${version})`).join(', ');
   if (writes.length === 0) return 'Every register is right as it is.';
-  return registers.every(({ before }) => before === null)
-    ? `Write ${keys} into the empty store${store.kind === 'etcd' ? ', in one transaction' : ''}.`
-    : `Write ${keys}, each only over what was seen there.`;
+  if (registers.every(({ before }) => before === null))
+    return `Write ${keys} into the empty store${store.kind === 'etcd' ? ', in one transaction' : ''}.`;
+  const order =
+    store.state === 'empty' ? ' The epochs come first, and the rest when live nodes have read them.' : '';
+  return `Write ${keys}, each only over what was seen there.${order}`;
 }
 
 /** What the plan rests on, printed with it. */

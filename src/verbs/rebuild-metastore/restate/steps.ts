@@ -1,8 +1,8 @@
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
-import type { NodeEvidence, PartitionAnswer } from '../../../core/restate/evidence.ts';
-import { CHAINS, EPOCH_PREFIX, inFillOrder } from '../../../core/restate/values.ts';
-import type { NodeHands, NodePlace } from '../../../engines/restate/Cluster.ts';
+import type { NodeEvidence, PartitionAnswer, PartitionLook } from '../../../core/restate/evidence.ts';
+import { CHAINS, EPOCH_PREFIX, inFillOrder, type PartitionEpoch } from '../../../core/restate/values.ts';
+import type { NodeHands, NodePlace, RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { extendHalfSealed } from '../../../engines/restate/extend.ts';
 import { decodeEpoch } from '../../../engines/restate/format/decode.ts';
 import { normalAddress } from '../../../engines/restate/nodes.ts';
@@ -44,9 +44,11 @@ export async function fillAsItIsNow(input: KeptInput): Promise<KeptInput> {
   for (let turn = 1; ; turn += 1) {
     const { plan, keptAs } = now;
     try {
-      await journal.step(turn === 1 ? 'fill' : `fill ${turn}`, async () =>
-        fillStore(parts.cluster.registers, { plan, values: await keep.load(keptAs), clock }),
-      );
+      await journal.step(turn === 1 ? 'fill' : `fill ${turn}`, async () => {
+        const filling = { plan, values: await keep.load(keptAs), clock };
+        await replaceEpochsOfNodes(parts.cluster, filling);
+        await fillStore(parts.cluster.registers, filling);
+      });
       return now;
     } catch (error) {
       if (!(error instanceof DrError && error.code === 'E_REGISTER_TAKEN') || turn === TURNS) throw error;
@@ -61,6 +63,44 @@ export async function fillAsItIsNow(input: KeptInput): Promise<KeptInput> {
   }
 }
 
+interface Filling {
+  readonly plan: RegistersPlan;
+  readonly values: RegisterSet;
+  readonly clock: Clock;
+}
+
+/** A controller that cannot be asked to read the epochs does so by itself every 30 seconds. */
+const REREAD_MS = 40_000;
+
+/**
+ * Live nodes may have moved a partition through the emptied store, under a version that its log has for other members. A node that
+ * reads this in the log stops itself. So they must know the raised versions before the other registers let more nodes join.
+ */
+async function replaceEpochsOfNodes(
+  cluster: RestateCluster,
+  { plan, values, clock }: Filling,
+): Promise<void> {
+  if (plan.store.state !== 'empty' || isEmpty(plan)) return;
+  const epochs = new Map([...values].filter(([key]) => key.startsWith(EPOCH_PREFIX)));
+  await fillStore(cluster.registers, { plan, values: epochs, clock });
+  if (plan.nodes.every(({ state }) => state !== 'ALIVE')) return;
+  const isKnown = ({ partitionId, currentVersion }: PartitionLook) => {
+    const key = `${EPOCH_PREFIX}${partitionId}`;
+    return currentVersion >= (decodedEpoch(key, epochs.get(key))?.currentVersion ?? 0);
+  };
+  const deadline = clock.now() + REREAD_MS;
+  while ((await cluster.partitions())?.every(isKnown) !== true && clock.now() < deadline) {
+    await cluster.rereadEpochs().catch((error) => {
+      if (!isPortError(error)) throw error;
+    });
+    await clock.sleep(TRY_AGAIN_MS);
+  }
+}
+
+function isEmpty({ registers }: RegistersPlan): boolean {
+  return registers.every(({ before }) => before === null);
+}
+
 /** A store that was provisioned a moment ago has no leader yet, and nodes still forward to where the old one was. */
 const FILL_MS = 60_000;
 const TRY_AGAIN_MS = 250;
@@ -69,12 +109,8 @@ const TRY_AGAIN_MS = 250;
  * Into an empty store as a whole; else register by register, each over exactly what the plan was made from. Tried again
  * while the store cannot be reached or does not say what became of a write: each write finds its own work.
  */
-export async function fillStore(
-  store: RegisterStore,
-  { plan, values, clock }: { plan: RegistersPlan; values: RegisterSet; clock: Clock },
-): Promise<void> {
-  const isEmpty = plan.registers.every(({ before }) => before === null);
-  const fill = () => (isEmpty ? store.fill(values) : replaceAll(store, plan, values));
+export async function fillStore(store: RegisterStore, { plan, values, clock }: Filling): Promise<void> {
+  const fill = () => (isEmpty(plan) ? store.fill(values) : replaceAll(store, plan, values));
   try {
     await insist(clock, { forMs: FILL_MS, everyMs: TRY_AGAIN_MS }, fill, mayPassWhileFilling);
   } catch (cause) {
@@ -114,9 +150,13 @@ export async function replaceAll(
 
 /** 0 where it is none. */
 function epochIn(key: string, value: RegisterValue | undefined): bigint {
-  if (value === undefined || !key.startsWith(EPOCH_PREFIX)) return 0n;
+  return decodedEpoch(key, value)?.epoch ?? 0n;
+}
+
+function decodedEpoch(key: string, value: RegisterValue | undefined): PartitionEpoch | undefined {
+  if (value === undefined || !key.startsWith(EPOCH_PREFIX)) return undefined;
   const decoded = decodeEpoch(Number(key.slice(EPOCH_PREFIX.length)), value.bytes);
-  return decoded.ok ? decoded.value.epoch : 0n;
+  return decoded.ok ? decoded.value : undefined;
 }
 
 /** Where a node is that must be stopped and started. */

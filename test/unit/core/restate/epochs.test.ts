@@ -58,6 +58,17 @@ describe('disaster after disaster', () => {
     },
   );
 
+  test('what nodes wrote into an emptied store is replaced, whoever they elect meanwhile; what a recovery wrote stays', () => {
+    const look = { partitionId: 0, leaderEpoch: 2n, currentVersion: 2, currentReplicaSet: [1, 2] };
+    const guessed = guessedVersion(1_797_501_000);
+    const emptied = { look, guessed, isBegunAnew: true };
+    for (const found of [{}, { stored: register(1n, 2) }, { stored: register(3n, 2) }]) {
+      const { epoch } = rebuilt({ ...emptied, ...found });
+      expect(epoch).toMatchObject({ version: guessed, currentVersion: guessed, epoch: BigInt(guessed) });
+      expect(rebuilt({ ...emptied, stored: epoch }).from).toBe('kept');
+    }
+  });
+
   test('a register is put above one that an earlier recovery put ahead of the clock: the replica set shows it', () => {
     const guessed = guessedVersion(1_797_501_000);
     const ahead = guessed + 900;
