@@ -41,3 +41,11 @@ test('a log that nobody paused, or another recovery, leaves nothing shown', asyn
   expect(cutOf([paused], after(recovered))).toMatchObject({ shown: false });
   expect(cutOf([{ ...paused, tail: undefined }], look)).toMatchObject({ shown: false });
 });
+
+test('a chain that no longer has the loglet that was paused leaves nothing shown', async () => {
+  const { paused, wentOn } = await scene();
+  expect(cutOf([paused], after({ ...wentOn, segments: wentOn.segments.slice(1) }))).toEqual({
+    shown: false,
+    because: `log ${LOG} has another chain than before`,
+  });
+});

@@ -9,6 +9,7 @@ it.each([
   [['10', '2', '1'], 'logs 1, 2 and 10'],
   [['3', '1', '2', 'orders'], 'logs 1–3 and orders'],
   [['a-10', 'a-2'], 'logs a-2 and a-10'],
+  [Array.from({ length: 8 }, (_, n) => String(2 * n)), 'logs 0, 2, 4, 6, 8, 10, 12 and 14'],
   [Array.from({ length: 20 }, (_, n) => String(2 * n)), '20 logs (0, 2, 4, 6, 8, 10, 12, 14, …)'],
 ])('%s are %s', (logs, text) => {
   expect(logsText(logs)).toBe(text);
@@ -32,6 +33,13 @@ it('one command, and one consent, for many logs', () => {
   // Of a Restate cluster, beside its logs.
   const unproven = [1, 2, 3, 4, 5, 'cluster'].map((what) => `--accept-unproven ${what}`);
   expect(consentFlags(unproven)).toEqual(['--accept-unproven all', '--accept-unproven cluster']);
+});
+
+it('up to four logs are typed one by one', () => {
+  const logs = ['1', '2', '3', '4'];
+  expect(commandOn('seal', logs)).toBe('vlog-dr seal 1 2 3 4');
+  const needs = logs.map((log) => `--accept-loss ${log}`);
+  expect(consentFlags(needs)).toEqual(needs);
 });
 
 it('a file is quoted in the command that appends it', () => {

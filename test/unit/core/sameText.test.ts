@@ -39,3 +39,12 @@ test('only the last ones are kept, and none that is large', () => {
   take(large);
   expect(decoded()).toBe(36);
 });
+
+test('a text that is asked for again and again stays, however many others pass', () => {
+  const { take } = counted();
+  const first = take('often');
+  for (let text = 0; text < 100; text += 1) {
+    take(String(text));
+    expect(take('often')).toBe(first);
+  }
+});

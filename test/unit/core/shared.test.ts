@@ -28,7 +28,7 @@ const json = fc.oneof(
 
 for (const [name, share] of [
   ['by its text', shared],
-  ['by its id', (schema: typeof plain) => sharedById(schema, 2)],
+  ['by its id', <T extends object>(schema: z.ZodType<T>) => sharedById(schema, 2)],
 ] as const) {
   test(`a value known ${name} is decoded as without, whatever came before it`, () => {
     fc.assert(
@@ -50,10 +50,34 @@ for (const [name, share] of [
     expect(share(plain).safeParse({ logletId: 'a', tail: '1', on: deep }).success).toBe(false);
   });
 
+  test(`known ${name}, nothing that only resembles it passes for it`, () => {
+    const strict = z.strictObject({
+      logletId: z.string(),
+      on: z.array(z.string()),
+      marks: z.strictObject({ sealed: z.boolean().exactOptional() }),
+    });
+    const known = { logletId: 'a', on: ['x', 'y'], marks: {} };
+    const others = [
+      ...[['x'], ['x', 'z'], ['x', 'y', 'z'], 'xy'].map((on) => ({ ...known, on })),
+      ...[null, 7, [], { sealed: true }].map((marks) => ({ ...known, marks })),
+    ];
+    for (const other of others) {
+      const schema = share(strict);
+      schema.parse(known);
+      expect(schema.safeParse(other).data, JSON.stringify(other)).toEqual(strict.safeParse(other).data);
+    }
+  });
+
+  test(`known ${name}, what is absent is refused`, () => {
+    expect(share(plain).safeParse(undefined).success).toBe(false);
+  });
+
   test(`known ${name}, it is one value`, () => {
     const schema = share(plain);
     const one = { logletId: 'a', tail: '1', on: [{ id: 'x' }] };
     const first = schema.parse(one);
+    expect(schema.parse(structuredClone(one))).toBe(first);
+    schema.parse({ ...one, logletId: 'b' });
     expect(schema.parse(structuredClone(one))).toBe(first);
     expect(schema.parse({ ...one, tail: '2' })).toEqual({ ...first, tail: 2n });
   });

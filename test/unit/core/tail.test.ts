@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { serverId, storeId } from '../../../src/core/ids.ts';
-import { committedLowerBound, foreseenAtSeal, inferTail } from '../../../src/core/tail.ts';
+import { committedLowerBound, contradictionText, foreseenAtSeal, inferTail } from '../../../src/core/tail.ts';
 
 const member = (name: string) => ({ serverId: serverId(name), storeId: storeId(name), location: 'r/z' });
 const loglet = {
@@ -70,5 +70,34 @@ describe('a close record, whose successor was left out since', () => {
   it('and where nobody holds what it ended, that is lost', () => {
     const inferred = inferTail(all, [closed('a', 5n, 6n), closed('b', 3n, 6n), sealed('c', 6n - 1n)]);
     expect(inferred).toMatchObject({ tail: 3n, contradiction: { from: 3n, to: 6n } });
+  });
+});
+
+describe('a contradiction, in words', () => {
+  const told = (heldBy: string[], lackedBy: string[]) =>
+    contradictionText(
+      {
+        from: 2n,
+        to: 4n,
+        said: serverId('c'),
+        heldBy: heldBy.map(serverId),
+        lackedBy: lackedBy.map(serverId),
+      },
+      'segment 0',
+    );
+
+  it('says which servers to stop, so that nothing is lost', () => {
+    expect(told(['b', 'c'], ['a'])).toBe(
+      'a lacks entries 2 to 4 of segment 0. They were acknowledged, and b and c have them: perhaps an older copy of a disk was put back. Stop a, and keep its disk: without it the log can go on, and lacks nothing.',
+    );
+    expect(told(['c'], ['a', 'b'])).toBe(
+      'a and b lack entries 2 to 4 of segment 0. They were acknowledged, and c has them: perhaps an older copy of a disk was put back. Stop a and b, and keep their disks: without them the log can go on, and lacks nothing.',
+    );
+  });
+
+  it('says only what is missing, where stopping a server would not help', () => {
+    expect(told([], [])).toBe(
+      'c knows of acknowledged entries up to 4 in segment 0, and those who answer hold them up to 2 only.',
+    );
   });
 });

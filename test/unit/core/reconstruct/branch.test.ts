@@ -139,6 +139,11 @@ describe('segments that nobody has any more', () => {
     expect(rebuilt.loss.possiblyLost).toEqual([{ from: 0n, to: 10n }]);
   });
 
+  test('more in a row: the lower piece is no rival of the chain, and is not called abandoned', () => {
+    const { branching } = lostInARow(LIMITS.lineageLength + 2).rebuild();
+    expect(branching).toMatchObject({ forks: [], abandoned: [] });
+  });
+
   test('more in a row, and a snapshot that lists them: nothing is unknown', () => {
     const world = lostInARow(LIMITS.lineageLength + 2);
     world.snapshot();
@@ -182,6 +187,44 @@ describe('two installed siblings', () => {
     const rebuilt = twoPlanes(2).rebuild();
     expect(rebuilt.verdict).toBe('proven');
     expect(ids(rebuilt.segments)).toEqual(['A', 'C']);
+    expect(ids(rebuilt.branching.abandoned)).toEqual(['B']);
+  });
+
+  test('of different generations: no fork shows on the servers', () => {
+    expect(twoPlanes(2).rebuild().isForkedOnServers).toBe(false);
+  });
+
+  test('of one generation: a later register decides between them, and the servers still show the fork', () => {
+    const world = twoPlanes(1);
+    world.recover(2);
+    world.snapshot('register');
+    const rebuilt = world.rebuild();
+    expect(ids(rebuilt.segments)).toEqual(['A', 'C']);
+    expect(rebuilt.isForkedOnServers).toBe(true);
+  });
+
+  test('of one generation: the operator reads which ones they are', () => {
+    expect(twoPlanes(1).rebuild().problems[0]?.message).toBe(
+      'Segment 1 was installed 2 times in generation 1: B and C. Two control planes ran.',
+    );
+  });
+
+  test('that are both the first loglet of the log are a fork', () => {
+    const world = healthyWorld({ size: 6 });
+    world.genesis('B', { on: ['s4', 's5', 's6'] });
+    world.activate('B');
+    const { forks, otherSides } = world.rebuild().branching;
+    expect(forks.map(ids)).toEqual([['A', 'B']]);
+    expect(ids(otherSides)).toEqual(['B']);
+  });
+
+  test('whose later generation shows only further on than a lineage reaches', () => {
+    const world = twoPlanes(1);
+    for (let number = 1; number <= LIMITS.lineageLength; number += 1) world.reconfigure(`C${number}`);
+    world.recover(2);
+    world.reconfigure('Z');
+    const rebuilt = world.rebuild();
+    expect(rebuilt.verdict).toBe('proven');
     expect(ids(rebuilt.branching.abandoned)).toEqual(['B']);
   });
 

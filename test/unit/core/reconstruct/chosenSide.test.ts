@@ -95,6 +95,29 @@ describe.each([
   });
 });
 
+test('that the other side closed the last common loglet further on is no contradiction', () => {
+  expect(kinds(forked({ apart: 2n }).rebuild(chosen('B1')))).toEqual(['side chosen']);
+});
+
+test('a side is chosen by any of its loglets', () => {
+  expect(ids(forked({ right: 2 }).rebuild(chosen('C2')).segments)).toEqual(['A', 'C1', 'C2']);
+});
+
+test('a chosen fork still shows on the servers, also beside a loglet that a recovery abandoned', () => {
+  const world = healthyWorld();
+  const first = world.chain;
+  world.reconfigure('abandoned');
+  world.register = first;
+  world.recover(2);
+  for (const name of ['B', 'C']) {
+    world.successor(name);
+    world.activate(name);
+  }
+  const rebuilt = world.rebuild(chosen('C'));
+  expect(ids(rebuilt.branching.abandoned)).toEqual(['abandoned']);
+  expect(rebuilt.isForkedOnServers).toBe(true);
+});
+
 test('a choice overrides no other contradiction, and nothing that a recovery has decided', () => {
   const world = forked();
   world.acknowledge('A', 14n, ['s1']);

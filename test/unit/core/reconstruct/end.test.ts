@@ -68,7 +68,10 @@ describe('a last loglet that still takes appends', () => {
   test('tells which of its entries no copy has intact', () => {
     const world = healthyWorld();
     for (const id of ['s1', 's2', 's3']) world.state(id, 'A').corrupt = [spanAt(4n)];
-    expect(world.rebuild().loss.lost).toEqual([{ from: 4n, to: 5n }]);
+    expect(world.rebuild().loss).toMatchObject({
+      lost: [{ from: 4n, to: 5n }],
+      safe: [{ from: 0n, to: 4n }, { from: 5n }],
+    });
   });
 
   test('is not taken for active on a replaced disk', () => {
@@ -153,6 +156,14 @@ describe('a sealed last loglet', () => {
     expect(rebuilt.verdict).toBe('contradiction');
     expect(kinds(rebuilt)).toEqual(['committed beyond the tail']);
     expect(rebuilt.loss.possiblyLost).toEqual([{ from: 15n, to: 20n }]);
+    expect(rebuilt.problems[0]?.message).toContain('s2 lacks entries 15 to 20 of segment 0.');
+  });
+
+  test('has lost for good what was acknowledged and is on none of its members', () => {
+    const world = healthyWorld();
+    world.state('s2', 'A').knownCommitted = 15n;
+    world.seal('A');
+    expect(world.rebuild().loss).toMatchObject({ lost: [{ from: 10n, to: 15n }], possiblyLost: [] });
   });
 
   test('loss that an operator accepted once is no contradiction when the store returns', () => {
@@ -167,6 +178,49 @@ describe('a sealed last loglet', () => {
     world.reconfigure('B', { on: ['s4', 's5', 's6'], start: 10n });
     world.snapshot();
     expect(world.rebuild().verdict).toBe('proven');
+  });
+});
+
+describe('acknowledged entries beyond the start of the successor', () => {
+  /** s1 and s2 know of entries of A up to 14 and 12. B starts at 10 all the same, and no close record says why. */
+  function cutShort(before: (world: World) => void = () => {}): World {
+    const world = healthyWorld();
+    world.acknowledge('A', 14n, ['s1']);
+    world.acknowledge('A', 12n, ['s2']);
+    world.seal('A');
+    before(world);
+    world.install(world.successor('B', { start: 10n }));
+    world.activate('B');
+    return world;
+  }
+
+  const LOST =
+    's1 and s2 know of acknowledged entries up to 14 in segment 0, which ends at 10. Positions 10 to 14 are lost.';
+
+  test('are a contradiction that says who knows of them, and which positions are lost', () => {
+    expect(cutShort().rebuild().problems).toEqual([
+      { kind: 'committed beyond the tail', weighs: 'contradiction', message: LOST },
+    ]);
+  });
+
+  test('are told apart from what the last loglet lacks', () => {
+    const world = cutShort();
+    world.acknowledge('B', 20n, ['s1', 's2']);
+    world.seal('B');
+    expect(world.rebuild().problems.map(({ message }) => message)).toEqual([
+      LOST,
+      expect.stringContaining('s3 lacks entries 10 to 20 of segment 1.'),
+    ]);
+  });
+
+  test('are no contradiction where a later recovery fixed that start', () => {
+    expect(cutShort((world) => world.recover(2)).rebuild().problems).toEqual([]);
+  });
+
+  test('are no contradiction where a chain says that the operator gave them up', () => {
+    const world = cutShort((one) => one.acceptLoss(10n));
+    world.snapshot();
+    expect(world.rebuild().problems).toEqual([]);
   });
 });
 
@@ -202,7 +256,14 @@ describe('close records', () => {
     const world = healthyWorld();
     const next = world.reconfigure('B');
     world.close('A', { ...next, start: 7n }, ['s2']);
-    expect(world.rebuild().verdict).toBe('contradiction');
+    expect(world.rebuild().problems).toMatchObject([
+      { kind: 'disagreement' },
+      {
+        kind: 'close record against boundary',
+        weighs: 'contradiction',
+        message: 'Segment 0 was closed at 7 on s2, but its successor B starts at 10.',
+      },
+    ]);
   });
 
   test('a successor that only a close record names is no loser to a marked sibling of its generation: a fork', () => {

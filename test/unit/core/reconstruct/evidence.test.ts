@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { storeId } from '../../../../src/core/ids.ts';
+import { inOrder } from '../../../../src/core/reconstruct/order.ts';
 import { logsIn } from '../../../../src/core/reconstruct/reconstruct.ts';
-import { healthyWorld, ids, kinds } from '../../../support/evidence.ts';
+import { healthyWorld, ids, kinds, World } from '../../../support/evidence.ts';
 
 describe('descriptors of one loglet that differ', () => {
   test('and nothing tells which is right: none is used, and nothing is proven', () => {
@@ -28,6 +29,15 @@ describe('descriptors of one loglet that differ', () => {
     world.snapshot();
     world.forge('s2', 'A', { index: 4 });
     expect(world.rebuild().rejected.map((one) => one.name)).toEqual(['A on s2']);
+  });
+
+  test('in one member of the nodeset: a snapshot confirms the one with all of its members', () => {
+    const world = healthyWorld({ size: 4 });
+    world.reconfigure('B');
+    world.snapshot();
+    const { nodeset } = world.drafted('other', { on: ['s1', 's2', 's4'] });
+    world.forge('s2', 'B', { nodeset });
+    expect(world.rebuild().rejected.map((one) => one.name)).toEqual(['B on s2']);
   });
 
   test('their servers are no witnesses while nothing tells which is right', () => {
@@ -140,4 +150,24 @@ test('a copy on a store that the nodeset does not name gives evidence, not quoru
   expect(ids(rebuilt.segments)).toEqual(['A']);
   expect(kinds(rebuilt)).toContain('not sealable');
   expect(rebuilt.segments[0]?.responders).toEqual(['s1']);
+});
+
+test.each([
+  { end: 10n, filled: 9n, path: [] },
+  { end: 10n, filled: 10n, path: ['A'] },
+  { end: 0n, filled: 0n, path: [] },
+])(
+  'half a restored log is no log: $filled of $end entries show the loglets $path',
+  ({ end, filled, path }) => {
+    const world = new World(1);
+    world.genesis();
+    world.forge('s1', 'A', { restored: { point: 'point-1', end } });
+    world.store('A', filled);
+    expect(ids(world.rebuild().branching.path)).toEqual(path);
+  },
+);
+
+test('what is worked out of an observation is worked out once, however many logs ask', () => {
+  const observation = healthyWorld().observe();
+  expect(inOrder(observation)).toBe(inOrder(observation));
 });

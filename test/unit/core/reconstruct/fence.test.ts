@@ -106,6 +106,27 @@ describe('the repository fence', () => {
       expect(world.rebuild().verdict).toBe('unproven');
     });
 
+    test.each([
+      { sign: 'was activated', leave: (world: World) => world.activate('B', ['s4']) },
+      { sign: 'was extended', leave: (world: World) => world.successor('C') },
+    ])('and a loglet that it lacks $sign, though all of its servers answer', ({ leave }) => {
+      const world = required();
+      world.install(world.successor('B', { on: ['s4', 's5'] }));
+      world.snapshot('cache');
+      world.seal('B');
+      leave(world);
+      const rebuilt = world.rebuild();
+      expect(rebuilt.end?.staleRepository).toContain('does not list loglet B');
+      expect(ids(rebuilt.segments)).toEqual(['A', 'B']);
+    });
+
+    test('and a cached chain is of a generation that it has never heard of', () => {
+      const world = required();
+      world.recover(2);
+      world.snapshot('cache');
+      expect(world.rebuild().end?.staleRepository).toContain('no recovery after generation 1');
+    });
+
     test('and servers stand under a generation that it has never heard of', () => {
       const world = putBack();
       world.recover(2);

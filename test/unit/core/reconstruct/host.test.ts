@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { logletId, storeId } from '../../../../src/core/ids.ts';
-import { ALL, healthyWorld, ids, kinds, rule, type World } from '../../../support/evidence.ts';
+import { logId, logletId, storeId } from '../../../../src/core/ids.ts';
+import { ALL, healthyWorld, ids, kinds, rule, World } from '../../../support/evidence.ts';
 
 const majority = { kind: 'majority' } as const;
 
@@ -104,6 +104,19 @@ describe('could the servers that did not witness host a successor?', () => {
     expect(nonWitnesses(world)).toEqual(['s5: silent']);
   });
 
+  test('a nodeset shows the age of its stores, though no descriptor lists them as having answered', () => {
+    const world = sealed();
+    for (const id of ['s1', 's2', 's3']) world.forge(id, 'A', { stores: [] });
+    expect(nonWitnesses(world)).toEqual(['s4: store of unknown age', 's5: store of unknown age']);
+  });
+
+  test('descriptors that differ cost the word of their own servers only', () => {
+    const world = sealed();
+    world.successor('B', { on: ['s4', 's5'] });
+    world.forge('s4', 'B', { createdAt: 7 });
+    expect(nonWitnesses(world)).toEqual(['s4: damaged records', 's5: damaged records']);
+  });
+
   test('a stopped server whose directory was read is a witness of what was', () => {
     const world = sealed();
     world.silence('s5');
@@ -142,6 +155,17 @@ describe('retired stores', () => {
     world.seal('B');
     world.silence('s4', 's5');
     expect(nonWitnesses(world)).toContain('s5: silent');
+  });
+
+  test('a server that left before the log was made is known to be retired by the nodeset of another log', () => {
+    const world = healthyWorld({ retired: ['s9-disk'] });
+    world.seal('A');
+    world.add('s9', 'eu/z9');
+    world.silence('s9');
+    expect(nonWitnesses(world)).toEqual(['s9: silent']);
+    world.genesis('other', { on: ['s1', 's9'] });
+    world.forge('s1', 'other', { logId: logId('payments') });
+    expect(nonWitnesses(world)).toEqual([]);
   });
 
   test('a retired store that answers is a witness', () => {
@@ -220,6 +244,18 @@ describe('a loglet that was provisioned and bears no mark', () => {
     world.drop('B', ['s4']);
     world.trim(10n, ['s4']);
     expect(kinds(world.rebuild())).toContain('successor undecided');
+  });
+
+  test('cannot have been dropped by a trim to position 0', () => {
+    const world = new World(3);
+    world.install(world.genesis('A', { on: ['s1'], nextRules: [rule(2)] }));
+    world.activate('A');
+    world.seal('A');
+    world.successor('B', { on: ['s1', 's2', 's3'], durability: { kind: 'count', copies: 1 } });
+    world.silence('s3');
+    world.drop('B', ['s2']);
+    world.trim(0n, ['s2']);
+    expect(world.rebuild().verdict).toBe('proven');
   });
 
   test('lost, if the register ended with its predecessor at its version or later: a trim came first', () => {

@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { isOverruled } from '../../../../src/core/reconstruct/branch.ts';
 import type { LogletFacts } from '../../../../src/core/reconstruct/facts.ts';
-import { generation } from '../../../support/evidence.ts';
+import { generation, healthyWorld, ids, type World } from '../../../support/evidence.ts';
 
 const parent = { lastIn: { generation: generation(4), version: 2004 } } as LogletFacts;
 const child = { chainVersion: 1008 } as LogletFacts;
@@ -14,4 +14,80 @@ test('a register of a later recovery that ends with the parent decides against w
 
 test('one that was overtaken, of a generation behind that of the servers, decides nothing', () => {
   expect(isOverruled(child, generation(3), { parent, latest: generation(5) })).toBe(false);
+});
+
+test('a register decides nothing against a loglet of its own generation', () => {
+  expect(isOverruled(child, generation(4), { parent, latest: generation(4) })).toBe(false);
+});
+
+test('where the generation of a loglet is unknown, a register decides against it up to its own version', () => {
+  const overruled = (chainVersion: number) =>
+    isOverruled({ ...child, chainVersion }, undefined, { parent, latest: generation(4) });
+  expect([2004, 2005].map(overruled)).toEqual([true, false]);
+});
+
+describe('B and C both succeed A', () => {
+  /** The register holds the side of C. `ahead`: by how many versions each side had moved on before its loglet. */
+  function split(world: World, ahead: { B?: number; C?: number } = {}): void {
+    const common = world.chain;
+    world.register = { ...common, version: common.version + (ahead.B ?? 0) };
+    world.reconfigure('B', { on: ['s4'] });
+    world.register = { ...common, version: common.version + (ahead.C ?? 0) };
+    world.install(world.successor('C', { on: ['s5'] }));
+    world.activate('C');
+  }
+
+  function recoverFromC(world: World): void {
+    world.recover(2);
+    world.reconfigure('D');
+  }
+
+  function outcome(world: World) {
+    const { forks, abandoned } = world.rebuild().branching;
+    return { forks: forks.map((sides) => ids(sides).sort()), abandoned: ids(abandoned) };
+  }
+
+  const FORK = { forks: [['B', 'C']], abandoned: [] };
+  const B_ABANDONED = { forks: [], abandoned: ['B'] };
+
+  test('generations decide, not versions: the old control plane may have counted further', () => {
+    const world = healthyWorld({ size: 5 });
+    split(world, { B: 5000 });
+    recoverFromC(world);
+    expect(outcome(world)).toEqual(B_ABANDONED);
+  });
+
+  describe('and only a close record names B', () => {
+    test('it is abandoned where a recovery went on from C under a later version', () => {
+      const world = healthyWorld({ size: 5 });
+      split(world);
+      recoverFromC(world);
+      world.silence('s4');
+      expect(outcome(world)).toEqual(B_ABANDONED);
+    });
+
+    test('it is a fork where its version is so late that it may come of a recovery, too', () => {
+      const world = healthyWorld({ size: 5 });
+      split(world, { B: 5000 });
+      recoverFromC(world);
+      world.silence('s4');
+      expect(outcome(world)).toEqual(FORK);
+    });
+
+    test('it is a fork where both have the same version after a recovery', () => {
+      const world = healthyWorld({ size: 5 });
+      world.recover(2);
+      split(world);
+      world.silence('s4');
+      expect(outcome(world)).toEqual(FORK);
+    });
+
+    test('it is a fork where C has the later version, and a recovery raised its fence but chose no side', () => {
+      const world = healthyWorld({ size: 5 });
+      split(world, { C: 1 });
+      world.server('s1').generation = generation(2);
+      world.silence('s4');
+      expect(outcome(world)).toEqual(FORK);
+    });
+  });
 });

@@ -120,6 +120,54 @@ describe('a trim point that a snapshot alone tells of', () => {
     expect(kinds(rebuilt)).toEqual(['trim beyond the tail']);
     expect(rebuilt.verdict).toBe('unproven');
   });
+
+  test('above a tail up to which stores confirm it: who says so is named, and no position is given twice', () => {
+    const world = claimed(40n);
+    world.trim(30n);
+    world.seal('C');
+    const { verdict, problems, chain } = world.rebuild();
+    expect(verdict).toBe('unproven');
+    expect(problems[0]?.message).toContain(
+      'trimmed to 40, as only snapshot 1/3 says, but segment 2 ends at 30',
+    );
+    expect(chain?.segments.at(-1)?.loss?.from).toBe(40n);
+  });
+
+  test.each([
+    { claim: 15n, begins: 15n },
+    { claim: 22n, begins: 22n },
+    { claim: 25n, begins: 23n },
+  ])('of $claim, where the first intact entry is 23: the log begins at $begins', ({ claim, begins }) => {
+    const world = claimed(claim);
+    world.drop('A');
+    world.drop('B');
+    for (const id of ['s1', 's2', 's3']) world.state(id, 'C').corrupt = [{ from: 20n, to: 23n }];
+    expect(world.rebuild().trimPoint).toBe(begins);
+  });
+
+  test.each([
+    { claim: 5n, begins: 5n },
+    { claim: 15n, begins: 10n },
+  ])(
+    'of $claim, where the last loglet starts at 10 and no entry is intact: the log begins at $begins',
+    ({ claim, begins }) => {
+      const world = healthyWorld();
+      world.reconfigure('B');
+      world.acknowledge('B', 12n);
+      for (const id of ['s1', 's2', 's3']) world.state(id, 'B').corrupt = [{ from: 10n, to: 12n }];
+      world.snapshot('snapshot', { ...world.chain, trimPoint: claim });
+      world.drop('A');
+      expect(world.rebuild().trimPoint).toBe(begins);
+    },
+  );
+
+  test('does not wait for a silent member of a segment that is trimmed for certain', () => {
+    const world = claimed(15n);
+    world.trim(10n);
+    world.drop('B');
+    world.silence('s1');
+    expect(world.rebuild().trimPoint).toBe(15n);
+  });
 });
 
 describe('a trim point of a generation that a recovery left', () => {
@@ -142,6 +190,13 @@ describe('a trim point of a generation that a recovery left', () => {
     const rebuilt = recovered().rebuild();
     expect(rebuilt.trimPoint).toBe(0n);
     expect(rebuilt.verdict).toBe('proven');
+  });
+
+  test('is listed as ignored only where it says more than what holds', () => {
+    const world = recovered();
+    expect(world.rebuild().trim.ignored).toMatchObject([{ by: 's4', trimPoint: 18n }]);
+    world.trim(18n, ['s7']);
+    expect(world.rebuild().trim.ignored).toEqual([]);
   });
 
   test('is ignored where the recovery’s own loglet has no descriptor left', () => {
@@ -177,6 +232,19 @@ describe('a trim point in the last segment', () => {
     const rebuilt = world.rebuild();
     expect(rebuilt.verdict).toBe('contradiction');
     expect(kinds(rebuilt)).toEqual(['trim beyond the tail']);
+  });
+
+  test('above the tail stays a contradiction where a snapshot of the same generation ends with that loglet', () => {
+    const world = healthyWorld();
+    world.trim(14n);
+    world.seal('A');
+    world.snapshot();
+    expect(world.rebuild().problems).toMatchObject([
+      {
+        weighs: 'contradiction',
+        message: 'The log was trimmed to 14, but segment 0 ends at 10, and nothing follows it.',
+      },
+    ]);
   });
 
   test('above the tail where an earlier recovery ended the log is its decision: it holds nobody up', () => {

@@ -15,13 +15,10 @@ import {
 import { decodeChains } from '../../../../src/engines/restate/format/decode.ts';
 import { encodeChains, patchChains } from '../../../../src/engines/restate/format/encode.ts';
 import { copy, evidence, found, node, segment } from '../../../support/restate/evidence.ts';
+import { seal } from './rebuilt.ts';
 
 /** Log 0 at the point: records 1 to 10 and 11 to 20, as [1, 11) and [11, 21). */
-const chain: readonly Segment[] = [
-  segment(0, 0, 1n),
-  segment(0, 1, 11n),
-  { kind: 'sealed', index: 1, base: 21n, permanent: false },
-];
+const chain: readonly Segment[] = [segment(0, 0, 1n), segment(0, 1, 11n), seal(1, 21n)];
 const chains = { version: 9, logs: new Map([[0, chain]]) };
 
 /** A copy of one loglet that holds these offsets; `to` exclusive. */
@@ -77,6 +74,26 @@ test('a log goes on where it ended, in a segment that no copy has anything of', 
   });
 });
 
+test('a log that was empty at the point goes on like the others', () => {
+  const logs = new Map([...chains.logs, [1, [seal(0, 1n)]]]);
+  const goingOn = new Map([0, 1].map((logId) => [logId, { unused: 2, thin: [] }]));
+  expect(goneOnAt({ version: 9, logs }, goingOn).get(1)).toEqual([segment(1, 2, 1n)]);
+});
+
+test.each([
+  ['does not end with a seal', [segment(0, 0, 1n)], 'log 0 does not stand still'],
+  ['has nothing to make a new segment like', [seal(0, 1n)], 'no log has a replicated segment'],
+])('a chain that %s cannot go on', (_, segments, why) => {
+  const logs = new Map([[0, segments]]);
+  expect(() => goneOnAt({ version: 9, logs }, new Map([[0, { unused: 2, thin: [] }]]))).toThrow(why);
+});
+
+test('a segment of an unknown kind is not looked for in the copies', () => {
+  const other: Segment = { kind: 'other', index: 0, base: 1n, name: 'local' };
+  const logs = new Map([[0, [other, ...chain.slice(1)]]]);
+  expect(look([[held(1, [1n, 11n])]], 1n, { version: 9, logs }).missing).toEqual([]);
+});
+
 test('where two of three copies end too soon, the chain says that one copy is all there is', () => {
   const [first, whole] = [held(0, [1n, 11n]), held(1, [1n, 11n])];
   const copies = [[first], [first, held(1, [1n, 10n])], [first, whole]];
@@ -129,4 +146,15 @@ test('a cluster begins again above all that it was: partitions apply their logs 
   expect(epoch?.kind === 'epoch' && epoch.epoch.epoch).toBeGreaterThan(was?.epoch ?? 0n);
   expect(contentOf(SCHEMA)).toMatchObject({ kind: 'lifted' });
   expect(contentOf(RULES)).toEqual({ kind: 'copy', value: rules });
+});
+
+test('a point needs chains, but neither services nor rules', () => {
+  const keysOf = (only: readonly string[]) => {
+    const sets = [found('backup', 'the point', { chains: chains.logs, only })];
+    return registersAtPoint(evidence({ sets }), new Map([[0, { unused: 5, thin: [] }]])).map(
+      ({ key }) => key,
+    );
+  };
+  expect(keysOf([NODES, CHAINS, PARTITIONS])).toEqual([NODES, CHAINS, PARTITIONS, 'pp_epoch_0']);
+  expect(() => keysOf([NODES, PARTITIONS])).toThrow('a point has chains');
 });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { serverId } from '../../../../src/core/ids.ts';
-import { endOfLog } from '../../../../src/core/restate/endLog.ts';
+import { endOfLog, mostCopies } from '../../../../src/core/restate/endLog.ts';
 import { node, segment } from '../../../support/restate/evidence.ts';
 
 const loglet = segment(0, 3, 101n);
@@ -26,4 +26,9 @@ test('nodes that were declared lost are asked for no more', () => {
 test('a node that lost its data counts, and is said to', () => {
   const lossy = nodes.map((one) => (one.id === 2 ? { ...one, storageState: 'data-loss' as const } : one));
   expect(end([1, 2], lossy).majority).toBe('with risk');
+});
+
+test('of as many copies as before, the settings of now count: they may name other domains', () => {
+  const logs = new Map([[0, [loglet]]]);
+  expect(mostCopies({ version: 1, logs, defaultReplication: { zone: 2 } })).toEqual({ zone: 2 });
 });

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type EpochEvidence, rebuildEpoch } from '../../../../src/core/restate/rebuildPartitions.ts';
-import { guessedVersion } from '../../../../src/core/restate/sets.ts';
+import { FIRST_GUESS, guessedVersion } from '../../../../src/core/restate/sets.ts';
 import type { PartitionEpoch } from '../../../../src/core/restate/values.ts';
 import { node, REPLICATION } from '../../../support/restate/evidence.ts';
 
@@ -76,6 +76,11 @@ describe('disaster after disaster', () => {
     const elections = 20;
     for (const kept of [{}, { backup: register(5n, 5) }])
       expect(rebuilt({ look, guessed, ...kept }).epoch.version).toBeGreaterThan(ahead + elections);
+  });
+
+  test('what a recovery without a clock wrote into an emptied store stays, too', () => {
+    const stored = register(BigInt(FIRST_GUESS), FIRST_GUESS);
+    expect(rebuilt({ stored, isBegunAnew: true })).toEqual({ from: 'kept', epoch: stored });
   });
 
   test('what a partition store has applied counts more than any clock', () => {

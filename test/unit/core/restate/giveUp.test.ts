@@ -5,20 +5,21 @@ import { withoutLost } from '../../../../src/core/restate/giveUp.ts';
 import { logletIdOf } from '../../../../src/core/restate/loglets.ts';
 import { rebuildSet, verdictOfSet } from '../../../../src/core/restate/rebuildSet.ts';
 import type { SetEvidence, StoredLoglet } from '../../../../src/core/restate/setEvidence.ts';
-import { CHAINS, NODES, PARTITIONS, SCHEMA } from '../../../../src/core/restate/values.ts';
+import { CHAINS, NODES, PARTITIONS, SCHEMA, type Segment } from '../../../../src/core/restate/values.ts';
 import { copy, evidence, found, live, segment } from '../../../support/restate/evidence.ts';
+import { boundsIn, CACHED, judged, seal } from './rebuilt.ts';
 
-const CACHED = { [NODES]: 7, [CHAINS]: 7, [PARTITIONS]: 1, [SCHEMA]: 3 };
 /** n2 and n3 are gone with their disks. */
 const LOOKS = [live(1, CACHED), { address: 'http://n2/', name: 'n2' }, { address: 'http://n3/', name: 'n3' }];
+const TWO_LEFT = LOOKS.with(1, live(2, CACHED));
 
 /** What n1 has of one loglet: offsets of records, exclusive of `to`. */
 const held = (index: number, told: string, ...ranges: readonly [bigint, bigint][]): StoredLoglet => ({
   ...copy(0, index, told),
   held: ranges.map(([from, to]) => ({ from, to })),
 });
-const applied = (appliedLsn: bigint): ReplicaLook => ({
-  ...{ partitionId: 0, node: { id: 1, generation: 1 }, leads: false, replay: 'active', appliedLsn },
+const applied = (appliedLsn: bigint, id = 1): ReplicaLook => ({
+  ...{ partitionId: 0, node: { id, generation: 1 }, leads: false, replay: 'active', appliedLsn },
 });
 
 /** Segments at LSN 1 and 11. */
@@ -33,12 +34,8 @@ function goneOn(stored: readonly StoredLoglet[], given: Partial<SetEvidence> = {
     replicas: [applied(10n)],
     ...given,
   });
-  const set = withoutLost(rebuildSet(all), all);
-  const last = set.logs[0]?.segments.at(-1)?.segment;
-  const says = [...set.problems, ...set.logs.flatMap(({ problems }) => problems)].map(
-    ({ message }) => message,
-  );
-  return { set, last, says: says.join('\n'), verdict: verdictOfSet(set) };
+  const set = judged(withoutLost(rebuildSet(all), all));
+  return { set, last: set.logs[0]?.segments.at(-1)?.segment, says: set.says, verdict: set.verdict };
 }
 
 const WHOLE = held(0, 'sealed 11/11', [1n, 11n]);
@@ -65,8 +62,7 @@ describe('two of three nodes are gone for good', () => {
   });
 
   test('a partition is led by those that are left and have its state', () => {
-    const looks = [live(1, CACHED), live(2, CACHED), LOOKS[2] ?? live(3, CACHED)];
-    const { registers } = goneOn([WHOLE], { looks }).set;
+    const { registers } = goneOn([WHOLE], { looks: TWO_LEFT }).set;
     expect(registers.find(({ key }) => key === 'pp_epoch_0')?.content).toMatchObject({
       epoch: { replicaSet: [1] },
     });
@@ -103,11 +99,93 @@ describe('two of three nodes are gone for good', () => {
   });
 
   test('a node that answers is not lost, and with two of three nothing has to be given up', () => {
-    const looks = [live(1, CACHED), live(2, CACHED), LOOKS[2] ?? live(3, CACHED)];
-    const { verdict, says } = goneOn([WHOLE], { looks });
+    const { verdict, says } = goneOn([WHOLE], { looks: TWO_LEFT });
     expect(verdict).toBe('contradiction');
     expect(says).toContain('n2 answers: it is not lost.');
     expect(says).toContain('Every log can go on without the silent nodes');
+  });
+});
+
+/** The cache of n1 with these chains, of log 0 and the following. */
+const cached = (...chains: Segment[][]) => [
+  found('cache', 'the cache of n1', { chains: new Map(chains.entries()) }),
+];
+const withOneCopy = (of: Segment, nodeset: number[]) => ({ ...of, nodeset, replication: { node: 1 } });
+
+describe('which logs are shortened', () => {
+  test('none, unless the operator gives nodes up', () => {
+    const all = evidence({ looks: LOOKS, sets: cached([segment(0, 0, 1n)]) });
+    expect(withoutLost(rebuildSet(all), all)).toEqual(rebuildSet(all));
+  });
+
+  test('a log that never was on the lost nodes loses nothing', () => {
+    const sets = cached([segment(0, 0, 1n)], [withOneCopy(segment(1, 0, 1n), [1])]);
+    const { set, verdict } = goneOn([WHOLE], { sets });
+    expect(set.logs.map(({ lost }) => lost)).toEqual([[{ from: 11n }], []]);
+    expect(verdict).toBe('unproven');
+  });
+
+  test('a log that has left the lost nodes loses nothing once its partition has applied all that they held', () => {
+    const sets = cached([segment(0, 0, 1n), withOneCopy(segment(0, 1, 11n), [1]), seal(1, 15n)]);
+    const stored = [held(0, 'sealed 10/11', [1n, 10n]), held(1, 'sealed 5/5', [1n, 5n])];
+    const lost = (lsn: bigint) => goneOn(stored, { sets, replicas: [applied(lsn)] }).set.logs[0]?.lost;
+    expect(lost(10n)).toEqual([]);
+    expect(lost(9n)).toEqual([{ from: 10n }]);
+  });
+});
+
+describe('where a log is cut', () => {
+  test('the segment with the cut ends there, and the new one takes the place of a seal', () => {
+    const sets = cached([segment(0, 0, 1n), segment(0, 1, 11n), seal(1, 19n)]);
+    const { set, says } = goneOn([WHOLE, held(1, 'sealed 7/9', [1n, 7n])], { sets });
+    expect(boundsIn(set)).toEqual(['0@1..11', '1@11..17', '2@17..']);
+    expect(says).toMatch(/^Log 0 goes on at 17\..* it has applied everything below 11\.$/);
+  });
+
+  test('what a seal that lost has completed behind an applied segment is not read', () => {
+    expect(goneOn([held(0, 'sealed 13/13', [1n, 13n])]).last).toMatchObject({ base: 11n });
+  });
+
+  test('neither other partitions nor lost nodes tell how far a partition has come', () => {
+    const replicas = [applied(4n), { ...applied(30n), partitionId: 1 }, applied(20n, 2)];
+    expect(goneOn([], { replicas }).last).toMatchObject({ base: 5n });
+  });
+});
+
+describe('what is written', () => {
+  test('each register once, and what changes on top of its newest copy', () => {
+    const cache = found('cache', 'the cache of n1', { chains: CHAIN });
+    const { set } = goneOn([WHOLE], { sets: [cache] });
+    expect(set.registers.map(({ key }) => key)).toEqual([NODES, CHAINS, PARTITIONS, 'pp_epoch_0', SCHEMA]);
+    for (const key of [NODES, CHAINS, PARTITIONS])
+      expect(set.register(key)?.content).toMatchObject({ base: cache.registers.get(key) });
+  });
+
+  test('a partition table of which no copy is left is guessed, as in any rebuild', () => {
+    const { set } = goneOn([WHOLE], { sets: [found('cache', 'n1', { only: [NODES, CHAINS] })] });
+    expect(set.register(PARTITIONS)?.from).toBe('one partition for each log');
+  });
+
+  test('new records keep their copies where enough nodes are left, and are written where the state is', () => {
+    const sets = cached([withOneCopy(segment(0, 0, 1n), [1, 2, 3])]);
+    const replicas = [applied(0n, 1), applied(10n, 2)];
+    const { last } = goneOn([WHOLE], { sets, looks: TWO_LEFT, replicas });
+    expect(last).toMatchObject({ nodeset: [1, 2], replication: { node: 2 }, sequencer: { id: 2 } });
+  });
+
+  test('a partition whose state nobody has is given to all that are left', () => {
+    const { set } = goneOn([WHOLE], { looks: TWO_LEFT, replicas: [] });
+    expect(set.register('pp_epoch_0')?.content).toMatchObject({ epoch: { replicaSet: [1, 2] } });
+  });
+
+  const ahead = 2_000_000_000n;
+  const store = found('store', 'the store', { chains: CHAIN });
+  test.each<[string, Partial<SetEvidence>]>([
+    ['a register', { sets: [{ ...store, epochs: store.epochs.map((one) => ({ ...one, epoch: ahead })) }] }],
+    ['a partition store', { replicas: [{ ...applied(10n), leaderEpoch: ahead }] }],
+  ])('an epoch above the one that %s shows', (_, given) => {
+    const content = goneOn([WHOLE], given).set.register('pp_epoch_0')?.content;
+    expect(content?.kind === 'epoch' && content.epoch.epoch).toBeGreaterThan(ahead);
   });
 });
 

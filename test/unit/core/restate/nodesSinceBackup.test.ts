@@ -1,19 +1,14 @@
 import { expect, test } from 'vitest';
-import { rebuildSet, verdictOfSet } from '../../../../src/core/restate/rebuildSet.ts';
+import type { NodeLook } from '../../../../src/core/restate/nodeTable.ts';
 import { NODES } from '../../../../src/core/restate/values.ts';
 import { decodeNodes } from '../../../../src/engines/restate/format/decode.ts';
 import { registerValue } from '../../../../src/engines/restate/format/encode.ts';
-import { copy, everywhere, evidence, found, waiting } from '../../../support/restate/evidence.ts';
+import { copy, everywhere, found, waiting } from '../../../support/restate/evidence.ts';
 import { registersOfThree } from '../../../support/restate/standingCluster.ts';
+import { rebuilt } from './rebuilt.ts';
 
 /** All nodes were restarted, and a backup of three nodes is left. */
 const backup = found('backup', 'the backup');
-
-function rebuilt(given: Parameters<typeof evidence>[0]) {
-  const set = rebuildSet(evidence({ sets: [backup], ...given }));
-  const problems = [...set.problems, ...set.logs.flatMap((log) => log.problems)];
-  return { ...set, verdict: verdictOfSet(set), says: problems.map(({ message }) => message).join('\n') };
-}
 
 /** Segment 1 was made once n4 had joined; its eight records are on n4, and on n3, which is silent. */
 const SINCE = new Map([
@@ -30,7 +25,7 @@ const SINCE = new Map([
 const silent = { address: 'http://n3/', name: 'n3' };
 
 test('what a node acknowledged that joined after the backup is not cut off', () => {
-  const set = rebuilt({ stored: SINCE, looks: [waiting(1), waiting(2), silent, waiting(4)] });
+  const set = rebuilt({ sets: [backup], stored: SINCE, looks: [waiting(1), waiting(2), silent, waiting(4)] });
   expect(set.logs[0]?.segments.map(({ segment }) => segment.base)).toEqual([1n, 11n, 19n]);
   expect(set.nodes.map(({ name }) => name)).toEqual(['n1', 'n2', 'n3', 'n4']);
 });
@@ -48,11 +43,15 @@ test('it is in the configuration that is written, with the id of its directory',
 
 test('where nobody tells its id, it is asked for; one that holds nothing may be new', () => {
   const looks = [waiting(1), waiting(2), silent, waiting(4, false)];
-  const set = rebuilt({ stored: SINCE, looks });
+  const set = rebuilt({ sets: [backup], stored: SINCE, looks });
   expect(set.verdict).toBe('contradiction');
   expect(set.says).toContain('--node n4=ID');
   const stored = everywhere({ 0: ['open 10/8'] }, [1, 2, 3]).set('http://n4/', [copy(0, 0, 'open 1/1')]);
-  const fresh = rebuilt({ stored, looks: [waiting(1), waiting(2), waiting(3), waiting(4, false)] });
+  const fresh = rebuilt({
+    sets: [backup],
+    stored,
+    looks: [waiting(1), waiting(2), waiting(3), waiting(4, false)],
+  });
   expect([fresh.verdict, fresh.nodes.length]).toEqual(['proven', 3]);
 });
 
@@ -64,7 +63,17 @@ test('nodes that came back at the addresses of others are known by their names',
     ['http://n3/', [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'open 5/5')]],
     ['http://n4/', [copy(0, 0, 'open 1/11'), copy(0, 1, 'open 5/5')]],
   ]);
-  const set = rebuilt({ stored, looks, configured: { name: 'lab' } });
+  const set = rebuilt({ sets: [backup], stored, looks, configured: { name: 'lab' } });
   expect(set).toMatchObject({ verdict: 'proven', nodes: [{ id: 1 }, { id: 2 }, { id: 3 }] });
   expect(set.logs[0]?.segments[0]?.look?.sealedOn).toEqual(['N1', 'N2']);
+});
+
+test('the plan names the nodes that joined later; a silent one counts where the operator tells its id', () => {
+  const plan = (...more: NodeLook[]) => {
+    const set = rebuilt({ sets: [backup], looks: [waiting(1), waiting(2), waiting(3), ...more] });
+    return [set.verdict, set.register(NODES)?.from];
+  };
+  const fourth = { address: 'http://n4/', name: 'n4' };
+  expect(plan(fourth)).toEqual(['proven', 'the backup']);
+  expect(plan({ ...fourth, givenId: 4 })).toEqual(['proven', 'the backup, with n4, which joined later']);
 });

@@ -11,18 +11,8 @@ import {
   segment,
   waiting,
 } from '../../../support/restate/evidence.ts';
+import { CACHED, rebuilt } from './rebuilt.ts';
 
-const rebuilt = (given: Parameters<typeof evidence>[0]) => {
-  const set = rebuildSet(evidence(given));
-  const register = (key: string) => set.registers.find((one) => one.key === key);
-  return { ...set, register, verdict: verdictOfSet(set), says: said(set) };
-};
-
-function said({ problems, logs }: ReturnType<typeof rebuildSet>): string {
-  return [...problems, ...logs.flatMap((log) => log.problems)].map(({ message }) => message).join('\n');
-}
-
-const CACHED = { [NODES]: 7, [CHAINS]: 7, [PARTITIONS]: 1, [SCHEMA]: 3 };
 const LIVE = [live(1, CACHED), live(2, CACHED), live(3, CACHED)];
 /** n3 is gone for good, and the operator tells its id. */
 const THIRD_GONE = [waiting(1), waiting(2), { address: 'http://n3/', name: 'n3', givenId: 3 }];
@@ -244,17 +234,6 @@ describe('from the log-servers alone', () => {
     const set = rebuilt({ looks: [holding(1, [0]), holding(2, [1]), holding(3, [1, 0])], stated });
     expect(set.register('pp_epoch_0')?.content).toMatchObject({ epoch: { replicaSet: [1, 3] } });
     expect(set.unknowns.map(({ what }) => what)).not.toContain('which nodes hold the state of a partition');
-  });
-
-  test('what is not known is said: consequence, and what would supply it', () => {
-    const set = rebuilt({ stated });
-    expect(set.unknowns.map(({ what }) => what)).toEqual([
-      'features and locations of the nodes',
-      'the partition table',
-      'services and deployments',
-      'limits and concurrency rules',
-      'which nodes hold the state of a partition',
-    ]);
   });
 
   test('without a stated replication nothing is written', () => {

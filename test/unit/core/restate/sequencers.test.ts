@@ -108,4 +108,16 @@ describe('who wrote a loglet', () => {
     expect(sameSequencers(chains, patched.value, all)).toBe(false);
     expect(sameSequencers(chains, chains, all)).toBe(true);
   });
+
+  test('is another one after a restart of its node', () => {
+    const restarted = { ...GUESS, generation: 2 };
+    const looks = [says(1, last, restarted), says(2, last, restarted)];
+    expect(sequencersToCorrect(chains, looks, all)).toEqual(new Map([[last, restarted]]));
+  });
+
+  test('is compared only for the loglets in question that both chains list', () => {
+    const corrected = { version: 8, logs: withSequencers(chains, new Map([[last, WRITER]])) };
+    expect(sameSequencers(chains, corrected, new Set([logletIdOf(0, 0)]))).toBe(true);
+    expect(sameSequencers({ version: 6, logs: new Map() }, corrected, all)).toBe(true);
+  });
 });

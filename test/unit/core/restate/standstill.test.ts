@@ -1,8 +1,14 @@
 import { expect, test } from 'vitest';
-import { isWithheld, released, standstill, withheld } from '../../../../src/core/restate/atPoint.ts';
-import { segment } from '../../../support/restate/evidence.ts';
-
-const seal = (index: number, base: bigint) => ({ kind: 'sealed', index, base, permanent: false }) as const;
+import {
+  changedSince,
+  isWithheld,
+  released,
+  standstill,
+  withheld,
+} from '../../../../src/core/restate/atPoint.ts';
+import { CHAINS, NODES, PARTITIONS, RULES, SCHEMA } from '../../../../src/core/restate/values.ts';
+import { found, segment } from '../../../support/restate/evidence.ts';
+import { seal } from './rebuilt.ts';
 
 test('a version of the chains is a moment only if every log ends with a seal', () => {
   const sealed = [segment(0, 0, 1n), seal(0, 40n)];
@@ -32,4 +38,10 @@ test('settings that keep logs from going on tell what they were', () => {
     expect(released(withheld(usual))).toEqual(usual);
     expect(released(usual)).toEqual(usual);
   }
+});
+
+test('registers that were written, made or deleted meanwhile are named, but for chains and leaderships', () => {
+  const before = found('store', 'the store').registers;
+  const now = { [NODES]: 8, [PARTITIONS]: 1, [RULES]: 1, [CHAINS]: 9, pp_epoch_0: 5 };
+  expect(changedSince(before, new Map(Object.entries(now)))).toEqual([NODES, SCHEMA, RULES]);
 });

@@ -1,0 +1,26 @@
+import { expect, test } from 'vitest';
+import { coverage } from '../../../src/core/coverage.ts';
+import { serverId, storeId } from '../../../src/core/ids.ts';
+import { World } from '../../support/evidence.ts';
+
+test.each([
+  { stores: ['retired'], why: [] },
+  { stores: ['retired', 'in service'], why: ['silent'] },
+  { stores: [], why: ['silent'] },
+])(
+  'under unknown rules a silent server may hide a successor, unless it has stores and all are retired: $stores',
+  ({ stores, why }) => {
+    const world = new World(1);
+    world.silence('s1');
+    const { nonWitnesses, canHost } = coverage({
+      servers: world.observe().servers,
+      oldStores: new Set(),
+      retired: new Set([storeId('retired')]),
+      storesOf: new Map([[serverId('s1'), new Set(stores.map(storeId))]]),
+      damagedServers: new Set(),
+      rules: undefined,
+    });
+    expect(nonWitnesses.map((one) => one.why)).toEqual(why);
+    expect(canHost).toBe(why.length > 0);
+  },
+);

@@ -1,0 +1,97 @@
+import { describe, expect, test } from 'vitest';
+import { causesOf, verbFor } from '../../../../src/core/findings/causes.ts';
+
+type Reported = Parameters<typeof causesOf>[0][number];
+
+const reported = (difference: Partial<Reported>): Reported => ({
+  severity: 'warning',
+  code: 'ENTRIES_CORRUPT',
+  message: 'Its own words.',
+  playbook: null,
+  next: null,
+  ...difference,
+});
+
+test('findings of one code and one severity are one cause, with all that they touch', () => {
+  const advice = { playbook: 'entries-corrupt', next: 'vlog-dr repair' };
+  const causes = causesOf([
+    reported({ severity: 'critical', logId: '7' }),
+    reported({ ...advice, logId: '1', servers: ['s3', 's2'] }),
+    reported({ code: 'METASTORE_FILLING' }),
+    reported({ ...advice, logId: '2', servers: ['s1', 's2'] }),
+  ]);
+  expect(causes).toMatchObject([
+    { severity: 'critical', code: 'ENTRIES_CORRUPT', logs: ['7'], servers: [] },
+    {
+      severity: 'warning',
+      code: 'ENTRIES_CORRUPT',
+      logs: ['1', '2'],
+      servers: ['s1', 's2', 's3'],
+      ...advice,
+    },
+    { severity: 'warning', code: 'METASTORE_FILLING', logs: [], servers: [] },
+  ]);
+});
+
+describe('the message of a cause', () => {
+  const more = (count: number) => `Its own words. And ${count} more like it: \`vlog-dr assess --verbose\`.`;
+  const full = (server: string) => ({ code: 'DISK_FILLING', servers: [server] });
+
+  test.each<[string, Partial<Reported>[], string]>([
+    ['keeps the words of a single finding about a log', [{ logId: '1' }], 'Its own words.'],
+    ['keeps the words of a single finding about a server', [full('s1')], 'Its own words.'],
+    ['counts further findings about the same log', [{ logId: '1' }, { logId: '1' }, { logId: '1' }], more(2)],
+    [
+      'speaks of several logs at once',
+      [
+        { logId: '1', servers: ['s2'] },
+        { logId: '2', servers: ['s1'] },
+      ],
+      'Entries of logs 1 and 2 are damaged on s1 and s2.',
+    ],
+    [
+      'speaks of several servers at once',
+      [full('s1'), full('s2')],
+      'The disks of s1 and s2 have little room left, or none.',
+    ],
+    [
+      'counts the others where the code has no words for several',
+      ['1', '2'].map((logId) => ({ code: 'PARTITION_BROKEN', logId })),
+      more(1),
+    ],
+  ])('%s', (_, findings, message) => {
+    expect(causesOf(findings.map(reported))).toMatchObject([{ message }]);
+  });
+});
+
+describe('the command of a cause', () => {
+  test.each<[string, (string | null)[], string | null]>([
+    ['is none where no finding has one', [null, null], null],
+    ['is the first that a finding has', [null, 'vlog-dr repair', 'vlog-dr verify'], 'vlog-dr repair'],
+    [
+      'names the logs that ask for the same verb, and no other',
+      [null, 'vlog-dr seal 1', 'vlog-dr reconfigure 2', 'vlog-dr seal 3'],
+      'vlog-dr seal 1 3',
+    ],
+    [
+      'is for all logs where they are too many to type',
+      [0, 1, 2, 3, 4].map((log) => `vlog-dr reconfigure ${log}`),
+      'vlog-dr reconfigure --all',
+    ],
+    [
+      'is not merged with others where it has options',
+      ['vlog-dr seal 0 --accept-loss 0', 'vlog-dr seal 1'],
+      'vlog-dr seal 0 --accept-loss 0',
+    ],
+  ])('%s', (_, commands, next) => {
+    const findings = commands.map((command, log) => reported({ logId: `${log}`, next: command }));
+    expect(causesOf(findings)).toMatchObject([{ next }]);
+  });
+
+  test('has a verb to share only where it is about the log of its finding', () => {
+    const next = 'vlog-dr seal undefined';
+    expect(verbFor({ next, logId: 'undefined' })).toBe('seal');
+    expect(verbFor({ next, logId: 'orders' })).toBeUndefined();
+    expect(verbFor({ next })).toBeUndefined();
+  });
+});

@@ -1,0 +1,61 @@
+import { describe, expect, test } from 'vitest';
+import type { Finding, FindingCode } from '../../../../src/core/findings/finding.ts';
+import { barred, isUsable, worstFirst } from '../../../../src/core/findings/findings.ts';
+import { situationOf } from '../../../../src/core/findings/situation.ts';
+import { logId } from '../../../../src/core/ids.ts';
+import { healthyWorld, LOG, type World } from '../../../support/evidence.ts';
+import { look, observing, wrong } from './look.ts';
+
+test('a healthy world has nothing wrong with it', () => {
+  const world = healthyWorld();
+  world.reconfigure('B');
+  expect(wrong(world)).toEqual([]);
+});
+
+test('findings are listed by their own severity, then in the order of the catalogue', () => {
+  const ordered: Pick<Finding, 'code' | 'severity'>[] = [
+    { code: 'FORK' },
+    { code: 'SEGMENT_LOST' },
+    { code: 'ABANDONED', severity: 'critical' },
+    { code: 'SERVER_STALE' },
+    { code: 'BACKUP_BEHIND' },
+    { code: 'SERVER_UNADMITTED', severity: 'info' },
+    { code: 'ORPHAN' },
+  ];
+  expect([...ordered].reverse().sort(worstFirst)).toEqual(ordered);
+});
+
+describe('work on the data of a log', () => {
+  const about = (code: FindingCode, log = LOG): Finding => ({
+    code,
+    logId: log,
+    message: `${code} of ${log}.`,
+  });
+  const usable = (world: World, findings: Finding[]) =>
+    situationOf(look(world)).logs.map((log) => isUsable(log, findings));
+
+  test.each([
+    'METASTORE_LOST',
+    'METASTORE_STALE',
+    'REGISTER_UNREADABLE',
+    'FORK',
+    'CONTRADICTION',
+    'DESCRIPTORS_DIFFER',
+  ] as const)('is barred by %s, which is given as the reason', (code) => {
+    const findings = [about('SEGMENT_LOST'), about(code)];
+    expect(usable(healthyWorld(), findings)).toEqual([false]);
+    expect(barred(situationOf(look(healthyWorld())), findings)).toEqual([`${code} of orders.`]);
+  });
+
+  test('is barred neither by lost entries nor by the fork of another log', () => {
+    expect(usable(healthyWorld(), [about('SEGMENT_LOST'), about('FORK', logId('payments'))])).toEqual([true]);
+  });
+
+  test('is barred while the MetaStore does not answer', () => {
+    const world = healthyWorld();
+    world.register = undefined;
+    const situation = situationOf(look(world, observing(world, { registerReadable: false })));
+    expect(usable(world, [])).toEqual([false]);
+    expect(barred(situation, [])).toEqual([expect.stringContaining('The MetaStore does not answer')]);
+  });
+});

@@ -1,0 +1,157 @@
+import { describe, expect, test } from 'vitest';
+import { severityOf } from '../../../../src/core/findings/findings.ts';
+import { situationOf, withRefused } from '../../../../src/core/findings/situation.ts';
+import { logletId } from '../../../../src/core/ids.ts';
+import { healthyWorld, rule, type World } from '../../../support/evidence.ts';
+import { found, foundAs, look, observing, saidAs, wrong } from './look.ts';
+
+const MAJORITY = { kind: 'majority' } as const;
+
+test('a log that ended with an accepted loss takes no appends, though everybody is back and open', () => {
+  const world = healthyWorld();
+  world.acceptLoss(4n);
+  expect(wrong(world)).toContain('LOG_STUCK_SEALED');
+});
+
+test('a log whose next loglet the servers that are left could not hold', () => {
+  const world = healthyWorld();
+  const few = world.register && {
+    ...world.register,
+    nextRules: [{ durability: { kind: 'all' as const }, minNodesetSize: 9, minZones: 1 }],
+  };
+  expect(wrong(world)).not.toContain('SUCCESSOR_IMPOSSIBLE');
+  world.register = few;
+  expect(found(world)).toContainEqual(
+    expect.objectContaining({
+      code: 'SUCCESSOR_IMPOSSIBLE',
+      message: expect.stringContaining('at least 9 servers'),
+    }),
+  );
+});
+
+test('a silent server is a place for the next loglet; a retired one is not, nor one without an address', () => {
+  const world = healthyWorld({ size: 5, nextRules: [rule(4)] });
+  world.silence('s3');
+  world.server('s4').retired = true;
+  const servers = world.observe().servers.map((one) => ({ ...one, configured: one.serverId !== 's5' }));
+  expect(saidAs('SUCCESSOR_IMPOSSIBLE', world, observing(world, { servers }))).toEqual([
+    expect.stringContaining('has only s1, s2 and s3.'),
+  ]);
+});
+
+test.each([
+  { silent: ['s3'], needed: 3, outlook: 'It can be sealed, and go on in a new loglet.' },
+  { silent: ['s3'], needed: 4, outlook: 'It can be sealed, and has no place to go on.' },
+  { silent: ['s1', 's2', 's3'], needed: 3, outlook: 'It cannot be sealed either.' },
+])('a log without a commit quorum is told its way out: $outlook', ({ silent, needed, outlook }) => {
+  const world = healthyWorld({ nextRules: [rule(needed)] });
+  world.silence(...silent);
+  expect(foundAs('LOG_NOT_WRITABLE', world)).toMatchObject([
+    { serverIds: silent, message: expect.stringContaining(outlook) },
+  ]);
+});
+
+test('a loglet is called not activated only if those who may return would not make it active', () => {
+  const world = healthyWorld({ durability: MAJORITY });
+  delete world.state('s1', 'A').activatedAt;
+  world.silence('s3');
+  expect(wrong(world)[0]).toBe('LOG_NOT_WRITABLE');
+  delete world.state('s2', 'A').activatedAt;
+  expect(wrong(world)[0]).toBe('LOG_NOT_ACTIVATED');
+});
+
+describe('the sequencer of a loglet that is open on a commit quorum', () => {
+  test('is gone with its server', () => {
+    const world = healthyWorld({ durability: MAJORITY });
+    world.silence('s1');
+    expect(saidAs('SEQUENCER_GONE', world)).toEqual([expect.stringContaining('on s1, is gone.')]);
+  });
+
+  test('ends at one sealed copy', () => {
+    const world = healthyWorld({ durability: MAJORITY });
+    world.seal('A', ['s3']);
+    expect(saidAs('SEQUENCER_GONE', world)).toEqual([
+      expect.stringContaining('on s1, cannot go on: the loglet is sealed on s3.'),
+    ]);
+  });
+
+  test('has ended if it refuses for this very loglet, though its process lives', () => {
+    const taking = (refused: string) =>
+      withRefused(situationOf(look(healthyWorld())), new Set([logletId(refused)])).logs.map(
+        ({ last }) => last?.taking,
+      );
+    expect(taking('A')).toEqual(['appends after a new sequencer']);
+    expect(taking('B')).toEqual(['appends']);
+  });
+});
+
+describe('a loglet that one loss would make unsealable', () => {
+  const margin = (world: World) =>
+    foundAs('LOGLET_ONE_LOSS_FROM_UNSEALABLE', world).map((one) => [severityOf(one), one.message]);
+
+  test('is only worth knowing where its policy wants it so', () => {
+    expect(margin(healthyWorld({ on: ['s1'] }))).toEqual([
+      [
+        'info',
+        'The loss of s1, or of zone eu/z1 would make the last loglet of log orders unsealable by its policy.',
+      ],
+    ]);
+  });
+
+  test('is a warning once a member is missing', () => {
+    const world = healthyWorld({ durability: MAJORITY });
+    world.silence('s3');
+    expect(margin(world)).toEqual([
+      ['warning', expect.stringMatching(/^The loss of s1 and s2, .* unsealable \(s3 missing already\)\.$/)],
+    ]);
+  });
+});
+
+describe('a loglet that cannot be sealed', () => {
+  /** The second loglet of its log, under `majority`. */
+  function without(...silent: string[]): World {
+    const world = healthyWorld({ durability: MAJORITY });
+    world.reconfigure('B', { durability: MAJORITY });
+    world.silence(...silent);
+    return world;
+  }
+
+  test.each([
+    { silent: ['s2', 's3'], said: /: s2 and s3 do not answer .* settle it: s2, or s3\.$/ },
+    { silent: ['s1', 's2', 's3'], said: /settle it: s1\+s2, or s1\+s3, or s2\+s3\.$/ },
+  ])('without $silent names those whose return would settle it', ({ silent, said }) => {
+    expect(saidAs('LOGLET_UNSEALABLE', without(...silent))).toEqual([expect.stringMatching(said)]);
+  });
+
+  test('may lack one server only, where one copy commits', () => {
+    const world = healthyWorld({ durability: { kind: 'count', copies: 1 } });
+    world.silence('s3');
+    expect(saidAs('LOGLET_UNSEALABLE', world)).toEqual([expect.stringContaining(': s3 does not answer')]);
+  });
+
+  test('is left to `seal` only while a copy and the register are there', () => {
+    const next = (world: World) => foundAs('LOGLET_UNSEALABLE', world).map((one) => one.next);
+    const world = without('s2', 's3');
+    expect(next(world)).toEqual(['vlog-dr seal LOG']);
+    world.register = undefined;
+    expect(next(world)).toEqual([undefined]);
+    expect(next(without('s1', 's2', 's3'))).toEqual([undefined]);
+  });
+
+  test('lacks only a successor once its loss is accepted', () => {
+    const world = without('s2', 's3');
+    world.acceptLoss(10n);
+    expect(wrong(world)).toContain('LOG_STUCK_SEALED');
+    expect(wrong(world)).not.toContain('LOGLET_UNSEALABLE');
+  });
+});
+
+test('nothing is said of a last loglet that only a close record names: nobody knows its policy', () => {
+  const world = healthyWorld({ size: 6 });
+  world.reconfigure('B', { on: ['s4', 's5', 's6'] });
+  world.silence('s4', 's5', 's6');
+  world.register = undefined;
+  const [log] = withRefused(situationOf(look(world)), new Set([logletId('B')])).logs;
+  expect(log?.rebuilt.end?.tip.logletId).toBe('B');
+  expect(log?.last).toBeUndefined();
+});

@@ -1,0 +1,44 @@
+import type { Observation } from '../../../../src/core/evidence.ts';
+import type { FindingCode } from '../../../../src/core/findings/finding.ts';
+import { findingsOf, severityOf } from '../../../../src/core/findings/findings.ts';
+import { type Look, situationOf } from '../../../../src/core/findings/situation.ts';
+import { LOG, type World } from '../../../support/evidence.ts';
+
+/** The world as `assess` sees it: with its register, and whatever the test states. */
+export function look(world: World, difference: Partial<Look> = {}): Look {
+  const observation = world.observe();
+  const chain = world.register;
+  const registered =
+    chain === undefined ? [] : [{ source: 'register' as const, name: 'the register', chain }];
+  return {
+    observation: {
+      ...observation,
+      chains: [...observation.chains, ...registered],
+      registers: chain === undefined ? [] : [{ logId: LOG, chain }],
+    },
+    metaStore: { kind: 'test', health: 'ok', members: [] },
+    unreadable: new Map(),
+    ...difference,
+  };
+}
+
+export const found = (world: World, difference: Partial<Look> = {}) =>
+  findingsOf(situationOf(look(world, difference)));
+
+/** Codes that are more than worth knowing. */
+export const wrong = (world: World, difference: Partial<Look> = {}) =>
+  found(world, difference)
+    .filter((one) => severityOf(one) !== 'info')
+    .map((one) => one.code);
+
+export const foundAs = (code: FindingCode, world: World, difference: Partial<Look> = {}) =>
+  found(world, difference).filter((one) => one.code === code);
+
+/** What the operator reads under one code. */
+export const saidAs = (code: FindingCode, world: World, difference: Partial<Look> = {}) =>
+  foundAs(code, world, difference).map((one) => one.message);
+
+/** The difference to a look in which something is observed that a `World` cannot tell. */
+export const observing = (world: World, seen: Partial<Observation>): Partial<Look> => ({
+  observation: { ...look(world).observation, ...seen },
+});

@@ -1,0 +1,233 @@
+import { describe, expect, test } from 'vitest';
+import { situationOf } from '../../../../src/core/findings/situation.ts';
+import { logId } from '../../../../src/core/ids.ts';
+import { FENCEABLE, healthyWorld, LOG, REQUIRED, type World } from '../../../support/evidence.ts';
+import { found, foundAs, look, observing, saidAs, wrong } from './look.ts';
+
+describe('the MetaStore', () => {
+  test('with members missing is degraded', () => {
+    const members = [
+      { id: 'm1', endpoint: 'a', state: 'ok' as const },
+      { id: 'm2', endpoint: 'b', state: 'unreachable' as const },
+    ];
+    const metaStore = { kind: 'etcd', health: 'degraded' as const, members };
+    expect(wrong(healthyWorld(), { metaStore })).toEqual(['METASTORE_DEGRADED']);
+    expect(saidAs('METASTORE_DEGRADED', healthyWorld(), { metaStore })).toEqual([
+      expect.stringContaining('works without m2, of 2 members.'),
+    ]);
+  });
+
+  test('that answered one read and failed another is not called healthy', () => {
+    const metaStore = { kind: 'etcd', health: 'lost' as const, members: [] };
+    expect(wrong(healthyWorld(), { metaStore })).toEqual(['METASTORE_DEGRADED']);
+  });
+
+  test('with little room, or none, is said to fill, and how to make room', () => {
+    const said = (kind: string, room: 'little' | 'none') => {
+      const members = [{ id: 'm1', endpoint: 'a', state: 'ok' as const, room }];
+      const [finding] = found(healthyWorld(), { metaStore: { kind, health: 'ok' as const, members } });
+      return [finding?.code, finding?.message];
+    };
+    expect(said('file', 'little')).toEqual(['METASTORE_FILLING', expect.stringMatching(/little room.*disk/)]);
+    expect(said('etcd', 'none')).toEqual([
+      'METASTORE_FILLING',
+      expect.stringMatching(/is full.*alarm disarm/),
+    ]);
+  });
+
+  test('is stale when the repository has a later version than the register', () => {
+    const world = healthyWorld();
+    const before = world.chain;
+    world.reconfigure('B');
+    world.snapshot();
+    world.register = before;
+    world.drop('B');
+    for (const id of ['s1', 's2', 's3']) delete world.state(id, 'A').close;
+    expect(wrong(world)).toContain('METASTORE_STALE');
+  });
+
+  test('is not stale, nor the chain cut, when the repository lags behind a living register', () => {
+    const world = healthyWorld({ snapshots: REQUIRED, size: 6 });
+    world.repository = FENCEABLE;
+    world.snapshot();
+    world.seal('A');
+    // Installed, and its snapshot not written yet: a recovery without the register would leave it out.
+    world.install(world.successor('B', { snapshots: REQUIRED, on: ['s4', 's5', 's6'] }));
+    world.silence('s4', 's5', 's6');
+    const log = situationOf(look(world)).logs[0];
+    expect(log?.rebuilt.segments.map((one) => one.logletId)).toEqual(['A', 'B']);
+    expect(wrong(world)).not.toContain('METASTORE_STALE');
+  });
+
+  test('with an empty register and nothing ever installed has lost nothing', () => {
+    const world = healthyWorld();
+    world.register = undefined;
+    for (const id of ['s1', 's2', 's3']) {
+      const state = world.state(id, 'A');
+      delete state.activatedAt;
+      state.localTail = 0n;
+      state.knownCommitted = 0n;
+    }
+    expect(wrong(world)).not.toContain('METASTORE_LOST');
+  });
+});
+
+test('an empty register is told with how many segments there are', () => {
+  const said = (...later: string[]) => {
+    const world = healthyWorld();
+    for (const name of later) world.reconfigure(name);
+    world.register = undefined;
+    return saidAs('METASTORE_LOST', world);
+  };
+  expect(said()).toEqual([expect.stringContaining('and 1 segment of it exists.')]);
+  expect(said('B')).toEqual([expect.stringContaining('and 2 segments of it exist.')]);
+});
+
+describe('registers that cannot be read', () => {
+  /** Two logs; if there is a backup, it is of one of them. */
+  function twoLogs(isBackedUp: boolean): World {
+    const world = healthyWorld();
+    world.snapshot('cache', { ...world.chain, logId: logId('payments') });
+    if (isBackedUp) world.snapshot();
+    world.register = undefined;
+    return world;
+  }
+  const unreachable = (world: World, metaStore: { kind: string; problem?: string }) =>
+    foundAs('METASTORE_UNREACHABLE', world, {
+      ...observing(world, { registerReadable: false }),
+      metaStore: { ...metaStore, health: 'lost', members: [] },
+    });
+
+  test.each([
+    { kind: 'file', isBackedUp: true, playbook: 'metastore-lost-backup' },
+    { kind: 'file', isBackedUp: false, playbook: 'metastore-lost' },
+    { kind: 'etcd', isBackedUp: true, playbook: undefined },
+  ])(
+    'in a silent $kind store (backup: $isBackedUp) ask for the playbook that fits',
+    ({ kind, isBackedUp, playbook }) => {
+      expect(unreachable(twoLogs(isBackedUp), { kind }).map((one) => one.playbook)).toEqual([playbook]);
+    },
+  );
+
+  test('are told with why the MetaStore is silent, where that is known', () => {
+    expect(unreachable(twoLogs(false), { kind: 'etcd' })[0]?.message).toContain('does not answer. ');
+    expect(unreachable(twoLogs(false), { kind: 'etcd', problem: 'timeout' })[0]?.message).toContain(
+      'does not answer (timeout). ',
+    );
+  });
+
+  test('in a MetaStore that answers ask for the playbook with backups only if there is one', () => {
+    const unreadable = new Map([[LOG, 'not JSON']]);
+    const playbooks = (world: World) =>
+      foundAs('REGISTER_UNREADABLE', world, { unreadable }).map((one) => one.playbook);
+    expect(playbooks(twoLogs(true))).toEqual(['metastore-lost-backup']);
+    expect(playbooks(twoLogs(false))).toEqual([undefined]);
+  });
+});
+
+describe('a log of which only the trim point is left', () => {
+  function trimmed(to = 5n): World {
+    const world = healthyWorld();
+    world.trim(to);
+    world.drop('A');
+    world.register = undefined;
+    return world;
+  }
+
+  test('is lost when all servers answer, and no command helps', () => {
+    expect(found(trimmed())[0]).toMatchObject({
+      code: 'SEGMENT_LOST',
+      next: null,
+      message: expect.stringContaining('was trimmed to 5, and nothing else of it is left'),
+    });
+  });
+
+  test.each([
+    { silent: ['s3'], said: 's3 may have more: do not wipe it.' },
+    { silent: ['s2', 's3'], said: 's2 and s3 may have more: do not wipe them.' },
+  ])('may be on the silent $silent', ({ silent, said }) => {
+    const world = trimmed();
+    world.silence(...silent);
+    expect(found(world)[0]).toMatchObject({
+      code: 'SEGMENT_UNREADABLE',
+      serverIds: silent,
+      message: expect.stringContaining(said),
+    });
+  });
+
+  test('is not called lost while its register cannot be read', () => {
+    const world = trimmed();
+    expect(wrong(world, observing(world, { registerReadable: false }))).toEqual(['METASTORE_UNREACHABLE']);
+    expect(wrong(world, { unreadable: new Map([[LOG, 'not JSON']]) })).toEqual(['REGISTER_UNREADABLE']);
+  });
+
+  test('has lost nothing if that point is 0', () => {
+    expect(wrong(trimmed(0n))).toEqual([]);
+  });
+});
+
+test('a trimmed log that has its loglets lacks only its register', () => {
+  const world = healthyWorld();
+  world.trim(5n);
+  world.register = undefined;
+  expect(wrong(world)).toEqual(['METASTORE_LOST']);
+});
+
+describe('a register is outdated', () => {
+  const stale = (world: World) => saidAs('METASTORE_STALE', world);
+
+  test('by a later loglet that stores have marked, which is named before any chain that lists it', () => {
+    const world = healthyWorld();
+    const before = world.chain;
+    world.reconfigure('B');
+    world.snapshot();
+    world.register = before;
+    expect(stale(world)).toEqual([
+      expect.stringContaining('version 1, and loglet B, segment 1, was installed after it.'),
+    ]);
+  });
+
+  test.each([
+    ['snapshot', 'the repository'],
+    ['cache', 'cache 1/2'],
+  ] as const)('by a later version in a %s, though no store has marked its loglet', (source, who) => {
+    const world = healthyWorld();
+    const before = world.chain;
+    world.seal('A');
+    world.install(world.successor('B'));
+    world.snapshot(source);
+    world.register = before;
+    expect(stale(world)).toEqual([expect.stringContaining(`version 1, and ${who} has version 2 of it.`)]);
+  });
+
+  test('by a remembered chain that it does not continue', () => {
+    const world = healthyWorld();
+    world.snapshot('snapshot', { ...world.chain, trimPoint: 5n });
+    expect(stale(world)).toEqual([
+      expect.stringContaining('does not continue version 1, which the repository has.'),
+    ]);
+  });
+
+  test('by no chain of another log', () => {
+    const world = healthyWorld();
+    world.snapshot('snapshot', { ...world.chain, logId: logId('payments'), version: 7 });
+    expect(stale(world)).toEqual([]);
+  });
+
+  test('by neither side of a fork, which is told as a fork', () => {
+    for (const sides of [
+      ['B', 'C'],
+      ['C', 'B'],
+    ]) {
+      const world = healthyWorld();
+      const before = world.chain;
+      for (const side of sides) {
+        world.register = before;
+        world.reconfigure(side);
+        world.snapshot();
+      }
+      expect(wrong(world)).toContain('FORK');
+      expect(stale(world)).toEqual([]);
+    }
+  });
+});

@@ -1,0 +1,155 @@
+import { describe, expect, test } from 'vitest';
+import { severityOf } from '../../../../src/core/findings/findings.ts';
+import { FENCEABLE, generation, healthyWorld, type World } from '../../../support/evidence.ts';
+import { found, foundAs, wrong } from './look.ts';
+
+describe('two chains', () => {
+  function twoPlanes(): World {
+    const world = healthyWorld({ size: 9 });
+    const before = world.chain;
+    world.reconfigure('B', { on: ['s4', 's5', 's6'] });
+    world.register = before;
+    return world;
+  }
+
+  test('of one generation are a fork, and worse than anything else', () => {
+    const world = twoPlanes();
+    world.install(world.successor('C', { on: ['s7', 's8', 's9'], start: 10n }));
+    world.activate('C');
+    expect(wrong(world)[0]).toBe('FORK');
+  });
+
+  test('of two generations: the later is the chain, the other is abandoned, and no fork', () => {
+    const world = twoPlanes();
+    world.recover(2);
+    for (const server of world.servers.values()) server.generation = generation(2);
+    world.install(world.successor('C', { on: ['s7', 's8', 's9'], start: 10n }));
+    world.activate('C');
+    expect(found(world)).toContainEqual(expect.objectContaining({ code: 'ABANDONED', logletId: 'B' }));
+    expect(wrong(world)).not.toContain('FORK');
+  });
+
+  test('of a fork are told with where they part, and with what each side holds', () => {
+    const world = twoPlanes();
+    world.acknowledge('B', 30n);
+    world.install(world.successor('C', { on: ['s7', 's8', 's9'], start: 10n }));
+    world.activate('C');
+    const [fork] = foundAs('FORK', world);
+    expect(fork?.sides).toEqual(['orders=B', 'orders=C']);
+    expect(fork?.message).toMatch(/\bB\b.*\bC\b.* Both sides may hold/);
+    expect(fork?.message).toContain('The side of B has 10 to 30 acknowledged; the side of C has no entries.');
+  });
+});
+
+describe('a loglet that a recovery left out', () => {
+  /** The log went on in B with entries up to 30; a recovery that did not know of it went on from A. */
+  function leftOut(loss?: bigint): World {
+    const world = healthyWorld({ size: 6 });
+    const before = world.chain;
+    world.reconfigure('B', { on: ['s4', 's5', 's6'] });
+    world.acknowledge('B', 30n);
+    world.register = before;
+    const accepted = { from: loss ?? 0n, fencedOutside: [], reason: 'test' };
+    world.recover(2, {
+      segments: before.segments.map((one) => (loss === undefined ? one : { ...one, loss: accepted })),
+    });
+    for (const server of world.servers.values()) server.generation = generation(2);
+    return world;
+  }
+  const finding = (world: World) => found(world).find((one) => one.code === 'ABANDONED');
+
+  test('is critical when it returns with acknowledged entries that nobody gave up', () => {
+    const returned = finding(leftOut());
+    expect(returned && severityOf(returned)).toBe('critical');
+    expect(returned?.message).toContain('10 to 30 acknowledged, on s4, s5, s6');
+    expect(returned?.message).toContain('log export orders --loglet B');
+  });
+
+  test('is a warning where the loss was accepted', () => {
+    const returned = finding(leftOut(10n));
+    expect(returned && severityOf(returned)).toBe('warning');
+  });
+
+  test('is not called abandoned once the repository shows that another recovery overtook that one', () => {
+    const world = leftOut();
+    world.repository = { ...FENCEABLE, greatestClaim: generation(3) };
+    expect(finding(world)).toBeUndefined();
+    expect(wrong(world)).toContain('METASTORE_STALE');
+  });
+
+  test('stays a warning when the log has gone on after that loss', () => {
+    const world = leftOut(10n);
+    world.reconfigure('C');
+    expect(foundAs('ABANDONED', world).map(severityOf)).toEqual(['warning']);
+  });
+});
+
+describe('what stores know against the chain', () => {
+  test('acknowledged entries above a boundary are a contradiction', () => {
+    const world = healthyWorld();
+    world.seal('A');
+    world.install(world.successor('B', { start: 5n }));
+    world.activate('B');
+    expect(wrong(world)).toContain('CONTRADICTION');
+  });
+
+  test('another descriptor on one store is reported and not used', () => {
+    const world = healthyWorld();
+    world.reconfigure('B');
+    world.forge('s2', 'A', { start: 5n });
+    const finding = found(world).find((one) => one.code === 'DESCRIPTORS_DIFFER');
+    expect(finding?.message).toContain('A on s2');
+  });
+
+  test('records that failed their digest are named with their server', () => {
+    const world = healthyWorld();
+    world.server('s3').damaged.push(world.chain.segments[0]?.logletId ?? ('A' as never));
+    expect(found(world)).toContainEqual(
+      expect.objectContaining({ code: 'RECORDS_DAMAGED', serverIds: ['s3'] }),
+    );
+  });
+
+  test('a loglet that lost its race is an orphan, and nothing to worry about', () => {
+    const world = healthyWorld({ size: 6 });
+    const before = world.chain;
+    world.reconfigure('B');
+    world.successor('C', { on: ['s4', 's5', 's6'] }, before);
+    expect(wrong(world)).toEqual([]);
+    expect(found(world)).toContainEqual(expect.objectContaining({ code: 'ORPHAN', logletId: 'C' }));
+  });
+});
+
+describe('a server that was silent when the log went on at 10', () => {
+  /** s3 is back, knows entries up to `committed` as such, and was not told the end. */
+  function returned(committed: bigint, { isLoss = true } = {}): World {
+    const world = healthyWorld();
+    if (isLoss) world.acceptLoss(10n);
+    const next = world.successor('B');
+    world.install(next);
+    world.activate('B');
+    world.close('A', next, ['s1', 's2']);
+    world.acknowledge('A', committed, ['s3']);
+    return world;
+  }
+
+  test('serves what was given up until it knows the end', () => {
+    const world = returned(11n);
+    expect(foundAs('GIVEN_UP_SERVED', world)).toMatchObject([
+      {
+        logletId: 'A',
+        serverIds: ['s3'],
+        message: expect.stringContaining('segment 0 of log orders ends at 10'),
+      },
+    ]);
+    world.close('A', world.state('s3', 'B').descriptor, ['s3']);
+    expect(foundAs('GIVEN_UP_SERVED', world)).toEqual([]);
+  });
+
+  test('does no harm if it has nothing beyond that end', () => {
+    expect(foundAs('GIVEN_UP_SERVED', returned(10n))).toEqual([]);
+  });
+
+  test('contradicts the chain if it has more, and no loss was accepted', () => {
+    expect(wrong(returned(11n, { isLoss: false }))).toEqual(['CONTRADICTION']);
+  });
+});

@@ -1,0 +1,318 @@
+import { describe, expect, test } from 'vitest';
+import type { Span } from '../../../../src/core/archive.ts';
+import { lastSegment, type Segment } from '../../../../src/core/chain.ts';
+import type { NodesetMember } from '../../../../src/core/durability.ts';
+import { redundancyOf } from '../../../../src/core/findings/redundancy.ts';
+import { situationOf } from '../../../../src/core/findings/situation.ts';
+import { logletId, serverId, storeId } from '../../../../src/core/ids.ts';
+import { LIMITS } from '../../../../src/core/limits.ts';
+import { healthyWorld, type Ids, type State, type World } from '../../../support/evidence.ts';
+import { look } from './look.ts';
+
+const namesOf = (all: readonly { readonly serverId: string }[]) => all.map((one) => one.serverId);
+const span = (from: bigint, to: bigint): Span => ({ from, to });
+
+/** The plan for each ended segment, with servers by their names. */
+function planned(world: World, replace: Ids = []) {
+  const situation = situationOf(look(world));
+  const segments = situation.logs.flatMap((log) =>
+    redundancyOf(situation, log, new Set(replace.map(serverId))),
+  );
+  return segments.map(({ facts, from, end, record, lost, short, ...plan }) => ({
+    ...{ loglet: facts.logletId, from, end, record, lost, short },
+    completions: plan.completions.map(({ copy, ...lacks }) => ({ on: copy.serverId, ...lacks })),
+    newCopies: namesOf(plan.newCopies),
+    laterCopies: namesOf(plan.laterCopies),
+  }));
+}
+
+/** A holds [0, 10) on s1, s2 and s3, and is closed; the log goes on in B on s4, s5 and s6. */
+function moved(): World {
+  const world = healthyWorld({ size: 6 });
+  world.reconfigure('B', { on: ['s4', 's5', 's6'] });
+  return world;
+}
+
+function retire(world: World, ...ids: Ids): void {
+  for (const id of ids) world.server(id).retired = true;
+}
+
+/** Changes what the register says of A. */
+function amend(world: World, change: Partial<Segment>): void {
+  const segments = world.chain.segments.map((one) => (one.logletId === 'A' ? { ...one, ...change } : one));
+  world.register = { ...world.chain, segments };
+}
+
+/** A later copy of A, made from that of s1. The chain does not name it yet. */
+function copyTo(world: World, id: string, difference: Partial<State> = {}): NodesetMember {
+  const { activatedAt: _, ...state } = world.state('s1', 'A');
+  const server = world.server(id);
+  server.loglets.set(logletId('A'), { ...state, later: true, ...difference });
+  return { serverId: serverId(id), storeId: storeId(server.storeId), location: server.location };
+}
+
+describe('a segment is planned', () => {
+  const loglets = (world: World) => planned(world).map(({ loglet }) => loglet);
+
+  test('once a later one is active on a commit quorum', () => {
+    const world = healthyWorld();
+    world.seal('A');
+    world.install(world.successor('B'));
+    world.activate('B', ['s1', 's2']);
+    expect(loglets(world)).toEqual([]);
+    world.install(world.successor('C'));
+    expect(loglets(world)).toEqual([]);
+    world.activate('C');
+    expect(loglets(world)).toEqual(['A', 'B']);
+  });
+
+  test('once a copy was closed, though its successor is silent', () => {
+    const world = moved();
+    world.silence('s4', 's5', 's6');
+    expect(loglets(world)).toEqual(['A']);
+  });
+
+  test('not while nobody who answers knows whether the next one is active', () => {
+    const world = healthyWorld({ size: 4 });
+    world.seal('A');
+    world.install(world.successor('B', { on: ['s4'] }));
+    world.activate('B');
+    world.silence('s4');
+    expect(loglets(world)).toEqual([]);
+  });
+
+  test('only with a register', () => {
+    const world = moved();
+    world.register = undefined;
+    expect(loglets(world)).toEqual([]);
+  });
+
+  test.each([
+    [4n, [span(4n, 10n), span(10n, 10n), span(10n, 20n)]],
+    [10n, [span(10n, 10n), span(10n, 20n)]],
+  ])('from the trim point %s on, and also when it is empty', (trimPoint, spans) => {
+    const world = moved();
+    world.reconfigure('C');
+    world.acknowledge('C', 20n);
+    world.reconfigure('D');
+    world.register = { ...world.chain, trimPoint };
+    expect(planned(world).map(({ from, end }) => span(from, end))).toEqual(spans);
+  });
+});
+
+describe('a copy is completed', () => {
+  test.each<[string, Partial<State>, Span[], object[]]>([
+    ['not at all where it is whole', {}, [], []],
+    ['at its tail', { localTail: 6n }, [], [{ missing: span(6n, 10n), damaged: [] }]],
+    ['where it is damaged', { corrupt: [span(2n, 5n)] }, [], [{ damaged: [span(2n, 5n)] }]],
+    [
+      'only with what others have',
+      { corrupt: [span(2n, 5n)] },
+      [span(4n, 5n)],
+      [{ damaged: [span(2n, 4n)] }],
+    ],
+    ['up to the first hole', { localTail: 6n }, [span(8n, 9n)], [{ missing: span(6n, 8n), damaged: [] }]],
+    [
+      'past a hole that it was begun without',
+      { localTail: 6n, corrupt: [span(8n, 9n)] },
+      [span(8n, 9n)],
+      [{ missing: span(6n, 10n), damaged: [] }],
+    ],
+  ])('%s', (_, state, damagedOnOthers, completions) => {
+    const world = moved();
+    Object.assign(world.state('s1', 'A'), state);
+    for (const id of ['s2', 's3']) world.state(id, 'A').corrupt = damagedOnOthers;
+    expect(planned(world)[0]?.completions).toEqual(completions.map((one) => ({ on: 's1', ...one })));
+  });
+
+  test('from below the trim point if it is a member, which cannot begin again', () => {
+    const world = moved();
+    world.state('s1', 'A').localTail = 3n;
+    world.register = { ...world.chain, trimPoint: 4n };
+    expect(planned(world)).toMatchObject([{ completions: [{ on: 's1', missing: span(3n, 10n) }], short: 0 }]);
+  });
+
+  test('no further than the end that it was closed at, so another server takes its place', () => {
+    const world = healthyWorld({ size: 4 });
+    world.seal('A');
+    const leftOut = world.drafted('X', { start: 10n });
+    world.store('A', 14n, ['s2', 's3']);
+    world.reconfigure('B');
+    world.close('A', leftOut, ['s1']);
+    world.state('s1', 'A').localTail = 6n;
+    expect(planned(world)).toMatchObject([
+      { end: 14n, completions: [{ on: 's1', missing: span(6n, 10n) }], newCopies: ['s4'] },
+    ]);
+  });
+});
+
+describe('a new copy', () => {
+  test.each<[string, (world: World) => void, Ids, Ids, number]>([
+    ['is not made while all are whole', () => {}, [], [], 0],
+    ['makes up for a replaced disk, on the new one', (world) => world.replaceDisk('s3'), [], ['s3'], 0],
+    ['makes up for a retired store', (world) => retire(world, 's3'), [], ['s4'], 0],
+    ['is not made for a silent server', (world) => world.silence('s3'), [], [], 1],
+    ['is made for a silent server that is named', (world) => world.silence('s3'), ['s3'], ['s4'], 0],
+    ['is made for a named server that answers', () => {}, ['s3'], ['s4'], 0],
+    ['is not put on a named server', (world) => retire(world, 's3'), ['s4'], ['s5'], 0],
+    ['is not put on a store of the nodeset', (world) => world.drop('A', ['s3']), [], ['s4'], 0],
+    ['is not made where no server is left for it', () => {}, ['s2', 's3', 's4', 's5'], ['s6'], 1],
+  ])('%s', (_, accident, replace, newCopies, short) => {
+    const world = moved();
+    accident(world);
+    expect(planned(world, replace)).toMatchObject([{ newCopies, laterCopies: newCopies, short }]);
+  });
+
+  test('is not put on a server that missed a recovery, or on a store that the chain retired', () => {
+    const world = moved();
+    world.recover(2, { retired: [storeId('s5-disk')] });
+    for (const id of ['s1', 's2', 's3', 's5', 's6']) world.server(id).generation = world.chain.generation;
+    expect(planned(world, ['s3'])).toMatchObject([{ newCopies: ['s6'] }]);
+  });
+
+  test('is not made of an empty segment', () => {
+    const world = moved();
+    world.reconfigure('C');
+    expect(planned(world, ['s4'])[1]).toMatchObject({ loglet: 'B', newCopies: [] });
+  });
+
+  test('is one of as many as the nodeset of its own segment has members', () => {
+    const world = healthyWorld({ size: 6 });
+    world.reconfigure('B', { on: ['s3', 's4'] });
+    world.acknowledge('B', 20n);
+    world.reconfigure('C');
+    expect(planned(world, ['s3']).map(({ newCopies }) => newCopies.length)).toEqual([1, 1]);
+  });
+
+  test('goes into the zone that has the fewest', () => {
+    const world = healthyWorld();
+    const zones = { s4: 'eu/z1/r2', s5: 'eu/z5/r1', s6: 'eu/z5/r2', s7: 'eu/z7' };
+    for (const [id, location] of Object.entries(zones)) world.add(id, location);
+    world.reconfigure('B');
+    expect(planned(world, ['s2', 's3'])).toMatchObject([{ newCopies: ['s5', 's7'] }]);
+  });
+
+  test('goes to the server that has the fewest, counting those that are planned', () => {
+    const world = moved();
+    for (const name of ['C', 'D', 'E', 'F']) {
+      const { logletId: last, start } = lastSegment(world.chain);
+      world.acknowledge(last, start + 10n);
+      world.reconfigure(name, { on: ['s1', 's2', 's3'] });
+    }
+    world.add('s7', 'eu/z7');
+    // s4, s5 and s6 have B already, which lacks nothing.
+    expect(planned(world, ['s3']).map(({ newCopies }) => newCopies)).toEqual([
+      ['s7'],
+      [],
+      ['s4'],
+      ['s5'],
+      ['s6'],
+    ]);
+  });
+
+  test('is made without an entry that nobody has only once that loss is accepted', () => {
+    const world = moved();
+    const lost = [span(2n, 3n), span(5n, 6n)];
+    retire(world, 's3');
+    for (const id of ['s1', 's2']) world.state(id, 'A').corrupt = lost;
+    amend(world, { lost: lost.slice(0, 1) });
+    expect(planned(world)).toMatchObject([{ newCopies: [], lost: [], short: 3 }]);
+    amend(world, { lost });
+    expect(planned(world)).toMatchObject([{ newCopies: ['s4'], lost, short: 0 }]);
+  });
+});
+
+describe('the chain names', () => {
+  test('whole later copies beside new ones, in the order of their servers', () => {
+    const world = moved();
+    copyTo(world, 's5');
+    retire(world, 's1', 's2', 's3');
+    expect(planned(world)).toMatchObject([{ newCopies: ['s4', 's6'], laterCopies: ['s4', 's5', 's6'] }]);
+  });
+
+  test('a later copy that is silent, and waits for it', () => {
+    const world = moved();
+    amend(world, { copies: [copyTo(world, 's5')] });
+    retire(world, 's3');
+    world.silence('s5');
+    expect(planned(world)).toMatchObject([{ newCopies: [], laterCopies: ['s5'], short: 1 }]);
+  });
+
+  test('a later copy that cannot be made whole only if it did so before', () => {
+    const world = moved();
+    for (const id of ['s1', 's2', 's3']) world.state(id, 'A').corrupt = [span(2n, 3n)];
+    copyTo(world, 's4');
+    amend(world, { copies: [copyTo(world, 's5'), copyTo(world, 's6')] });
+    expect(planned(world)).toMatchObject([{ laterCopies: ['s5', 's6'] }]);
+  });
+});
+
+test.each([
+  ['completed if it reaches the trim point', 4n, { completions: [{ on: 's4' }], newCopies: [] }],
+  ['begun again if it ends below the trim point', 3n, { completions: [], newCopies: ['s4'] }],
+])('an unfinished later copy is %s', (_, localTail, plan) => {
+  const world = moved();
+  copyTo(world, 's4', { localTail });
+  retire(world, 's3');
+  world.register = { ...world.chain, trimPoint: 4n };
+  expect(planned(world, ['s5', 's6'])).toMatchObject([{ ...plan, laterCopies: ['s4'] }]);
+});
+
+describe('the close record', () => {
+  const recordOfA = (successor: string, chainVersion: number) => ({
+    end: 10n,
+    successor: { logletId: successor, chainVersion },
+  });
+
+  /** Nobody closed A. B, on s4 alone, was installed by version 2, and C by version 3. */
+  function unclosed(): World {
+    const world = healthyWorld({ size: 5 });
+    world.seal('A');
+    world.install(world.successor('B', { on: ['s4'] }));
+    world.reconfigure('C', { on: ['s5'] });
+    return world;
+  }
+
+  test('is made from the descriptor of the successor', () => {
+    expect(planned(unclosed())[0]?.record).toMatchObject(recordOfA('B', 2));
+  });
+
+  test('says whether a loss was accepted at the end of this very segment', () => {
+    const world = healthyWorld();
+    world.acceptLoss(10n);
+    world.reconfigure('B');
+    world.reconfigure('C');
+    expect(planned(world).map(({ record }) => record?.lossAccepted)).toEqual([true, undefined]);
+  });
+
+  test('is taken from a closed copy while the successor is silent', () => {
+    const world = moved();
+    world.silence('s4', 's5', 's6');
+    expect(planned(world)[0]?.record).toMatchObject(recordOfA('B', 2));
+  });
+
+  test('is waited for while only a silent server knows the successor, and so are new copies', () => {
+    const world = unclosed();
+    world.silence('s4');
+    expect(planned(world, ['s3'])[0]).toMatchObject({ record: undefined, newCopies: [], short: 1 });
+  });
+
+  test('names the version of the register once the successor is gone with its disks', () => {
+    const world = unclosed();
+    world.replaceDisk('s4');
+    expect(planned(world)[0]?.record).toMatchObject(recordOfA('B', 3));
+  });
+});
+
+test.each([
+  [LIMITS.corruptPerCopy, ['s4']],
+  [LIMITS.corruptPerCopy + 1, []],
+])('a new copy is made without %i lost spans only if a store can list them', (count, newCopies) => {
+  const world = healthyWorld({ size: 4, on: ['s1'] });
+  const lost = Array.from({ length: count }, (_, place) => span(BigInt(2 * place), BigInt(2 * place + 1)));
+  world.acknowledge('A', 2n * BigInt(count));
+  world.reconfigure('B');
+  world.state('s1', 'A').corrupt = lost;
+  amend(world, { lost });
+  expect(planned(world, ['s1', 's2', 's3'])).toMatchObject([{ newCopies }]);
+});

@@ -1,0 +1,216 @@
+import { describe, expect, test } from 'vitest';
+import { spanAt } from '../../../../src/core/archive.ts';
+import { acceptingLosses } from '../../../../src/core/findings/checks/segments.ts';
+import { situationOf } from '../../../../src/core/findings/situation.ts';
+import { logId, logletId, serverId } from '../../../../src/core/ids.ts';
+import { planRepair } from '../../../../src/verbs/repair/plan.ts';
+import { CLUSTER, generation, healthyWorld, type World } from '../../../support/evidence.ts';
+import { found, foundAs, look, saidAs, wrong } from './look.ts';
+
+test('the command that accepts losses names the logs that lost something, and no other', () => {
+  const world = healthyWorld({ size: 6 });
+  const [healthy] = situationOf(look(world)).logs;
+  world.reconfigure('B', { on: ['s4', 's5', 's6'] });
+  for (const id of ['s1', 's2', 's3']) world.replaceDisk(id);
+  const [losing] = situationOf(look(world)).logs;
+  if (healthy === undefined || losing === undefined) throw new Error('no log');
+  const logs = [losing, { ...healthy, logId: logId('healthy') }];
+  expect(acceptingLosses(logs)).toBe('vlog-dr verify --apply --accept-loss orders');
+});
+
+test('what copies hold behind the end that they were closed at is given to nobody: it is lost, and no repair is proposed', () => {
+  const world = healthyWorld();
+  // The successor from 4 on was left out by a recovery that knew s1 alone, and went on at 10.
+  const before = world.chain;
+  world.close('A', world.successor('B', { start: 4n }), ['s2', 's3']);
+  world.register = before;
+  world.recover(2);
+  for (const server of world.servers.values()) server.generation = generation(2);
+  world.seal('A');
+  const next = world.successor('C', { start: 10n });
+  world.install(next);
+  world.activate('C');
+  world.close('A', next, ['s1']);
+  expect(wrong(world)).not.toContain('SEGMENT_LOST');
+  world.state('s1', 'A').corrupt = [spanAt(6n)];
+  const lost = found(world).find(({ code }) => code === 'SEGMENT_LOST');
+  expect(lost?.message).toContain('Positions 6 to 7 (exclusive)');
+  const plan = planRepair({ cluster: { id: CLUSTER, name: 'test' }, look: look(world) });
+  expect(plan.logs).toEqual([]);
+});
+
+test('damage on a server that was retired is nothing to mend: nothing is written there any more', () => {
+  const world = healthyWorld({ size: 6 });
+  world.reconfigure('B', { on: ['s4', 's5', 's6'] });
+  world.state('s1', 'A').corrupt = [spanAt(2n)];
+  expect(wrong(world)).toContain('ENTRIES_CORRUPT');
+  const server = world.servers.get(serverId('s1'));
+  if (server === undefined) throw new Error('there is an s1');
+  server.retired = true;
+  expect(wrong(world)).not.toContain('ENTRIES_CORRUPT');
+});
+
+describe('damaged entries of a segment that ends at 10', () => {
+  /** On s1; `everywhere` are damaged on all its servers. */
+  function said(positions: bigint[], everywhere: bigint[] = []) {
+    const world = healthyWorld();
+    world.reconfigure('B');
+    for (const id of ['s2', 's3']) world.state(id, 'A').corrupt = everywhere.map(spanAt);
+    world.store('A', 12n, ['s1']);
+    world.state('s1', 'A').corrupt = positions.map(spanAt);
+    return saidAs('ENTRIES_CORRUPT', world)[0];
+  }
+
+  test('are counted below that end only', () => {
+    expect(said([2n, 9n])).toContain(
+      's1 holds 2 damaged entries of segment 0 of log orders, the first at 2.',
+    );
+    expect(said([9n, 10n])).toContain('s1 holds 1 damaged entry of segment 0 of log orders, the first at 9.');
+    expect(said([10n])).toBeUndefined();
+  });
+
+  test('are told with how many of them nobody else has', () => {
+    expect(said([2n, 4n])).toContain('They are not served; other copies are.');
+    expect(said([2n, 4n], [4n])).toContain('No other server that answers has 1 of them.');
+    expect(said([2n, 4n], [2n, 4n])).toContain('No other server that answers has them.');
+  });
+});
+
+describe('positions that only silent servers held', () => {
+  /** Segment 0 on s1 to s3, the log now on s4 to s6 with their stores out of service as far as told. */
+  function held(retired: readonly string[]): World {
+    const world = healthyWorld({ size: 6 });
+    world.reconfigure('B', { on: ['s4', 's5', 's6'], retired: retired.map((id) => `${id}-disk`) });
+    world.silence('s1', 's2', 's3');
+    return world;
+  }
+
+  test('may come back while one of them is in service, and it alone is named', () => {
+    const gap = found(held(['s1', 's3'])).find((one) => one.code === 'SEGMENT_UNREADABLE');
+    expect(gap?.serverIds).toEqual(['s2']);
+    expect(wrong(held(['s1', 's3']))).not.toContain('SEGMENT_LOST');
+  });
+
+  test('are lost once all of them are retired', () => {
+    const codes = wrong(held(['s1', 's2', 's3']));
+    expect(codes[0]).toBe('SEGMENT_LOST');
+    expect(codes).not.toContain('SEGMENT_UNREADABLE');
+  });
+
+  test('are a reason not to wipe those in service', () => {
+    expect(saidAs('SEGMENT_UNREADABLE', held(['s1', 's3']))).toEqual([
+      expect.stringContaining('s2 may have them: do not wipe it.'),
+    ]);
+    expect(saidAs('SEGMENT_UNREADABLE', held(['s1']))).toEqual([
+      expect.stringContaining('s2 and s3 may have them: do not wipe them.'),
+    ]);
+  });
+
+  test('can be given up only where a register records it', () => {
+    const world = held(['s1', 's2', 's3']);
+    expect(foundAs('SEGMENT_LOST', world)).toMatchObject([
+      { next: 'vlog-dr verify --apply --accept-loss orders' },
+    ]);
+    world.register = undefined;
+    expect(foundAs('SEGMENT_LOST', world)).toMatchObject([{ next: null }]);
+  });
+});
+
+/** So many ended segments of ten entries each on s1 to s3, the first of them A; the log goes on on s1. */
+function ended(count: number, size = 3): World {
+  const world = healthyWorld({ size });
+  for (let index = 1; index < count; index += 1) {
+    world.reconfigure(`L${index}`);
+    world.acknowledge(`L${index}`, BigInt(index + 1) * 10n);
+  }
+  world.reconfigure('last', { on: ['s1'] });
+  return world;
+}
+
+describe('lost positions', () => {
+  test.each([
+    [1, 'segment 0'],
+    [4, 'segments 0, 1, 2, 3'],
+    [5, 'segments 0, 1, 2, 3 and 1 more'],
+  ])('of %i segments in a row are told as one run, in %s', (count, segments) => {
+    const world = ended(count);
+    for (const { logletId: name } of world.chain.segments.slice(0, -1)) world.drop(name);
+    expect(saidAs('SEGMENT_LOST', world)).toEqual([
+      expect.stringContaining(
+        `Positions 0 to ${count * 10} (exclusive) of log orders, in ${segments}, are on no server`,
+      ),
+    ]);
+  });
+
+  test('are told apart from those of the same segment that were given up', () => {
+    const world = ended(1);
+    world.drop('A');
+    const segments = world.chain.segments.map((one) =>
+      one.index === 0 ? { ...one, lost: [{ from: 0n, to: 4n }] } : one,
+    );
+    world.register = { ...world.chain, segments };
+    expect(saidAs('LOSS_RECORDED', world)).toEqual([expect.stringContaining('Positions 0 to 4 ')]);
+    expect(saidAs('SEGMENT_LOST', world)).toEqual([expect.stringContaining('Positions 4 to 10 ')]);
+  });
+});
+
+describe('segments with too few copies', () => {
+  const thin = (world: World) => foundAs('SEGMENT_UNDER_REPLICATED', world);
+
+  test.each([
+    [1, 'Segment 0 of log orders has'],
+    [6, 'Segments 0, 1, 2, 3, 4, 5 of log orders have'],
+    [7, 'Segments 0, 1, 2, 3, 4, 5, … of log orders have'],
+  ])('are one finding for the log, which names at most six: %i', (count, said) => {
+    const world = ended(count);
+    world.silence('s3');
+    expect(thin(world)).toMatchObject([{ message: expect.stringContaining(said) }]);
+  });
+
+  test('are left to a plain repair where a new disk can take the copy', () => {
+    const world = ended(1);
+    world.replaceDisk('s3');
+    expect(thin(world).map(({ next, message }) => [next, message])).toEqual([
+      [undefined, 'Segment 0 of log orders has fewer whole copies than it should.'],
+    ]);
+  });
+
+  test.each([
+    { silent: ['s3'], said: 'If s3 does not return soon' },
+    { silent: ['s2', 's3'], said: 'If s2 and s3 do not return soon' },
+  ])('are copied elsewhere only if the silent $silent are named', ({ silent, said }) => {
+    const world = ended(1, 5);
+    world.silence(...silent);
+    expect(thin(world)).toMatchObject([
+      { next: `vlog-dr repair --replace ${silent.join(',')}`, message: expect.stringContaining(said) },
+    ]);
+  });
+
+  test('do not make a silent server one to replace whose own segments have all their copies', () => {
+    const world = ended(1, 5);
+    world.acknowledge('last', 20n);
+    world.reconfigure('C', { on: ['s1', 's4'] });
+    world.acknowledge('C', 30n);
+    world.reconfigure('D', { on: ['s1'] });
+    world.server('s2').loglets.set(logletId('C'), { ...world.state('s4', 'C'), later: true });
+    world.silence('s3', 's4');
+    expect(thin(world)).toMatchObject([{ next: 'vlog-dr repair --replace s3' }]);
+  });
+
+  test('are helped by no command while no other server can take a copy', () => {
+    const world = ended(1);
+    world.silence('s3');
+    expect(thin(world)).toMatchObject([
+      { next: null, message: expect.stringContaining('No other server can take a copy now.') },
+    ]);
+  });
+
+  test('get no advice without a register, by which copies are planned', () => {
+    const world = ended(1, 5);
+    world.silence('s3');
+    world.register = undefined;
+    expect(thin(world)).toMatchObject([
+      { message: 'Segment 0 of log orders has fewer whole copies than it should.' },
+    ]);
+  });
+});

@@ -1,0 +1,146 @@
+import { describe, expect, test } from 'vitest';
+import { lossNow, type Served, serviceOf } from '../../../../src/core/findings/service.ts';
+import { situationOf } from '../../../../src/core/findings/situation.ts';
+import { healthyWorld, type World } from '../../../support/evidence.ts';
+import { look } from './look.ts';
+
+type Log = Partial<Served['logs'][number]>;
+
+/** What is said of logs 1, 2, …, each healthy but for what the test states. */
+function said(logs: readonly Log[], difference: Partial<Served> = {}): string {
+  return serviceOf({
+    cluster: { engine: 'native' },
+    verdict: 'attention',
+    findings: [],
+    logs: logs.map((log, place) => ({
+      ...{ logId: `${place + 1}`, writable: true, trimPoint: 2n, tail: 10n, tailKind: 'acknowledged' },
+      ...{ segments: [{ missing: [] }], loss: { possiblyLost: [] } },
+      ...log,
+    })),
+    ...difference,
+  });
+}
+
+const WELL: Log = {};
+const STUCK: Log = { writable: false };
+const EMPTY: Log = { tail: 2n };
+const doubtedFrom = (from: bigint): Log => ({ loss: { possiblyLost: [{ from }] } });
+const DARK: Log = { ...STUCK, ...doubtedFrom(2n), tail: null, tailKind: 'unknown' };
+const gapsAt = (...positions: bigint[]): Log => ({
+  segments: [{ missing: [] }, { missing: positions.map((from) => ({ from, to: from + 1n })) }],
+});
+const READ = 'positions 2 to 10 can be read';
+
+test('a cluster that does not answer is not said to have no logs', () => {
+  expect(said([], { verdict: 'unreachable' })).toBe('Nothing answers: no server, and no MetaStore.');
+  expect(said([])).toBe('No log is known.');
+});
+
+describe('one or two logs are told with their positions', () => {
+  const MORE = `Log 1 takes appends, and ${READ}. There may be more on silent servers.`;
+
+  test.each<[string, Log, string]>([
+    ['healthy', WELL, `Log 1 takes appends, and ${READ}.`],
+    ['stuck', STUCK, `Log 1 takes no appends, but ${READ}.`],
+    ['empty', EMPTY, 'Log 1 takes appends. It is empty.'],
+    ['out of reach', DARK, 'Log 1 takes no appends, and nothing of it can be read.'],
+    ['with a gap', gapsAt(3n), `Log 1 takes appends, and ${READ}, except for one gap.`],
+    ['with gaps', gapsAt(3n, 5n), `Log 1 takes appends, and ${READ}, except for 2 gaps.`],
+    ['in doubt from an end that nobody confirms', { ...doubtedFrom(10n), tailKind: 'lowerBound' }, MORE],
+    [
+      'in doubt from the end that its sequencer confirms',
+      doubtedFrom(10n),
+      `Log 1 takes appends, and ${READ}.`,
+    ],
+    ['in doubt below that end', doubtedFrom(9n), MORE],
+  ])('%s', (_, log, text) => {
+    expect(said([log])).toBe(text);
+  });
+
+  test('only the forked log is said to have entries on another side', () => {
+    const findings = [
+      { code: 'LOGLET_UNSEALABLE', logId: '1' },
+      { code: 'FORK', logId: '2' },
+    ];
+    expect(said([doubtedFrom(9n), doubtedFrom(9n)], { findings })).toBe(
+      `${MORE} Log 2 takes appends, and ${READ}. The other side of the fork has entries, too.`,
+    );
+  });
+});
+
+test.each<[Log[], string]>([
+  [[WELL, WELL, WELL], 'All 3 logs take appends. Everything can be read.'],
+  [[STUCK, STUCK, WELL], 'Logs 1 and 2 take no appends; the other one does. Everything can be read.'],
+  [
+    [gapsAt(3n), WELL, DARK],
+    'Log 3 takes no appends; the other 2 do. Parts of logs 1 and 3 cannot be read; everything else can.',
+  ],
+  [[DARK, DARK, DARK], 'None of the 3 logs takes appends. Parts of logs 1–3 cannot be read.'],
+])('more logs are summed up (%#)', (logs, text) => {
+  expect(said(logs)).toBe(text);
+});
+
+test.each<[Log[], string]>([
+  [[gapsAt(3n)], 'Log 1 takes appends.'],
+  [[STUCK], 'Log 1 takes no appends.'],
+  [[WELL, WELL], 'Both logs take appends.'],
+  [[STUCK, STUCK], 'Neither log takes appends.'],
+])('of Restate only appends are told (%#)', (logs, text) => {
+  expect(said(logs, { cluster: { engine: 'restate' }, findings: [{ code: 'METASTORE_LOST' }] })).toBe(text);
+});
+
+describe('a client that starts now', () => {
+  const NO_LOG = ' This holds for clients that are already running. A client that starts now finds no log.';
+  const added = (logs: readonly Log[], code: string) =>
+    said(logs, { findings: [{ code: 'ORPHAN' }, { code }] }).replace(said(logs), '');
+
+  test.each([
+    ['METASTORE_LOST', NO_LOG],
+    ['METASTORE_UNREACHABLE', NO_LOG],
+    ['REGISTER_UNREADABLE', NO_LOG],
+    [
+      'METASTORE_STALE',
+      ' A client that starts now is given an old chain, and may not see the newest entries.',
+    ],
+    ['METASTORE_DEGRADED', ''],
+  ])('is told what %s means for it', (code, text) => {
+    expect(added([WELL], code)).toBe(text);
+  });
+
+  test('is mentioned only while running clients can still read or append somewhere', () => {
+    expect(added([DARK, STUCK], 'METASTORE_LOST')).toBe(NO_LOG);
+    expect(added([DARK, EMPTY], 'METASTORE_LOST')).toBe(NO_LOG);
+    expect(added([DARK, DARK], 'METASTORE_LOST')).toBe('');
+  });
+});
+
+describe('what would be lost now', () => {
+  const lossIn = (world: World, known?: bigint) =>
+    situationOf(look(world)).logs.map((log) => lossNow(log, known));
+
+  test('a gap is possibly lost while a holder may return, and lost once none can', () => {
+    const world = healthyWorld({ size: 6 });
+    world.reconfigure('B', { on: ['s4', 's5', 's6'] });
+    const gap = { from: 0n, to: 10n };
+    world.replaceDisk('s1');
+    world.replaceDisk('s2');
+    world.silence('s3');
+    expect(lossIn(world)).toMatchObject([{ lost: [], possiblyLost: [gap] }]);
+    world.replaceDisk('s3');
+    world.answerAs('answers', 's3');
+    expect(lossIn(world)).toMatchObject([{ lost: [gap], possiblyLost: [] }]);
+  });
+
+  test.each([
+    [undefined, [{ from: 10n, to: 14n }]],
+    [8n, [{ from: 10n, to: 14n }]],
+    [13n, [{ from: 13n, to: 14n }]],
+    [14n, []],
+  ])('no outcome is unknown below what is known to be acknowledged: %s', (known, unknownOutcomeResolved) => {
+    const world = healthyWorld();
+    world.store('A', 14n);
+    world.seal('A');
+    world.silence('s3');
+    expect(lossIn(world, known)).toEqual([{ lost: [], possiblyLost: [], unknownOutcomeResolved }]);
+  });
+});

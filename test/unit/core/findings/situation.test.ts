@@ -1,0 +1,49 @@
+import { describe, expect, test } from 'vitest';
+import {
+  laterCopiesOf,
+  respondersOf,
+  situationOf,
+  withoutMetaStore,
+} from '../../../../src/core/findings/situation.ts';
+import { logletId } from '../../../../src/core/ids.ts';
+import { FENCEABLE, healthyWorld, REQUIRED, type World } from '../../../support/evidence.ts';
+import { look } from './look.ts';
+
+describe('a loglet that is installed, and sealed before its required snapshot is written', () => {
+  function unlisted(): World {
+    const world = healthyWorld({ snapshots: REQUIRED });
+    world.repository = FENCEABLE;
+    world.snapshot();
+    world.seal('A');
+    world.install(world.successor('B', { snapshots: REQUIRED }));
+    world.seal('B');
+    return world;
+  }
+
+  test('is the last one while the register lives', () => {
+    expect(situationOf(look(unlisted())).logs.map(({ last }) => last?.facts.logletId)).toEqual(['B']);
+  });
+
+  test('is left out by the repository’s fence once the register is lost, as was foreseen', () => {
+    const world = unlisted();
+    const situation = situationOf(look(world));
+    const foreseen = situation.logs.map((log) => withoutMetaStore(situation, log));
+    world.register = undefined;
+    expect(foreseen).toMatchObject([
+      { end: { tip: { logletId: 'A' }, proof: { kind: 'repository fence' } } },
+    ]);
+    expect(situationOf(look(world)).logs.map(({ rebuilt }) => rebuilt)).toEqual(foreseen);
+  });
+});
+
+test('the members that answer with a loglet are told apart from its later copies', () => {
+  const world = healthyWorld({ size: 5 });
+  world.reconfigure('B');
+  const name = logletId('A');
+  for (const id of ['s4', 's5'])
+    world.server(id).loglets.set(name, { ...world.state('s1', 'A'), later: true });
+  world.answerAs('offline', 's3', 's5');
+  const { logs } = situationOf(look(world));
+  expect(logs.map((log) => respondersOf(log, name))).toEqual([['s1', 's2']]);
+  expect(logs.map((log) => laterCopiesOf(log, name))).toEqual([['s4']]);
+});

@@ -1,0 +1,253 @@
+import { describe, expect, test } from 'vitest';
+import { type ArchivePlace, type Span, spanAt } from '../../../../src/core/archive.ts';
+import { sha256 } from '../../../../src/core/canonical.ts';
+import type { Segment } from '../../../../src/core/chain.ts';
+import { liveCopies } from '../../../../src/core/reconstruct/candidates.ts';
+import { mergeFacts } from '../../../../src/core/reconstruct/facts.ts';
+import { copiesOf } from '../../../../src/core/reconstruct/order.ts';
+import { uncovered } from '../../../../src/core/reconstruct/segments.ts';
+import {
+  healthyWorld,
+  LOG,
+  OFF,
+  REPOSITORY,
+  REQUIRED,
+  rule,
+  type State,
+  type World,
+} from '../../../support/evidence.ts';
+import { subsetsOf } from '../../../support/subsets.ts';
+
+const span = (from: bigint, to: bigint): Span => ({ from, to });
+
+/** A below 10, B from 10 to 20, C active; all on s1, s2, s3. */
+function ended(): World {
+  const world = healthyWorld({ size: 6 });
+  world.reconfigure('B');
+  world.acknowledge('B', 20n);
+  world.reconfigure('C');
+  return world;
+}
+
+/** A snapshot of the next version, in which only this is said of B beside what it was installed with. */
+function snapshotWith(world: World, said: Partial<Segment>): void {
+  world.register = { ...world.chain, version: world.chain.version + 1 };
+  const segments = world.chain.segments.map((one) => (one.logletId === 'B' ? { ...one, ...said } : one));
+  world.snapshot('snapshot', { ...world.chain, segments });
+}
+
+const rebuiltB = (world: World) => world.rebuild().chain?.segments.find((one) => one.logletId === 'B');
+
+/** What is known of B when the chains come in oldest first, and when they come newest first. */
+const inBothOrders = ({ chains }: World) =>
+  [chains, [...chains].reverse()].map((all) =>
+    [...mergeFacts([], all).loglets.values()].find((one) => one.logletId === 'B'),
+  );
+
+describe('an archive', () => {
+  const archiveOf = (...spans: Span[]): ArchivePlace => ({
+    repositoryId: REPOSITORY,
+    manifest: sha256('manifest'),
+    spans,
+  });
+
+  function archived(archive: ArchivePlace): World {
+    const world = ended();
+    world.drop('B');
+    snapshotWith(world, { kind: 'archive', archive });
+    return world;
+  }
+
+  test('outlives the register, and what it holds is not lost', () => {
+    const archive = archiveOf(span(10n, 20n));
+    const world = archived(archive);
+    expect(rebuiltB(world)).toMatchObject({ kind: 'archive', archive });
+    expect(world.rebuild().loss).toMatchObject({ lost: [], safe: [{ from: 0n }] });
+  });
+
+  test('of a part leaves the rest missing, and a silent member may have that', () => {
+    const world = archived(archiveOf(span(10n, 16n)));
+    world.silence('s3');
+    const { segments, loss } = world.rebuild();
+    expect(segments[1]?.state).toBe('archived');
+    expect(loss).toMatchObject({ lost: [], possiblyLost: [span(16n, 20n)] });
+  });
+
+  test.each([
+    { where: 'below its start', spans: [span(9n, 12n), span(14n, 20n)] },
+    { where: 'beyond its end', spans: [span(10n, 12n), span(14n, 21n)] },
+  ])('that holds positions $where is not the segment’s', ({ spans }) => {
+    expect(rebuiltB(archived(archiveOf(...spans)))?.kind).toBe('native');
+  });
+
+  test('is where the latest chain says, in whatever order the chains are read', () => {
+    const world = archived(archiveOf(span(10n, 16n)));
+    const archive = archiveOf(span(10n, 20n));
+    snapshotWith(world, { kind: 'archive', archive });
+    expect(inBothOrders(world)).toMatchObject([{ archive }, { archive }]);
+  });
+});
+
+describe('later copies', () => {
+  function copyB(world: World, id: string, difference: Partial<State> = {}): void {
+    const { activatedAt: _, ...state } = world.state('s1', 'B');
+    world.server(id).loglets.set(state.descriptor.logletId, { ...state, later: true, ...difference });
+  }
+
+  const members = (world: World, ...on: string[]) => world.drafted('any', { on }).nodeset;
+
+  test('outlive the register: each says itself that it is one', () => {
+    const world = ended();
+    copyB(world, 's4');
+    expect(rebuiltB(world)?.copies).toEqual(members(world, 's4'));
+  });
+
+  test('are named only when they hold all that is not trimmed', () => {
+    const world = ended();
+    copyB(world, 's4', { firstHeld: 12n });
+    copyB(world, 's5', { localTail: 19n });
+    copyB(world, 's6', { corrupt: [spanAt(15n)] });
+    expect(rebuiltB(world)).not.toHaveProperty('copies');
+    world.trim(12n);
+    expect(rebuiltB(world)?.copies).toEqual(members(world, 's4'));
+  });
+
+  test('are believed to be where a chain saw them while the server is silent, not when it answers without', () => {
+    const world = ended();
+    snapshotWith(world, { copies: members(world, 's4', 's6') });
+    copyB(world, 's5');
+    world.silence('s4');
+    expect(rebuiltB(world)?.copies).toEqual(members(world, 's4', 's5'));
+  });
+
+  test('are not named in the last segment: it has no end any more, once its successor is given up', () => {
+    const world = healthyWorld({ size: 5 });
+    world.reconfigure('B');
+    world.acknowledge('B', 20n);
+    world.reconfigure('C', { on: ['s5'] });
+    copyB(world, 's4');
+    world.silence('s5');
+    const last = world.rebuild({ acceptLoss: new Set([LOG]) }).chain?.segments.at(-1);
+    expect(last?.logletId).toBe('B');
+    expect(last).not.toHaveProperty('copies');
+  });
+
+  test('are nowhere when the latest chain names none, in whatever order the chains are read', () => {
+    const world = ended();
+    snapshotWith(world, { copies: members(world, 's4') });
+    snapshotWith(world, {});
+    for (const facts of inBothOrders(world)) expect(facts).not.toHaveProperty('laterCopies');
+  });
+
+  test('give entries back as members do: not from a stopped server, nor from a store out of service', () => {
+    const world = ended();
+    for (const id of ['s4', 's5', 's6']) copyB(world, id);
+    world.answerAs('offline', 's2', 's5');
+    for (const id of ['s3', 's6']) world.server(id).retired = true;
+    const giving = world
+      .rebuild()
+      .branching.path.map((facts) => liveCopies(facts).map((one) => one.serverId));
+    expect(giving).toEqual([['s1'], ['s1', 's4'], ['s1']]);
+  });
+});
+
+describe('missing positions', () => {
+  test('that an operator gave up stay on record, by all chains together, and are told apart from new ones', () => {
+    const world = ended();
+    world.drop('B');
+    snapshotWith(world, { lost: [span(10n, 12n)] });
+    snapshotWith(world, { lost: [span(12n, 15n)] });
+    expect(rebuiltB(world)?.lost).toEqual([span(10n, 15n)]);
+    expect(world.rebuild().segments[1]?.missing).toMatchObject([
+      { ...span(15n, 20n), accepted: false },
+      { ...span(10n, 15n), accepted: true },
+    ]);
+  });
+
+  test('in several segments leave safe exactly what lies between them', () => {
+    const world = ended();
+    for (const id of ['s1', 's2', 's3']) {
+      world.state(id, 'A').corrupt = [spanAt(3n), spanAt(6n)];
+      world.state(id, 'B').corrupt = [spanAt(15n)];
+    }
+    expect(world.rebuild().loss.safe).toEqual([span(0n, 3n), span(4n, 6n), span(7n, 15n), { from: 16n }]);
+  });
+
+  test('are the longest runs that no copy holds intact, whatever is damaged on two copies', () => {
+    const positions = [0n, 1n, 2n, 3n, 4n];
+    const asked = span(1n, 3n);
+    for (const first of subsetsOf(positions))
+      for (const second of [positions, [0n, 1n], [2n, 3n]]) {
+        const world = healthyWorld({ on: ['s1', 's2'] });
+        world.state('s1', 'A').corrupt = first.map(spanAt);
+        world.state('s2', 'A').corrupt = second.map(spanAt);
+        const gone = [1n, 2n].filter((one) => first.includes(one) && second.includes(one));
+        const expected = gone.length === 2 ? [asked] : gone.map(spanAt);
+        expect(uncovered(asked, copiesOf(world.observe(), LOG))).toEqual(expected);
+      }
+  });
+});
+
+describe('as many copies are wanted as the nodeset has members, but no more than servers are in service', () => {
+  const wanted = (world: World) => world.rebuild().segments[0]?.copiesWanted;
+
+  /** A on s1, s2, s3, and no other server; then the store of s3 is retired. */
+  function shrunk(): World {
+    const world = healthyWorld();
+    world.reconfigure('B', { on: ['s1', 's2'], retired: ['s3-disk'] });
+    return world;
+  }
+
+  test('a server that says that it is retired is not', () => {
+    const world = shrunk();
+    world.server('s3').retired = true;
+    expect(wanted(world)).toBe(2);
+  });
+
+  test('a silent server whose every store is retired is not', () => {
+    const world = shrunk();
+    world.silence('s3');
+    expect(wanted(world)).toBe(2);
+  });
+
+  test('a silent server that has had another store since is', () => {
+    const world = shrunk();
+    world.replaceDisk('s3');
+    world.reconfigure('C');
+    world.silence('s3');
+    expect(wanted(world)).toBe(3);
+  });
+
+  test('a silent server that no loglet names is', () => {
+    const world = shrunk();
+    world.add('s4', 'eu/z4');
+    world.silence('s3', 's4');
+    expect(wanted(world)).toBe(3);
+  });
+});
+
+describe('what binds the successor of the rebuilt chain', () => {
+  test('the stores that descriptors call retired stay retired', () => {
+    expect(healthyWorld({ retired: ['s9-disk'] }).rebuild().chain?.retired).toEqual(['s9-disk']);
+  });
+
+  test('only a recovery releases a log from the repository that its last loglet requires', () => {
+    const world = healthyWorld({ snapshots: REQUIRED });
+    world.snapshot('cache', { ...world.chain, snapshots: OFF });
+    expect(world.rebuild().chain?.snapshots).toEqual(REQUIRED);
+    world.recover(2, { snapshots: OFF });
+    world.snapshot('cache');
+    expect(world.rebuild().chain?.snapshots).toEqual(OFF);
+  });
+
+  test('where nobody knows the rules of the last loglet, it is its own policy on as many servers', () => {
+    const world = healthyWorld({ size: 4, nextRules: [rule(1)] });
+    world.seal('A');
+    world.successor('B', { on: ['s4'] });
+    world.silence('s1', 's2', 's3');
+    expect(world.rebuild({ acceptLoss: new Set([LOG]) }).chain).toMatchObject({
+      nextRules: [{ durability: { kind: 'all' }, minNodesetSize: 3, minZones: 0 }],
+      snapshots: OFF,
+    });
+  });
+});

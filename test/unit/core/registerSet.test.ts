@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import { sha256 } from '../../../src/core/canonical.ts';
+import { type RegisterSet, registerSetDigest, sameRegister, sameSet } from '../../../src/core/registerSet.ts';
+
+const value = (version: number, text: string) => ({ version, bytes: Buffer.from(text) });
+const set = (registers: Record<string, ReturnType<typeof value>>): RegisterSet =>
+  new Map(Object.entries(registers));
+
+/** Of each value, the places of those that equal it in a second list, built apart. */
+function equals<T>(build: () => T[], same: (one: T, other: T) => boolean): number[][] {
+  return build().map((one) => build().flatMap((other, place) => (same(one, other) ? [place] : [])));
+}
+
+const sets = () => [
+  set({}),
+  set({ logs: value(1, 'a') }),
+  set({ nodes: value(1, 'a') }),
+  set({ logs: value(1, 'a'), nodes: value(1, 'a') }),
+  set({ logs: value(1, 'a'), nodes: value(1, 'b') }),
+  set({ logs: value(1, 'a'), nodes: value(2, 'a') }),
+];
+
+test('two registers are the same if version and bytes are, or if both are absent', () => {
+  const registers = () => [undefined, value(1, 'a'), value(2, 'a'), value(1, 'b')];
+  expect(equals(registers, sameRegister)).toEqual([[0], [1], [2], [3]]);
+});
+
+test('two sets are the same if they have the same registers under the same names', () => {
+  expect(equals(sets, sameSet)).toEqual([[0], [1], [2], [3], [4], [5]]);
+});
+
+test('the digest of a set covers names, versions and bytes, in the order of names: stored sets depend on it', () => {
+  const digest = registerSetDigest(set({ nodes: value(12, 'xyz'), logs: value(7, 'a') }));
+  expect(digest).toBe(sha256('4:logs7:1:a5:nodes12:3:xyz'));
+});

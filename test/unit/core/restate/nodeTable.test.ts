@@ -1,0 +1,64 @@
+import { describe, expect, test } from 'vitest';
+import type { NodeIdent } from '../../../../src/core/restate/evidence.ts';
+import {
+  generationsAfter,
+  identify,
+  makeNodeTable,
+  type NodeLook,
+} from '../../../../src/core/restate/nodeTable.ts';
+import { evidence, FINGERPRINT, found, live, node, waiting } from '../../../support/restate/evidence.ts';
+
+function saying({ ident, ...look }: NodeLook, said: Partial<NodeIdent>): NodeLook {
+  return { ...look, ...(ident && { ident: { ...ident, ...said } }) };
+}
+
+describe('nodes that no configuration tells of', () => {
+  test('are listed by id, far above any earlier self, and serve in the roles that they tell', () => {
+    const worker = saying(waiting(1), { roles: ['worker'] });
+    expect(makeNodeTable([waiting(3), worker, waiting(2)])).toEqual({
+      nodes: [
+        { ...node(1, 1_000), roles: ['worker'], storageState: 'provisioning', metadataState: 'standby' },
+        node(2, 1_000),
+        node(3, 1_000),
+      ],
+      problems: [],
+    });
+  });
+
+  test.each([
+    [waiting(2, false), 'The node id of n2 (http://n2/), which answers, is not known'],
+    [{ address: 'http://n2/' }, 'The node id of http://n2/ is not known'],
+  ])('are not given an id that nobody tells (%#)', (look, words) => {
+    expect(makeNodeTable([look])).toEqual({
+      nodes: [],
+      problems: [{ weighs: 'contradiction', message: expect.stringContaining(words) }],
+    });
+  });
+});
+
+test('in a configuration from a backup a live node keeps its generation, and the others are put far above', () => {
+  const nodes = [node(1, 2), node(2, 2)];
+  const backup = { version: 7, clusterName: 'lab', fingerprint: FINGERPRINT, features: [], nodes };
+  const looks = [waiting(1), saying(live(2, {}), { node: { id: 2, generation: 5 } })];
+  expect(Object.fromEntries(generationsAfter(backup, looks))).toEqual({ 1: 1_002, 2: 5 });
+});
+
+describe('what names another cluster', () => {
+  const configured = { name: 'lab', fingerprint: 1n };
+
+  test('a directory does so by its name alone', () => {
+    const markers = [{ place: 'the directory of n1', marker: { clusterName: 'shop' } }];
+    expect(identify({ configured, sets: [], markers }).problems).toEqual([
+      {
+        weighs: 'contradiction',
+        message: 'the directory of n1 is of another cluster: name shop, not lab as the configuration says.',
+      },
+    ]);
+  });
+
+  test('only a store is said to have been provisioned anew', () => {
+    const sets = [found('backup', 'backup B'), found('store', 'the store')];
+    const { problems } = identify(evidence({ configured, sets, markers: [] }));
+    expect(problems.map(({ message }) => message.includes('provisioned anew'))).toEqual([false, true]);
+  });
+});

@@ -1,0 +1,169 @@
+import { describe, expect, test } from 'vitest';
+import { logletIdOf } from '../../../../src/core/restate/loglets.ts';
+import { rebuildChains } from '../../../../src/core/restate/rebuildChains.ts';
+import type { FoundSet } from '../../../../src/core/restate/sets.ts';
+import type { ClusterNode, Segment } from '../../../../src/core/restate/values.ts';
+import { copy, everywhere, evidence, found, node, segment } from '../../../support/restate/evidence.ts';
+import { boundsIn, rebuilt, seal } from './rebuilt.ts';
+
+/** Log 0 from the chain of a backup, and from what each of these nodes says of its loglets. */
+function rebuiltFrom(chain: readonly Segment[], loglets: readonly string[], answering = [1, 2, 3]) {
+  const sets = [found('backup', 'backup B', { chains: new Map([[0, chain]]) })];
+  const set = rebuilt({ sets, stored: everywhere({ 0: loglets }, answering) });
+  return { ...set.logs[0], bounds: boundsIn(set), says: set.says };
+}
+
+const FIRST = segment(0, 0, 1n);
+const TWO = [FIRST, segment(0, 1, 11n)];
+const UNKNOWN_KIND: Segment = { kind: 'other', index: 0, base: 1n, name: 'local' };
+
+describe('an end that a register tells', () => {
+  test.each([
+    ['sealed 8/8', 8n, 'hold it up to 8 only'],
+    ['open 1/1', 1n, 'hold nothing of it'],
+  ])('shows what is lost where all log-servers say: %s', (told, from, words) => {
+    const log = rebuiltFrom(TWO, [told, 'open 5/5']);
+    expect(log.lost).toEqual([{ from, to: 11n }]);
+    expect(log.problems).toStrictEqual([
+      {
+        weighs: 'loss',
+        logId: 0,
+        message: expect.stringContaining(`ended at 11, and its log-servers ${words}`),
+      },
+    ]);
+  });
+
+  test.each([
+    ['the log-servers hold it to the last record', 'sealed 11/11', [1, 2, 3]],
+    ['silent nodes could hold the rest', 'sealed 8/8', [1]],
+  ])('shows no loss where %s', (_, told, answering) => {
+    expect(rebuiltFrom(TWO, [told, 'open 5/5'], answering).lost).toEqual([]);
+  });
+
+  test('is held against the nodes of that segment, not against those of new ones', () => {
+    const onTwo = { ...FIRST, nodeset: [2, 3] };
+    const log = rebuiltFrom([onTwo, segment(0, 1, 11n)], ['sealed 11/11', 'open 5/5']);
+    expect(log.segments?.map(({ look }) => look?.answering)).toEqual([
+      ['N2', 'N3'],
+      ['N1', 'N2', 'N3'],
+    ]);
+  });
+});
+
+describe('a chain behind which loglets exist', () => {
+  test('has its last segment ended where the next begins', () => {
+    expect(rebuiltFrom([FIRST], ['sealed 11/11', 'open 5/5']).bounds).toEqual(['0@1..11', '1@11..']);
+  });
+
+  test('goes on in place of its seal, whatever a seal that lost has told the log-servers', () => {
+    const log = rebuiltFrom([FIRST, seal(0, 11n)], ['sealed 13/13', 'open 5/5']);
+    expect(log).toMatchObject({ bounds: ['0@1..11', '1@11..'], verdict: 'proven' });
+  });
+
+  test('loses a last segment that stayed empty: there is one segment for each base', () => {
+    expect(rebuiltFrom(TWO, ['sealed 11/11', 'sealed 1/1', 'open 5/5'])).toMatchObject({
+      bounds: ['0@1..11', '2@11..'],
+      dropped: [{ logletId: logletIdOf(0, 1), because: 'empty' }],
+    });
+  });
+
+  test('leaves out a trimmed head, unless a register lists it', () => {
+    const loglets = ['sealed 11/11 trim 10', 'open 5/5 trim 4'];
+    expect(rebuiltFrom([], loglets)).toMatchObject({
+      bounds: ['1@11..'],
+      dropped: [{ logletId: logletIdOf(0, 0), because: 'trimmed' }],
+    });
+    expect(rebuiltFrom([FIRST], loglets)).toMatchObject({ bounds: ['0@1..11', '1@11..'], dropped: [] });
+  });
+
+  test('says which end was taken where none is proven, and on whose word', () => {
+    const log = rebuiltFrom(TWO, ['sealed 11/11', 'sealed 9/6', 'open 5/5'], [1, 2]);
+    expect(log.problems).toStrictEqual([
+      {
+        weighs: 'unproven',
+        logId: 0,
+        message:
+          'Loglet 0_1 ends between 16 and 19, as N1, N2 tell: taken is the highest that may have been acknowledged of what they hold, 19. Every later segment begins where these sums put it.',
+      },
+    ]);
+  });
+
+  test('cannot be completed behind a segment of an unknown kind', () => {
+    expect(rebuiltFrom([UNKNOWN_KIND], ['open 1/1', 'open 5/5'])).toMatchObject({
+      verdict: 'contradiction',
+      bounds: ['0@1..'],
+      says: expect.stringContaining('Segment 0 of log 0 is of kind local, and loglets exist behind it'),
+    });
+  });
+});
+
+describe('the end of a log', () => {
+  test.each([
+    ['sealed 9/9', [1, 2], 'sealed'],
+    ['open 9/9', [1, 2], 'active'],
+    ['sealed 9/9', [1], 'undecided'],
+    ['open 9/9', [1], 'undecided'],
+  ])('that is "%s" on nodes %j of three is %s', (told, answering, last) => {
+    const verdict = last === 'undecided' ? 'unproven' : 'proven';
+    expect(rebuiltFrom([FIRST], [told], answering)).toMatchObject({ last, verdict });
+  });
+
+  test('is open to the top while a write quorum is silent; either of its nodes would settle it', () => {
+    const log = rebuiltFrom([FIRST], ['sealed 9/7'], [1]);
+    expect(log.atRisk).toEqual({ from: 7n });
+    expect(log.problems).toMatchObject([
+      { message: expect.stringContaining('segment 0: n2, n3 are enough'), wouldSettle: [['N2'], ['N3']] },
+    ]);
+  });
+
+  test('is not judged where its segment is of an unknown kind', () => {
+    expect(rebuiltFrom([UNKNOWN_KIND], [], [1])).toMatchObject({ last: 'unknown', problems: [] });
+  });
+
+  test('has nothing at risk where the chain ends with a seal', () => {
+    const log = rebuiltFrom([FIRST, seal(0, 7n)], ['sealed 9/7']);
+    expect([log.last, log.atRisk]).toEqual(['sealed in the chain', undefined]);
+  });
+});
+
+describe('loglets that no register tells of', () => {
+  const THREE = [node(1), node(2), node(3)];
+
+  /** Its settings do not say what new segments are like. */
+  const backupOf = (...chains: Segment[][]): FoundSet => ({
+    ...found('backup', 'backup B'),
+    chains: { version: 7, logs: new Map(chains.entries()) },
+  });
+
+  test('are put in the order of their logs, whichever answer comes first', () => {
+    const stored = new Map([['http://n1/', [2, 0, 1].map((logId) => copy(logId, 0, 'open 5/5'))]]);
+    expect(rebuildChains(evidence({ stored }), THREE).logs.map(({ logId }) => logId)).toEqual([0, 1, 2]);
+  });
+
+  test('lie on all log-servers that are not disabled', () => {
+    const nodes: ClusterNode[] = [
+      ...THREE,
+      { ...node(4), storageState: 'disabled' },
+      { ...node(5), roles: ['worker'], storageState: 'provisioning' },
+    ];
+    const [log] = rebuildChains(evidence({}), nodes).logs;
+    expect(log?.segments[0]?.segment).toMatchObject({ nodeset: [1, 2, 3] });
+  });
+
+  test('have the copies of a log that is open, where no setting tells', () => {
+    const sets = [
+      backupOf([FIRST, seal(0, 11n)], [{ ...segment(1, 0, 1n), ...{ replication: { node: 3 } } }]),
+    ];
+    const stored = everywhere({ 0: ['sealed 11/11', 'open 5/5'] });
+    const { logs, problems } = rebuildChains(evidence({ sets, stored }), THREE);
+    expect(logs[0]?.segments[1]?.segment).toMatchObject({ index: 1, replication: { node: 3 } });
+    expect(problems).toEqual([]);
+  });
+
+  test('are the only reason to ask for `--replication`', () => {
+    const sets = [backupOf([FIRST, seal(0, 11n)])];
+    const says = (...loglets: string[]) => rebuilt({ sets, stored: everywhere({ 0: loglets }) }).says;
+    expect(says('sealed 11/11')).toBe('');
+    expect(says('sealed 11/11', 'open 5/5')).toContain('Give `--replication`');
+  });
+});

@@ -1,0 +1,92 @@
+import { describe, expect, test } from 'vitest';
+import type { PartitionAnswer, ReplicaLook } from '../../../../src/core/restate/evidence.ts';
+import type { SetEvidence } from '../../../../src/core/restate/setEvidence.ts';
+import { PARTITIONS } from '../../../../src/core/restate/values.ts';
+import { everywhere, found } from '../../../support/restate/evidence.ts';
+import { rebuilt } from './rebuilt.ts';
+
+test('without a copy of the table, each log gets a partition with an equal range of keys', () => {
+  const stored = everywhere({ 0: ['open 5/5'], 1: ['open 5/5'] });
+  const replication = { zone: 2 };
+  const partitions = [
+    { id: 0, logId: 0, from: 0n, to: 2n ** 63n - 1n },
+    { id: 1, logId: 1, from: 2n ** 63n, to: 2n ** 64n - 1n },
+  ];
+  expect(rebuilt({ stored, stated: { replication } }).register(PARTITIONS)?.content).toEqual({
+    kind: 'table',
+    table: { version: 0, partitions, replication },
+  });
+});
+
+describe('the leadership of a partition', () => {
+  const [cache, store] = [found('cache', 'the cache of n1'), found('store', 'the store')];
+  const leader = { id: 2, generation: 1 };
+  /** Nodes do what the store says. */
+  const partitions = [
+    { partitionId: 0, leader, leaderEpoch: 3n, currentVersion: 2, currentReplicaSet: [1, 2] },
+  ];
+  const replica = (id: number, shows: Partial<ReplicaLook>): ReplicaLook => ({
+    ...{ partitionId: 0, node: { id, generation: 1 }, leads: false, replay: 'active', appliedLsn: 7n },
+    ...shows,
+  });
+  const leadership = (given: Partial<SetEvidence>) => rebuilt(given).register('pp_epoch_0');
+
+  test('stays byte for byte where the store has it', () => {
+    expect(leadership({ sets: [store], partitions })?.content).toEqual({
+      kind: 'copy',
+      value: store.registers.get('pp_epoch_0'),
+    });
+  });
+
+  test('is made anew where the store holds nothing but epochs: nodes began them at 1 again', () => {
+    const emptied = found('store', 'the store', { only: ['pp_epoch_0'] });
+    expect(leadership({ sets: [emptied, cache], partitions })).toMatchObject({
+      content: { epoch: { epoch: 1_000_000n } },
+    });
+  });
+
+  test('goes to the nodes that a backup names, in a high epoch', () => {
+    expect(leadership({ sets: [found('backup', 'backup B')] })).toMatchObject({
+      from: 'a backup, raised',
+      content: { epoch: { replicaSet: [1, 2], epoch: 1_000_000n } },
+    });
+  });
+
+  test('has the copies of the table; where that names none, one on each of its nodes', () => {
+    expect(leadership({ sets: [cache] })?.content).toMatchObject({ epoch: { replication: { node: 2 } } });
+    expect(leadership({})?.content).toMatchObject({ epoch: { replication: { node: 3 } } });
+  });
+
+  test('is with the node that says itself that it leads', () => {
+    const replicas = [
+      replica(3, { partitionId: 1, leads: true }),
+      replica(2, {}),
+      replica(1, { leads: true }),
+    ];
+    expect(leadership({ sets: [cache], partitions, replicas })?.content).toMatchObject({
+      epoch: { leader: { id: 1 } },
+    });
+  });
+
+  test.each([
+    ['a later epoch is raised', { leaderEpoch: 4n }, 'what partition stores have applied, raised'],
+    ['the epoch of now is not', { leaderEpoch: 3n }, 'what live nodes do'],
+    ['a later epoch of another partition is not', { partitionId: 1, leaderEpoch: 4n }, 'what live nodes do'],
+  ])('whose stores have applied %s', (_, shows, from) => {
+    expect(leadership({ sets: [cache], partitions, replicas: [replica(1, shows)] })?.from).toBe(from);
+  });
+
+  test.each<[string, string, PartitionAnswer, number[]]>([
+    [
+      'is taken from a leader that answers no call',
+      'open 5/5',
+      { state: 'no', wasCalled: true },
+      [leader.id],
+    ],
+    ['is not to blame while its log takes no records', 'sealed 5/5', { state: 'no', wasCalled: true }, []],
+    ['is left with a leader that answers', 'open 5/5', { state: 'yes' }, []],
+  ])('%s', (_, loglet, answer, passedOver) => {
+    const given = { sets: [store], partitions, stored: everywhere({ 0: [loglet] }) };
+    expect([...rebuilt({ ...given, answers: new Map([[0, answer]]) }).passedOver]).toEqual(passedOver);
+  });
+});

@@ -1,0 +1,42 @@
+import { expect, test } from 'vitest';
+import { asMade } from '../../../../src/core/restate/setEvidence.ts';
+import { epochAbove, FIRST_GUESS, newestCopy, versionAbove } from '../../../../src/core/restate/sets.ts';
+import {
+  CHAINS,
+  inFillOrder,
+  NODES,
+  PARTITIONS,
+  RULES,
+  SCHEMA,
+} from '../../../../src/core/restate/values.ts';
+import { evidence, found, live } from '../../../support/restate/evidence.ts';
+
+const value = { version: 1, bytes: new Uint8Array() };
+
+test('of equal copies the store’s counts first, then a live node’s', () => {
+  const sets = [found('backup', 'a backup'), found('cache', 'a cache'), found('store', 'the store')];
+  expect(newestCopy(CHAINS, sets)?.set.name).toBe('the store');
+  expect(newestCopy(CHAINS, sets.slice(0, 2))?.set.name).toBe('a cache');
+});
+
+test('a second recovery in the same second rises above the first', () => {
+  const second = 1_797_501_000;
+  expect(versionAbove(second, second)).toBeGreaterThan(second);
+  expect(epochAbove([BigInt(second)], second)).toBeGreaterThan(second);
+});
+
+const ahead = 2 * FIRST_GUESS;
+
+test.each([
+  ['a backup has', { sets: [found('backup', 'backup B', { version: ahead })] }],
+  ['a live node caches', { looks: [live(1, { [CHAINS]: ahead })] }],
+])('a register that is made lies above the version that %s', (_, given) => {
+  const made = asMade(evidence(given), { key: CHAINS, content: { kind: 'lifted', value }, from: 'a test' });
+  expect(made.version).toBeGreaterThan(ahead);
+});
+
+test('an empty store gets the epochs first, and last what lets nodes join', () => {
+  const order = ['pp_epoch_0', 'pp_epoch_1', RULES, SCHEMA, CHAINS, PARTITIONS, NODES];
+  for (const keys of [order, order.toReversed(), order.toSorted()])
+    expect(inFillOrder(new Map(keys.map((key) => [key, value]))).map(([key]) => key)).toEqual(order);
+});
