@@ -118,14 +118,17 @@ function reachOf(
 ): Map<LogletId, Reach | undefined> {
   const reach = new Map<LogletId, Reach | undefined>();
   for (const facts of [...installed].reverse()) {
-    const { generation, generationFrom: from } = facts;
-    let greatestOne = generation && from !== undefined ? { generation, from } : undefined;
+    let greatestOne = ownReach(facts);
     for (const child of children.get(facts.logletId) ?? []) {
       greatestOne = later(greatestOne, reach.get(child.logletId));
     }
     reach.set(facts.logletId, greatestOne);
   }
   return reach;
+}
+
+function ownReach({ generation, generationFrom: from }: LogletFacts): Reach | undefined {
+  return generation && from !== undefined ? { generation, from } : undefined;
 }
 
 function later(a: Reach | undefined, b: Reach | undefined): Reach | undefined {
@@ -208,8 +211,8 @@ function isBelow(facts: LogletFacts, path: readonly LogletFacts[]): boolean {
 
 /**
  * Whether a later generation's register ended with the parent: that recovery decided that this child is not the
- * chain. A child that only a close record names has no known generation; the versions of a log only rise, so its
- * version tells. A recovery that another one overtook may have written its register after that one took the child
+ * chain. A child that only a close record names has no known generation: it is older than the recovery if its version
+ * is. A recovery that another one overtook may have written its register after that one took the child
  * into its own: where a later generation stands than that register's, and nothing more was made of it, it decides nothing.
  */
 export function isOverruled(
@@ -217,11 +220,11 @@ export function isOverruled(
   reach: Generation | undefined,
   { parent, latest }: { readonly parent: LogletFacts; readonly latest: Generation | undefined },
 ): boolean {
-  const { lastIn } = parent;
+  const { lastIn, generationFrom = 0 } = parent;
   if (lastIn === undefined) return false;
   if (latest !== undefined && compareGenerations(latest, lastIn.generation) > 0) return false;
   if (reach !== undefined) return compareGenerations(reach, lastIn.generation) < 0;
-  return child.chainVersion !== undefined && child.chainVersion <= lastIn.version;
+  return child.chainVersion !== undefined && child.chainVersion < generationFrom;
 }
 
 /** The greatest generation found in a loglet's subtree, and its first version known there. */
@@ -238,7 +241,9 @@ function mayRival(named: LogletFacts, chosen: Reach | undefined, parent: LogletF
   const before = parent?.descriptor?.generation;
   if (before === undefined || chosen === undefined) return true;
   const hasRecovery = compareGenerations(chosen.generation, before) > 0;
-  return !(hasRecovery && named.chainVersion !== undefined && named.chainVersion < chosen.from);
+  // A chain that ends with the parent tells where that generation began; the chosen side only how far it had come.
+  const from = Math.min(chosen.from, later(chosen, parent && ownReach(parent))?.from ?? chosen.from);
+  return !(hasRecovery && named.chainVersion !== undefined && named.chainVersion < from);
 }
 
 /**

@@ -3,7 +3,7 @@ import { isOverruled } from '../../../../src/core/reconstruct/branch.ts';
 import type { LogletFacts } from '../../../../src/core/reconstruct/facts.ts';
 import { generation, healthyWorld, ids, type World } from '../../../support/evidence.ts';
 
-const parent = { lastIn: { generation: generation(4), version: 2004 } } as LogletFacts;
+const parent = { lastIn: { generation: generation(4), version: 2004 }, generationFrom: 2002 } as LogletFacts;
 const child = { chainVersion: 1008 } as LogletFacts;
 
 test('a register of a later recovery that ends with the parent decides against what an earlier one made', () => {
@@ -20,10 +20,10 @@ test('a register decides nothing against a loglet of its own generation', () => 
   expect(isOverruled(child, generation(4), { parent, latest: generation(4) })).toBe(false);
 });
 
-test('where the generation of a loglet is unknown, a register decides against it up to its own version', () => {
+test('where the generation of a loglet is unknown, a recovery decides against it below its own first version', () => {
   const overruled = (chainVersion: number) =>
     isOverruled({ ...child, chainVersion }, undefined, { parent, latest: generation(4) });
-  expect([2004, 2005].map(overruled)).toEqual([true, false]);
+  expect([2001, 2002].map(overruled)).toEqual([true, false]);
 });
 
 describe('B and C both succeed A', () => {
@@ -78,6 +78,22 @@ describe('B and C both succeed A', () => {
       const world = healthyWorld({ size: 5 });
       world.recover(2);
       split(world);
+      world.silence('s4');
+      expect(outcome(world)).toEqual(FORK);
+    });
+
+    test('it is a fork where the side of C had only counted further, as a trim does', () => {
+      const world = healthyWorld({ size: 5 });
+      split(world, { C: 1 });
+      world.silence('s4');
+      expect(outcome(world)).toEqual(FORK);
+    });
+
+    test('so it is after a recovery, where a snapshot tells that B came after it', () => {
+      const world = healthyWorld({ size: 5 });
+      world.recover(2);
+      world.snapshot();
+      split(world, { C: 1 });
       world.silence('s4');
       expect(outcome(world)).toEqual(FORK);
     });
