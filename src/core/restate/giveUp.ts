@@ -204,6 +204,8 @@ function readableUntil({ segments }: RebuiltLog, next: bigint, stored: readonly 
     const held = union(heldOf(segment, copies)).find(({ from, to }) => from <= start && start < to);
     at = largest(at, smallest(held?.to ?? start, segment.base + told - 1n));
     if (end === undefined || at < end) return at;
+    // A seal that lost may have completed records beyond the end. They are not those of the next segment.
+    at = end;
   }
   return at;
 }

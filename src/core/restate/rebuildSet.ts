@@ -228,8 +228,7 @@ export function rebuildNodes(evidence: SetEvidence, identity: ClusterIdentity | 
  * acknowledged. One that holds nothing may be new, and joins by itself.
  */
 function joinedSince(evidence: SetEvidence, known: readonly ClusterNode[]) {
-  const looks = evidence.looks.filter(({ address, ident, givenId }) => {
-    if (ident === undefined && givenId === undefined) return false;
+  const looks = evidence.looks.filter(({ address }) => {
     const id = nodeIdAt(evidence, known, address);
     if (id !== undefined) return known.every((node) => node.id !== id);
     return evidence.stored.get(address)?.some(showsExistence) === true;

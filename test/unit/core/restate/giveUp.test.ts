@@ -146,6 +146,11 @@ describe('where a log is cut', () => {
     expect(goneOn([held(0, 'sealed 13/13', [1n, 13n])]).last).toMatchObject({ base: 11n });
   });
 
+  test('nor is it taken for records of the next segment by a partition that has not applied all', () => {
+    const { last } = goneOn([held(0, 'sealed 13/13', [1n, 13n])], { replicas: [applied(9n)] });
+    expect(last).toMatchObject({ base: 11n });
+  });
+
   test('neither other partitions nor lost nodes tell how far a partition has come', () => {
     const replicas = [applied(4n), { ...applied(30n), partitionId: 1 }, applied(20n, 2)];
     expect(goneOn([], { replicas }).last).toMatchObject({ base: 5n });

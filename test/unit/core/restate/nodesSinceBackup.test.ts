@@ -77,3 +77,10 @@ test('the plan names the nodes that joined later; a silent one counts where the 
   expect(plan(fourth)).toEqual(['proven', 'the backup']);
   expect(plan({ ...fourth, givenId: 4 })).toEqual(['proven', 'the backup, with n4, which joined later']);
 });
+
+test('a stopped one counts by its directory: with a silent node it may hold a later loglet', () => {
+  const { ident: _, ...stopped } = waiting(4);
+  const stored = everywhere({ 0: ['sealed 11/11'] }, [1, 2]);
+  const set = rebuilt({ sets: [backup], stored, looks: [waiting(1), waiting(2), silent, stopped] });
+  expect([set.verdict, set.nodes.length]).toEqual(['unproven', 4]);
+});
