@@ -77,27 +77,37 @@ export function minimalFatalLosses<T extends Placed>(
 ): FatalLosses {
   const domains = [...domainsOf(level, all)];
   const losing = (places: readonly number[]) => isFatal(places.flatMap((place) => domains[place]?.[1] ?? []));
+  const places = domains.map((_, place) => place);
   const found: number[][] = [];
-  let looks = 0;
-  /** Sets that begin with `chosen`, and go on with domains from `next` on. */
-  const search = (chosen: readonly number[], next: number): void => {
-    looks += 1;
-    if (looks > LOOKED_AT || found.length >= LISTED) return;
-    if (losing(chosen)) {
-      if (chosen.every((one) => !losing(chosen.filter((other) => other !== one)))) found.push([...chosen]);
-      return;
+  const looked = new Set<string>();
+  const hasGivenUp = () => looked.size >= LOOKED_AT || found.length > LISTED;
+  /** Finds those that spare these domains. Any other one than a known one spares a domain of that, too. */
+  const search = (spared: readonly number[]): void => {
+    const key = spared.join();
+    if (looked.has(key) || hasGivenUp()) return;
+    looked.add(key);
+    let loss = found.find((known) => known.every((place) => !spared.includes(place)));
+    if (loss === undefined) {
+      const rest = places.filter((place) => !spared.includes(place));
+      if (!losing(rest)) return;
+      loss = rest.reduceRight((needed, place) => {
+        const fewer = needed.filter((other) => other !== place);
+        return losing(fewer) ? fewer : needed;
+      }, rest);
+      found.push(loss);
     }
-    const rest = domains.map((_, place) => place).slice(next);
-    // Not even all that could still be added is fatal.
-    if (rest.length === 0 || !losing([...chosen, ...rest])) return;
-    search([...chosen, next], next + 1);
-    search(chosen, next + 1);
+    for (const place of loss.toReversed()) search([...spared, place].sort((a, b) => a - b));
   };
-  search([], 0);
+  search([]);
   return {
     losses: found
-      .sort((a, b) => a.length - b.length)
-      .map((places) => ({ level, names: places.map((place) => domains[place]?.[0] ?? '') })),
-    complete: looks <= LOOKED_AT && found.length < LISTED,
+      .sort(smallestFirst)
+      .slice(0, LISTED)
+      .map((loss) => ({ level, names: loss.map((place) => domains[place]?.[0] ?? '') })),
+    complete: !hasGivenUp(),
   };
+}
+
+function smallestFirst(a: readonly number[], b: readonly number[]): number {
+  return a.length - b.length || (a.map((place, at) => place - (b[at] ?? 0)).find(Boolean) ?? 0);
 }

@@ -49,8 +49,13 @@ export function grownTo(
 
 /** What costs the majority. A member without a location may stand anywhere: it is lost with every domain. */
 export function placementOf(members: readonly PlacedMember[]): MemberPlacement {
-  const isFatal = (lost: readonly Placed[]) => !isMajority(members.length - lost.length, members.length);
-  const found = SHOWN_LEVELS.map((level) => minimalFatalLosses(level, members, isFatal));
+  const placeless = members.filter(({ location }) => location === undefined).length;
+  const found = SHOWN_LEVELS.map((level) =>
+    minimalFatalLosses(level, members, ({ length }) => {
+      const lost = level === 'server' || length === 0 ? length : length + placeless;
+      return !isMajority(members.length - lost, members.length);
+    }),
+  );
   return {
     members: members.map(({ id, location, exists }) => ({ name: id, location: location ?? null, exists })),
     fatal: mergeFatal(found),

@@ -78,9 +78,22 @@ describe('fatal losses', () => {
     expect(minimalFatalLosses('server', inOneZone(16), (lost) => lost.length === 16).complete).toBe(true);
   });
 
+  test('are found among many servers that do not matter', () => {
+    const isFatal = (lost: readonly { id: string }[]) =>
+      lost.filter(({ id }) => /^s9[789]$/.test(id)).length > 1;
+    const { losses, complete } = minimalFatalLosses('server', inOneZone(100), isFatal);
+    expect([describeLosses(losses), complete]).toEqual([
+      'server s97 and s98; server s97 and s99; server s98 and s99',
+      true,
+    ]);
+  });
+
   test('are not called complete by a search that gave up, however few it found', () => {
-    const found = minimalFatalLosses('server', inOneZone(16), (lost) => lost.some(({ id }) => id === 's16'));
-    expect(found.complete).toBe(false);
+    const zones = at(...Array.from({ length: 40 }, (_, place) => `eu/z${place % 20}`));
+    const takesZone = (lost: readonly { location?: string }[]) =>
+      new Set(lost.map(({ location }) => location)).size < lost.length;
+    const { losses, complete } = minimalFatalLosses('server', zones, takesZone);
+    expect([losses.length > 0, complete]).toEqual([true, false]);
   });
 });
 

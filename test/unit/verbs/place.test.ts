@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { clusterId, logId, serverId } from '../../../src/core/ids.ts';
-import type { PlaceReport } from '../../../src/verbs/place/members.ts';
+import { type PlaceReport, placementOf } from '../../../src/verbs/place/members.ts';
 import { lookAtChains } from '../../../src/verbs/place/place.ts';
 import { placeText } from '../../../src/verbs/place/words.ts';
 import { TestCluster } from '../../support/cluster.ts';
@@ -45,4 +45,11 @@ it('a MetaStore that lost its registers is no cluster without logs', async () =>
     problems: [expect.stringContaining('it knows none, and servers were given loglets')],
   });
   expect(await lookAtChains(operationsOn(await TestCluster.empty()))).toEqual({ chains: [], problems: [] });
+});
+
+it('a member without a location may stand in any zone that is lost', () => {
+  const members = [{ id: 'm1', location: 'eu/a' }, { id: 'm2', location: 'eu/b' }, { id: 'm3' }];
+  const { fatal } = placementOf(members.map((member) => ({ ...member, exists: true })));
+  const zones = fatal.losses.filter(({ level }) => level === 'zone');
+  expect(zones.map(({ names }) => names)).toEqual([['eu/a'], ['eu/b']]);
 });
