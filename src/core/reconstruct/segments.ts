@@ -150,7 +150,8 @@ function giving(facts: LogletFacts): Copy[] {
 
 /**
  * A member that answered with another store is not coming back with this data; a silent one may, unless its store was
- * taken out of service: it is refused for good, whatever its disk still holds.
+ * taken out of service: it is refused for good, whatever its disk still holds. Where another cluster answers, the
+ * address may be wrong: the member itself has said nothing.
  */
 function silentMembers(
   facts: LogletFacts,
@@ -159,7 +160,7 @@ function silentMembers(
   const silent = [...facts.nodeset, ...(facts.laterCopies ?? [])]
     .filter((member) => !retired.has(member.storeId))
     .map((member) => member.serverId)
-    .filter((id) => (servers.get(id)?.answer.kind ?? 'silent') === 'silent');
+    .filter((id) => ['silent', 'other cluster'].includes(servers.get(id)?.answer.kind ?? 'silent'));
   return [...new Set(silent)];
 }
 

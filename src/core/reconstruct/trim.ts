@@ -15,7 +15,7 @@ export interface TrimFinding {
   readonly claimed: Position;
   /** Who says so, where no store and no register does. */
   readonly claimedBy?: string;
-  /** Trim points of a control plane that a recovery had already left behind: reported, not believed. */
+  /** Trim points of a control plane that a recovery had already left behind: they are not believed. */
   readonly ignored: readonly { readonly by: string; readonly trimPoint: Position }[];
 }
 

@@ -62,7 +62,9 @@ const metaStoreLost: Check = ({ observation, logs, unreadable }) => {
 /** Of a log whose servers all lost their disks, together with the MetaStore. */
 const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) => {
   if (!observation.registerReadable) return [];
-  const silent = [...servers].flatMap(([id, { state }]) => (state === 'unreachable' ? [id] : []));
+  const silent = [...servers].flatMap(([id, { state }]) =>
+    state === 'unreachable' || state === 'foreign' ? [id] : [],
+  );
   return logs.flatMap(({ logId, register, rebuilt: { branching, trim } }): Finding | Finding[] => {
     const isLeft = register === undefined && branching.path.length === 0 && trim.claimed > 0n;
     if (!isLeft || unreadable.has(logId)) return [];

@@ -76,15 +76,18 @@ function isMember(nodeset: readonly { readonly serverId: string }[] | undefined,
 }
 
 const recordsDamaged: Check = (situation) => {
-  const healable = new Set(damagedDescriptors(situation).map(({ server }) => server.serverId));
-  return [...situation.servers.values()].flatMap(({ server: { serverId, answer } }) => {
+  const healable = new Set(
+    damagedDescriptors(situation, ['ok', 'stale']).map(({ server }) => server.serverId),
+  );
+  return [...situation.servers.values()].flatMap(({ server: { serverId, answer }, state }) => {
     if (answer.kind !== 'answered' || answer.damaged.length === 0) return [];
     const [first] = answer.damaged;
     const isHealable = healable.has(serverId);
+    const cure = state === 'stale' ? 'vlog-dr fence' : 'vlog-dr repair';
     return [
       {
         code: 'RECORDS_DAMAGED',
-        next: isHealable ? 'vlog-dr repair' : null,
+        next: isHealable ? cure : null,
         serverIds: [serverId],
         message: `${serverId} holds ${answer.damaged.length} damaged record${answer.damaged.length === 1 ? '' : 's'}: ${first?.logletId} (${first?.detail})${answer.damaged.length > 1 ? ' and others' : ''}. They are not used, and they weaken every proof that rests on this server.${isHealable ? '' : ` No server that answers can heal them. If none returns that can, ${serverId} needs a new disk.`}`,
       },
@@ -99,8 +102,14 @@ interface DamagedDescriptor {
   readonly sources: readonly ServerId[];
 }
 
-/** Those that can be healed now. A descriptor never changes, so one of the same digest is the one that was there. */
-export function damagedDescriptors({ servers }: Situation): DamagedDescriptor[] {
+/**
+ * Those that can be healed now; on a stale server, once it is fenced. A descriptor never changes, so one of the same digest is the
+ * one that was there.
+ */
+export function damagedDescriptors(
+  { servers }: Situation,
+  on: readonly ('ok' | 'stale')[] = ['ok'],
+): DamagedDescriptor[] {
   const all = [...servers.values()];
   if (all.every(({ server }) => damagedOn(server).length === 0)) return [];
   const holders = new Map<string, ServerId[]>();
@@ -109,8 +118,12 @@ export function damagedDescriptors({ servers }: Situation): DamagedDescriptor[] 
       holders.set(digest, [...(holders.get(digest) ?? []), server.serverId]);
   return all.flatMap(({ server, state }) => {
     const { serverId, answer } = server;
-    // One of an earlier generation is fenced first.
-    if (state !== 'ok' || answer.kind !== 'answered' || answer.status.generation === undefined) return [];
+    if (
+      !on.some((one) => one === state) ||
+      answer.kind !== 'answered' ||
+      answer.status.generation === undefined
+    )
+      return [];
     const { generation } = answer.status;
     return damagedOn(server).flatMap((record) => {
       const sources = holders.get(record.descriptorDigest ?? '') ?? [];

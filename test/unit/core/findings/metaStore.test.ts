@@ -155,6 +155,12 @@ describe('a log of which only the trim point is left', () => {
     });
   });
 
+  test('may be on a server whose address leads to another cluster', () => {
+    const world = trimmed();
+    world.answerAs('other cluster', 's3');
+    expect(foundAs('SEGMENT_UNREADABLE', world)).toMatchObject([{ serverIds: ['s3'] }]);
+  });
+
   test('is not called lost while its register cannot be read', () => {
     const world = trimmed();
     expect(wrong(world, observing(world, { registerReadable: false }))).toEqual(['METASTORE_UNREACHABLE']);

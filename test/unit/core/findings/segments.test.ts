@@ -91,6 +91,13 @@ describe('positions that only silent servers held', () => {
     expect(wrong(held(['s1', 's3']))).not.toContain('SEGMENT_LOST');
   });
 
+  test('are not lost where their addresses lead to another cluster', () => {
+    const world = held([]);
+    world.answerAs('other cluster', 's1', 's2', 's3');
+    expect(wrong(world)).toContain('SEGMENT_UNREADABLE');
+    expect(wrong(world)).not.toContain('SEGMENT_LOST');
+  });
+
   test('are lost once all of them are retired', () => {
     const codes = wrong(held(['s1', 's2', 's3']));
     expect(codes[0]).toBe('SEGMENT_LOST');

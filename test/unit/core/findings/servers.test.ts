@@ -166,6 +166,9 @@ describe('a damaged descriptor on s3', () => {
     const world = healthyWorld();
     world.server('s1').generation = generation(2);
     expect(healing(world)).toEqual([]);
+    expect(foundAs('RECORDS_DAMAGED', world, damaged(world))).toMatchObject([
+      { next: 'vlog-dr fence', message: expect.not.stringContaining('new disk') },
+    ]);
   });
 });
 
