@@ -98,7 +98,9 @@ export class RestateSandbox {
   /** Until the load has so many additions more than now. */
   async until(load: CallLoad, more: number): Promise<void> {
     const wanted = load.hurry(more);
-    await eventually(`${wanted} additions`, () => load.acknowledged >= wanted);
+    await eventually(`${wanted} additions`, () => load.acknowledged >= wanted).catch((cause) => {
+      throw new Error(`${load.acknowledged} of ${wanted} additions; ${load.whyUnknown}`, { cause });
+    });
   }
 
   /** Ends the load, and holds every counter against what its callers were told. */

@@ -271,7 +271,7 @@ export async function findTail(
     let detail: string | undefined;
     try {
       const { state, lsn } = await parts.cluster.findTail(Number(logId));
-      const answer = state === 'open' ? await answerOf(parts, Number(logId)) : undefined;
+      const answer = state === 'open' ? await answerOf(parts, Number(logId), clock) : undefined;
       if (answer?.state === 'yes') return { ...base, tail: lsn, writable: true };
       detail =
         answer === undefined
@@ -304,10 +304,29 @@ async function extensionRefused({ cluster }: RestateParts, logId: number): Promi
   }
 }
 
+/** Nodes tell each other of leaders ten times a second. */
+const GOSSIP_MS = 2_000;
+
 /** A partition's log has its number. One that nobody leads yet is not called: calls would wait for a leader. */
-async function answerOf({ cluster }: RestateParts, partitionId: number): Promise<PartitionAnswer> {
+async function answerOf(
+  { cluster }: RestateParts,
+  partitionId: number,
+  clock: Clock,
+): Promise<PartitionAnswer> {
   const replicas = (await cluster.replicas()) ?? [];
-  if (replicas.some((one) => one.partitionId === partitionId && one.leads && one.replay === 'active'))
-    return await cluster.answers(partitionId);
-  return { state: 'no', detail: 'it has no active leader' };
+  if (!replicas.some((one) => one.partitionId === partitionId && one.leads && one.replay === 'active'))
+    return { state: 'no', detail: 'it has no active leader' };
+  const answer = await cluster.answers(partitionId);
+  if (answer.state !== 'yes' || (await isLeaderKnown(cluster, partitionId))) return answer;
+  // The log may have announced a dead leader under a higher version than ours. Calls get through only until that has spread.
+  await clock.sleep(GOSSIP_MS);
+  return await cluster.answers(partitionId);
+}
+
+/** Whether nodes have heard of the latest election. */
+async function isLeaderKnown(cluster: RestateCluster, partitionId: number): Promise<boolean> {
+  const key = `${EPOCH_PREFIX}${partitionId}`;
+  const [register, looks] = await Promise.all([cluster.registers.get(key), cluster.partitions()]);
+  const heard = looks?.find((one) => one.partitionId === partitionId)?.leaderEpoch ?? 0n;
+  return heard >= epochIn(key, register);
 }

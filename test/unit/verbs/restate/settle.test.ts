@@ -17,7 +17,15 @@ const KEY = `${EPOCH_PREFIX}0`;
 const STATED = { nodes: [], plannedAt: Math.floor(new VirtualClock().now() / 1_000) };
 const EXTRA = { useRepository: false, backups: [], dataDirs: [], stated: STATED };
 
-test('a partition that keeps to a later leader than was written gets an epoch above that one', async () => {
+interface Written {
+  readonly epoch: bigint;
+  readonly version: number;
+}
+
+/** Settles a cluster whose partition has just been given epoch 4. `behave`: how its nodes differ from healthy ones. */
+async function settled(
+  behave: (standing: RestateCluster, written: () => Written, clock: VirtualClock) => Partial<RestateCluster>,
+) {
   const partitions = [{ id: 0, logId: 0, from: 0n, to: (1n << 64n) - 1n }];
   const version = STATED.plannedAt;
   const epoch = { version, partitionId: 0, epoch: 4n, replicaSet: [1, 2], currentVersion: version };
@@ -31,7 +39,8 @@ test('a partition that keeps to a later leader than was written gets an epoch ab
   ]);
   const written = () => {
     const decoded = decodeEpoch(0, store.get(KEY)?.bytes ?? new Uint8Array());
-    return decoded.ok ? decoded.value.epoch : 0n;
+    if (!decoded.ok) throw new Error(decoded.problem);
+    return decoded.value;
   };
   const standing = standingCluster({
     held: { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [exists(1n, 9n)] },
@@ -39,6 +48,7 @@ test('a partition that keeps to a later leader than was written gets an epoch ab
   });
   const registers = {
     ...standing.registers,
+    get: async (key: string) => store.get(key),
     readAll: async () => new Map(store),
     compareAndSet: (async (key, expected, value) => {
       const current = store.get(key);
@@ -47,24 +57,47 @@ test('a partition that keeps to a later leader than was written gets an epoch ab
       return { outcome: 'installed' };
     }) satisfies RegisterStore['compareAndSet'],
   };
-  // What the nodes that were started have applied: the seventh leader's records.
-  const replicas: RestateCluster['replicas'] = async () =>
-    (await standing.replicas())?.map((one) => ({ ...one, leads: written() > 7n, leaderEpoch: 7n }));
-  const cluster = { ...standing, registers, replicas } as RestateCluster;
-  const parts = { name: 'lab', cluster, hands: { hands: 'operator', places: [] } as unknown as NodeHands };
+  const clock = new VirtualClock();
+  const cluster = { ...standing, registers, ...behave(standing, written, clock) } as RestateCluster;
+  const places = [{ name: 'n1', address: 'http://n1/' }];
+  const hands = { hands: 'operator', places, stop: async () => {}, start: async () => {} };
+  const parts = { name: 'lab', cluster, hands: hands as unknown as NodeHands };
   const consent = {
     ...{ acceptLoss: new Set<string>(), acceptUnproven: new Set<string>(), lost: new Set<string>() },
     oldMetaStoreDestroyed: false,
   };
   const observation = await observeRestate(parts, EXTRA);
   const { plan } = planRegisters({ command: 'rebuild-metastore', observation, consent, stated: STATED });
-  const clock = new VirtualClock();
   const { journal } = memoryJournal({ runId: 'run', clock });
   const keep = { save: async () => '0', load: async () => new Map() };
-  const settled = await settle({ parts, extra: EXTRA, plan, journal, keep, clock, keptAs: '0' });
-  expect(settled.results).toMatchObject([{ logId: '0', writable: true }]);
-  expect(written()).toBeGreaterThan(7n);
+  const { results } = await settle({ parts, extra: EXTRA, plan, journal, keep, clock, keptAs: '0' });
+  expect(results).toMatchObject([{ logId: '0', writable: true }]);
+  return { ...written(), now: clock.now() / 1_000 };
+}
+
+test('a partition that keeps to a later leader than was written gets an epoch above that one', async () => {
+  const { epoch, version, now } = await settled((standing, written) => ({
+    // What the nodes that were started have applied: the seventh leader's records.
+    replicas: async () =>
+      (await standing.replicas())?.map((one) => ({ ...one, leads: written().epoch > 7n, leaderEpoch: 7n })),
+  }));
+  expect(epoch).toBeGreaterThan(7n);
   // The next recovery may have nothing but the clock to rise above it.
-  expect(store.get(KEY)?.version).toBeGreaterThan(version);
-  expect(store.get(KEY)?.version).toBeLessThanOrEqual(clock.now() / 1_000);
+  expect(version).toBeGreaterThan(STATED.plannedAt);
+  expect(version).toBeLessThanOrEqual(now);
+});
+
+test('one that answers only until all nodes have heard of a leader of before gets a later version', async () => {
+  const heardOf = STATED.plannedAt + 3;
+  const { version } = await settled((standing, written, clock) => {
+    const spreadAt = clock.now() + 500;
+    return {
+      partitions: async () => (await standing.partitions())?.map((one) => ({ ...one, leaderEpoch: 3n })),
+      answers: async () =>
+        clock.now() < spreadAt || written().version > heardOf
+          ? { state: 'yes' }
+          : { state: 'no', wasCalled: true, detail: 'node N3:42 was shut down or removed' },
+    };
+  });
+  expect(version).toBeGreaterThan(heardOf);
 });
