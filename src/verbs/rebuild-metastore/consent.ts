@@ -2,6 +2,7 @@ import { canHostSuccessor } from '../../core/durability.ts';
 import type { Observation, ObservedServer } from '../../core/evidence.ts';
 import { compareMoments } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
+import { listed } from '../../core/logNames.ts';
 import { storesNamed, storesRetired } from '../../core/membership.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import type { EndOfChain } from '../../core/reconstruct/end.ts';
@@ -147,6 +148,7 @@ export function assumptions(
   return listOf(
     `Your configuration lists every server of this cluster: ${named}.`,
     'From now on, nobody admits a new disk through the old MetaStore.',
+    ...noUnseenFork(observation),
     ...unread(observation),
     ...repositoryIsOurs(observation),
     ...repositoryIsCurrent(fenced, observation),
@@ -155,6 +157,15 @@ export function assumptions(
     consent.repositoryDestroyed &&
       logs.some((log) => log.repositoryMissing !== undefined) &&
       'The repository that these logs required is gone for good, and no recovery will ever use it again.',
+  );
+}
+
+/** Every proof takes the register for one that never went back. Where it did, only the servers of the other side can tell. */
+function noUnseenFork({ servers }: Observation): string[] {
+  const unheard = servers.filter(({ answer }) => answer.kind === 'silent' || answer.kind === 'other cluster');
+  return listOf(
+    unheard.length > 0 &&
+      `No log went on from an older register that was put back, or from a second MetaStore. The other side of a fork could be on ${listed(unheard.map(({ serverId }) => serverId))}.`,
   );
 }
 

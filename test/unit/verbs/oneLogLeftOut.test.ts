@@ -43,6 +43,9 @@ describe('a log that cannot be rebuilt keeps no other without a register', () =>
     const plan = await planned(ops, { into });
     expect(logsWith(plan.logs.filter(({ decision }) => decision === 'left out'))).toEqual(waiting);
     expect(plan.assumptions.join()).not.toContain('The old MetaStore');
+    expect(plan.assumptions.join()).toContain(
+      `The other side of a fork could be on ${[one, other].sort().join(' and ')}.`,
+    );
     expect(rebuildText(plan)).toMatch(/^Next: for all but logs .*, the same command with --apply$/m);
     expect(rebuildKind.exitOf?.(plan)).toBe(3);
     const results = await applied(ops, plan, { into });
