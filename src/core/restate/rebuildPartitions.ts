@@ -77,8 +77,24 @@ export function rebuildEpochs(
   };
 }
 
+/**
+ * Whether nodes know who leads a partition. They hear of an election only if the register's version is above all in the log.
+ * Else calls go to a leader of before, or to the first live node of the replica set: they get through by luck, and not for long.
+ */
+export function isLeaderKnown(
+  partitionId: number,
+  { partitions = [], replicas = [] }: Pick<SetEvidence, 'partitions' | 'replicas'>,
+): boolean {
+  const { leader, leaderEpoch: heard = 0n } = partitions.find((one) => one.partitionId === partitionId) ?? {};
+  const leading = replicas.filter((one) => one.partitionId === partitionId && one.leads);
+  return leading.some(
+    ({ node, leaderEpoch = 0n }) =>
+      node.id === leader?.id && node.generation === leader.generation && leaderEpoch <= heard,
+  );
+}
+
 function epochEvidence(
-  { sets, partitions = [], replicas = [], answers, looks, stated }: SetEvidence,
+  { sets, partitions = [], replicas = [], answers, unverified, looks, stated }: SetEvidence,
   { partitionId, nodes, table, logs }: Around & { partitionId: number },
 ): Parameters<typeof rebuildEpoch>[0] {
   const key = `${EPOCH_PREFIX}${partitionId}`;
@@ -102,10 +118,15 @@ function epochEvidence(
   );
   // A log that takes no records keeps calls waiting, too: then epochs are not to blame.
   const takesRecords = logs.find(({ logId }) => logId === partitionId)?.last === 'active';
+  // One look cannot tell this from an election under way. A verification that waited in vain can.
+  const isUnheard =
+    unverified?.includes(partitionId) === true &&
+    leading !== undefined &&
+    !isLeaderKnown(partitionId, { partitions, replicas });
   return {
     partitionId,
     nodes,
-    isPassedOver: takesRecords && answers?.get(partitionId)?.wasCalled === true,
+    isPassedOver: isUnheard || (takesRecords && answers?.get(partitionId)?.wasCalled === true),
     guessed: guessedVersion(stated.plannedAt),
     applied: applied.reduce(largest, 0n),
     ...(stored !== undefined && { stored }),
@@ -186,7 +207,7 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
   if (stored !== undefined && stored.epoch >= shown && evidence.isPassedOver !== true)
     return { epoch: stored, from: 'kept' };
   const known = stored ?? backup;
-  // No node shows the register's version. A recovery raises it with that of the replica set, which nodes do show.
+  // No node shows the register's version. So the replica set gets the same one: nodes show that to the next recovery.
   const seen = Math.max(stored?.version ?? 0, backup?.version ?? 0, look?.currentVersion ?? 0);
   const version = versionAbove(seen, guessed);
   if (look !== undefined) {
@@ -203,15 +224,17 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
         ...(leader !== undefined && !isRaised && { leader }),
         replicaSet: look.currentReplicaSet,
         // The log may tell of moves that this node missed. Nodes stop themselves when one version names two replica sets.
-        currentVersion: versionAbove(look.currentVersion, guessed),
+        currentVersion: version,
         replication: known?.replication ?? replicationFor(evidence, look.currentReplicaSet.length),
       },
     };
   }
   if (known !== undefined) {
     const { leader: _, ...rest } = known;
-    const currentVersion = versionAbove(known.currentVersion, guessed);
-    return { from: 'backup', epoch: { ...rest, version, epoch: highEpoch(evidence), currentVersion } };
+    return {
+      from: 'backup',
+      epoch: { ...rest, version, epoch: highEpoch(evidence), currentVersion: version },
+    };
   }
   return { from: evidence.holders === undefined ? 'guessed' : 'held', epoch: guess(evidence, version) };
 }
@@ -224,7 +247,7 @@ function guess(evidence: EpochEvidence, version: number): PartitionEpoch {
     partitionId: evidence.partitionId,
     epoch: highEpoch(evidence),
     replicaSet,
-    currentVersion: evidence.guessed,
+    currentVersion: version,
     replication: replicationFor(evidence, replicaSet.length),
   };
 }

@@ -31,6 +31,8 @@ export interface SetEvidence extends IdentityEvidence {
   readonly sequencers?: readonly SequencerLook[];
   /** How partitions answer their clients, where a store serves them. */
   readonly answers?: ReadonlyMap<number, PartitionAnswer>;
+  /** Partitions that a recovery has just waited for in vain. */
+  readonly unverified?: readonly number[];
   /** The operator's word, and the second at which they gave it. */
   readonly stated: {
     readonly replication?: Replication;

@@ -45,8 +45,8 @@ import {
  *   4. wait         nodes join with their own ids and take these registers for theirs. A leader whose epoch was raised over its
  *                   head is restarted: it would go on with the old one, and answer nobody.
  *   5. sequencers   known only now: a guess that is wrong stops a log whose last records must be completed first.
- *   6. verify       every log's tail is found by the cluster itself, and every partition answers a call. Where none does, nodes that
- *                   were started knew a later leader than the one that lived on told: its epoch is raised above theirs.
+ *   6. verify       every log's tail is found by the cluster itself, every partition answers a call, and nodes know who leads it.
+ *                   If not, its log tells of a later leader than we knew of: its epoch is raised above that one.
  *
  * Killed anywhere it is resumed: from step 2 on everything needed is in the run's file.
  */
@@ -107,11 +107,15 @@ export async function settle(input: KeptInput): Promise<RegistersApplied> {
   const missing = (await settleSequencers(input)) ?? joined;
   const verify = (name: string, patienceMs: number) =>
     journal.step(name, () => findTails(input, patienceMs), tailsStepSchema.parse);
-  // Where nodes were given up, every partition got an epoch above all others already.
-  const isRaised = plan.stated.lost !== undefined;
-  const results = await verify('verify', isRaised ? TAIL_MS : ELECTION_MS);
-  if (isRaised || results.every(({ writable }) => writable)) return { plan, results, missing, keptAs };
-  const toRestart = await journal.step('raise epochs', () => raiseEpochs(input), missingStepSchema.parse);
+  // Where nodes were given up, those that are left may have to read whole logs before they lead.
+  const results = await verify('verify', plan.stated.lost === undefined ? ELECTION_MS : TAIL_MS);
+  const failed = results.flatMap(({ logId, writable }) => (writable ? [] : [Number(logId)]));
+  if (failed.length === 0) return { plan, results, missing, keptAs };
+  const toRestart = await journal.step(
+    'raise epochs',
+    () => raiseEpochs(input, failed),
+    missingStepSchema.parse,
+  );
   for (const name of toRestart)
     await journal.step(`restart ${name} for its epoch`, () => restartNode(parts.hands, name));
   return { plan, results: await verify('verify again', TAIL_MS), missing, keptAs };
@@ -121,11 +125,14 @@ export async function settle(input: KeptInput): Promise<RegistersApplied> {
  * A node that lived on tells the last leaders that it heard of. Nodes that were started know later ones, from the logs, once they have
  * joined; and their partitions keep to those. Answers which nodes go on with an epoch that is passed over.
  */
-async function raiseEpochs(input: KeptInput): Promise<string[]> {
+async function raiseEpochs(input: KeptInput, unverified: readonly number[]): Promise<string[]> {
   const { parts, extra, clock, plan: written } = input;
+  // Lost nodes are given up by now: what is left is an ordinary cluster.
+  const { lost: _, ...rest } = extra.stated;
   // Raised from the plan's second once more, versions would run ahead of the clock, and the next recovery would stay below them.
-  const stated = { ...extra.stated, plannedAt: Math.floor(clock.now() / 1_000) };
-  const observation = await observeRestate(parts, { ...extra, stated });
+  const stated = { ...rest, plannedAt: Math.floor(clock.now() / 1_000) };
+  const observed = await observeRestate(parts, { ...extra, stated });
+  const observation = { ...observed, evidence: { ...observed.evidence, unverified } };
   const consent = consentOf(written);
   const { plan, values } = planRegisters({
     ...{ command: 'rebuild-metastore', observation, consent, stated: written.stated },

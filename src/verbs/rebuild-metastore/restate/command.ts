@@ -255,6 +255,8 @@ function writtenText(
       mayBeMissing ? [`MAY BE MISSING: ${what}. ${consequence}`] : [],
     ),
     ...notJoined(applied.missing),
-    'Next: `vlog-dr verify`, and `vlog-dr backup`: a backup has what no log-server knows.',
+    applied.results.every(({ writable }) => writable)
+      ? 'Next: `vlog-dr verify`, and `vlog-dr backup`: a backup has what no log-server knows.'
+      : 'Next: `vlog-dr assess` tells why, and what to run. The registers stay as they were written.',
   ].join('\n');
 }

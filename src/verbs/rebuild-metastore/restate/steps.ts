@@ -1,6 +1,7 @@
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
 import type { NodeEvidence, PartitionAnswer, PartitionLook } from '../../../core/restate/evidence.ts';
+import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
 import { CHAINS, EPOCH_PREFIX, inFillOrder, type PartitionEpoch } from '../../../core/restate/values.ts';
 import type { NodeHands, NodePlace, RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { extendHalfSealed } from '../../../engines/restate/extend.ts';
@@ -249,12 +250,37 @@ const LEADERS_TURN_MS = 15_000;
  */
 export async function findTails(input: RegistersApplyInput, patienceMs: number): Promise<RestateLogResult[]> {
   const version = chainsVersion(input.plan);
-  return await Promise.all(
+  const results = await Promise.all(
     input.plan.logs.map(async ({ logId, verdict, segments }) => ({
       ...(await findTail(input, { logId }, patienceMs)),
       ...{ verdict, version, segments: segments.length },
     })),
   );
+  const answering = results.flatMap(({ logId, writable }) => (writable ? [Number(logId)] : []));
+  const unheard = await awaitHeard(input, answering);
+  return results.map((result) =>
+    unheard.includes(Number(result.logId))
+      ? { ...result, writable: false, detail: `nodes do not know who leads partition ${result.logId}` }
+      : result,
+  );
+}
+
+/** Nodes tell each other of leaders ten times a second. The rest is for an election that is under way. */
+const GOSSIP_MS = 10_000;
+
+/** Until nodes have heard of the leader of each of these partitions. Answers of which they have not. */
+async function awaitHeard(
+  { parts: { cluster }, clock }: RegistersApplyInput,
+  partitionIds: readonly number[],
+): Promise<readonly number[]> {
+  const deadline = clock.now() + GOSSIP_MS;
+  let unheard = partitionIds;
+  for (;;) {
+    const [partitions = [], replicas = []] = await Promise.all([cluster.partitions(), cluster.replicas()]);
+    unheard = unheard.filter((id) => !isLeaderKnown(id, { partitions, replicas }));
+    if (unheard.length === 0 || clock.now() > deadline) return unheard;
+    await clock.sleep(TRY_AGAIN_MS);
+  }
 }
 
 /** One log's, waited for. */
@@ -271,7 +297,7 @@ export async function findTail(
     let detail: string | undefined;
     try {
       const { state, lsn } = await parts.cluster.findTail(Number(logId));
-      const answer = state === 'open' ? await answerOf(parts, Number(logId), clock) : undefined;
+      const answer = state === 'open' ? await answerOf(parts, Number(logId)) : undefined;
       if (answer?.state === 'yes') return { ...base, tail: lsn, writable: true };
       detail =
         answer === undefined
@@ -304,29 +330,10 @@ async function extensionRefused({ cluster }: RestateParts, logId: number): Promi
   }
 }
 
-/** Nodes tell each other of leaders ten times a second. */
-const GOSSIP_MS = 2_000;
-
 /** A partition's log has its number. One that nobody leads yet is not called: calls would wait for a leader. */
-async function answerOf(
-  { cluster }: RestateParts,
-  partitionId: number,
-  clock: Clock,
-): Promise<PartitionAnswer> {
+async function answerOf({ cluster }: RestateParts, partitionId: number): Promise<PartitionAnswer> {
   const replicas = (await cluster.replicas()) ?? [];
   if (!replicas.some((one) => one.partitionId === partitionId && one.leads && one.replay === 'active'))
     return { state: 'no', detail: 'it has no active leader' };
-  const answer = await cluster.answers(partitionId);
-  if (answer.state !== 'yes' || (await isLeaderKnown(cluster, partitionId))) return answer;
-  // The log may have announced a dead leader under a higher version than ours. Calls get through only until that has spread.
-  await clock.sleep(GOSSIP_MS);
   return await cluster.answers(partitionId);
-}
-
-/** Whether nodes have heard of the latest election. */
-async function isLeaderKnown(cluster: RestateCluster, partitionId: number): Promise<boolean> {
-  const key = `${EPOCH_PREFIX}${partitionId}`;
-  const [register, looks] = await Promise.all([cluster.registers.get(key), cluster.partitions()]);
-  const heard = looks?.find((one) => one.partitionId === partitionId)?.leaderEpoch ?? 0n;
-  return heard >= epochIn(key, register);
 }

@@ -78,6 +78,17 @@ describe('disaster after disaster', () => {
       expect(rebuilt({ look, guessed, ...kept }).epoch.version).toBeGreaterThan(ahead + elections);
   });
 
+  test('a version that is put ahead of the clock is shown to the next recovery, as that of the replica set', () => {
+    const guessed = guessedVersion(1_797_501_000);
+    const backup = { ...register(5n, guessed + 1), currentVersion: guessed - 3 };
+    const look = { partitionId: 0, leaderEpoch: 5n, currentVersion: guessed - 3, currentReplicaSet: [1, 2] };
+    for (const live of [{}, { look }]) {
+      const { version, currentVersion } = rebuilt({ backup, guessed, ...live }).epoch;
+      expect(version).toBeGreaterThan(backup.version);
+      expect(currentVersion).toBe(version);
+    }
+  });
+
   test('what a recovery without a clock wrote into an emptied store stays, too', () => {
     const stored = register(BigInt(FIRST_GUESS), FIRST_GUESS);
     expect(rebuilt({ stored, isBegunAnew: true })).toEqual({ from: 'kept', epoch: stored });

@@ -38,6 +38,20 @@ describe('the leadership of a partition', () => {
     });
   });
 
+  test('is raised where nodes do not know who leads, but only after a recovery has waited for that', () => {
+    const from = (leading: Partial<ReplicaLook>, unverified: number[]) =>
+      leadership({ sets: [store], partitions, replicas: [replica(2, leading)], unverified })?.content.kind;
+    for (const node of [
+      { id: 1, generation: 1 },
+      { id: 2, generation: 2 },
+    ]) {
+      expect(from({ leads: true, node }, [0])).toBe('epoch');
+      expect(from({ leads: true, node }, [1])).toBe('copy');
+      expect(from({ leads: false, node }, [0])).toBe('copy');
+    }
+    expect(from({ leads: true, leaderEpoch: 3n }, [0])).toBe('copy');
+  });
+
   test('is made anew where the store holds nothing but epochs: nodes began them at 1 again', () => {
     const emptied = found('store', 'the store', { only: ['pp_epoch_0'] });
     expect(leadership({ sets: [emptied, cache], partitions })).toMatchObject({

@@ -77,6 +77,8 @@ async function settled(
 
 test('a partition that keeps to a later leader than was written gets an epoch above that one', async () => {
   const { epoch, version, now } = await settled((standing, written) => ({
+    partitions: async () =>
+      (await standing.partitions())?.map((one) => ({ ...one, leaderEpoch: written().epoch })),
     // What the nodes that were started have applied: the seventh leader's records.
     replicas: async () =>
       (await standing.replicas())?.map((one) => ({ ...one, leads: written().epoch > 7n, leaderEpoch: 7n })),
@@ -87,17 +89,33 @@ test('a partition that keeps to a later leader than was written gets an epoch ab
   expect(version).toBeLessThanOrEqual(now);
 });
 
-test('one that answers only until all nodes have heard of a leader of before gets a later version', async () => {
+// Seen: calls reach the leader by luck, until a node comes back that stands before it in the replica set.
+test.for([
+  ['no leader', { leaderEpoch: 4n }],
+  ['a dead leader', { leaderEpoch: 3n, leader: { id: 3, generation: 42 } }],
+  ['an earlier term of the leader', { leaderEpoch: 3n, leader: { id: 1, generation: 1 } }],
+] as const)('one that answers while its nodes know of %s gets a later version', async ([, known]) => {
   const heardOf = STATED.plannedAt + 3;
-  const { version } = await settled((standing, written, clock) => {
-    const spreadAt = clock.now() + 500;
+  const { version } = await settled((standing, written) => {
+    const look = { partitionId: 0, currentVersion: 1, currentReplicaSet: [1, 2] };
+    const elected = { leaderEpoch: 4n, leader: { id: 1, generation: 1 } };
     return {
-      partitions: async () => (await standing.partitions())?.map((one) => ({ ...one, leaderEpoch: 3n })),
-      answers: async () =>
-        clock.now() < spreadAt || written().version > heardOf
-          ? { state: 'yes' }
-          : { state: 'no', wasCalled: true, detail: 'node N3:42 was shut down or removed' },
+      replicas: async () => (await standing.replicas())?.map((one) => ({ ...one, leaderEpoch: 4n })),
+      partitions: async () => [{ ...look, ...(written().version > heardOf ? elected : known) }],
     };
   });
   expect(version).toBeGreaterThan(heardOf);
+});
+
+test('a leader that nodes hear of a moment later is left alone', async () => {
+  const { version } = await settled((standing, _, clock) => {
+    const spreadAt = clock.now() + 2_000;
+    return {
+      partitions: async () =>
+        (await standing.partitions())?.map((one) =>
+          clock.now() < spreadAt ? { ...one, leader: { id: 3, generation: 42 } } : one,
+        ),
+    };
+  });
+  expect(version).toBe(STATED.plannedAt);
 });
