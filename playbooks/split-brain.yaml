@@ -103,7 +103,8 @@ steps:
         The log goes on with what the servers that answer hold of the side that stays. What only silent servers hold of it is
         given up in this log. Their disks keep it.
       accept-unproven: >
-        Silent servers could show a continuation that nobody here knows. What they acknowledged would be left out of the log.
+        Silent servers could show a continuation that nobody here knows, or a fork of another log. What they acknowledged would
+        be left out of that log.
       old-metastore-destroyed: >
         You state that the other control plane is stopped and cannot write any more.
     verify: { not: { finding: FORK } }

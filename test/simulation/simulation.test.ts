@@ -66,6 +66,7 @@ describe('seeds that once failed', () => {
     ['crash', 201],
     ['advice', 2000684],
     ['disks', 3002531],
+    ['advice', 8004779],
   ])('%s %i', async (profile, seed) => {
     expect((await runSeed(profile, seed)).violations).toEqual([]);
   });

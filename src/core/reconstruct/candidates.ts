@@ -138,6 +138,22 @@ export function unseenDecisions(witnesses: Witnesses): UnseenSuccessor[] {
   return found.reverse();
 }
 
+/**
+ * The servers that were not heard, if they could hold a second successor of any loglet of the path. Replaced disks count
+ * toward its nodeset. Alone they hide nothing: what they held is gone.
+ */
+export function hostsOfOtherSide(witnesses: Witnesses): ServerId[] {
+  for (const [place, facts] of witnesses.path.entries()) {
+    const { nonWitnesses, canHost } = coverageAfter(facts, {
+      ...witnesses,
+      path: witnesses.path.slice(0, place),
+    });
+    const unheard = nonWitnesses.filter(({ why }) => why === 'silent' || why === 'other cluster');
+    if (canHost && unheard.length > 0) return unheard.map(({ server }) => server.serverId);
+  }
+  return [];
+}
+
 function oldStores(path: readonly LogletFacts[]): Set<StoreId> {
   const stores = new Set<StoreId>();
   for (const facts of path) {

@@ -1,13 +1,11 @@
 import type { NonWitness } from '../coverage.ts';
-import type { Observation } from '../evidence.ts';
 import { compareGenerations, describeGeneration } from '../generation.ts';
 import type { LogId, Position, ServerId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
-import { listed } from '../logNames.ts';
+import { capital, listed, logsText } from '../logNames.ts';
 import { type Contradiction, contradictionText } from '../tail.ts';
 import type { Branching } from './branch.ts';
-import { setsThatWouldDecide } from './candidates.ts';
-import type { Consent } from './consent.ts';
+import { hostsOfOtherSide, setsThatWouldDecide, type Witnesses } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
 import type { LogletFacts, MergedFacts } from './facts.ts';
 import type { SegmentVerdict } from './segments.ts';
@@ -28,6 +26,7 @@ export interface LogProblem {
 type ProblemKind =
   | 'fork'
   | 'side chosen'
+  | 'fork may be hidden'
   | 'disagreement'
   | 'committed beyond the tail'
   | 'close record against boundary'
@@ -49,9 +48,8 @@ interface ProblemInput {
   readonly path: readonly LogletFacts[];
   readonly segments: readonly SegmentVerdict[];
   readonly trim: TrimFinding;
-  readonly consent: Consent;
-  readonly observation: Observation;
-  readonly chain: object | undefined;
+  readonly witnesses: Witnesses;
+  readonly forked: readonly LogId[];
 }
 
 export function verdictOf(problems: readonly LogProblem[]): Verdict {
@@ -62,6 +60,7 @@ export function verdictOf(problems: readonly LogProblem[]): Verdict {
 export function findProblems(input: ProblemInput): LogProblem[] {
   return [
     ...forkProblems(input),
+    ...hiddenForkProblems(input),
     ...disagreementProblems(input),
     ...boundaryProblems(input),
     ...trimProblems(input),
@@ -73,19 +72,33 @@ export function findProblems(input: ProblemInput): LogProblem[] {
 function forkProblems({ branching, path }: ProblemInput): LogProblem[] {
   return [
     ...branching.forks.map(
-      (sides): LogProblem => ({ kind: 'fork', weighs: 'contradiction', message: forked(sides) }),
+      (sides): LogProblem => ({ kind: 'fork', weighs: 'contradiction', message: forkText(sides) }),
     ),
     ...branching.decided.map(
       (sides): LogProblem => ({
         kind: 'side chosen',
         weighs: 'unproven',
-        message: `${forked(sides)} The operator keeps the side of ${sides.find((facts) => path.includes(facts))?.logletId}.`,
+        message: `${forkText(sides)} The operator keeps the side of ${sides.find((facts) => path.includes(facts))?.logletId}.`,
       }),
     ),
   ];
 }
 
-function forked(sides: readonly LogletFacts[]): string {
+/** Every proof assumes one register that never went back. The logs share a MetaStore, so a fork in one puts all in doubt. */
+function hiddenForkProblems({ logId, forked, witnesses }: ProblemInput): LogProblem[] {
+  const hosts = forked.length === 0 || forked.includes(logId) ? [] : hostsOfOtherSide(witnesses);
+  if (hosts.length === 0) return [];
+  return [
+    {
+      kind: 'fork may be hidden',
+      weighs: 'unproven',
+      message: `${capital(logsText(forked))} forked, so this log may have forked too. Its other side could be on ${listed(hosts)}. What was acknowledged there would be left out.`,
+      wouldSettle: hosts.map((host) => [host]),
+    },
+  ];
+}
+
+function forkText(sides: readonly LogletFacts[]): string {
   const [first] = sides;
   const ids = sides.map((facts) => facts.logletId).join(' and ');
   return `Segment ${first?.index} was installed ${sides.length} times in generation ${describe(first)}: ${ids}. Two control planes ran.`;

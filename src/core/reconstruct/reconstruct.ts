@@ -40,16 +40,20 @@ export interface Reconstruction {
   readonly chain?: Omit<Chain, 'generation' | 'version' | 'generationStart'>;
 }
 
-/**
- * The protocol's §5, steps 1 to 5, for one log. Pure: the same observation gives the same bytes. `stood` is the greatest
- * generation there was before this recovery raised its own, when the servers were observed behind that fence: its own
- * is no sign of an earlier recovery.
- */
+/** What a recovery knows beyond the evidence of one log. */
+interface Recovery {
+  /** Behind its fence: the greatest generation there was before. Its own is no sign of an earlier recovery. */
+  readonly stood?: Generation | undefined;
+  /** The logs of this cluster that have forked. */
+  readonly forked?: readonly LogId[];
+}
+
+/** The protocol's §5, steps 1 to 5, for one log. Pure: the same observation gives the same bytes. */
 export function reconstructLog(
   observed: Observation,
   logId: LogId,
   consent: Consent,
-  stood?: Generation,
+  { stood, forked = [] }: Recovery = {},
 ): Reconstruction {
   const observation = inOrder(observed);
   const chains = chainsOf(observation, logId);
@@ -57,16 +61,16 @@ export function reconstructLog(
   const merged = mergeFacts(copies, chains);
   const latest = stood ?? latestGeneration(observation);
   const branching = chooseBranch(merged, latest, consent.chosenSides?.get(logId));
-  const end = endOfChain({
+  const witnesses = {
     loglets: [...merged.loglets.values()],
     latestGeneration: latest?.number ?? 0,
     path: branching.path,
-    candidates: branching.candidates,
     servers: observation.servers,
     chains,
-    repository: observation.repository,
     damagedServers: damagedServers(observation, merged),
-  });
+  };
+  const { repository } = observation;
+  const end = endOfChain({ ...witnesses, candidates: branching.candidates, repository });
   const path = keptPath(branching.path, end);
   const retired = retiredStores(path, chains);
   const { servers } = observation;
@@ -81,9 +85,8 @@ export function reconstructLog(
     path,
     segments,
     trim,
-    consent,
-    observation,
-    chain,
+    witnesses,
+    forked,
   });
   return {
     logId,

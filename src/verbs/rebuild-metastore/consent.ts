@@ -141,14 +141,15 @@ function evidenceLines(evidence: readonly InstallEvidence[]): string[] {
 /** What every proof of the plan rests on, printed with it. */
 export function assumptions(
   { observation, consent }: { observation: Observation; consent: Consent },
-  logs: readonly LogPlan[],
+  all: readonly LogPlan[],
 ): string[] {
+  const logs = all.filter(({ decision }) => decision !== 'left out');
   const named = observation.servers.map((server) => server.serverId).join(', ');
   const fenced = logs.filter((log) => log.endProof === 'repository fence');
   return listOf(
     `Your configuration lists every server of this cluster: ${named}.`,
     'From now on, nobody admits a new disk through the old MetaStore.',
-    ...noUnseenFork(observation),
+    ...noUnseenFork(observation, all),
     ...unread(observation),
     ...repositoryIsOurs(observation),
     ...repositoryIsCurrent(fenced, observation),
@@ -161,7 +162,9 @@ export function assumptions(
 }
 
 /** Every proof takes the register for one that never went back. Where it did, only the servers of the other side can tell. */
-function noUnseenFork({ servers }: Observation): string[] {
+function noUnseenFork({ servers }: Observation, logs: readonly LogPlan[]): string[] {
+  // A fork that is seen refutes this. Then each log says whether it could hide another one.
+  if (logs.some(({ sides }) => sides.length > 0)) return [];
   const unheard = servers.filter(({ answer }) => answer.kind === 'silent' || answer.kind === 'other cluster');
   return listOf(
     unheard.length > 0 &&

@@ -56,13 +56,7 @@ export function planRebuild(input: PlanInput): RebuildPlan {
     generation,
     fenced: input.generation !== undefined,
     ...(input.reconfigure === true && { reconfigure: true as const }),
-    assumptions: [
-      ...assumptions(
-        input,
-        logs.filter(({ decision }) => decision !== 'left out'),
-      ),
-      ...trusted,
-    ],
+    assumptions: [...assumptions(input, logs), ...trusted],
     consent: {
       acceptLoss: [...consent.acceptLoss].sort(),
       acceptUnproven: [...consent.acceptUnproven].sort(),
@@ -108,21 +102,36 @@ interface Planned {
   /** Something is wrong with its register, or it gets a new value anyway. */
   readonly isOpen: boolean;
   readonly canWait: boolean;
+  readonly isForked: boolean;
+  readonly trusted: readonly string[];
+  readonly stale: readonly string[];
 }
 
-/** Log by log: what one was rebuilt from takes many times the memory of its plan. */
 function planLogs(
   input: PlanInput,
   generation: Generation,
 ): { readonly logs: LogPlan[]; readonly trusted: readonly string[]; readonly stale: readonly string[] } {
+  const alone = planEach(input, generation, []);
+  const forks = alone.flatMap(({ plan, isForked }) => (isForked ? plan : []));
+  const all = forks.length === 0 ? alone : planEach(input, generation, forks);
+  const hasWork = all.some(({ plan, isOpen }) => isOpen && plan.decision === 'install');
+  const logs = all.map(({ plan, isOpen, canWait }): LogPlan => {
+    if (!hasWork) return isOpen ? plan : nothingToDo(plan);
+    return canWait ? { ...plan, decision: 'left out' } : plan;
+  });
+  return { logs, trusted: all.flatMap((one) => one.trusted), stale: all.flatMap((one) => one.stale) };
+}
+
+/** Log by log: what one was rebuilt from takes many times the memory of its plan. */
+function planEach(input: PlanInput, generation: Generation, forks: readonly LogPlan[]): Planned[] {
   const { observation, consent } = input;
+  const now = { stood: stoodBefore(input), forked: forks.map(({ logId }) => logId) };
   const later = behindFence(observation, generation);
-  const trusted: string[] = [];
-  const stale: string[] = [];
-  const all = logsIn(observation).map((logId): Planned => {
-    const rebuilt = reconstructLog(observation, logId, consent, stoodBefore(input));
-    trusted.push(...trustedTrim(rebuilt));
-    stale.push(...staleRepository(rebuilt));
+  // The next recovery will not see a fork that this one ends.
+  const staying = forks.filter(({ decision }) => decision === 'refuse');
+  const next = { stood: generation, forked: staying.map(({ logId }) => logId) };
+  return logsIn(observation).map((logId) => {
+    const rebuilt = reconstructLog(observation, logId, consent, now);
     const plan = planLog(input, generation, rebuilt);
     // What the operator consented to is something to do, though nothing else is wrong.
     const isReleased = plan.repositoryMissing !== undefined && consent.repositoryDestroyed === true;
@@ -135,15 +144,12 @@ function planLogs(
         plan.decision === 'refuse' &&
         plan.registerBefore === null &&
         plan.repositoryMissing === undefined &&
-        gistOf(rebuilt) === gistOf(reconstructLog(later, logId, consent, generation)),
+        gistOf(rebuilt) === gistOf(reconstructLog(later, logId, consent, next)),
+      isForked: plan.sides.length > 0 || rebuilt.isForkedOnServers,
+      trusted: trustedTrim(rebuilt),
+      stale: staleRepository(rebuilt),
     };
   });
-  const hasWork = all.some(({ plan, isOpen }) => isOpen && plan.decision === 'install');
-  const logs = all.map(({ plan, isOpen, canWait }): LogPlan => {
-    if (!hasWork) return isOpen ? plan : nothingToDo(plan);
-    return canWait ? { ...plan, decision: 'left out' } : plan;
-  });
-  return { logs, trusted, stale };
 }
 
 /** What the next recovery will see of a log that this one leaves out. */

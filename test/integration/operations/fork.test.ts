@@ -1,8 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { memoryJournal } from '../../../src/cli/runs/journal.ts';
+import type { Chain } from '../../../src/core/chain.ts';
 import { exportedPayload } from '../../../src/core/codec/exportedEntry.ts';
 import { DrError } from '../../../src/core/errors.ts';
-import { type LogletId, recoveryId, type ServerId } from '../../../src/core/ids.ts';
+import { type LogId, type LogletId, logId, recoveryId, type ServerId } from '../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
@@ -11,7 +12,7 @@ import { applyDismiss, planDismiss } from '../../../src/verbs/log/dismissal.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/apply.ts';
 import { planRebuild } from '../../../src/verbs/rebuild-metastore/plan.ts';
 import type { WriteLines } from '../../../src/verbs/rebuild-metastore/restoreLog.ts';
-import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
+import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
@@ -21,6 +22,8 @@ let ops: Cluster;
 let copy: MemoryMetaStore;
 /** The first loglets of both sides. */
 let sides: { readonly left: LogletId; readonly right: LogletId };
+/** The nodeset of the common loglet, and the other servers. */
+let places: Readonly<Record<'first' | 'others' | 'spare', ServerId[]>>;
 /** What was written to files: texts of entries. */
 let files: Map<string, (string | undefined)[]>;
 
@@ -48,15 +51,16 @@ beforeEach(async () => {
     text: 'right',
   });
   sides = { left, right };
+  places = { first: [first], others, spare };
 });
 
 async function extended(
   metaStore: MemoryMetaStore,
   silent: readonly ServerId[],
-  { on, text }: { readonly on: readonly ServerId[]; readonly text: string },
+  { on, text, log = LOG }: { readonly on: readonly ServerId[]; readonly text: string; readonly log?: LogId },
 ): Promise<LogletId> {
   for (const id of silent) cluster.server(id).kill();
-  const client = cluster.client({ metaStore });
+  const client = cluster.client({ metaStore, logId: log });
   const { chain } = await client.reconfigure({ servers: on });
   await client.append(payloads(`${text} 1`, `${text} 2`));
   for (const id of silent) cluster.server(id).restart();
@@ -153,4 +157,56 @@ it('adds to the file what the other side took since', async () => {
   };
   await choose(sides.left, late);
   expect([...files.values()]).toEqual([['right 1', 'right 2', 'right 3']]);
+});
+
+describe('a second log has forked too, and only the copy knows of one side', () => {
+  const SECOND = logId('2');
+  let hidden: ServerId[];
+
+  beforeEach(async () => {
+    const { first, others, spare } = places;
+    const servers = [...first, ...others];
+    const chain = await cluster.client({ logId: SECOND }).create({ clusterId: CLUSTER_ID, servers });
+    await copy.compareAndSet(SECOND, undefined, chain);
+    hidden = [...first, ...spare.slice(0, 3)].sort();
+    await extended(copy, others, { on: spare.slice(0, 3), text: 'hidden', log: SECOND });
+    await extended(cluster.metaStore, hidden, {
+      on: [...others, ...spare.slice(3)],
+      text: 'seen',
+      log: SECOND,
+    });
+  });
+
+  it('it is not proven while the servers of that side are silent', async () => {
+    for (const id of hidden) cluster.server(id).kill();
+    const [, second] = (await choosing(sides.right)).logs;
+    expect(second).toMatchObject({
+      verdict: 'unproven',
+      decision: 'refuse',
+      needs: ['--accept-unproven 2'],
+      problems: [{ kind: 'fork may be hidden', message: expect.stringMatching(/^Log 1 forked/) }],
+      wouldSettle: hidden.map((id) => [id]),
+    });
+    for (const id of hidden) cluster.server(id).restart();
+    expect((await choosing(sides.right)).logs[1]?.problems).toMatchObject([{ kind: 'fork' }]);
+  });
+
+  // The next rebuild would see no fork any more, and call it proven.
+  it('and it is not left for later, though it has no register', async () => {
+    const chain = (await cluster.metaStore.get(LOG)) as Chain;
+    cluster.metaStore.lose();
+    await cluster.metaStore.compareAndSet(LOG, undefined, chain);
+    for (const id of hidden) cluster.server(id).kill();
+    expect((await choosing(sides.right)).logs).toMatchObject([
+      { decision: 'install' },
+      { decision: 'refuse' },
+    ]);
+  });
+});
+
+it('a log beside the forked one is proven where the silent servers are too few for a loglet', async () => {
+  const servers = [...places.first, ...places.others];
+  await cluster.client({ logId: logId('2') }).create({ clusterId: CLUSTER_ID, servers });
+  for (const id of places.spare.slice(0, 2)) cluster.server(id).kill();
+  expect((await choosing(sides.right)).logs[1]).toMatchObject({ verdict: 'proven', decision: 'install' });
 });

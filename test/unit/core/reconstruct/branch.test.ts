@@ -323,7 +323,7 @@ describe('a recovery that decided where the chain ends', () => {
   test('is not seen in the generation that this very recovery raised its fence with', () => {
     const world = leftOut();
     const verdictWhen = (stood: number) =>
-      reconstructLog(world.observe(), LOG, NO_CONSENT, generation(stood)).verdict;
+      reconstructLog(world.observe(), LOG, NO_CONSENT, { stood: generation(stood) }).verdict;
     expect(verdictWhen(2)).toBe('unproven');
     expect(verdictWhen(1)).toBe('proven');
   });
