@@ -57,6 +57,8 @@ export function saidLost(log: LogPlan, position: Position): boolean {
     ({ from, to }) => position >= from && (to === undefined || position < to),
   );
   if (within || log.sides.some((side) => isOf(side, position))) return true;
+  // The other side may branch off at any position.
+  if (log.problems.some(({ kind }) => kind === 'fork may be hidden')) return true;
   const last = log.segments.at(-1);
   const isOpen = log.problems.some((problem) => OPEN_ENDED.has(problem.kind));
   return isOpen && last !== undefined && position >= (last.end ?? last.start);
