@@ -25,6 +25,7 @@ interface Written {
 /** Settles a cluster whose partition has just been given epoch 4. `behave`: how its nodes differ from healthy ones. */
 async function settled(
   behave: (standing: RestateCluster, written: () => Written, clock: VirtualClock) => Partial<RestateCluster>,
+  stated: { readonly lost?: string[] } = {},
 ) {
   const partitions = [{ id: 0, logId: 0, from: 0n, to: (1n << 64n) - 1n }];
   const version = STATED.plannedAt;
@@ -70,7 +71,11 @@ async function settled(
   const { plan } = planRegisters({ command: 'rebuild-metastore', observation, consent, stated: STATED });
   const { journal } = memoryJournal({ runId: 'run', clock });
   const keep = { save: async () => '0', load: async () => new Map() };
-  const { results } = await settle({ parts, extra: EXTRA, plan, journal, keep, clock, keptAs: '0' });
+  const { results } = await settle({
+    ...{ parts, journal, keep, clock, keptAs: '0' },
+    extra: { ...EXTRA, stated: { ...STATED, ...stated } },
+    plan: { ...plan, stated: { ...plan.stated, ...stated } },
+  });
   expect(results).toMatchObject([{ logId: '0', writable: true }]);
   return { ...written(), now: clock.now() / 1_000 };
 }
@@ -104,6 +109,20 @@ test.for([
       partitions: async () => [{ ...look, ...(written().version > heardOf ? elected : known) }],
     };
   });
+  expect(version).toBeGreaterThan(heardOf);
+});
+
+test('so does one of a cluster that has given up a node', async () => {
+  const heardOf = STATED.plannedAt + 3;
+  const { version } = await settled(
+    (standing, written) => ({
+      partitions: async () =>
+        (await standing.partitions())?.map((one) =>
+          written().version > heardOf ? one : { ...one, leader: { id: 3, generation: 42 } },
+        ),
+    }),
+    { lost: ['n3'] },
+  );
   expect(version).toBeGreaterThan(heardOf);
 });
 
