@@ -121,7 +121,12 @@ describe('appends of one client', () => {
     await log.append(payloads('a'));
     isDown = true;
     (await cluster.sequencer()).kill();
-    await expect(log.append(payloads('b'))).rejects.toEqual(failsWith('E_APPEND_FAILED'));
+    await expect(log.append(payloads('b'))).rejects.toMatchObject({
+      code: 'E_APPEND_FAILED',
+      message: expect.stringMatching(
+        /^1 entry is certainly not in log 1, and may be appended again\. [A-Z].*[^.]\.$/,
+      ),
+    });
     isDown = false;
     expect(await log.append(payloads('c'))).toEqual({ outcome: 'acknowledged', positions: [1n] });
     expect(await texts(log)).toEqual(['a', 'c']);
