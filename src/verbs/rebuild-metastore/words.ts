@@ -202,15 +202,21 @@ function nextText(plan: RebuildPlan, isIdle: boolean): string[] {
   return ['', `Next: ${nextStep(plan)}`];
 }
 
-function nextStep({ logs }: RebuildPlan): string {
+function nextStep({ logs, consent }: RebuildPlan): string {
   const left = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
   const refused = logs.filter(({ decision }) => decision === 'refuse');
   if (refused.length === 0)
     return left.length === 0 ? sameWith([]) : `for all but ${logsText(left)}, ${sameWith([])}`;
   const forked = logs.find((log) => log.problems.some(({ kind }) => kind === 'fork'));
   const [side] = forked?.sides ?? [];
-  if (side !== undefined)
-    return `find out which side is right (\`vlog-dr playbook run split-brain\`), then keep it, like \`vlog-dr rebuild-metastore --from-loglets --choose-side ${forked?.logId}=${side.logletId}\``;
+  if (forked !== undefined && side !== undefined) {
+    // One command chooses for all logs. Without the earlier choices it would ask for them again.
+    const earlier = (consent.chosenSides ?? []).filter(({ logId }) => logId !== forked.logId);
+    const sides = [...earlier, { logId: forked.logId, logletId: side.logletId }]
+      .map(({ logId, logletId }) => `${logId}=${logletId}`)
+      .join(' --choose-side ');
+    return `find out which side is right (\`vlog-dr playbook run split-brain\`), then keep it, like \`vlog-dr rebuild-metastore --from-loglets --choose-side ${sides}\``;
+  }
   if (logs.some((log) => log.verdict === 'contradiction'))
     return 'change nothing, wipe nothing, and find out which side is right: `vlog-dr playbook run split-brain`';
   const needs = consentFlags(refused.flatMap((log) => log.needs));

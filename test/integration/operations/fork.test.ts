@@ -12,6 +12,7 @@ import { applyDismiss, planDismiss } from '../../../src/verbs/log/dismissal.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/apply.ts';
 import { planRebuild } from '../../../src/verbs/rebuild-metastore/plan.ts';
 import type { WriteLines } from '../../../src/verbs/rebuild-metastore/restoreLog.ts';
+import { rebuildText } from '../../../src/verbs/rebuild-metastore/words.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
@@ -189,6 +190,13 @@ describe('a second log has forked too, and only the copy knows of one side', () 
     });
     for (const id of hidden) cluster.server(id).restart();
     expect((await choosing(sides.right)).logs[1]?.problems).toMatchObject([{ kind: 'fork' }]);
+  });
+
+  it('the command that chooses its side keeps the choice for the first log', async () => {
+    const next = rebuildText(await choosing(sides.right))
+      .split('\n')
+      .at(-1);
+    expect(next).toContain(`--choose-side 1=${sides.right} --choose-side 2=`);
   });
 
   // The next rebuild would see no fork any more, and call it proven.
