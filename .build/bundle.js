@@ -107,7 +107,7 @@ const library = await build({
   ...shared,
   entryPoints: {
     client: join(ROOT, 'src/connect.ts'),
-    counterService: join(ROOT, 'src/lab/sandbox/restate/counterService.ts'),
+    restateService: join(ROOT, 'src/lab/sandbox/restate/service.ts'),
   },
   format: 'esm',
   banner: {

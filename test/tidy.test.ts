@@ -57,7 +57,7 @@ const MAX_LINES = 400;
 const CATALOGUES = [/errorCatalogue\.ts$/, /findings/, /schemas?\.ts$/];
 
 /** Files that nothing in src imports: where a program starts, and the library. */
-const ENTRIES = [/^src\/main\.ts$/, /^src\/connect\.ts$/, /counterService\.ts$/];
+const ENTRIES = [/^src\/main\.ts$/, /^src\/connect\.ts$/, /sandbox\/restate\/service\.ts$/];
 
 const root = resolve(import.meta.dirname, '..');
 const files = sourceFiles(join(root, 'src'));

@@ -8,16 +8,13 @@ import { RestateClient } from '../../src/engines/restate/client.ts';
 import { decodeNodes } from '../../src/engines/restate/format/decode.ts';
 import { METADATA_DIRECTORY } from '../../src/engines/restate/local.ts';
 import { GrpcRestateCluster } from '../../src/engines/restate/restateCluster.ts';
-import {
-  awaitApplied,
-  CallLoad,
-  type CounterVerdict,
-  checkCounters,
-  readChains,
-  settle,
-} from '../../src/lab/sandbox/restate/counters.ts';
-import { deployCounters } from '../../src/lab/sandbox/restate/up.ts';
-import type { Counters, SandboxState } from '../../src/lab/sandbox/results.ts';
+import { type CheckResult, checkBank } from '../../src/lab/sandbox/restate/bank/check.ts';
+import { Bank } from '../../src/lab/sandbox/restate/bank/client.ts';
+import { finishJobs, startJobs, upgradeWithJobsInFlight } from '../../src/lab/sandbox/restate/bank/jobs.ts';
+import type { Allowance } from '../../src/lab/sandbox/restate/bank/judge.ts';
+import { CallLoad } from '../../src/lab/sandbox/restate/load.ts';
+import { awaitApplied, readChains, settle } from '../../src/lab/sandbox/restate/settle.ts';
+import type { SandboxState } from '../../src/lab/sandbox/results.ts';
 import { EtcdRegisterStore } from '../../src/log/metastore/etcd/etcdRegisterStore.ts';
 import { CliSandbox } from './cli.ts';
 import { realClock } from './realClock.ts';
@@ -27,22 +24,27 @@ interface Written {
   readonly metaStore: { readonly kind: string; readonly endpoints?: readonly string[] };
 }
 
-/** A Restate cluster of real nodes with counters on it, a load of its own, and a client of the test's own. */
+/**
+ * A Restate cluster of real nodes that runs the bank. It has three partitions unless `--logs` is given, and two deployments, with
+ * jobs in flight that are pinned to the older one. A test calls `startJobs` before its disaster and `check` after the recovery.
+ */
 export class RestateSandbox {
   readonly cli: CliSandbox;
   readonly cluster: GrpcRestateCluster;
+  readonly bank: Bank;
   state: SandboxState;
-  readonly #loads: { load: CallLoad; stop: AbortController; ended: Promise<void> }[] = [];
-  #told: Counters = {};
+  readonly #loads: { stop: AbortController; ended: Promise<void> }[] = [];
 
   private constructor(cli: CliSandbox, cluster: GrpcRestateCluster, state: SandboxState) {
     this.cli = cli;
     this.cluster = cluster;
     this.state = state;
+    this.bank = new Bank({ state: () => this.state, clock: realClock });
   }
 
   static async up(metaStore: 'builtin' | 'etcd', ...flags: string[]): Promise<RestateSandbox> {
-    const cli = await CliSandbox.up('--driver', 'restate', '--metastore', metaStore, ...flags);
+    const logs = flags.includes('--logs') ? [] : ['--logs', '3'];
+    const cli = await CliSandbox.up('--driver', 'restate', '--metastore', metaStore, ...logs, ...flags);
     const { addresses, metaStore: store } = parse(await cli.text('vlog-dr.yaml')) as Written;
     const state = JSON.parse(await cli.text('sandbox.json')) as SandboxState;
     const requestTimeoutMs = 5_000;
@@ -51,7 +53,24 @@ export class RestateSandbox {
         ? new EtcdRegisterStore({ endpoints: store.endpoints ?? [], requestTimeoutMs })
         : undefined;
     const options = { addresses, requestTimeoutMs, ...(registers === undefined ? {} : { registers }) };
-    return new RestateSandbox(cli, new GrpcRestateCluster(options), state);
+    const sandbox = new RestateSandbox(cli, new GrpcRestateCluster(options), state);
+    try {
+      await sandbox.bank.openAccounts();
+      await upgradeWithJobsInFlight(sandbox.bank);
+    } catch (error) {
+      await sandbox.down();
+      throw error;
+    }
+    return sandbox;
+  }
+
+  get logIds(): number[] {
+    return this.state.logs.map(Number);
+  }
+
+  /** The flag once for each log, for example `--accept-unproven 0 --accept-unproven 1 …`. */
+  forEachLog(flag: string): string[] {
+    return this.state.logs.flatMap((log) => [flag, log]);
   }
 
   get names(): string[] {
@@ -65,48 +84,49 @@ export class RestateSandbox {
     this.state = JSON.parse(await this.cli.text('sandbox.json')) as SandboxState;
   }
 
-  get ingress(): string[] {
-    return (this.state.restate?.nodes ?? []).map(({ ingressPort }) => `http://127.0.0.1:${ingressPort}`);
-  }
-
   address(node: string): string {
     const found = this.state.logServers.find(({ id }) => id === node);
     return `http://127.0.0.1:${found?.port}`;
   }
 
-  /** Calls counters until it is stopped. */
+  /** Makes payments until it is stopped. */
   startLoad({ isPaced = true } = {}): CallLoad {
     const stop = new AbortController();
-    const load = new CallLoad({
-      ingress: this.ingress,
-      before: this.#told,
-      isPaced,
-      clock: realClock,
-    });
-    this.#loads.push({ load, stop, ended: load.run(stop.signal) });
+    const load = new CallLoad({ call: () => this.bank.pay(), isPaced, clock: realClock });
+    this.#loads.push({ stop, ended: load.run(stop.signal) });
     return load;
   }
 
   async stopLoad(): Promise<void> {
-    for (const { load, stop, ended } of this.#loads.splice(0)) {
+    for (const { stop, ended } of this.#loads.splice(0)) {
       stop.abort();
       await ended;
-      this.#told = load.counters;
     }
   }
 
-  /** Until the load has so many additions more than now. */
+  /** Waits until the load has had this many more payments acknowledged. */
   async until(load: CallLoad, more: number): Promise<void> {
     const wanted = load.hurry(more);
-    await eventually(`${wanted} additions`, () => load.acknowledged >= wanted).catch((cause) => {
-      throw new Error(`${load.acknowledged} of ${wanted} additions; ${load.whyUnknown}`, { cause });
+    await eventually(`${wanted} payments`, () => load.acknowledged >= wanted).catch((cause) => {
+      throw new Error(`${load.acknowledged} of ${wanted} payments; ${load.whyUnknown}`, { cause });
     });
   }
 
-  /** Ends the load, and holds every counter against what its callers were told. */
-  async counters(): Promise<readonly CounterVerdict[]> {
+  /** Starts workflows, awakeables, timers and delayed sends. They are in flight until `check` or `finishJobs`. */
+  startJobs(): Promise<void> {
+    return startJobs(this.bank);
+  }
+
+  finishJobs(): Promise<void> {
+    return finishJobs(this.bank);
+  }
+
+  /** Stops the load and checks the bank. The test fails on any fault that the allowance does not explain. */
+  async check(allowance: Allowance = {}): Promise<CheckResult> {
     await this.stopLoad();
-    return await checkCounters(this.ingress, this.#told);
+    const result = await checkBank(this.bank, allowance);
+    expect(result.faults.map(({ message }) => message)).toEqual([]);
+    return result;
   }
 
   /**
@@ -120,6 +140,7 @@ export class RestateSandbox {
   /** Ends the load; then nothing that was acknowledged is unapplied on any node. */
   async applied(): Promise<void> {
     await this.stopLoad();
+    await this.bank.drain();
     await awaitApplied(this.cluster, realClock, AbortSignal.timeout(PATIENCE_MS));
   }
 
@@ -168,6 +189,10 @@ export class RestateSandbox {
     await eventually(`a new segment of log ${logId}`, () => isDone(this.#extend(logId)));
   }
 
+  async reconfigureAll(): Promise<void> {
+    for (const logId of this.logIds) await this.reconfigure(logId);
+  }
+
   async #extend(logId: number): Promise<void> {
     const [ids, leaders] = await Promise.all([this.idsByName(), this.#leaders()]);
     const nodeset = this.state.logServers.flatMap(({ id }) => ids.get(id) ?? []);
@@ -184,27 +209,6 @@ export class RestateSandbox {
         leader === undefined ? [] : [[partitionId, leader.id]],
       ),
     );
-  }
-
-  /** Where the state of each counter is, as its calls tell. */
-  async partitionsOfCounters(): Promise<ReadonlyMap<string, number>> {
-    const [{ adminPort } = { adminPort: 0 }] = this.state.restate?.nodes ?? [];
-    const query = 'SELECT DISTINCT target_service_key, partition_key FROM sys_invocation_status';
-    let rows: readonly { target_service_key: string; partition_key: number }[] = [];
-    // A node that was just restarted may not answer queries yet.
-    await eventually('the calls of all partitions', async () => {
-      const response = await fetch(`http://127.0.0.1:${adminPort}/query`, {
-        method: 'POST',
-        headers: { 'content-type': 'application/json', accept: 'application/json' },
-        body: JSON.stringify({ query }),
-      }).catch(() => undefined);
-      const answer = (await response?.json().catch(() => undefined)) as { rows?: typeof rows } | undefined;
-      rows = answer?.rows ?? [];
-      return rows.length > 0;
-    });
-    // Equal ranges of 64 bits: what a double leaves out of a key does not matter.
-    const size = 2 ** 64 / this.state.logs.length;
-    return new Map(rows.map((row) => [row.target_service_key, Math.floor(row.partition_key / size)]));
   }
 
   /** Which leads no partition: the others go on without it, as if nothing had happened. */
@@ -229,7 +233,7 @@ export class RestateSandbox {
   }
 
   redeploy(): Promise<void> {
-    return deployCounters(this.state);
+    return this.bank.redeploy();
   }
 
   /** What the nodes said since they were started: a panic is not to be overlooked. */
@@ -264,6 +268,7 @@ export class RestateSandbox {
     if (TestRunner.getCurrentTest()?.result?.state === 'fail')
       console.error((await this.said(/\S/)).join('\n'));
     await this.stopLoad();
+    await this.bank.close();
     await this.cluster.close();
     await this.cli.down();
   }

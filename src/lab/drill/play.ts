@@ -1,6 +1,7 @@
 import type { JournalRecord } from '../../cli/runs/journal.ts';
 import type { Playbook } from '../../guide/format.ts';
 import { playbookEventSchema } from '../../guide/progress.ts';
+import type { AnyPlan } from '../../verbs/planFile.ts';
 import { detect, findOperator, recover } from './recovery.ts';
 import type { DrillResult } from './result.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';
@@ -22,7 +23,13 @@ export interface Clients {
   /** When one of them was first acknowledged from that moment on. */
   answeredSince(at: number): Promise<number>;
   /** Ends their work, and looks what is left of it. `isBack`: then the control plane has to work, too. */
-  end(operator: Operator, isBack: boolean): Promise<Truth>;
+  end(operator: Operator, isBack: boolean, recovery: Recovery): Promise<Truth>;
+}
+
+export interface Recovery {
+  readonly applied: readonly AnyPlan[];
+  /** After the disaster, and before the playbook began. */
+  readonly detectedAt: number;
 }
 
 /** What the playbook did, for the report. */
@@ -70,7 +77,7 @@ export async function play<S extends DrillStage>(
   const isBack = ended === 'done';
   const appendedAt = isBack ? await clients.answeredSince(times.recoveredAt ?? detectedAt) : undefined;
   tell({ ...timesOf({ ...times, appendedAt }), ended, runId });
-  const truth = await clients.end(operator, isBack);
+  const truth = await clients.end(operator, isBack, { applied, detectedAt });
   const { findings } = await operator.hands.look();
   const outage = { from: disasterAt, to: appendedAt ?? clock.now() };
   tell({ unknownEntries: truth.unknown, outageMs: isBack ? longestSilence(truth.ackedAt, outage) : null });
@@ -79,12 +86,11 @@ export async function play<S extends DrillStage>(
   const verdicts = [...applied.map(verdictOf), ...(isContradiction ? ['contradiction' as const] : [])];
   const verdict = worst(verdicts) ?? 'proven';
   const stated = truth.logs.flatMap((log) => applied.flatMap((plan) => statedLoss(plan, log)));
-  const point = applied.find((plan) => plan.kind === 'restore-registers')?.point;
-  const since = point && { sincePoint: { from: point.at, to: detectedAt } };
   tell({
-    ...{ verdict, expected: expect.verdict },
+    verdict,
+    expected: expect.verdict,
     statedLoss: stated.map(({ from, to }) => ({ from, ...(to !== undefined && { to }) })),
-    ...truth.judge({ expect, verdict, ended, stated, disasterAt, ...since }),
+    ...truth.judge({ expect, verdict, ended, stated, disasterAt }),
   });
   await act('afterwards', scenario.afterwards);
   return { playbook: operator.playbook, records };

@@ -4,61 +4,77 @@ import { logId } from '../../core/ids.ts';
 import type { RestateCluster } from '../../engines/restate/Cluster.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { openSandbox, paths } from '../sandbox/layout.ts';
-import {
-  awaitApplied,
-  CallLoad,
-  type CounterVerdict,
-  checkCounters,
-  ingressOf,
-  readChains,
-  settle,
-} from '../sandbox/restate/counters.ts';
+import { checkBank, describeCheck } from '../sandbox/restate/bank/check.ts';
+import { Bank } from '../sandbox/restate/bank/client.ts';
+import { finishJobs, startJobs, upgradeWithJobsInFlight } from '../sandbox/restate/bank/jobs.ts';
+import { CallLoad } from '../sandbox/restate/load.ts';
 import { loseMetadata, volumesOf } from '../sandbox/restate/lostDisks.ts';
 import { restateSandbox } from '../sandbox/restate/members.ts';
-import { deployCounters, upRestateSandbox } from '../sandbox/restate/up.ts';
+import { awaitApplied, readChains, settle } from '../sandbox/restate/settle.ts';
+import { upRestateSandbox } from '../sandbox/restate/up.ts';
 import { killMembers, startMembers } from '../sandbox/verbs.ts';
 import type { Clients, Setting } from './play.ts';
 import { operate } from './recovery.ts';
+import { type Checkpoint, findAllowance, judgeRecovery } from './restateTruth.ts';
 import type { DrillStage, Operator, RestateScenario, RestateScene } from './scenario.ts';
-import { type Told, type Words, wrongWords } from './truth.ts';
 
-const FIRST_CALLS = 120;
+const FIRST_PAYMENTS = 60;
 
-/** A Restate cluster, and clients that call counters: each acknowledged addition has to be in them. */
+/** A Restate cluster that runs the bank, and clients that make payments throughout the drill. */
 export async function setRestate(
   stage: DrillStage,
   scenario: RestateScenario,
 ): Promise<Setting<RestateScene>> {
   const scene = await startRestate(stage, scenario.cluster);
-  const { cluster, app } = scene;
+  const { cluster, app, bank, step } = scene;
   const callers = new Callers(scene);
+  const checkpoints: Checkpoint[] = [];
   return {
     scene,
-    grow: (operator) =>
-      scene.step('calls with reconfigurations', async () => {
+    grow: async (operator) => {
+      await step('open the bank', async () => {
         await settle(cluster, app.clock, app.signal);
+        await bank.openAccounts();
+        await upgradeWithJobsInFlight(bank);
+        const detail = `two accounts in each of ${PARTITIONS} partitions; two deployments, with jobs pinned to the older one`;
+        return { value: undefined, detail };
+      });
+      await step('payments with reconfigurations', async () => {
         callers.start();
-        await callers.more(FIRST_CALLS + scene.below(FIRST_CALLS));
+        await callers.more(FIRST_PAYMENTS + scene.below(FIRST_PAYMENTS));
         // Older than the last segments.
         if (scenario.cluster.backup === 'stale') await operator.hands.run(['backup']);
         const version = await reconfigureAll(scene, operator);
-        await callers.more(FIRST_CALLS);
+        await callers.more(FIRST_PAYMENTS);
         await settle(cluster, app.clock, app.signal);
-        const detail = `${callers.load.acknowledged} calls; the chains are at version ${version}`;
+        checkpoints.push(await takeCheckpoint(scene));
+        await startJobs(bank);
+        const detail = `${callers.load.acknowledged} payments; the chains are at version ${version}`;
         return { value: undefined, detail };
-      }),
+      });
+    },
     begin: async () => {
       if (scenario.callers === 'pause') {
         await callers.stop();
+        if (scenario.jobs === 'finished') await finishJobs(bank);
+        checkpoints.push(await takeCheckpoint(scene));
         await awaitApplied(cluster, app.clock, app.signal);
       }
-      return clientsOf(scene, callers);
+      return clientsOf(scene, callers, checkpoints);
     },
   };
 }
 
-function clientsOf(scene: StartedScene, callers: Callers): Clients {
-  const { step, cluster } = scene;
+async function takeCheckpoint(scene: RestateScene): Promise<Checkpoint> {
+  const { app, bank, cluster, logs } = scene;
+  const at = app.clock.now();
+  await bank.drain();
+  const tails = await Promise.all(logs.map((log) => again(scene, () => cluster.findTail(Number(log)))));
+  return { at, tails: tails.map(({ lsn }) => lsn) };
+}
+
+function clientsOf(scene: RestateScene, callers: Callers, checkpoints: readonly Checkpoint[]): Clients {
+  const { step, bank, logs } = scene;
   const { load } = callers;
   return {
     goOn: async () => callers.start(),
@@ -67,24 +83,24 @@ function clientsOf(scene: StartedScene, callers: Callers): Clients {
         const value = await callers.firstSince(at);
         return { value, detail: 'the callers that called all along were acknowledged' };
       }),
-    end: async (operator, isBack) => {
+    end: async (operator, isBack, { applied, detectedAt }) => {
       if (isBack)
         await step('reconfigure and call', async () => {
           const version = await reconfigureAll(scene, operator);
           await callers.more(20);
           return { value: undefined, detail: `the chains are at version ${version}` };
         });
-      const counters = await step('hold every counter against its callers', async () => {
+      const checked = await step('check the bank', async () => {
         await callers.stop();
-        const value = await checkCounters(scene.ingress, load.counters);
-        const told = `${load.acknowledged} acknowledged, ${load.unknown} unknown`;
-        return { value, detail: `${told}; ${lostOf(value)} are gone` };
+        const allowance = findAllowance(applied, { partitions: logs.length, checkpoints, until: detectedAt });
+        const value = await checkBank(bank, allowance);
+        return { value, detail: describeCheck(value) };
       });
-      const { logs } = await readChains(cluster);
       return {
-        logs: [...logs.keys()].map((id) => logId(String(id))),
-        ...{ ackedAt: load.acknowledgedAt, unknown: load.unknown },
-        judge: (words) => judgeCounters(words, counters, load.acknowledgedAt),
+        logs: logs.map(logId),
+        ackedAt: load.acknowledgedAt,
+        unknown: load.unknown,
+        judge: (words) => judgeRecovery(words, checked, load.acknowledged),
       };
     },
   };
@@ -112,41 +128,9 @@ export async function again<T>({ app }: DrillStage, act: () => Promise<T>): Prom
   }
 }
 
-function lostOf(counters: readonly CounterVerdict[]): number {
-  return counters.reduce((all, { acknowledged, value }) => all + Math.max(0, acknowledged - value), 0);
-}
-
-/** The recovery's words held against the counters. Pure. A counter tells how many calls are gone, and not which. */
-export function judgeCounters(
-  words: Words,
-  counters: readonly CounterVerdict[],
-  ackedAt: readonly number[],
-): Told {
-  const { expect, verdict, stated, sincePoint: { from, to } = { from: -Infinity, to: Infinity } } = words;
-  const sum = (of: (one: CounterVerdict) => number) => counters.reduce((all, one) => all + of(one), 0);
-  const lost = lostOf(counters);
-  const later = ackedAt.filter((at) => at >= from && at < to).length;
-  const twice = sum(({ acknowledged, unknown, value }) => Math.max(0, value - acknowledged - unknown));
-  // What log-servers were told before they died differs from run to run: it may suffice for a proof, and then it is right.
-  const isProven = expect.verdict === 'unproven' && verdict === 'proven' && lost === 0;
-  const problems = [
-    ...wrongWords(isProven ? { ...words, verdict: 'unproven' } : words, { lost, what: 'calls' }),
-    ...(lost > 0 && stated.length === 0
-      ? [`${lost} acknowledged calls are gone, and no plan had spoken of a loss.`]
-      : []),
-    ...(lost > later ? [`${lost} acknowledged calls are gone; ${later} came after the restore point.`] : []),
-    ...(twice > 0
-      ? [`Counters stand ${twice} higher than they were ever asked to: calls were applied twice.`]
-      : []),
-  ];
-  return {
-    ...{ problems, ok: problems.length === 0 },
-    ...{ rpoEntries: lost, lostEntries: lost, rpoSeconds: lost === 0 ? 0 : null },
-    ackedEntries: sum(({ acknowledged }) => acknowledged),
-  };
-}
-
 const NODES = 3;
+/** Not a power of two, because those hide rounding errors in the partitions' key ranges. */
+const PARTITIONS = 3;
 
 const LOOK_AGAIN_MS = 100;
 const PATIENCE_MS = 60_000;
@@ -166,16 +150,11 @@ async function allAnswer(cluster: RestateCluster, { clock, signal }: App): Promi
   }
 }
 
-/** A scene, and where its counters are called. */
-interface StartedScene extends RestateScene {
-  readonly ingress: readonly string[];
-}
-
-/** Starts three Restate nodes with counters on them. */
+/** Starts three Restate nodes and the application's service. */
 async function startRestate(
   stage: DrillStage,
   { backup }: RestateScenario['cluster'],
-): Promise<StartedScene> {
+): Promise<RestateScene> {
   const { app, request, step } = stage;
   const metaStore = request.metaStore === 'etcd' ? 'etcd' : 'builtin';
   const repository =
@@ -185,19 +164,26 @@ async function startRestate(
     await upRestateSandbox(
       { ...app, reporter: silentReporter },
       {
-        ...{ dir: request.dir, nodes: NODES, metaStore, metadataNodes: 0 },
+        dir: request.dir,
+        nodes: NODES,
+        partitions: PARTITIONS,
+        metaStore,
+        metadataNodes: 0,
         ...(repository !== undefined && { repository }),
       },
     );
-    return { value: undefined, detail: `${NODES} Restate nodes with ${where}, counters on them` };
+    return { value: undefined, detail: `${NODES} Restate nodes with ${where}` };
   });
   const sandbox = await openSandbox(request.dir);
   const access = restateSandbox(sandbox, app.clock);
   const { cluster } = await app.connectRestateTo(paths.config(request.dir));
+  const bank = new Bank({ state: () => sandbox.state, clock: app.clock, signal: app.signal });
+  app.defer(() => bank.close());
   return {
     ...stage,
     cluster,
-    ingress: ingressOf(sandbox),
+    bank,
+    logs: sandbox.state.logs,
     nodes: sandbox.state.logServers.map(({ id }) => id),
     kill: (...ids) => killMembers(sandbox, ids, app.clock).then(() => undefined),
     start: (...ids) => startMembers(access, ids).then(() => undefined),
@@ -206,7 +192,6 @@ async function startRestate(
       if (metaStore === 'builtin' && !options.stayDown) await allAnswer(cluster, app);
       return lost;
     },
-    deploy: () => deployCounters(sandbox.state),
     volumes: volumesOf(sandbox, app.clock),
   };
 }
@@ -215,16 +200,16 @@ const CALL_AGAIN_MS = 20;
 /** How long callers wait for a cluster that is said to be whole. */
 const CALLS_MS = 120_000;
 
-/** Callers that add to counters all through a drill, and know nothing of it. What they were told is the truth. */
+/** Clients that make payments throughout a drill and know nothing about it. */
 class Callers {
   readonly load: CallLoad;
-  readonly #scene: StartedScene;
+  readonly #scene: RestateScene;
   #running: { readonly ending: AbortController; readonly ended: Promise<void> } | undefined;
 
-  constructor(scene: StartedScene) {
-    const { ingress, app } = scene;
+  constructor(scene: RestateScene) {
+    const { bank, app } = scene;
     this.#scene = scene;
-    this.load = new CallLoad({ ingress, isPaced: true, clock: app.clock });
+    this.load = new CallLoad({ call: () => bank.pay(), isPaced: true, clock: app.clock });
     // Also when the drill is interrupted: calls under way would go on while their cluster is taken down.
     app.signal.addEventListener('abort', () => this.#running?.ending.abort(), { once: true });
   }
@@ -242,12 +227,12 @@ class Callers {
     this.#running = undefined;
   }
 
-  async more(additions: number): Promise<void> {
-    const wanted = this.load.hurry(additions);
-    await this.#until(`${additions} more calls`, () => this.load.acknowledged >= wanted || undefined);
+  async more(calls: number): Promise<void> {
+    const wanted = this.load.hurry(calls);
+    await this.#until(`${calls} more calls`, () => this.load.acknowledged >= wanted || undefined);
   }
 
-  /** When the first addition after that moment was acknowledged. */
+  /** When the first payment after that moment was acknowledged. */
   firstSince(at: number): Promise<number> {
     return this.#until('a call', () => this.load.acknowledgedAt.find((time) => time >= at));
   }

@@ -5,6 +5,7 @@ import type { RestateCluster } from '../../engines/restate/Cluster.ts';
 import type { CliHands } from '../../guide/commandRunner.ts';
 import type { Playbook } from '../../guide/format.ts';
 import type { SandboxAccess } from '../sandbox/members.ts';
+import type { Bank } from '../sandbox/restate/bank/client.ts';
 import type { Volumes } from '../sandbox/restate/lostDisks.ts';
 import type { Expected } from './truth.ts';
 
@@ -89,16 +90,17 @@ export interface Scenario extends ScenarioOn<Scene> {
   readonly isReplaced?: true;
 }
 
-/** A stage with three Restate nodes on it, and counters whose callers are the truth. */
+/** A stage with three Restate nodes and the bank on it. */
 export interface RestateScene extends DrillStage {
   readonly cluster: RestateCluster;
+  readonly bank: Bank;
   readonly nodes: readonly string[];
+  /** One for each partition. */
+  readonly logs: readonly string[];
   kill(...ids: string[]): Promise<void>;
   start(...ids: string[]): Promise<void>;
   /** Empties the store; the first `keep` members go on. Answers whose data is gone. */
   loseMetadata(options: { readonly stayDown: boolean; readonly keep: number }): Promise<readonly string[]>;
-  /** Tells Restate where the counters are. */
-  deploy(): Promise<void>;
   readonly volumes: Volumes;
 }
 
@@ -111,6 +113,8 @@ export interface RestateScenario extends ScenarioOn<RestateScene> {
   };
   /** `pause`: at the moment of the disaster every record is applied wherever it can be, and calls begin again after it. */
   readonly callers: 'call on' | 'pause';
+  /** Jobs are in flight at the disaster, unless they are finished while the callers pause. */
+  readonly jobs?: 'finished';
 }
 
 export type AnyScenario = Scenario | RestateScenario;

@@ -129,8 +129,6 @@ export interface Words {
   /** Where its plans said that acknowledged entries are, or may be, lost. */
   readonly stated: readonly Interval[];
   readonly disasterAt: number;
-  /** From the restore point that the cluster went back to, until nothing of it was left. */
-  readonly sincePoint?: { readonly from: number; readonly to: number };
 }
 
 /** What clients were told, and what was then found of it. */

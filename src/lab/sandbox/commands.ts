@@ -243,7 +243,11 @@ function requestOf(options: Options): UpRequest {
 /** `sandbox load`: appends, and remembers what was acknowledged. Ends in order when it is interrupted. */
 export const sandboxLoadCommand: Command = async (app, _, options) => {
   const opened = await openSandbox(options.required('dir'));
-  if (opened.state.restate !== undefined) return await callCounters(app, opened, options);
+  if (opened.state.restate !== undefined) {
+    const { loadRestate } = await import('./restate/loadCommand.ts');
+    return await loadRestate(app, opened, options);
+  }
+  if (options.flag('bank')) throw usageError('--bank applies only to Restate sandboxes.');
   const { sandbox, connection } = await accessSandbox(app, options.required('dir'));
   const name = logIdOf(options.text('log') ?? '1');
   if (!sandbox.state.logs.includes(name)) {
@@ -267,34 +271,6 @@ export const sandboxLoadCommand: Command = async (app, _, options) => {
   app.out.result({ dir: sandbox.dir, ...summary }, () => summaryText(summary));
   return exitCodeOf(summary);
 };
-
-/** A Restate sandbox has no log to append to: its counters are called. */
-async function callCounters(app: App, sandbox: Sandbox, options: Options): Promise<ExitCode> {
-  const { checkSandboxCounters, runCallLoad } = await import('./restate/counters.ts');
-  if (options.flag('check')) {
-    const counters = await checkSandboxCounters(sandbox);
-    const wrong = counters.filter(({ verdict }) => verdict === 'lost' || verdict === 'surplus');
-    app.out.result({ dir: sandbox.dir, ok: wrong.length === 0, counters }, () => {
-      const rows = counters.map((one) => [one.key, one.verdict, String(one.acknowledged), String(one.value)]);
-      return app.out.table(['counter', 'verdict', 'acknowledged', 'stands at'], rows);
-    });
-    return wrong.length === 0 ? EXIT.done : EXIT.refused;
-  }
-  for (const name of ['log', 'size', 'reconfigureEvery'])
-    if (options.text(name) !== undefined)
-      throw usageError(
-        `A Restate sandbox is loaded with calls to its counters: ${flagOf(name)} means nothing there.`,
-      );
-  const additions = options.flag('forever') ? undefined : (options.count('entries', 1) ?? 1_000);
-  const summary = await runCallLoad(app, sandbox, additions);
-  app.out.result({ dir: sandbox.dir, ...summary }, () =>
-    [
-      `${summary.acknowledged} additions acknowledged, ${summary.unknown} unknown, in ${(summary.elapsedMs / 1000).toFixed(1)} s.`,
-      `Next: \`vlog-dr sandbox load --check --dir ${shellText([sandbox.dir])}\``,
-    ].join('\n'),
-  );
-  return summary.unknown === 0 ? EXIT.done : EXIT.attention;
-}
 
 function summaryText(summary: LoadSummary): string {
   const { acknowledged, entries, failed, unknown, reconfigurations, first, last } = summary;

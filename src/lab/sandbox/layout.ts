@@ -27,6 +27,7 @@ export const paths = {
   state: (dir: string) => join(dir, 'sandbox.json'),
   config: (dir: string) => join(dir, 'vlog-dr.yaml'),
   counters: (dir: string) => join(dir, 'counters.json'),
+  ledger: (dir: string) => join(dir, 'bank.json'),
   acked: (dir: string) => join(dir, 'acked.jsonl'),
   chainCache: (dir: string) => join(dir, 'chain-cache'),
   runState: (dir: string) => join(dir, 'state'),

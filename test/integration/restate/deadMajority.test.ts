@@ -1,14 +1,12 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { inspect } from 'node:util';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { type CounterVerdict, readCounter } from '../../../src/lab/sandbox/restate/counters.ts';
 import { needs } from '../../support/programs.ts';
 import { keepSnapshotsInS3 } from '../../support/restate/partitionSnapshots.ts';
 import { shareSandbox } from '../../support/restate/sharedSandbox.ts';
 import type { RestateSandbox } from '../../support/restate.ts';
 
-const LOGS = ['0', '1', '2', '3'];
-const CALLERS = 4;
+const LOGS = ['0', '1', '2', '3', '4'];
 
 const hasSnapshots = needs('s3');
 beforeAll(async () => {
@@ -45,26 +43,29 @@ test('with the store down nothing is sealed, and calls go on', async () => {
   expect(load.unknown, load.whyUnknown).toBe(0);
   await sandbox.cli.must(0, 'sandbox', 'start', 'm1', 'm2', 'm3');
   await sandbox.cli.json(0, 'rebuild-metastore', '--from-loglets', '--apply', '--yes');
+  await sandbox.check();
 });
 
 test('two of three nodes gone with their disks: one plan for all logs, and every partition takes calls again', async () => {
   // The survivor misses records, and not in the first segment: a new node stops there, where Restate's own trim never gets.
-  for (const log of LOGS) await sandbox.reconfigure(Number(log));
+  await sandbox.reconfigureAll();
   await sandbox.cli.must(0, 'sandbox', 'kill', 'n1');
   const load = sandbox.startLoad();
-  await sandbox.until(load, 100);
+  await sandbox.until(load, 50);
   await sandbox.cli.must(0, 'sandbox', 'start', 'n1');
   await sandbox.answers(3);
   await sandbox.settled();
-  await sandbox.until(load, 100);
+  await sandbox.until(load, 50);
+  await sandbox.startJobs();
   await sandbox.applied();
+  const quietSince = Date.now();
   const dead = ['n2', 'n3'];
-  const partitionOf = await sandbox.partitionsOfCounters();
   const left = (await sandbox.idsByName()).get('n1');
   const replicas = (await sandbox.cluster.replicas()) ?? [];
   const kept = new Set(replicas.flatMap(({ node, partitionId }) => (node.id === left ? [partitionId] : [])));
   const tails = await Promise.all(LOGS.map((log) => sandbox.cluster.findTail(Number(log))));
   await sandbox.cli.must(0, 'sandbox', 'kill', ...dead);
+  const until = Date.now();
   for (const name of dead) await rm(sandbox.cli.file('data', name), { recursive: true });
   const without = ['rebuild-metastore', '--without-silent'];
   const asked = await sandbox.cli.json<Plan>(3, ...without);
@@ -75,21 +76,18 @@ test('two of three nodes gone with their disks: one plan for all logs, and every
   const given = asked.needs.flatMap((flag) => flag.split(' '));
   const done = await sandbox.cli.json<Plan>(3, ...without, ...given, '--apply', '--yes');
   expect(done.results?.map(({ writable, detail }) => detail ?? writable)).toEqual(LOGS.map(() => true));
-  await sandbox.until(sandbox.startLoad(), 40);
-  const counters = await sandbox.counters();
-  for (const { key, value, acknowledged, verdict } of counters) {
-    const partition = partitionOf.get(key) ?? -1;
+  // A partition that only the lost nodes kept is read from its log again, up to the position that the plan states.
+  const losses = sandbox.logIds.flatMap((partition) => {
     const from = BigInt(done.logs[partition]?.loss.lost[0]?.from ?? 0);
-    // Where the state was on the lost nodes alone it is read from the log again: as far as the plan says, and no further.
     const isStated = !kept.has(partition) && from < (tails[partition]?.lsn ?? 0n);
-    if (!isStated) expect(value, key).toBeGreaterThanOrEqual(acknowledged - CALLERS);
-    expect(verdict, key).not.toBe('surplus');
-  }
-  if (hasSnapshots) await backToTwoCopies(dead, counters);
+    return [{ partition, since: isStated ? -Infinity : quietSince, until }];
+  });
+  await sandbox.check({ losses });
+  if (hasSnapshots) await backToTwoCopies(dead);
 });
 
 /** New nodes take the place of the lost ones, led by the playbook; then the one that was left may go, too. */
-async function backToTwoCopies(dead: readonly string[], counters: readonly CounterVerdict[]): Promise<void> {
+async function backToTwoCopies(dead: readonly string[]): Promise<void> {
   const tooFew = await sandbox.cli.must(3, 'repair');
   expect(tooFew.stdout).toContain('Start more nodes');
   for (const lost of dead) await sandbox.replace(lost);
@@ -123,7 +121,5 @@ async function backToTwoCopies(dead: readonly string[], counters: readonly Count
   const members = [...logs.values()].flat().flatMap((one) => (one.kind === 'replicated' ? one.nodeset : []));
   for (const name of dead) expect(members, name).not.toContain(ids.get(name));
   await sandbox.cli.must(0, 'sandbox', 'kill', 'n1');
-  const ingress = sandbox.ingress.slice(1);
-  const values = counters.map(({ key }) => readCounter(ingress, key));
-  expect(await Promise.all(values)).toEqual(counters.map(({ value }) => value));
+  await sandbox.check();
 }

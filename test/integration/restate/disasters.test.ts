@@ -69,7 +69,7 @@ interface Plan {
   readonly results?: readonly { readonly writable: boolean; readonly detail?: string }[];
 }
 
-test(`${DISASTERS} drawn disasters in a row on one cluster, with calls all along: after each every counter answers and is right`, async () => {
+test(`${DISASTERS} drawn disasters in a row on one cluster, with calls all along: the bank passes its check after each`, async () => {
   const draw = drawing(Number(SEED));
   const hasSnapshots = needs('s3');
   if (hasSnapshots) await keepSnapshotsInS3();
@@ -87,19 +87,18 @@ test(`${DISASTERS} drawn disasters in a row on one cluster, with calls all along
     if (backup === 'a new') await sandbox.cli.must(0, 'backup');
     await sandbox.until(sandbox.startLoad({ isPaced: false }), 50);
     const isBlind = forgets === true && backup === 'no';
-    // What is under way when all services are forgotten stays pinned to a deployment that nobody knows any more.
-    if (isBlind) await sandbox.stopLoad();
+    await sandbox.startJobs();
+    // An invocation that is under way when all services are forgotten would stay pinned to a lost deployment.
+    if (isBlind) {
+      await sandbox.finishJobs();
+      await sandbox.applied();
+    }
     const startedAt = Date.now();
     await strike(sandbox);
     const flags = backup === 'no' ? ['--no-backup', ...(forgets ? ['--replication', '{node: 2}'] : [])] : [];
     const consents = await recover(sandbox, flags);
     if (isBlind) await sandbox.redeploy();
-    await sandbox.stopLoad();
-    const after = sandbox.startLoad();
-    await sandbox.until(after, 40);
-    const counters = await sandbox.counters();
-    for (const one of counters)
-      expect(one.verdict, `${told}: ${JSON.stringify(one)}`).toMatch(/equal|within/);
+    await sandbox.check();
     console.info(
       `   right after ${Math.round((Date.now() - startedAt) / 1_000)} s; ${consents || 'no consent'}`,
     );

@@ -15,7 +15,7 @@ interface Drill {
   readonly statedLoss: readonly unknown[];
 }
 
-describe('led out of by its playbook, unattended, with every counter as its callers were told:', () => {
+describe('led out of by its playbook, unattended, and the bank passes its check:', () => {
   for (const { name, expect: truth = PROVEN, cluster } of SCENARIOS.filter(isRestate))
     it.skipIf(cluster.metaStores[0] === 'etcd' && !needs('etcd'))(name, async () => {
       const ran = await runCli(['drill', 'run', name, '--seed', '7', '--json']);

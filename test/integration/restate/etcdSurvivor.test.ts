@@ -29,11 +29,12 @@ async function expectThreeMembers(): Promise<void> {
 /** One of the members is down while chains change: what it has is older than what nodes cache. */
 test('a stale member is all that is left: no call fails, nothing is older than a live cache, and it grows to three again', async () => {
   const load = sandbox.startLoad();
-  await sandbox.until(load, 60);
+  await sandbox.until(load, 30);
   await sandbox.cli.must(0, 'sandbox', 'kill', 'm1');
   await sandbox.reconfigure(0);
   await sandbox.settled();
   const before = await sandbox.chains();
+  await sandbox.startJobs();
   await sandbox.cli.must(0, 'sandbox', 'wipe', 'm2', 'm3');
 
   const plan = await sandbox.cli.json<Plan>(0, ...FORCE);
@@ -45,8 +46,9 @@ test('a stale member is all that is left: no call fails, nothing is older than a
   expect(after.version).toBeGreaterThanOrEqual(before.version);
   expectContinued(after, before);
   await expectThreeMembers();
-  for (const logId of [0, 1]) await sandbox.reconfigure(logId);
-  await sandbox.until(load, 60);
+  await sandbox.reconfigureAll();
+  await sandbox.until(load, 30);
   await sandbox.stopLoad();
   expect(load.unknown, load.whyUnknown).toBe(0);
+  await sandbox.check();
 });

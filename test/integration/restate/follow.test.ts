@@ -25,7 +25,7 @@ test('every version of every register that stands for a poll interval is backed 
   const truth = new Truth();
   const looking = truth.watch(sandbox);
   for (let turn = 0; turn < RECONFIGURATIONS; turn += 1) {
-    await sandbox.reconfigure(turn % 2);
+    await sandbox.reconfigure(turn % sandbox.logIds.length);
     if (turn === 10) {
       await sandbox.cli.must(0, 'sandbox', 'kill', 'n3');
       await sandbox.cli.must(0, 'sandbox', 'start', 'n3');

@@ -16,16 +16,17 @@ interface Plan {
 }
 
 /**
- * Segments with additions between them, and one that stays empty. None is under way at a seal: of two seals at once, the
+ * Segments with payments between them, and one that stays empty. None is under way at a seal: of two seals at once, the
  * test's and Restate's own, the one that loses completes such a record behind the end, and nobody remembers that it lost.
  */
 async function fill(cluster: RestateSandbox): Promise<Chains> {
+  await cluster.finishJobs();
   for (let turn = 0; turn < 3; turn += 1) {
-    await cluster.until(cluster.startLoad(), 60);
+    await cluster.until(cluster.startLoad(), 30);
     await cluster.applied();
-    for (const logId of [0, 1]) await cluster.reconfigure(logId);
+    await cluster.reconfigureAll();
   }
-  await cluster.until(cluster.startLoad(), 60);
+  await cluster.until(cluster.startLoad(), 30);
   await cluster.applied();
   // Nothing is written between these two: an empty segment has the base of its successor.
   for (const logId of [0, 0]) await cluster.reconfigure(logId);
@@ -38,10 +39,10 @@ async function fill(cluster: RestateSandbox): Promise<Chains> {
 
 const REBUILD = ['rebuild-metastore', '--from-loglets', '--apply', '--yes'] as const;
 // Restarted log-servers were told no tail of a sealed loglet that they still know: ends are what may have been acknowledged.
-const ACCEPT = ['0', '1', 'cluster'].flatMap((what) => ['--accept-unproven', what]);
+const ACCEPT = ['0', '1', '2', 'cluster'].flatMap((what) => ['--accept-unproven', what]);
 
 describe('everything was restarted, no cache, no backup, and the metadata is gone', () => {
-  test('the chains are rebuilt from the log-servers alone, and counters are what they were', async () => {
+  test('the chains are rebuilt from the log-servers alone, and the bank passes its check', async () => {
     sandbox = await RestateSandbox.up('builtin');
     const truth = await fill(sandbox);
     await sandbox.cli.must(0, 'sandbox', 'lose-metastore');
@@ -53,8 +54,7 @@ describe('everything was restarted, no cache, no backup, and the metadata is gon
     expect(plan.applied).toBe(true);
     expectContinued(await sandbox.chains(), truth);
     await sandbox.redeploy();
-    for (const one of await sandbox.counters())
-      expect(one.verdict, JSON.stringify(one)).toMatch(/equal|within/);
+    await sandbox.check();
     expect(await sandbox.panics()).toEqual([]);
   });
 });

@@ -16,7 +16,7 @@ test('a frozen node is sent nothing that would change something, wherever it is 
     const { registers } = sandbox.cluster;
     await eventually(`a write beside ${frozen}`, () => isDone(registers.proveWritable()));
     await sandbox.reconfigure(0);
-    expect(await sandbox.cluster.partitions()).toHaveLength(2);
+    expect(await sandbox.cluster.partitions()).toHaveLength(3);
     await sandbox.cli.must(0, 'sandbox', 'resume', frozen);
     await sandbox.until(sandbox.startLoad(), 20);
     await sandbox.stopLoad();
@@ -33,5 +33,5 @@ test('one that never wakes is given up, and no new node comes: the logs go on wi
   await sandbox.cli.must(0, 'repair', '--replace', lost, '--apply', '--yes');
   for (const segments of (await sandbox.chains()).logs.values())
     expect(segments.at(-1)).toHaveProperty('nodeset.length', 2);
-  await sandbox.until(sandbox.startLoad(), 20);
+  await sandbox.check();
 });

@@ -19,7 +19,7 @@ interface Plan {
   }[];
 }
 
-/** Additions, and none under way: of two seals at once, the test's and Restate's own, the loser completes what is. */
+/** Payments, and none under way: of two seals at once, the test's and Restate's own, the loser completes what is. */
 async function add(more: number): Promise<void> {
   await sandbox.until(sandbox.startLoad(), more);
   await sandbox.applied();
@@ -27,14 +27,15 @@ async function add(more: number): Promise<void> {
 
 /** Chains with an empty segment, and with a loglet whose end one node never heard of: started again, it would be told. */
 async function fill(down: string): Promise<{ truth: Chains; leftOpen: Segment | undefined }> {
-  await add(60);
+  await sandbox.finishJobs();
+  await add(30);
   const leftOpen = (await sandbox.chains()).logs.get(0)?.at(-1);
   await sandbox.cli.must(0, 'sandbox', 'kill', down);
-  await add(40);
-  for (const logId of [0, 1]) await sandbox.reconfigure(logId);
-  await add(40);
-  for (const logId of [0, 0, 1]) await sandbox.reconfigure(logId);
-  await add(40);
+  await add(20);
+  await sandbox.reconfigureAll();
+  await add(20);
+  for (const logId of [0, ...sandbox.logIds]) await sandbox.reconfigure(logId);
+  await add(20);
   return { truth: await sandbox.chains(), leftOpen };
 }
 
@@ -59,7 +60,7 @@ test('one log-server gone for good, an empty segment, a loglet left open on one 
   expect(unknown.code).toBe(4);
   expect(unknown.stderr).toContain(`The node id of ${lost}`);
 
-  const accepted = ['0', '1', 'cluster'].flatMap((what) => ['--accept-unproven', what]);
+  const accepted = [...sandbox.state.logs, 'cluster'].flatMap((what) => ['--accept-unproven', what]);
   const known = [...rebuild, '--node', `${lost}=${ids.get(lost)}`, ...accepted];
   const plan = await sandbox.cli.json<Plan>(3, ...known);
   // A log-server notes every ten seconds what tail it was told: whether that suffices for a proof is the machine's doing.
@@ -67,7 +68,6 @@ test('one log-server gone for good, an empty segment, a loglet left open on one 
   expect(plan.logs.flatMap(({ dropped }) => dropped.map(({ because }) => because))).toContain('empty');
   expectContinued(await sandbox.chains(), truth);
   await sandbox.redeploy();
-  await add(40);
-  for (const one of await sandbox.counters()) expect(one.verdict).toMatch(/equal|within/);
+  await sandbox.check();
   expect(await sandbox.panics()).toEqual([]);
 });

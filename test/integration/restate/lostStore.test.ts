@@ -10,15 +10,16 @@ afterEach(async () => {
 });
 
 describe('all metadata is gone and the nodes live: rebuilt from what they remember', () => {
-  test('in etcd: no call fails before, meanwhile and after; both logs reconfigure; no node panics, also when a leader dies', async () => {
+  test('in etcd: no call fails before, meanwhile and after; all logs reconfigure; no node panics, also when a leader dies', async () => {
     sandbox = await RestateSandbox.up('etcd');
     await rebuiltUnderLoad(sandbox);
   });
 
-  test('in the nodes: no call fails until the rebuild stops them, and none after; both logs reconfigure', async () => {
+  test('in the nodes: no call fails until the rebuild stops them, and none after; all logs reconfigure', async () => {
     sandbox = await RestateSandbox.up('builtin');
     const load = sandbox.startLoad();
-    await sandbox.until(load, 100);
+    await sandbox.until(load, 40);
+    await sandbox.startJobs();
     // Two of three are gone for good: the third remembers, and serves its part of the logs alone.
     await sandbox.stopLoad();
     expect(load.unknown, load.whyUnknown).toBe(0);
@@ -34,10 +35,9 @@ describe('all metadata is gone and the nodes live: rebuilt from what they rememb
     console.info(
       `built-in store: ${(after.acknowledgedAt[0] ?? 0) - startedAt} ms from --apply to the first acknowledged call`,
     );
-    for (const logId of [0, 1]) await sandbox.reconfigure(logId);
-    await sandbox.until(after, 100);
-    await sandbox.stopLoad();
-    for (const one of await sandbox.counters()) expect(one.verdict).toMatch(/equal|within/);
+    await sandbox.reconfigureAll();
+    await sandbox.until(after, 20);
+    await sandbox.check();
     expect(await sandbox.panics()).toEqual([]);
   });
 });

@@ -28,14 +28,13 @@ describeWith('s3', 'metadata in an object store', () => {
     await rebuiltUnderLoad(sandbox, () => empty(s3, bucket));
 
     await cli.must(0, 'backup');
+    await sandbox.startJobs();
     await cli.must(0, 'sandbox', 'kill', ...names);
     await empty(s3, bucket);
     await cli.must(0, 'sandbox', 'start', ...names);
     // Services may have been registered after the backup.
     await cli.must(3, 'rebuild-metastore', '--apply', '--yes');
-    const load = sandbox.startLoad();
-    await sandbox.until(load, 50);
-    for (const one of await sandbox.counters()) expect(one.verdict).toMatch(/equal|within/);
+    await sandbox.check();
   });
 });
 

@@ -41,7 +41,10 @@ async function waiting(): Promise<number> {
 
 /** Also where the test before has done so. */
 async function loseStore(): Promise<void> {
-  if ((await waiting()) < 3) await sandbox.cli.must(0, 'sandbox', 'lose-metastore');
+  if ((await waiting()) < 3) {
+    await sandbox.startJobs();
+    await sandbox.cli.must(0, 'sandbox', 'lose-metastore');
+  }
   while ((await waiting()) < 3) await realClock.sleep(200);
 }
 
@@ -74,7 +77,7 @@ test('a sealed log that cannot go on: the guide proposes its playbook, and it do
   const ran = await sandbox.cli.run(['playbook', 'run', 'restate-log-stuck', ...flags]);
   expect([0, 3], ran.stdout + ran.stderr).toContain(ran.code);
   expect(validated<PlaybookRunResult>('playbook-run', ran.stdout).outcome).toBe('done');
-  await add(20);
+  await sandbox.check();
 });
 
 test('nodes that ask to be provisioned are not: the tempting way ends with what it would have lost', async () => {
@@ -98,7 +101,10 @@ test('killed with -9 again and again, and resumed, it ends as if it had not been
   await loseStore();
   const id = 'restate-awaiting-provisioning';
   // Whether the ends are proven depends on what the log-servers had been told when they died.
-  const accepted = ['0', '1'].map((log) => [`rebuild.accept-unproven.${log}`, `accept-unproven ${log}`]);
+  const accepted = sandbox.state.logs.map((log) => [
+    `rebuild.accept-unproven.${log}`,
+    `accept-unproven ${log}`,
+  ]);
   const answers = { provision: 'recover', rebuild: 'wait', ...Object.fromEntries(accepted) };
   const flags = await unattended(id, answers);
   let killed = await sandbox.cli.run(['playbook', 'run', id, ...flags], { killAtRecord: 2 });
@@ -118,8 +124,7 @@ test('killed with -9 again and again, and resumed, it ends as if it had not been
   const { outcome, steps } = validated<PlaybookRunResult>('playbook-run', killed.stdout);
   expect(outcome).toBe('done');
   expect(steps.map((step) => step.outcome)).not.toContain('not reached');
-  await add(20);
-  for (const one of await sandbox.counters()) expect(one.verdict).toMatch(/equal|within/);
+  await sandbox.check();
   expect(await sandbox.panics()).toEqual([]);
   const report = await sandbox.cli.must(0, 'playbook', 'report', runId);
   expect(report.stdout).toContain('`restatectl provision`');

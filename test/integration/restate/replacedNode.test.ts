@@ -23,5 +23,5 @@ test('a new node takes the place of a lost one in every log, also where Restate 
     const last = segments.at(-1);
     expect(last?.kind === 'replicated' && new Set(last.nodeset)).toEqual(left);
   }
-  await sandbox.until(sandbox.startLoad(), 20);
+  await sandbox.check();
 });

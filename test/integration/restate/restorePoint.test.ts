@@ -6,55 +6,52 @@ import { RestateClient } from '../../../src/engines/restate/client.ts';
 import { volumesOf } from '../../../src/lab/sandbox/restate/lostDisks.ts';
 import { describeWith } from '../../support/programs.ts';
 import { realClock } from '../../support/realClock.ts';
-import { Bank } from '../../support/restate/bank.ts';
 import { eventually, RestateSandbox } from '../../support/restate.ts';
 import { startS3 } from '../../support/s3/s3.ts';
 import { SeededRandom } from '../../support/seededRandom.ts';
 
-/** `ROUNDS=20 SEED=7 npm run restate:points`: so many disasters in a row on each cluster. A seed draws the same payments, not the same timing. */
+/** `ROUNDS=20 SEED=7 npm run restate:points`: so many disasters in a row on each cluster. A seed draws the same disasters, not the same timing. */
 const ROUNDS = Number(process.env.ROUNDS ?? 1);
 const SEED = Number(process.env.SEED ?? 1);
 const TIMEOUT_MS = ROUNDS * 600_000;
 
 let sandbox: RestateSandbox | undefined;
-let bank: Bank | undefined;
 afterEach(async () => {
-  await bank?.stop();
-  bank?.close();
   await sandbox?.down();
-  [bank, sandbox] = [undefined, undefined];
+  sandbox = undefined;
   vi.unstubAllEnvs();
 });
 
 test(
   'every node is gone: copies of their volumes, taken one after the other, come back to one moment',
   async () => {
-    sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO', '--logs', '8');
+    sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO', '--logs', '5');
     await loseAllAndRestore(sandbox);
   },
   TIMEOUT_MS,
 );
 
 test('two of three copies are older than the point: partitions read on to what only the third holds', async () => {
-  sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO', '--logs', '8');
+  sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO', '--logs', '5');
   const { cli, state } = sandbox;
   const volumes = volumesOf({ dir: cli.dir, state }, realClock);
-  bank = await Bank.open(sandbox, new SeededRandom(SEED));
-  bank.start();
-  await bank.more(40);
+  const load = sandbox.startLoad({ isPaced: false });
+  await sandbox.until(load, 40);
   await volumes.copy('n1');
   // From here on no record is acknowledged without n3.
   await cli.must(0, 'sandbox', 'kill', 'n1');
   await volumes.copy('n2');
-  await bank.more(40);
+  await sandbox.until(load, 40);
+  await sandbox.startJobs();
   const point = JSON.parse((await cli.must(0, 'restore-point', 'create', '--json')).stdout) as Point;
   await volumes.copy('n3');
   await volumes.replace(sandbox.names);
-  await bank.stop();
+  await sandbox.stopLoad();
+  const until = realClock.now();
   await cli.must(0, 'restore', '--to', point.id, '--apply', '--yes');
+  await sandbox.check({ restorePoint: { at: point.at, until } });
   // Followers too: one that stands still shows only when it has to lead.
   await sandbox.applied();
-  await bank.mustStandAt(point);
 });
 
 test('a restore point was broken off, and who watched over it died too: the next command says so', async () => {
@@ -75,7 +72,7 @@ describeWith('s3', 'with snapshots of partitions, and logs that were trimmed up 
       vi.stubEnv('AWS_ACCESS_KEY_ID', s3.accessKeyId);
       vi.stubEnv('AWS_SECRET_ACCESS_KEY', s3.secretAccessKey);
       const url = `s3://${await s3.newBucket()}/partitions`;
-      const begun = await RestateSandbox.up('builtin', '--repo', 'file:///REPO', '--logs', '8');
+      const begun = await RestateSandbox.up('builtin', '--repo', 'file:///REPO');
       sandbox = begun;
       await keepSnapshots(begun, { url, ...s3 });
       await loseAllAndRestore(begun, {
@@ -105,33 +102,34 @@ async function loseAllAndRestore(
   { before, meanwhile }: Partial<Record<'before' | 'meanwhile', () => Promise<unknown>>> = {},
 ): Promise<void> {
   const random = new SeededRandom(SEED);
-  bank = await Bank.open(sandbox, random);
   const volumes = volumesOf({ dir: sandbox.cli.dir, state: sandbox.state }, realClock);
   const nodes = sandbox.state.logServers.map(({ id }) => id);
   for (let round = 1; round <= ROUNDS; round += 1) {
-    bank.start();
-    await bank.more(random.below(100));
+    const load = sandbox.startLoad({ isPaced: false });
+    await sandbox.until(load, random.below(100));
     await before?.();
+    await sandbox.startJobs();
     const points = new PointMaker(sandbox);
     await eventually('a point', () => points.made.length > 0);
     const copiedFrom = Date.now();
     for (const id of nodes) {
-      await bank.more(random.below(80));
+      await sandbox.until(load, random.below(80));
       await meanwhile?.();
       await volumes.copy(id);
     }
-    await bank.more(random.below(100));
+    await sandbox.until(load, random.below(100));
     await points.stop();
     const lost = nodes[random.below(nodes.length)];
     for (const copies of [nodes.filter((id) => id !== lost), nodes]) {
       await volumes.replace(copies);
-      await bank.stop();
+      await sandbox.stopLoad();
+      const until = realClock.now();
       // A point is a backup of the registers, too.
       expect((await sandbox.cli.run(['assess'])).stdout).not.toContain('BACKUP_MISSING');
       expect((await sandbox.cli.run(['guide'])).stdout).toContain('playbook run restate-cluster-lost');
       const point = await restoreNewest(sandbox, points.made, copiedFrom);
+      await sandbox.check({ restorePoint: { at: point.at, until } });
       await sandbox.applied();
-      await bank.mustStandAt(point);
       console.log(
         `round ${round}: copies of ${copies}, point ${points.made.indexOf(point) + 1} of ${points.made.length}`,
       );

@@ -62,6 +62,6 @@ test('a survivor slept while its partition moved, and moves it elsewhere through
   expect(await sandbox.panics()).toEqual([]);
   await cli.must(0, 'sandbox', 'start', follower);
   await sandbox.answers(3);
-  await sandbox.until(sandbox.startLoad(), 20);
+  await sandbox.check();
   expect(await sandbox.panics()).toEqual([]);
 });

@@ -36,7 +36,7 @@ async function take(key: string) {
 }
 
 test('a store that was rolled back below what nodes cache gets back what they have', async () => {
-  await add(40);
+  await add(20);
   const old = await take(CHAINS);
   await sandbox.reconfigure(0);
   const current = await take(CHAINS);
@@ -45,7 +45,7 @@ test('a store that was rolled back below what nodes cache gets back what they ha
   expect(plan.verdict).toBe('proven');
   expect((await take(CHAINS)).version).toBeGreaterThanOrEqual(current.version);
   await sandbox.reconfigure(0);
-  await add(40);
+  await sandbox.check();
 });
 
 test('a half-restored store keeps what is right and gets the rest', async () => {
@@ -56,7 +56,7 @@ test('a half-restored store keeps what is right and gets the rest', async () => 
   expect(plan.registers.find(({ key }) => key === NODES)).toMatchObject({ action: 'keep' });
   expect(plan.registers.find(({ key }) => key === CHAINS)).toMatchObject({ action: 'write' });
   await sandbox.reconfigure(1);
-  await add(40);
+  await sandbox.check();
 });
 
 test('what a live node writes into the emptied store does not stop the rebuild that was planned', async () => {
@@ -77,7 +77,7 @@ test('what a live node writes into the emptied store does not stop the rebuild t
   await sandbox.cli.must(0, 'apply', file, '--yes');
   expect((await take(key)).version).toBeGreaterThan(before.version);
   await sandbox.reconfigure(0);
-  await add(40);
+  await sandbox.check();
 });
 
 test('a backup of another cluster is refused aloud', async () => {
@@ -99,8 +99,9 @@ test('a backup of another cluster is refused aloud', async () => {
 });
 
 test('a backup that is newer than any cache is what comes back', async () => {
-  await add(40);
+  await add(20);
   await sandbox.settled();
+  await sandbox.startJobs();
   const behind = await sandbox.followerOnly();
   const others = ['n1', 'n2', 'n3'].filter((name) => name !== behind);
   await sandbox.cli.must(0, 'sandbox', 'pause', behind);
@@ -117,8 +118,7 @@ test('a backup that is newer than any cache is what comes back', async () => {
   expect(chains?.from).toMatch(/backup/);
   expect((await sandbox.chains()).version).toBeGreaterThan(truth.version);
   expectContinued(await sandbox.chains(), truth);
-  await add(40);
-  for (const one of await sandbox.counters()) expect(one.verdict).toMatch(/equal|within/);
+  await sandbox.check();
 });
 
 test('a survivor that slept through an election knows neither the last leader nor its loglet: partitions answer all the same', async () => {
@@ -141,26 +141,26 @@ test('a survivor that slept through an election knows neither the last leader no
   await sandbox.cli.must(0, 'sandbox', 'start', ...others);
   await sandbox.answers(3);
   await sandbox.cli.must(0, ...REBUILD, '--apply', '--yes');
-  await add(40);
-  for (const one of await sandbox.counters()) expect(one.verdict).toMatch(/equal|within/);
+  await sandbox.check();
 });
 
 test('a stale backup, and nobody who remembers: completed from the log-servers before its version is lifted', async () => {
   await sandbox.cli.must(0, 'backup');
-  for (const logId of [0, 1]) await sandbox.reconfigure(logId);
-  await add(40);
+  await sandbox.reconfigureAll();
+  await add(20);
+  await sandbox.startJobs();
   const truth = await sandbox.chains();
   await sandbox.cli.must(0, 'sandbox', 'kill', 'n1', 'n2', 'n3');
   await sandbox.cli.must(0, 'sandbox', 'lose-metastore');
   await sandbox.cli.must(0, 'sandbox', 'start', 'n1', 'n2', 'n3');
   await sandbox.answers(3);
-  const accepted = ['0', '1'].flatMap((logId) => ['--accept-unproven', logId]);
+  const accepted = sandbox.forEachLog('--accept-unproven');
   // Proven or not, services may have been registered after the backup.
   const plan = await sandbox.cli.json<Plan>(3, ...REBUILD, '--apply', '--yes', ...accepted);
   for (const { completed } of plan.logs) expect(completed).toBeGreaterThanOrEqual(1);
   const rebuilt = await sandbox.chains();
   expect(rebuilt.version).toBeGreaterThan(truth.version);
   expectContinued(rebuilt, truth);
-  for (const one of await sandbox.counters()) expect(one.verdict).toMatch(/equal|within/);
+  await sandbox.check();
   expect(await sandbox.panics()).toEqual([]);
 });

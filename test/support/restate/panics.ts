@@ -23,7 +23,7 @@ export async function watchForPanics(cluster: RestateSandbox): Promise<void> {
   }
 }
 
-/** Kills the node that leads a partition, waits for additions through another, and starts it again. */
+/** Kills the node that leads a partition, waits for payments through another, and starts it again. */
 export async function killALeader(cluster: RestateSandbox): Promise<void> {
   const partitions = await cluster.cluster.partitions();
   const leader = partitions?.find((one) => one.leader !== undefined)?.leader?.id;
@@ -34,6 +34,6 @@ export async function killALeader(cluster: RestateSandbox): Promise<void> {
   const id = cluster.state.logServers.find((one) => cluster.address(one.id) === address)?.id ?? 'n1';
   await cluster.cli.must(0, 'sandbox', 'kill', id);
   const load = cluster.startLoad();
-  await cluster.until(load, 50);
+  await cluster.until(load, 20);
   await cluster.cli.must(0, 'sandbox', 'start', id);
 }

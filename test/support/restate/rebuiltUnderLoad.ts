@@ -9,31 +9,32 @@ export interface Applied {
 }
 
 /**
- * The store is lost for good and made again, while calls go on: none fails, the chains are the old ones, both logs
- * reconfigure, no node panics, also when a leader dies. Ends with every counter held against what its callers were told.
+ * The store is lost for good and made again, while calls go on: none fails, the chains are the old ones, all logs
+ * reconfigure, no node panics, also when a leader dies. Ends with a check of the bank.
  */
 export async function rebuiltUnderLoad(
   sandbox: RestateSandbox,
   lose: () => Promise<unknown> = () => sandbox.cli.must(0, 'sandbox', 'lose-metastore'),
 ): Promise<Applied> {
   const load = sandbox.startLoad();
-  await sandbox.until(load, 100);
+  await sandbox.until(load, 40);
   await sandbox.settled();
   const before = await sandbox.chains();
+  await sandbox.startJobs();
   await lose();
-  await sandbox.until(load, 100);
+  await sandbox.until(load, 40);
   const rebuild = ['rebuild-metastore', '--apply', '--yes', '--from-loglets'];
   const applied = await sandbox.cli.json<Applied>(0, ...rebuild);
   expect(applied).toMatchObject({ applied: true, verdict: 'proven' });
   expectContinued(await sandbox.chains(), before);
-  await sandbox.until(load, 100);
-  for (const logId of [0, 1]) await sandbox.reconfigure(logId);
-  await sandbox.until(load, 100);
+  await sandbox.until(load, 40);
+  await sandbox.reconfigureAll();
+  await sandbox.until(load, 40);
   await watchForPanics(sandbox);
   await sandbox.stopLoad();
   expect(load.unknown, load.whyUnknown).toBe(0);
   await killALeader(sandbox);
-  for (const one of await sandbox.counters()) expect(one.verdict).toMatch(/equal|within/);
+  await sandbox.check();
   expect(await sandbox.panics()).toEqual([]);
   return applied;
 }

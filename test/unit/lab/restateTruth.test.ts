@@ -1,56 +1,86 @@
-import { expect, it } from 'vitest';
-import { judgeCounters } from '../../../src/lab/drill/restate.ts';
+import { describe, expect, it } from 'vitest';
+import { findAllowance, judgeRecovery } from '../../../src/lab/drill/restateTruth.ts';
 import { PROVEN, type Words } from '../../../src/lab/drill/truth.ts';
-import type { CounterVerdict } from '../../../src/lab/sandbox/restate/counters.ts';
+import type { Judgement } from '../../../src/lab/sandbox/restate/bank/judge.ts';
+import type { Payment } from '../../../src/lab/sandbox/restate/bank/ledger.ts';
+import type { AnyPlan } from '../../../src/verbs/planFile.ts';
 
 const ACCEPTED = { verdict: 'unproven', loss: 'as stated' } as const;
+const payment = { id: 'p1', acknowledgedAt: 7_500 } as Payment;
+const fault = { kind: 'probe', count: 1, message: 'New calls did not arrive.' } as const;
 
-function judged(
-  counter: Partial<CounterVerdict>,
-  { expect: truth = PROVEN, stated = [], ...more }: Partial<Words> = {},
-) {
-  const one = { key: 'c0', acknowledged: 10, unknown: 2, value: 10, verdict: 'equal', ...counter } as const;
-  const words = { expect: truth, verdict: truth.verdict, ended: 'done', stated, disasterAt: 0 };
-  const ackedAt = Array.from({ length: 10 }, (_, at) => at);
-  return judgeCounters({ ...words, ...more }, [one], ackedAt);
+function judged(found: Partial<Judgement>, { expect: truth = PROVEN, ...more }: Partial<Words> = {}) {
+  const words = { expect: truth, verdict: truth.verdict, ended: 'done', stated: [], disasterAt: 10_000 };
+  const judgement = { faults: [], lost: [], killed: [], excused: [], imbalance: 0, ...found };
+  return judgeRecovery({ ...words, ...more }, judgement, 10);
 }
 
-it.each<[string, ReturnType<typeof judged>, boolean, RegExp]>([
-  ['as its callers were told', judged({}), true, /^$/],
-  ['with calls that nobody heard of', judged({ value: 12 }), true, /^$/],
-  ['fewer than acknowledged', judged({ value: 9 }), false, /1 acknowledged calls are gone/],
-  ['more than was ever asked for', judged({ value: 13 }), false, /applied twice/],
-  [
-    'fewer, and that had been stated',
-    judged({ value: 9 }, { expect: ACCEPTED, stated: [{ from: 7n }] }),
-    true,
-    /^$/,
-  ],
-  [
-    'fewer, and no plan had spoken of it',
-    judged({ value: 9 }, { expect: ACCEPTED }),
-    false,
-    /no plan had spoken/,
-  ],
-  [
-    'that lost calls of before the restore point',
-    judged({ value: 7 }, { expect: ACCEPTED, stated: [{ from: 7n }], sincePoint: { from: 7, to: 9 } }),
-    false,
-    /3 acknowledged calls are gone; 2 came after the restore point/,
-  ],
-  ['with the wrong verdict', judged({}, { verdict: 'unproven' }), false, /the truth is proven/],
-  [
-    'proven where the evidence happened to suffice',
-    judged({}, { expect: { ...PROVEN, verdict: 'unproven' }, verdict: 'proven' }),
-    true,
-    /^$/,
-  ],
-  ['after another end', judged({}, { ended: 'stopped by decision' }), false, /ended as/],
-])('a counter %s', (_, { ok, problems = [] }, isGood, said) => {
-  expect([ok, problems.join(' ')]).toEqual([isGood, expect.stringMatching(said)]);
+describe('a Restate drill', () => {
+  it.each<[string, ReturnType<typeof judged>, RegExp]>([
+    ['holds when the bank is intact', judged({}), /^$/],
+    ['fails when the bank has a fault', judged({ faults: [fault] }), /New calls did not arrive/],
+    [
+      'fails on a loss that the disaster did not force',
+      judged({ lost: [payment] }),
+      /1 acknowledged payments/,
+    ],
+    ['holds when the loss was stated', judged({ lost: [payment] }, { expect: ACCEPTED }), /^$/],
+    [
+      'fails on a fault besides a stated loss',
+      judged({ faults: [fault] }, { expect: ACCEPTED }),
+      /New calls/,
+    ],
+    ['fails when the verdict is wrong', judged({}, { verdict: 'unproven' }), /the truth is proven/],
+    [
+      'holds when the evidence happened to allow a proof',
+      judged({}, { expect: ACCEPTED, verdict: 'proven' }),
+      /^$/,
+    ],
+    [
+      'fails when the recovery claims a proof and payments are lost',
+      judged({ lost: [payment] }, { expect: ACCEPTED, verdict: 'proven' }),
+      /the truth is unproven/,
+    ],
+    ['fails when the playbook stops early', judged({}, { ended: 'stopped by decision' }), /ended as/],
+  ])('%s', (name, { ok, problems = [] }, said) => {
+    expect([ok, problems.join(' ')]).toEqual([name.startsWith('holds'), expect.stringMatching(said)]);
+  });
+
+  it('reports how many payments are gone and the age of the oldest', () => {
+    const gone = { lost: [payment], killed: [{ ...payment, acknowledgedAt: 9_000 }] };
+    expect(judged(gone)).toMatchObject({ lostEntries: 2, ackedEntries: 10, rpoSeconds: 2.5 });
+    expect(judged({})).toMatchObject({ lostEntries: 0, rpoSeconds: 0 });
+  });
 });
 
-it('which calls are gone nobody can tell, so nothing is said of their age', () => {
-  expect(judged({ value: 9 })).toMatchObject({ lostEntries: 1, ackedEntries: 10, rpoSeconds: null });
-  expect(judged({})).toMatchObject({ lostEntries: 0, rpoSeconds: 0 });
+describe('the allowance of a recovery', () => {
+  const checkpoints = [
+    { at: 100, tails: [10n, 10n, 10n] },
+    { at: 200, tails: [20n, 20n, 20n] },
+  ];
+  const find = (plan: object) => findAllowance([plan as AnyPlan], { partitions: 3, checkpoints, until: 300 });
+  const rebuild = (...from: (bigint | undefined)[]) => ({
+    kind: 'rebuild-registers',
+    logs: from.map((lsn, id) => ({
+      logId: String(id),
+      loss: { lost: lsn === undefined ? [] : [{ from: lsn }] },
+    })),
+  });
+
+  it('is empty when no plan stated a loss', () => {
+    expect(find(rebuild(undefined, undefined, undefined))).toEqual({ losses: [] });
+  });
+
+  it('begins at the last checkpoint that lies below the stated position', () => {
+    expect(find(rebuild(20n, 19n, 9n)).losses).toEqual([
+      { partition: 0, since: 200, until: 300 },
+      { partition: 1, since: 100, until: 300 },
+      { partition: 2, since: -Infinity, until: 300 },
+    ]);
+  });
+
+  it('is only the restore point when the cluster went back to one', () => {
+    const plan = { kind: 'restore-registers', point: { at: 150 }, logs: [{ logId: '0', end: 15n }] };
+    expect(find(plan)).toEqual({ restorePoint: { at: 150, until: 300 } });
+  });
 });

@@ -61,32 +61,36 @@ export const restateNaiveProvision: RestateScenario = {
     'No node remembers, and there is no backup. `restatectl provision` is not run; the chains come back from the log-servers alone.',
   playbook: 'restate-awaiting-provisioning',
   cluster: { metaStores: ['builtin'], backup: 'none' },
-  // What is under way then stays pinned to a deployment that nobody knows any more, and holds up its counter for good.
+  // An invocation that is under way would stay pinned to a lost deployment, and hold its account's lock forever.
   callers: 'pause',
+  jobs: 'finished',
   disaster: async (scene) => {
     const lost = await scene.loseMetadata({ stayDown: false, keep: 0 });
     return `${lost.join(', ')} restarted with empty metadata directories`;
   },
-  answers: {
+  answers: async ({ logs }) => ({
     provision: 'recover',
     replication: '2',
     'rebuild-blind': 'wait',
-    ...accepted('rebuild-blind', '0', '1', 'cluster'),
+    ...accepted('rebuild-blind', ...logs, 'cluster'),
     deployments: 'wait',
-  },
-  byHand: (scene) => scene.deploy().catch(() => undefined),
+  }),
+  byHand: (scene) => scene.bank.redeploy(),
   expect: UNTOLD,
 };
 
 export const restateStaleBackup: RestateScenario = {
-  ...restateNaiveProvision,
+  engine: 'restate',
   name: 'restate-stale-backup',
   title: 'Restate: everything is restarted without metadata, and the backup is old',
   about:
     'No node remembers. The backup lacks the last segments of every log: they are completed from the log-servers.',
+  playbook: 'restate-awaiting-provisioning',
   cluster: { metaStores: ['builtin'], backup: 'stale' },
   callers: 'call on',
-  answers: { provision: 'recover', rebuild: 'wait', ...accepted('rebuild', '0', '1') },
+  disaster: restateNaiveProvision.disaster,
+  answers: async ({ logs }) => ({ provision: 'recover', rebuild: 'wait', ...accepted('rebuild', ...logs) }),
+  expect: UNTOLD,
 };
 
 export const restateSilentLogServers: RestateScenario = {
@@ -130,7 +134,7 @@ export const restateLostLogServers: RestateScenario = {
       back: 'gone',
       'give-up': 'wait',
       ...Object.fromEntries(lost.map((name) => [`give-up.lost.${name}`, `lost ${name}`])),
-      ...Object.fromEntries(['0', '1'].map((log) => [`give-up.accept-loss.${log}`, `accept-loss ${log}`])),
+      ...Object.fromEntries(scene.logs.map((log) => [`give-up.accept-loss.${log}`, `accept-loss ${log}`])),
     };
   },
   expect: { verdict: 'unproven', loss: 'as stated' },

@@ -10,9 +10,9 @@ import { startProcess } from '../processes.ts';
 import type { SandboxState } from '../results.ts';
 
 /** Bundled, with Restate's SDK in it. */
-const COUNTER_SERVICE = fileURLToPath(new URL('../../../../dist/bundle/counterService.js', import.meta.url));
+const SERVICE = fileURLToPath(new URL('../../../../dist/bundle/restateService.js', import.meta.url));
 
-/** Nodes, members of an etcd and the service of counters, each by its own id. */
+/** Nodes, members of an etcd and the application's service, each by its own id. */
 export function restateSandbox(sandbox: Sandbox, clock: Clock): Startable {
   const { logServers, metaStore, restate } = sandbox.state;
   const start = async (id: string): Promise<void> => {
@@ -22,7 +22,7 @@ export function restateSandbox(sandbox: Sandbox, clock: Clock): Startable {
     const port = [...logServers, ...metaStore.members, restate?.counters].find((one) => one?.id === id)?.port;
     const [path, ...args] =
       kind === 'service'
-        ? [process.execPath, COUNTER_SERVICE, String(port)]
+        ? [process.execPath, SERVICE, String(port)]
         : [await serverProgram(), '-c', nodeConfigPath(sandbox.dir, id), '--no-logo'];
     await startProcess({ sandbox, clock }, id, {
       ...{ args, program: { path, env: process.env } },

@@ -12,8 +12,8 @@ import { freePorts } from '../../../system/network.ts';
 import { paths, type Sandbox, urlOf } from '../layout.ts';
 import type { SandboxState, SandboxStatus } from '../results.ts';
 import { designMetaStore, ETCD_MEMBERS, type MadeWith, makeSandbox } from '../up.ts';
-import { readChains, tryToExtend } from './counters.ts';
 import { nodeConfig, nodeConfigPath, restateSandbox, restateSandboxConfig } from './members.ts';
+import { readChains, tryToExtend } from './settle.ts';
 
 interface RestateUpRequest {
   readonly dir: string;
@@ -182,8 +182,8 @@ async function fingerprintOf(cluster: RestateCluster): Promise<bigint> {
   });
 }
 
-/** Tells Restate where the counters are. Done again after a recovery that lost the schema registry. */
-export async function deployCounters(state: SandboxState): Promise<void> {
+/** Registers the first version of the application: the counters and the bank. */
+async function deployCounters(state: SandboxState): Promise<void> {
   const body = JSON.stringify({ uri: urlOf(state.restate?.counters.port ?? 0), force: true });
   let last = 'no node was asked';
   for (const { adminPort } of state.restate?.nodes ?? []) {

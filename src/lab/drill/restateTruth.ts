@@ -1,0 +1,58 @@
+import { logId } from '../../core/ids.ts';
+import type { AnyPlan } from '../../verbs/planFile.ts';
+import type { Allowance, Judgement } from '../sandbox/restate/bank/judge.ts';
+import { statedLoss, type Told, type Words, wrongWords } from './truth.ts';
+
+/** Every payment acknowledged before `at` has all its records below these tails. They are listed by partition. */
+export interface Checkpoint {
+  readonly at: number;
+  readonly tails: readonly bigint[];
+}
+
+/**
+ * Translates the log positions that the applied plans stated as lost into the payments that may be damaged. `until` is a time
+ * after the disaster and before the recovery. This function is pure.
+ */
+export function findAllowance(
+  applied: readonly AnyPlan[],
+  {
+    partitions,
+    checkpoints,
+    until,
+  }: { readonly partitions: number; readonly checkpoints: readonly Checkpoint[]; readonly until: number },
+): Allowance {
+  const point = applied.find((plan) => plan.kind === 'restore-registers')?.point;
+  if (point !== undefined) return { restorePoint: { at: point.at, until } };
+  const losses = Array.from({ length: partitions }, (_, partition) => partition).flatMap((partition) =>
+    applied
+      .flatMap((plan) => statedLoss(plan, logId(String(partition))))
+      .map(({ from }) => {
+        const intact = checkpoints.findLast(({ tails }) => (tails[partition] ?? from + 1n) <= from);
+        return { partition, since: intact?.at ?? -Infinity, until };
+      }),
+  );
+  return { losses };
+}
+
+/** Compares what the recovery reported with the check of the bank. This function is pure. */
+export function judgeRecovery(words: Words, { faults, lost, killed }: Judgement, acknowledged: number): Told {
+  const { expect, verdict, disasterAt } = words;
+  // What the log-servers had been told before they died varies from run to run, and is sometimes enough for a proof.
+  const isProven = expect.verdict === 'unproven' && verdict === 'proven' && lost.length === 0;
+  const problems = [
+    ...wrongWords(isProven ? { ...words, verdict: 'unproven' } : words, {
+      lost: lost.length,
+      what: 'payments',
+    }),
+    ...faults.map(({ message }) => message),
+  ];
+  const gone = [...lost, ...killed].flatMap(({ acknowledgedAt }) => acknowledgedAt ?? []);
+  return {
+    problems,
+    ok: problems.length === 0,
+    ackedEntries: acknowledged,
+    rpoEntries: gone.length,
+    lostEntries: gone.length,
+    rpoSeconds: Math.round((disasterAt - Math.min(disasterAt, ...gone)) / 100) / 10,
+  };
+}

@@ -1,0 +1,106 @@
+import { Agent } from 'undici';
+import { messageOf } from '../../../core/errors.ts';
+import type { Clock } from '../../../system/ports.ts';
+
+export interface HttpRequest {
+  readonly path: string;
+  /** POST by default. */
+  readonly method?: 'GET' | 'PATCH';
+  readonly body?: unknown;
+  readonly idempotencyKey?: string;
+}
+
+/**
+ * `refused`: no node accepted the request, so it had no effect. `failed`: Restate gave a final error, for example because the
+ * invocation was killed. `unknown`: the request may or may not take effect.
+ */
+export type Reply =
+  | { readonly outcome: 'acknowledged'; readonly value: unknown }
+  | { readonly outcome: 'refused' | 'failed' | 'unknown'; readonly reason: string };
+
+/** Longer than a failover. */
+const REQUEST_MS = 15_000;
+const RETRY_MS = 100;
+/** How long a cluster may make no progress before the lab concludes that it never will. */
+export const PATIENCE_MS = 60_000;
+
+/** A client for one of Restate's HTTP APIs, ingress or admin, that spreads its requests over the nodes. */
+export class HttpApi {
+  readonly #origins: () => readonly string[];
+  readonly #clock: Clock;
+  readonly #signal: AbortSignal | undefined;
+  readonly #agent = new Agent({ headersTimeout: REQUEST_MS, bodyTimeout: REQUEST_MS, connectTimeout: 1_000 });
+  #turn = 0;
+
+  /** `origins` is a function because nodes can be replaced. The signal ends retries. */
+  constructor(origins: () => readonly string[], clock: Clock, signal?: AbortSignal) {
+    this.#origins = origins;
+    this.#clock = clock;
+    this.#signal = signal;
+  }
+
+  /** Delivers the request at most once: it tries the next node only if the previous one refused. */
+  async send(request: HttpRequest): Promise<Reply> {
+    const origins = this.#origins();
+    const first = this.#turn++;
+    let reply: Reply = { outcome: 'refused', reason: 'the sandbox has no nodes' };
+    for (let tries = 0; tries < origins.length && reply.outcome === 'refused'; tries += 1)
+      reply = await this.#sendTo(origins[(first + tries) % origins.length] ?? '', request);
+    return reply;
+  }
+
+  /** Repeats an idempotent request until it has a final answer or the time is up. */
+  async retry(request: HttpRequest, patienceMs = PATIENCE_MS): Promise<Reply> {
+    const deadline = this.#clock.now() + patienceMs;
+    for (;;) {
+      const reply = await this.send(request);
+      const isFinal = reply.outcome === 'acknowledged' || reply.outcome === 'failed';
+      if (isFinal || this.#clock.now() > deadline) return reply;
+      await this.#clock.sleep(RETRY_MS, this.#signal);
+    }
+  }
+
+  /** Like `retry`, but returns the response body, and throws if the request is not acknowledged. */
+  async require<T>(request: HttpRequest): Promise<T> {
+    const reply = await this.retry(request);
+    if (reply.outcome === 'acknowledged') return reply.value as T;
+    throw new Error(`The request to ${request.path} did not succeed: ${reply.reason}`);
+  }
+
+  async close(): Promise<void> {
+    await this.#agent.destroy();
+  }
+
+  async #sendTo(origin: string, { path, method, body, idempotencyKey }: HttpRequest): Promise<Reply> {
+    try {
+      const response = await this.#agent.request({
+        origin,
+        path,
+        method: method ?? 'POST',
+        headers: {
+          accept: 'application/json',
+          ...(body !== undefined && { 'content-type': 'application/json' }),
+          ...(idempotencyKey !== undefined && { 'idempotency-key': idempotencyKey }),
+        },
+        body: body === undefined ? null : JSON.stringify(body),
+      });
+      const { statusCode } = response;
+      const text = await response.body.text();
+      if (statusCode < 300)
+        return { outcome: 'acknowledged', value: text === '' ? undefined : JSON.parse(text) };
+      const reason = `${origin} answered ${statusCode}: ${text}`;
+      // A node answers 404 until it has learned of the deployment.
+      if (statusCode === 404) return { outcome: 'refused', reason };
+      return { outcome: statusCode === 409 ? 'failed' : 'unknown', reason };
+    } catch (error) {
+      const code = error instanceof Error && 'code' in error ? error.code : '';
+      const isRefused = code === 'ECONNREFUSED' || code === 'UND_ERR_CONNECT_TIMEOUT';
+      return { outcome: isRefused ? 'refused' : 'unknown', reason: `${origin}: ${messageOf(error)}` };
+    }
+  }
+}
+
+/** Runs an SQL query through the admin API. */
+export async function query<Row>(admin: HttpApi, sql: string): Promise<readonly Row[]> {
+  return (await admin.require<{ rows: Row[] }>({ path: '/query', body: { query: sql } })).rows;
+}
