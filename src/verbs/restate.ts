@@ -4,6 +4,7 @@ import { parseDurability } from '../core/durability.ts';
 import { isPortError } from '../core/errors.ts';
 import type { EvidenceOptions } from '../core/evidence.ts';
 import type { ServerId } from '../core/ids.ts';
+import { IDEMPOTENT_SHARDING } from '../core/restate/provisioning.ts';
 import type { Replication } from '../core/restate/values.ts';
 import type { RestateConnection } from '../engines/connection.ts';
 import type { RestateCluster } from '../engines/restate/Cluster.ts';
@@ -45,12 +46,30 @@ export function statedIn(app: App, options: Options): RestateExtra['stated'] {
   });
   const plannedAt = Math.floor(app.clock.now() / 1_000);
   const lost = options.texts('lost');
+  const features = parseFeatures(options.text('features'));
+  const partitions = options.count('partitions', 1);
+  if (partitions !== undefined && partitions > MAX_PARTITIONS)
+    throw usageError(`--partitions takes at most ${MAX_PARTITIONS}, not ${partitions}.`);
   return {
     nodes,
     plannedAt,
     ...((lost.length > 0 || options.flag('withoutSilent')) && { lost }),
     ...(replication !== undefined && { replication }),
+    ...(features !== undefined && { features }),
+    ...(partitions !== undefined && { partitions }),
   };
+}
+
+/** Restate numbers partitions with 16 bits. */
+const MAX_PARTITIONS = 65_535;
+
+function parseFeatures(text: string | undefined): string[] | undefined {
+  if (text === undefined) return undefined;
+  if (text === 'none') return [];
+  if (/^[a-z][a-z0-9-]*(,[a-z][a-z0-9-]*)*$/.test(text)) return [...new Set(text.split(','))];
+  throw usageError(
+    `--features takes \`none\` or names separated by commas, like ${IDEMPOTENT_SHARDING}, not ${JSON.stringify(text)}.`,
+  );
 }
 
 /** `{node: 2}`, or `2` for short. */

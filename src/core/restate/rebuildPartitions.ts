@@ -1,5 +1,6 @@
 import { largest } from '../compare.ts';
 import type { NodeIncarnation, PartitionLook } from './evidence.ts';
+import { countPartitions, equalRanges } from './provisioning.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import { asCopy, asMade, isLive, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
 import { epochAbove, FIRST_GUESS, guessedVersion, newestCopy, versionAbove } from './sets.ts';
@@ -12,7 +13,7 @@ import {
   type Replication,
 } from './values.ts';
 
-/** The newest partition table; without one, a partition for each log. */
+/** The newest partition table; without one, the equal key ranges that Restate provisions. */
 export function rebuildTable(
   evidence: SetEvidence,
   logs: readonly RebuiltLog[],
@@ -25,28 +26,13 @@ export function rebuildTable(
     return { table: known, register: asMade(evidence, { key: PARTITIONS, content, from: copy.set.name }) };
   }
   const { replication } = evidence.stated;
-  const partitions = equalRanges(logs.map(({ logId }) => logId));
+  const partitions = equalRanges(evidence.stated.partitions ?? countPartitions(evidence, logs));
   const table = { version: 0, partitions, ...(replication !== undefined && { replication }) };
-  const from = 'one partition for each log';
+  const from = partitions.length === logs.length ? 'one partition for each log' : 'equal key ranges';
   return {
     table,
     register: asMade(evidence, { key: PARTITIONS, content: { kind: 'table', table }, from }),
   };
-}
-
-/** Keys are hashed to 64 bits. */
-const KEYS = 1n << 64n;
-
-/** The key space in equal ranges: how a cluster is provisioned unless it is told otherwise. */
-function equalRanges(logIds: readonly number[]): PartitionTable['partitions'] {
-  const count = BigInt(logIds.length);
-  const bound = (place: number): bigint => (BigInt(place) * KEYS) / count;
-  return logIds.map((logId, place) => ({
-    id: logId,
-    logId,
-    from: bound(place),
-    to: bound(place + 1) - 1n,
-  }));
 }
 
 interface Around {

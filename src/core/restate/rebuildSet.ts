@@ -1,5 +1,6 @@
 import { showsExistence } from './loglets.ts';
 import { type ClusterIdentity, generationsAfter, identify, makeNodeTable } from './nodeTable.ts';
+import { chooseFeatures, findContradictedFlags, formatFeatures } from './provisioning.ts';
 import { rebuildChains } from './rebuildChains.ts';
 import { type RebuiltEpoch, rebuildEpochs, rebuildTable } from './rebuildPartitions.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
@@ -61,8 +62,14 @@ export function rebuildSet(evidence: SetEvidence): RebuiltSet {
     passedOver: new Set(
       epochs.flatMap(({ passedOver }) => (passedOver === undefined ? [] : [passedOver.id])),
     ),
-    unknowns: unknownsOf({ registers, sets: evidence.sets, epochs }),
-    problems: [...problems, ...nodes.problems, ...chains.problems, ...olderThanLive(evidence, registers)],
+    unknowns: unknownsOf({ registers, sets: evidence.sets, stated: evidence.stated, epochs }),
+    problems: [
+      ...problems,
+      ...nodes.problems,
+      ...chains.problems,
+      ...findContradictedFlags(evidence, chains.logs),
+      ...olderThanLive(evidence, registers),
+    ],
   };
 }
 
@@ -135,9 +142,10 @@ const BACKUP = 'a backup (`--from-backup`)';
 function unknownsOf(rebuilt: {
   readonly registers: readonly RebuiltRegister[];
   readonly sets: readonly FoundSet[];
+  readonly stated: SetEvidence['stated'];
   readonly epochs: readonly RebuiltEpoch[];
 }): Unknown[] {
-  const { registers, sets, epochs } = rebuilt;
+  const { registers, sets, stated, epochs } = rebuilt;
   const isKnown = (key: string) => sets.some((set) => set.registers.has(key));
   const contentOf = (key: string) => registers.find((register) => register.key === key)?.content;
   const hasLiveCache = sets.some((set) => set.source === 'cache');
@@ -146,18 +154,16 @@ function unknownsOf(rebuilt: {
   if (nodes?.kind === 'nodes' && nodes.base === undefined)
     unknowns.push({
       what: 'features and locations of the nodes',
-      consequence:
-        'No feature is switched on, which may change where idempotent keys are kept; a replication over zones finds no zones.',
-      supply: BACKUP,
+      consequence: `The features are set to ${formatFeatures(nodes.nodes.features)}, ${stated.features ? 'as --features says' : 'the default of this Restate version'}. If the cluster had others, a call that is repeated with its idempotency key runs a second time. Replication across zones finds no zones.`,
+      supply: `${BACKUP}, or \`--features LIST\` (\`none\` for a cluster that was created before Restate 1.7)`,
       guessed: true,
     });
   const table = contentOf(PARTITIONS);
   if (table?.kind === 'table' && table.base === undefined)
     unknowns.push({
       what: 'the partition table',
-      consequence:
-        'One partition for each log, in equal ranges of keys: if it was another one, services look for their state in the wrong partition.',
-      supply: BACKUP,
+      consequence: `The keys are divided equally among ${table.table.partitions.length} partitions, as Restate divides them. If the cluster had more partitions, services look for their state in the wrong one.`,
+      supply: `${BACKUP}, or \`--partitions N\``,
       guessed: true,
     });
   if (!isKnown(SCHEMA) && !hasLiveCache)
@@ -242,7 +248,7 @@ function makeNodes(evidence: SetEvidence, identity: ClusterIdentity | undefined)
   const fingerprint = identity?.fingerprint ?? 0n;
   const content = {
     kind: 'nodes' as const,
-    nodes: { version: 0, clusterName: name, fingerprint, features: [], nodes },
+    nodes: { version: 0, clusterName: name, fingerprint, features: chooseFeatures(evidence), nodes },
   };
   return {
     nodes,

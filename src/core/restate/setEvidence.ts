@@ -33,9 +33,13 @@ export interface SetEvidence extends IdentityEvidence {
   readonly answers?: ReadonlyMap<number, PartitionAnswer>;
   /** Partitions that a recovery has just waited for in vain. */
   readonly unverified?: readonly number[];
+  /** The features that the nodes' version gives a new cluster. Requested only if no nodes configuration survives. */
+  readonly defaultFeatures?: readonly string[];
   /** The operator's word, and the second at which they gave it. */
   readonly stated: {
     readonly replication?: Replication;
+    readonly features?: readonly string[];
+    readonly partitions?: number;
     readonly plannedAt?: number;
     /** The cluster goes on without its silent nodes; these were declared lost by name or id. */
     readonly lost?: readonly string[];

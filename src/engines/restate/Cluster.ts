@@ -55,6 +55,8 @@ export interface RestateCluster {
   settings(): Promise<readonly NodeSettings[]>;
   /** Whether partitions are kept in a snapshot repository, as the node that answers is configured. Never where. */
   snapshotRepository(): Promise<'configured' | 'none' | 'unknown'>;
+  /** The features that the nodes would give a new cluster; `undefined` if no node reports them. Provisions nothing. */
+  defaultFeatures(): Promise<readonly string[] | undefined>;
   /** Of the loglets that nodes have in memory. */
   sequencers(): Promise<readonly SequencerLook[] | undefined>;
 

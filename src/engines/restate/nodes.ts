@@ -73,6 +73,23 @@ export async function evidenceOf(client: RestateClient, address: string): Promis
   }
 }
 
+/** A dry run of provisioning changes nothing, and reports the features that this version enables. */
+export async function askDefaultFeatures(
+  client: RestateClient,
+  addresses: readonly string[],
+): Promise<readonly string[] | undefined> {
+  const call = { method: 'node_ctl_svc.NodeCtlSvc/ProvisionCluster', request: { dry_run: true } };
+  for (const address of addresses) {
+    try {
+      const reply = await client.ask<{ enabled_features?: readonly string[] }>(address, call);
+      return reply.enabled_features?.map((name) => name.toLowerCase().replaceAll('_', '-'));
+    } catch (error) {
+      if (!isPortError(error)) throw error;
+    }
+  }
+  return undefined;
+}
+
 /** Where the nodes are, as this cached copy says. */
 export function addressesIn(caches: RegisterSet): string[] {
   const register = caches.get(NODES);

@@ -31,6 +31,8 @@ export interface RestateExtra {
   readonly dataDirs: readonly string[];
   readonly stated: {
     readonly replication?: Replication;
+    readonly features?: readonly string[];
+    readonly partitions?: number;
     readonly nodes: readonly { readonly name: string; readonly id: number }[];
     /** The second at which it is planned: what nobody remembers is put above every earlier recovery. */
     readonly plannedAt?: number;
@@ -90,11 +92,13 @@ export async function observeRestate(
     known: logletsIn(sets),
     isWhole: extra.stated.lost !== undefined,
   });
+  const defaultFeatures = sets.some((set) => set.nodes) ? undefined : await cluster.defaultFeatures();
   const found: SetEvidence = {
     ...{ configured, sets, markers: marked, looks, stored },
     ...(partitions !== undefined && { partitions }),
     ...(replicas !== undefined && { replicas }),
     ...(sequencers !== undefined && { sequencers }),
+    ...(defaultFeatures !== undefined && { defaultFeatures }),
     stated: extra.stated,
   };
   // Where nodes are given up, every partition gets a new leader anyway.

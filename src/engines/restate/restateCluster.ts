@@ -20,7 +20,7 @@ import { RestateClient, type RestateClientOptions } from './client.ts';
 import { askAsClient, viewOfClients } from './clientView.ts';
 import { formatReplication } from './format/flexbuffers.ts';
 import { NodeRegisters } from './nodeRegisters.ts';
-import { addressesIn, answering, evidenceOf, normalAddress, onceEach } from './nodes.ts';
+import { addressesIn, answering, askDefaultFeatures, evidenceOf, normalAddress, onceEach } from './nodes.ts';
 import {
   askTables,
   nodeSettings,
@@ -166,6 +166,10 @@ export class GrpcRestateCluster implements RestateCluster {
 
   snapshotRepository(): Promise<'configured' | 'none' | 'unknown'> {
     return snapshotRepository(this.#query);
+  }
+
+  defaultFeatures(): Promise<readonly string[] | undefined> {
+    return askDefaultFeatures(this.#client, this.#addresses());
   }
 
   sequencers(): Promise<readonly SequencerLook[] | undefined> {

@@ -13,6 +13,8 @@ export const forceNewCluster: readonly CommandSpec[] = [
       ['--from-caches <FILE...>', 'chains that clients had cached: files, or directories of them'],
       ['--from-data-dir <DIR...>', 'data directories of dead LogServers, read only'],
       ['--replication <COPIES>', 'Restate: of logs that no register tells of, like "{node: 2}"'],
+      ['--features <LIST>', 'Restate: the features of the cluster, or `none`, if no register survives'],
+      ['--partitions <N>', 'Restate: the number of partitions, if no register survives'],
       ['--node <NAME=ID>', 'Restate: the id of a node, where nothing that is left tells it', 'repeat'],
       [
         '--check-entries <SECONDS>',

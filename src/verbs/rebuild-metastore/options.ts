@@ -16,6 +16,8 @@ export const rebuildMetastore: readonly CommandSpec[] = [
       ['--from-data-dir <DIR...>', 'data directories of dead LogServers, read only'],
       ['--into <URL|DIR>', 'fill another MetaStore than the configured one'],
       ['--replication <COPIES>', 'Restate: of logs that no register tells of, like "{node: 2}"'],
+      ['--features <LIST>', 'Restate: the features of the cluster, or `none`, if no register survives'],
+      ['--partitions <N>', 'Restate: the number of partitions, if no register survives'],
       ['--without-silent', 'Restate: go on without the nodes that are silent, where most of them are lost'],
       [
         '--lost <NODE>',

@@ -139,6 +139,8 @@ export const registersPlanSchema = z.strictObject({
   /** The operator's word, where nothing that is left tells. */
   stated: z.strictObject({
     replication: replicationSchema.exactOptional(),
+    features: z.array(z.string()).exactOptional(),
+    partitions: z.number().int().min(1).exactOptional(),
     nodes: z.array(z.strictObject({ name: z.string(), id: z.number().int().min(1) })),
     /** Versions and epochs that nobody remembers begin at this second: above those of every earlier recovery. */
     plannedAt: z.number().int().min(0).exactOptional(),
