@@ -54,7 +54,11 @@ import { admitResultSchema } from './verbs/members/admitPlan.ts';
 import { retireResultSchema } from './verbs/members/retirePlan.ts';
 import { placeResultSchema } from './verbs/place/members.ts';
 import { plannedResult } from './verbs/plan.ts';
-import { registersPlanSchema, restateLogResultSchema } from './verbs/rebuild-metastore/restate/schema.ts';
+import {
+  applicationResultSchema,
+  registersPlanSchema,
+  restateLogResultSchema,
+} from './verbs/rebuild-metastore/restate/schema.ts';
 import { rebuildResultSchema } from './verbs/rebuild-metastore/schema.ts';
 import { reconfigureResultSchema } from './verbs/reconfigure/plan.ts';
 import { repairResultSchema } from './verbs/repair/actions.ts';
@@ -82,6 +86,7 @@ const registersResultSchema = plannedResult(registersPlanSchema.shape, {
   missing: z.array(z.string()),
   /** The file with the registers that were written. */
   keptAs: z.string(),
+  ...applicationResultSchema.shape,
 });
 
 /** `seal` and `reconfigure` of a Restate cluster. */

@@ -1,29 +1,19 @@
-import { union } from '../archive.ts';
-import { largest, smallest } from '../compare.ts';
-import { fMajority, logletIdOf, membersOf, placeOf, showsExistence } from './loglets.ts';
-import type { RebuiltSet } from './rebuildSet.ts';
-import type { RebuiltLog, RebuiltSegment } from './rebuiltLog.ts';
-import {
-  asMade,
-  heldOf,
-  nodeIdAt,
-  type RebuiltRegister,
-  type SetEvidence,
-  type StoredLoglet,
-} from './setEvidence.ts';
+import { findHeldLogs, HOLD_REASON, hold } from './inspection.ts';
+import { fMajority, membersOf } from './loglets.ts';
+import type { RebuiltSet, Unknown } from './rebuildSet.ts';
+import type { RebuiltLog } from './rebuiltLog.ts';
+import { readsOurRecords } from './records.ts';
+import { asEpoch, asMade, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
 import { epochAbove, guessedVersion, newestCopy, versionAbove } from './sets.ts';
+import { appliedBy, findHolders, type Survivors, shortenLog } from './shortenLog.ts';
 import {
   CHAINS,
   type ClusterNode,
-  EPOCH_PREFIX,
   NODES,
   PARTITIONS,
   type PartitionEpoch,
   type Problem,
-  type Replication,
-  type Segment,
   serverIdOf,
-  verdictOf,
 } from './values.ts';
 
 /**
@@ -37,36 +27,120 @@ import {
  */
 export function withoutLost(rebuilt: RebuiltSet, evidence: SetEvidence): RebuiltSet {
   if (evidence.stated.lost === undefined) return rebuilt;
-  const lost = silentAmong(rebuilt.nodes, evidence);
-  const left = rebuilt.nodes.filter(({ id, roles }) => !lost.has(id) && roles.includes('log-server'));
-  const copies = Math.max(1, Math.min(usualCopies(evidence), left.length));
-  const around = { evidence, left, lost, nodes: rebuilt.nodes, replication: { node: copies } };
-  const logs = rebuilt.logs.map((log) => (isWhole(log, around) ? log : shorten(log, around)));
+  const survivors = findSurvivors(rebuilt, evidence);
+  const logs = rebuilt.logs.map((log) => (isWhole(log, survivors) ? log : shortenLog(log, survivors)));
   const nodes = rebuilt.nodes.map((node) =>
-    lost.has(node.id) ? { ...node, storageState: 'disabled' as const } : node,
+    survivors.lost.has(node.id) ? { ...node, storageState: 'disabled' as const } : node,
   );
-  const made = [nodesRegister(nodes, evidence), chainsOf(rebuilt, logs, around), ...partitionsOf(around)];
-  const registers = [
-    ...made,
-    ...rebuilt.registers.filter(({ key }) => !made.some((register) => register.key === key)),
+  const shortened = logs.filter((log, index) => log !== rebuilt.logs[index]);
+  const replicaSet = (partitionId: number): number[] => {
+    const log = rebuilt.logs.find(({ logId }) => logId === partitionId);
+    const end = shortened.find(({ logId }) => logId === partitionId)?.lost[0]?.from;
+    return log === undefined ? [] : findHolders(survivors, log, end);
+  };
+  const made = [
+    nodesRegister(nodes, evidence),
+    chainsOf(rebuilt, logs, survivors),
+    ...partitionsOf(survivors, replicaSet),
   ];
+  const held = findHeldLogs(newestCopy(CHAINS, evidence.sets)?.set);
+  const toInspect = logs
+    .map(({ logId }) => logId)
+    .filter(
+      (id) =>
+        held.includes(id) || (shortened.some(({ logId }) => logId === id) && !hasCurrentState(survivors, id)),
+    );
+  const isUnguarded = shortened.length > 0 && rebuilt.logs.length > 1 && survivors.probes === 0;
   return {
     ...rebuilt,
     nodes,
-    registers,
+    registers: replaceRegisters(rebuilt.registers, made),
     logs,
-    problems: [...rebuilt.problems, ...contradictionsIn(around, rebuilt, logs)],
+    toInspect,
+    unknowns: isUnguarded ? [...rebuilt.unknowns, UNKNOWN_RECORD_FORMAT] : rebuilt.unknowns,
+    problems: [...rebuilt.problems, ...contradictionsIn(survivors, shortened.length + held.length > 0)],
   };
 }
 
-interface Around {
-  readonly evidence: SetEvidence;
-  readonly left: readonly ClusterNode[];
-  readonly lost: ReadonlySet<number>;
-  readonly nodes: readonly ClusterNode[];
-  /** Of all that is new. */
-  readonly replication: Replication;
+/**
+ * The registers with which the cluster runs during an inspection. They give up no node and no record. Every log that `planned`
+ * shortens is held, and the partitions that it inspects start on all surviving workers.
+ */
+export function registersForInspection(
+  rebuilt: RebuiltSet,
+  planned: RebuiltSet,
+  evidence: SetEvidence,
+): RebuiltRegister[] {
+  const survivors = findSurvivors(rebuilt, evidence);
+  const inspected = planned.toInspect ?? [];
+  const isHeld = (id: number): boolean =>
+    inspected.includes(id) || planned.logs.some((log) => log.logId === id && !rebuilt.logs.includes(log));
+  const logs = new Map(
+    rebuilt.logs.map(({ logId, segments }) => {
+      const chain = segments.map(({ segment }) => segment);
+      return [logId, isHeld(logId) ? hold(chain) : chain];
+    }),
+  );
+  const base = newestCopy(CHAINS, evidence.sets)?.value;
+  const content = {
+    kind: 'chains' as const,
+    ...(base !== undefined && { base }),
+    chains: { version: 0, logs },
+    made: new Set(logs.keys()),
+  };
+  const epochs = planned.registers.flatMap((register) => {
+    if (register.content.kind !== 'epoch') return [];
+    const { epoch, liftedFreeze } = register.content;
+    const freeze = liftedFreeze ?? (isHeld(epoch.partitionId) ? HOLD_REASON : undefined);
+    const replicaSet = inspected.includes(epoch.partitionId) ? listWorkers(survivors) : epoch.replicaSet;
+    return [
+      {
+        ...register,
+        content: {
+          ...register.content,
+          epoch: { ...epoch, replicaSet, ...(freeze !== undefined && { freeze }) },
+        },
+      },
+    ];
+  });
+  const chains = asMade(evidence, { key: CHAINS, content, from: 'what is left, held for an inspection' });
+  return replaceRegisters(rebuilt.registers, [chains, ...epochs]);
 }
+
+function replaceRegisters(
+  registers: readonly RebuiltRegister[],
+  made: readonly RebuiltRegister[],
+): RebuiltRegister[] {
+  return [...made, ...registers.filter(({ key }) => !made.some((register) => register.key === key))];
+}
+
+function findSurvivors({ nodes }: RebuiltSet, evidence: SetEvidence): Survivors {
+  const lost = silentAmong(nodes, evidence);
+  const left = nodes.filter(({ id, roles }) => !lost.has(id) && roles.includes('log-server'));
+  const copies = Math.max(1, Math.min(usualCopies(evidence), left.length));
+  const partitions = newestCopy(PARTITIONS, evidence.sets)?.set.table?.partitions.length ?? 0;
+  const probes = left.every(({ version }) => readsOurRecords(version)) ? partitions : 0;
+  return { evidence, left, lost, nodes, replication: { node: copies }, probes };
+}
+
+/** A replica that has caught up with its log is ahead of every state that a node has put aside. */
+function hasCurrentState({ evidence, lost }: Survivors, partitionId: number): boolean {
+  return (evidence.replicas ?? []).some(
+    (one) =>
+      one.partitionId === partitionId &&
+      !lost.has(one.node.id) &&
+      one.replay === 'active' &&
+      one.appliedLsn > 0n,
+  );
+}
+
+const UNKNOWN_RECORD_FORMAT: Unknown = {
+  what: 'the record format of this Restate version',
+  consequence:
+    'The sequence numbers of the partitions that are rolled back cannot be advanced. Other partitions may drop their new messages: calls between objects then hang, and one-way sends vanish.',
+  supply: 'Restate 1.7 or 1.8 on the surviving nodes, or a release of vlog-dr that knows their version',
+  guessed: true,
+};
 
 /** Those that an earlier try has disabled already are as lost as the others. */
 function silentAmong(nodes: readonly ClusterNode[], evidence: SetEvidence): ReadonlySet<number> {
@@ -81,9 +155,9 @@ function silentAmong(nodes: readonly ClusterNode[], evidence: SetEvidence): Read
 }
 
 /** Whether those that are left hold every record of it that was acknowledged, and can end it. */
-function isWhole({ logId, segments }: RebuiltLog, around: Around): boolean {
-  const { nodes, lost, left } = around;
-  const next = appliedBy(around, logId) + 1n;
+function isWhole({ logId, segments }: RebuiltLog, survivors: Survivors): boolean {
+  const { nodes, lost, left } = survivors;
+  const next = appliedBy(survivors, logId) + 1n;
   const answering = new Set(left.map(({ id }) => serverIdOf(id)));
   // As it was when the records were written: a node that was disabled since may have held them.
   const before = nodes.map((node) =>
@@ -102,11 +176,7 @@ function usualCopies({ sets }: SetEvidence): number {
   return Math.max(1, ...Object.values(usual));
 }
 
-function contradictionsIn(
-  { evidence, left, lost }: Around,
-  { nodes, logs: before }: RebuiltSet,
-  logs: readonly RebuiltLog[],
-): Problem[] {
+function contradictionsIn({ evidence, left, lost, nodes }: Survivors, isNeeded: boolean): Problem[] {
   const says = (message: string): Problem => ({ weighs: 'contradiction', message });
   const known = new Set(nodes.flatMap(({ id, name }) => [name, `N${id}`]));
   const unknown = (evidence.stated.lost ?? []).filter((name) => !known.has(name));
@@ -117,7 +187,7 @@ function contradictionsIn(
   return [
     ...unknown.map((name) => says(`There is no node ${name}: it cannot be given up.`)),
     ...answering.map(({ name }) => says(`${name} answers: it is not lost.`)),
-    ...(logs.every((log, at) => log === before[at])
+    ...(!isNeeded
       ? [says('Every log can go on without the silent nodes: no record has to be given up.')]
       : []),
     ...(left.length === 0 ? [says('No log-server would be left.')] : []),
@@ -129,85 +199,6 @@ function contradictionsIn(
         ]
       : []),
   ];
-}
-
-/** Where the partition of a log can read no further: a new segment begins there. */
-function shorten(log: RebuiltLog, around: Around): RebuiltLog {
-  const { left, replication } = around;
-  const { logId } = log;
-  const applied = appliedBy(around, logId);
-  const stored = storedOf(around, logId);
-  const end = readableUntil(log, applied + 1n, stored);
-  const kept = log.segments.filter(({ segment }) => segment.kind !== 'sealed' && segment.base < end);
-  const indices = [...log.segments.map(({ segment }) => segment.index), ...existing(stored)];
-  const index = Math.max(-1, ...indices) + 1;
-  const leader = left.find(({ id }) => holdsState(around, logId, id)) ?? left[0];
-  const next: Segment = {
-    ...{ kind: 'replicated', index, base: end, logletId: logletIdOf(logId, index), replication },
-    sequencer: { id: leader?.id ?? 1, generation: leader?.generation ?? 1 },
-    nodeset: left.map(({ id }) => id),
-  };
-  const segments: RebuiltSegment[] = [
-    ...kept.map((one, place) => (place === kept.length - 1 ? { ...one, end } : one)),
-    { segment: next, from: 'loglets' },
-  ];
-  const state =
-    applied === 0n
-      ? // A node keeps the state of a partition that moved away, and shows it nowhere.
-        'no node that is left shows a state: it is read from the log again. Should one still have an old state that is ahead of the log, Restate gives the partition up there: copy the volumes of the nodes that are left first'
-      : `it has applied everything below ${applied + 1n}`;
-  const problem: Problem = {
-    weighs: 'loss',
-    logId,
-    message: `Log ${logId} goes on at ${end}. What was acknowledged from there on is lost: only the lost nodes had it, or it lies behind a record that only they had. Of partition ${logId}, ${state}.`,
-  };
-  const { atRisk: _, ...rest } = log;
-  const contradictions = log.problems.filter(({ weighs }) => weighs === 'contradiction');
-  const problems = [...contradictions, problem];
-  const shortened = { ...rest, segments, last: 'active' as const, lost: [{ from: end }] };
-  return { ...shortened, problems, verdict: verdictOf(problems) };
-}
-
-/** Up to which LSN a partition of this log has applied it, on a node that is left; 0 where none has its state. */
-function appliedBy({ evidence, lost }: Around, partitionId: number): bigint {
-  const own = (evidence.replicas ?? []).filter(
-    (one) => one.partitionId === partitionId && !lost.has(one.node.id),
-  );
-  return own.map(({ appliedLsn }) => appliedLsn).reduce(largest, 0n);
-}
-
-function holdsState({ evidence }: Around, partitionId: number, nodeId: number): boolean {
-  return (evidence.replicas ?? []).some(
-    (one) => one.partitionId === partitionId && one.node.id === nodeId && one.appliedLsn > 0n,
-  );
-}
-
-function storedOf({ evidence }: Around, logId: number): StoredLoglet[] {
-  return [...evidence.stored.values()].flat().filter(({ logletId }) => placeOf(logletId).logId === logId);
-}
-
-function existing(stored: readonly StoredLoglet[]): number[] {
-  return stored.filter(showsExistence).map(({ logletId }) => placeOf(logletId).index);
-}
-
-/**
- * From `next` on, the first record that nobody who is left holds, or shows to readers: those of the last loglet only as far as it was
- * told that they are acknowledged.
- */
-function readableUntil({ segments }: RebuiltLog, next: bigint, stored: readonly StoredLoglet[]): bigint {
-  let at = next;
-  for (const { segment, end } of segments) {
-    if (segment.kind !== 'replicated' || (end !== undefined && end <= at)) continue;
-    const copies = stored.filter(({ logletId }) => logletId === segment.logletId);
-    const told = copies.map(({ knownGlobalTail }) => knownGlobalTail).reduce(largest, 1n);
-    const start = largest(at, segment.base);
-    const held = union(heldOf(segment, copies)).find(({ from, to }) => from <= start && start < to);
-    at = largest(at, smallest(held?.to ?? start, segment.base + told - 1n));
-    if (end === undefined || at < end) return at;
-    // A seal that lost may have completed records beyond the end. They are not those of the next segment.
-    at = end;
-  }
-  return at;
 }
 
 function nodesRegister(nodes: readonly ClusterNode[], evidence: SetEvidence): RebuiltRegister {
@@ -227,7 +218,7 @@ function nodesRegister(nodes: readonly ClusterNode[], evidence: SetEvidence): Re
 function chainsOf(
   { logs: before }: RebuiltSet,
   logs: readonly RebuiltLog[],
-  { evidence, replication }: Around,
+  { evidence, replication }: Survivors,
 ): RebuiltRegister {
   const base = newestCopy(CHAINS, evidence.sets)?.value;
   const chains = {
@@ -243,25 +234,29 @@ function chainsOf(
   return asMade(evidence, { key: CHAINS, content, from: 'what the nodes that are left can read' });
 }
 
-function partitionsOf({ evidence, left, replication, ...rest }: Around): RebuiltRegister[] {
+function partitionsOf(
+  survivors: Survivors,
+  findReplicaSet: (partitionId: number) => readonly number[],
+): RebuiltRegister[] {
+  const { evidence, replication } = survivors;
   const copy = newestCopy(PARTITIONS, evidence.sets);
   const table = copy?.set.table;
   if (copy === undefined || table === undefined) return [];
   const content = { kind: 'table' as const, base: copy.value, table: { ...table, replication }, replication };
-  const around = { evidence, left, replication, ...rest };
   return [
     asMade(evidence, { key: PARTITIONS, content, from: 'what is left, with fewer copies' }),
-    ...table.partitions.map(({ id }) => epochOf(around, id)),
+    ...table.partitions.map(({ id }) => epochOf(survivors, id, findReplicaSet(id))),
   ];
 }
 
+function listWorkers({ left }: Survivors): number[] {
+  return left.filter(({ roles }) => roles.includes('worker')).map(({ id }) => id);
+}
+
 /** Led by those that have its state; by any where none has. */
-function epochOf(around: Around, partitionId: number): RebuiltRegister {
-  const { evidence, left, replication } = around;
-  const workers = left.filter(({ roles }) => roles.includes('worker')).map(({ id }) => id);
-  const holders = workers.filter((id) => holdsState(around, partitionId, id));
+function epochOf(survivors: Survivors, partitionId: number, holders: readonly number[]): RebuiltRegister {
+  const { evidence, replication } = survivors;
   const guessed = guessedVersion(evidence.stated.plannedAt);
-  const key = `${EPOCH_PREFIX}${partitionId}`;
   const seen = evidence.sets.flatMap(({ epochs }) => epochs.filter((one) => one.partitionId === partitionId));
   const live = (evidence.partitions ?? []).filter((one) => one.partitionId === partitionId);
   const shown = [
@@ -277,8 +272,8 @@ function epochOf(around: Around, partitionId: number): RebuiltRegister {
   const epoch: PartitionEpoch = {
     ...{ partitionId, version, replication },
     epoch: epochAbove(shown, guessed),
-    replicaSet: holders.length > 0 ? holders : workers,
+    replicaSet: holders.length > 0 ? holders : listWorkers(survivors),
     currentVersion: aboveAll(seen.map((one) => one.currentVersion)),
   };
-  return { key, version, content: { kind: 'epoch', epoch }, from: 'the nodes that are left' };
+  return asEpoch(evidence, epoch, 'the nodes that are left');
 }

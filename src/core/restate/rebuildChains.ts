@@ -1,3 +1,4 @@
+import { findHeldLogs, withoutHold } from './inspection.ts';
 import { placeOf } from './loglets.ts';
 import { rebuildLog } from './rebuildLog.ts';
 import type { LogletAnswer, LogletShape, RebuiltLog } from './rebuiltLog.ts';
@@ -22,7 +23,8 @@ export function rebuildChains(evidence: SetEvidence, nodes: readonly ClusterNode
     ...(completed.length > 0 && guessed ? [UNKNOWN_REPLICATION] : []),
     ...(logs.length === 0 ? [NO_LOGS] : []),
   ];
-  if (copy !== undefined && completed.length === 0 && isLive(evidence, CHAINS, copy))
+  const held = findHeldLogs(copy?.set);
+  if (copy !== undefined && completed.length + held.length === 0 && isLive(evidence, CHAINS, copy))
     return { logs, register: asCopy(CHAINS, copy), problems };
   const segments = new Map<number, readonly Segment[]>(
     logs.map((log) => [log.logId, log.segments.map(({ segment }) => segment)]),
@@ -35,7 +37,7 @@ export function rebuildChains(evidence: SetEvidence, nodes: readonly ClusterNode
       logs: segments,
       defaultReplication: chains?.defaultReplication ?? shape.replication,
     },
-    made: new Set(completed.map(({ logId }) => logId)),
+    made: new Set([...completed.map(({ logId }) => logId), ...held]),
   };
   const from =
     copy === undefined
@@ -76,7 +78,9 @@ function rebuildLogs(
           sequencers,
           otherwise: shape,
         },
-        ...(segments !== undefined && { chain: { segments, from: copy?.set.name ?? 'a register' } }),
+        ...(segments !== undefined && {
+          chain: { segments: withoutHold(segments), from: copy?.set.name ?? 'a register' },
+        }),
       });
       return log === undefined ? [] : [log];
     });

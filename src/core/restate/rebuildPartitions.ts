@@ -1,8 +1,9 @@
 import { largest } from '../compare.ts';
 import type { NodeIncarnation, PartitionLook } from './evidence.ts';
+import { HOLD_REASON } from './inspection.ts';
 import { countPartitions, equalRanges } from './provisioning.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
-import { asCopy, asMade, isLive, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
+import { asCopy, asEpoch, asMade, isLive, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
 import { epochAbove, FIRST_GUESS, guessedVersion, newestCopy, versionAbove } from './sets.ts';
 import {
   type ClusterNode,
@@ -131,12 +132,11 @@ const FROM: Readonly<Record<Exclude<RebuiltEpoch['from'], 'kept'>, string>> = {
   guessed: 'a guess, high',
 };
 
-function registerOf({ sets }: SetEvidence, key: string, { epoch, from }: RebuiltEpoch): RebuiltRegister {
-  if (from !== 'kept')
-    return { key, version: epoch.version, content: { kind: 'epoch', epoch }, from: FROM[from] };
+function registerOf(evidence: SetEvidence, key: string, { epoch, from }: RebuiltEpoch): RebuiltRegister {
+  if (from !== 'kept') return asEpoch(evidence, epoch, FROM[from]);
   const stored = newestCopy(
     key,
-    sets.filter(({ source }) => source === 'store'),
+    evidence.sets.filter(({ source }) => source === 'store'),
   );
   if (stored === undefined) throw new Error(`${key} is kept and not there`);
   return asCopy(key, stored);
@@ -190,7 +190,8 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
   const isOfNodes = isBegunAnew && (evidence.stored?.currentVersion ?? 0) < FIRST_GUESS;
   const stored = isOfNodes ? undefined : evidence.stored;
   const shown = largest(look?.leaderEpoch ?? 0n, applied);
-  if (stored !== undefined && stored.epoch >= shown && evidence.isPassedOver !== true)
+  const isHeld = stored?.freeze === HOLD_REASON;
+  if (stored !== undefined && stored.epoch >= shown && evidence.isPassedOver !== true && !isHeld)
     return { epoch: stored, from: 'kept' };
   const known = stored ?? backup;
   // No node shows the register's version. So the replica set gets the same one: nodes show that to the next recovery.

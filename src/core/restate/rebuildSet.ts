@@ -34,6 +34,8 @@ export interface RebuiltSet {
   readonly unknowns: readonly Unknown[];
   /** Nodes that lead a partition which passes over what they write: restarted, another leader begins with the raised epoch. */
   readonly passedOver: ReadonlySet<number>;
+  /** Logs whose partitions must show their state before the registers are written; see `inspection.ts`. */
+  readonly toInspect?: readonly number[];
   /** Those that are of no single log. */
   readonly problems: readonly Problem[];
 }
@@ -123,7 +125,7 @@ function olderThanLive(evidence: SetEvidence, registers: readonly RebuiltRegiste
 }
 
 /** Something that nothing which is left can tell: what follows from it, and what would supply it. */
-interface Unknown {
+export interface Unknown {
   readonly what: string;
   readonly consequence: string;
   readonly supply: string;
@@ -170,7 +172,7 @@ function unknownsOf(rebuilt: {
     unknowns.push({
       what: 'services and deployments',
       consequence:
-        'None is known: calls fail until every deployment is registered again. No state of theirs is lost. Invocations that were under way stay pinned to the lost deployments and hold up their objects until somebody kills them (`restate invocations kill`).',
+        'None is known: calls fail until every deployment is registered again. No state of theirs is lost. Invocations that were under way stay pinned to the lost deployments and block their objects. The recovery lists them, each with its `restate invocations kill` command.',
       supply: `${BACKUP}, or registering each deployment`,
       guessed: false,
       mayBeMissing: true,

@@ -4,6 +4,7 @@ import type { Position, ServerId } from '../ids.ts';
 import { containsCommitQuorum, isSealQuorum, type QuorumSystem, setsThatWouldSeal } from '../quorum.ts';
 import type { NodeIncarnation, ScatteredCopy } from './evidence.ts';
 import { membersOf, sealSystem, showsExistence, writeSystem } from './loglets.ts';
+import type { ApplicationLoss } from './lossSurvey.ts';
 import {
   type ClusterNode,
   type Problem,
@@ -38,8 +39,8 @@ export interface LogEvidence {
 export interface RebuiltSegment {
   readonly segment: Segment;
   readonly end?: bigint;
-  /** `register`: a register tells it. `loglets`: found on the log-servers, its base by summing the tails before it. */
-  readonly from: 'register' | 'loglets';
+  /** `register`: a register tells it. `loglets`: found on the log-servers, its base by summing the tails before it. `fillers`: written by the recovery. */
+  readonly from: 'register' | 'loglets' | 'fillers';
   readonly look?: LogletLook;
   /** No register and no node told who writes it. */
   readonly isSequencerGuessed?: true;
@@ -55,6 +56,10 @@ export interface RebuiltLog {
   /** Stored at the end, perhaps never acknowledged: kept. `to` is absent when silent nodes could hold more. */
   readonly atRisk?: Interval;
   readonly lost: readonly Interval[];
+  /** Of a log that is shortened, if its surviving records were read. */
+  readonly application?: ApplicationLoss;
+  /** The loglet after the cut: `count` records that use up sequence numbers, then one probe for each partition. */
+  readonly fillers?: { readonly logletId: bigint; readonly count: bigint };
   /** How many segments the register did not have. */
   readonly completed: number;
   readonly problems: readonly Problem[];

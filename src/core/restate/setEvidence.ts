@@ -8,16 +8,19 @@ import type {
   ScatteredCopy,
   SequencerLook,
 } from './evidence.ts';
+import { HOLD_REASON } from './inspection.ts';
+import type { SurveyedLoss } from './lossSurvey.ts';
 import type { IdentityEvidence, NodeLook } from './nodeTable.ts';
-import { type FoundRegister, type FoundSet, guessedVersion, versionAbove } from './sets.ts';
-import type {
-  Chains,
-  ClusterNode,
-  Loglet,
-  NodesConfiguration,
-  PartitionEpoch,
-  PartitionTable,
-  Replication,
+import { type FoundRegister, type FoundSet, guessedVersion, newestCopy, versionAbove } from './sets.ts';
+import {
+  type Chains,
+  type ClusterNode,
+  EPOCH_PREFIX,
+  type Loglet,
+  type NodesConfiguration,
+  type PartitionEpoch,
+  type PartitionTable,
+  type Replication,
 } from './values.ts';
 
 /** Everything that was found of a cluster. Values only. */
@@ -33,6 +36,8 @@ export interface SetEvidence extends IdentityEvidence {
   readonly answers?: ReadonlyMap<number, PartitionAnswer>;
   /** Partitions that a recovery has just waited for in vain. */
   readonly unverified?: readonly number[];
+  /** What the surviving records show about each log that is shortened. */
+  readonly losses?: ReadonlyMap<number, SurveyedLoss>;
   /** The features that the nodes' version gives a new cluster. Requested only if no nodes configuration survives. */
   readonly defaultFeatures?: readonly string[];
   /** The operator's word, and the second at which they gave it. */
@@ -82,7 +87,13 @@ export type Content =
       /** Copies of each partition from now on. */
       readonly replication?: Replication;
     }
-  | { readonly kind: 'epoch'; readonly epoch: PartitionEpoch };
+  | {
+      readonly kind: 'epoch';
+      readonly base?: RegisterValue;
+      readonly epoch: PartitionEpoch;
+      /** The reason with which the operator had frozen the election. `epoch` lifts the freeze, so that a leader can be elected. */
+      readonly liftedFreeze?: string;
+    };
 
 export interface RebuiltRegister {
   readonly key: string;
@@ -105,6 +116,42 @@ export function asMade(
   const { live, any } = versionsSeen(evidence, key);
   const version = versionAbove(Math.max(live, any), guessedVersion(evidence.stated.plannedAt));
   return { key, version, content, from };
+}
+
+/** A partition's register with this leadership, on top of the newest copy, which holds the operator's policies. */
+export function asEpoch(
+  { sets }: SetEvidence,
+  { freeze: _, ...epoch }: PartitionEpoch,
+  from: string,
+): RebuiltRegister {
+  const key = `${EPOCH_PREFIX}${epoch.partitionId}`;
+  // Live nodes write epochs into an emptied store, without any policy. Their versions say nothing about their age.
+  const isBegunAnew = ({ source, registers }: FoundSet): boolean =>
+    source === 'store' && [...registers.keys()].every((name) => name.startsWith(EPOCH_PREFIX));
+  const copy =
+    newestCopy(
+      key,
+      sets.filter((set) => !isBegunAnew(set)),
+    ) ?? newestCopy(key, sets);
+  const freeze = copy?.set.epochs.find(({ partitionId }) => partitionId === epoch.partitionId)?.freeze;
+  const content = {
+    kind: 'epoch' as const,
+    epoch,
+    ...(copy !== undefined && { base: copy.value }),
+    ...(freeze !== undefined && freeze !== HOLD_REASON && { liftedFreeze: freeze }),
+  };
+  return { key, version: epoch.version, content, from };
+}
+
+/** The elections that these registers unfreeze. A recovery freezes them again once each partition has a leader. */
+export function findLiftedFreezes(
+  registers: readonly RebuiltRegister[],
+): { partitionId: number; reason: string }[] {
+  return registers.flatMap(({ content }) =>
+    content.kind === 'epoch' && content.liftedFreeze !== undefined
+      ? [{ partitionId: content.epoch.partitionId, reason: content.liftedFreeze }]
+      : [],
+  );
 }
 
 /** `live`: the highest that a live node caches, or the store holds. `any`: the highest anywhere, backups included. */

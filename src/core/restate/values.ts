@@ -62,6 +62,8 @@ export interface ClusterNode {
   readonly storageState: StorageState;
   /** The engine's own word for its part in the built-in metadata store. */
   readonly metadataState: string;
+  /** The version of Restate that the node last started with. */
+  readonly version?: string;
 }
 
 export interface NodesConfiguration {
@@ -140,6 +142,8 @@ export interface PartitionEpoch {
   /** Of the replica set alone: nodes remember the highest they saw. */
   readonly currentVersion: number;
   readonly replication: Replication;
+  /** Present if the election of a leader is frozen: the reason that was given for it. */
+  readonly freeze?: string;
 }
 
 /**

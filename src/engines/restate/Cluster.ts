@@ -10,7 +10,8 @@ import type {
   ScatteredCopy,
   SequencerLook,
 } from '../../core/restate/evidence.ts';
-import type { Replication } from '../../core/restate/values.ts';
+import type { NewRecord, StoredRecord } from '../../core/restate/records.ts';
+import type { Loglet, Replication, Value } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 
 /** What a new segment is made like. */
@@ -21,6 +22,36 @@ export interface ExtendRequest {
   readonly sequencer: number;
 }
 
+export type LogletWrite = Pick<Loglet, 'logletId' | 'sequencer'>;
+
+export interface RecordBatch {
+  readonly records: readonly StoredRecord[];
+  /** The offset at which to continue reading. */
+  readonly next: bigint;
+}
+
+/** The records of a cluster's logs, on nodes that have joined it. Throws `NotOffered` if a node speaks an unsupported protocol. */
+export interface RecordAccess {
+  /** Reads the records that one log-server holds in [from, to], up to a size limit. */
+  read(
+    address: string,
+    range: { readonly logletId: bigint; readonly from: bigint; readonly to: bigint },
+  ): Promise<RecordBatch>;
+  /** Stores records on one log-server, in a loglet that no chain names yet. Storing the same records again is harmless. */
+  store(
+    address: string,
+    loglet: LogletWrite,
+    batch: {
+      readonly firstOffset: bigint;
+      readonly records: readonly NewRecord[];
+      readonly createdAt: number;
+    },
+  ): Promise<void>;
+  seal(address: string, loglet: LogletWrite, tail: bigint): Promise<void>;
+  /** Appends records to a partition's log through its leader, which must be the node at `address`. */
+  append(address: string, partitionId: number, records: readonly NewRecord[]): Promise<void>;
+}
+
 /**
  * A running Restate cluster, reached through its own API. Reads change nothing. Every call may throw
  * `PortError`; `notFound` where this version of the engine does not offer what is asked, with what it lacks.
@@ -29,6 +60,7 @@ export interface RestateCluster {
   readonly kind: 'restate';
   /** Its MetaStore, by whatever way the configuration gives. */
   readonly registers: RegisterStore;
+  readonly records: RecordAccess;
 
   /** Asks every address of the configuration, and those that the nodes' own caches name. Never throws for a silent one. */
   look(): Promise<readonly NodeEvidence[]>;
@@ -59,6 +91,9 @@ export interface RestateCluster {
   defaultFeatures(): Promise<readonly string[] | undefined>;
   /** Of the loglets that nodes have in memory. */
   sequencers(): Promise<readonly SequencerLook[] | undefined>;
+
+  /** Runs a SQL query on the application's tables, such as `sys_invocation_status`, through the admin API. */
+  queryApplication(query: string): Promise<readonly Readonly<Record<string, Value>>[]>;
 
   /** The tail as the cluster's own client finds it. */
   findTail(logId: number): Promise<{ readonly state: 'open' | 'sealed'; readonly lsn: bigint }>;

@@ -45,7 +45,7 @@ export class RestateClient {
 
   async #ask<Reply extends object>(address: string, call: Call): Promise<Reply> {
     const method = await this.#methodOf(address, call.method);
-    const client = this.#clientOf(address);
+    const client = this.channel(address);
     return await new Promise<Reply>((resolve, reject) => {
       const { path, requestSerialize, responseDeserialize } = method;
       const deadline = this.#deadline(call.timeoutMs);
@@ -72,7 +72,7 @@ export class RestateClient {
     const method = await this.#methodOf(address, call.method);
     const { path, requestSerialize, responseDeserialize } = method;
     const deadline = this.#deadline(call.timeoutMs);
-    const stream = this.#clientOf(address).makeServerStreamRequest(
+    const stream = this.channel(address).makeServerStreamRequest(
       path,
       requestSerialize,
       responseDeserialize,
@@ -107,7 +107,7 @@ export class RestateClient {
   #offersOf(address: string): Promise<PackageDefinition> {
     const known = this.#offers.get(address);
     if (known !== undefined) return known;
-    const asked = reflect(this.#clientOf(address), this.#deadline()).catch((error: unknown) => {
+    const asked = reflect(this.channel(address), this.#deadline()).catch((error: unknown) => {
       this.#offers.delete(address);
       throw translate({ subject: `reflection at ${address}`, changes: false }, error);
     });
@@ -115,7 +115,8 @@ export class RestateClient {
     return asked;
   }
 
-  #clientOf(address: string): Client {
+  /** The gRPC channel to a node. It is closed together with this client. */
+  channel(address: string): Client {
     const known = this.#clients.get(address);
     if (known !== undefined) return known;
     const { protocol, host } = new URL(address);

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { request } from 'undici';
 import { isPortError } from '../../core/errors.ts';
 import type { PartitionAnswer } from '../../core/restate/evidence.ts';
+import { formatInvocationId } from '../../core/restate/invocationId.ts';
 import type { RestateClient } from './client.ts';
 import { askTables } from './sql.ts';
 
@@ -44,7 +45,7 @@ export async function askAsClient(
   if (row === undefined) return { state: 'no', detail: 'no node knows the partition' };
   if (typeof row.start_key !== 'bigint')
     return { state: 'unknown', detail: 'this version does not show which keys the partition has' };
-  const path = `/invocations/${invocationIn(row.start_key)}/kill`;
+  const path = `/invocations/${formatInvocationId(row.start_key, randomUnique())}/kill`;
   let last: PartitionAnswer = { state: 'unknown', detail: 'no node with the admin role answers' };
   for (let tries = 1; tries <= TRIES; tries += 1) {
     for (const admin of admins) {
@@ -91,7 +92,7 @@ function messageIn(text: string): string {
  * As the nodes are configured; where they have no table of that, as in 1.6, each says it of itself. Those that do not are tried where
  * Restate serves it by default.
  */
-async function adminAddresses(client: RestateClient, addresses: readonly string[]): Promise<string[]> {
+export async function adminAddresses(client: RestateClient, addresses: readonly string[]): Promise<string[]> {
   const rows = await askTables(
     client,
     addresses,
@@ -121,18 +122,6 @@ async function adminOf(client: RestateClient, address: string): Promise<string> 
   }
 }
 
-const DIGITS = '0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ';
-
-/** The id of an invocation of this key: `inv_`, a format version, the key with its bytes turned round, and a number of its own. */
-function invocationIn(key: bigint): string {
-  const turned = Buffer.alloc(8);
-  turned.writeBigUInt64LE(key);
-  return `inv_1${base62(turned, 11)}${base62(randomBytes(16), 22)}`;
-}
-
-function base62(bytes: Buffer, length: number): string {
-  let text = '';
-  for (let rest = BigInt(`0x${bytes.toString('hex')}`); rest > 0n; rest /= 62n)
-    text = `${DIGITS[Number(rest % 62n)]}${text}`;
-  return text.padStart(length, '0');
+function randomUnique(): bigint {
+  return BigInt(`0x${randomBytes(16).toString('hex')}`);
 }

@@ -12,6 +12,7 @@ import type { SetBackups } from '../../repository/registerSets.ts';
 import type { EtcdRemains } from '../survivors.ts';
 import type { NodeHands, NodePlace, RestateCluster } from './Cluster.ts';
 import { decodeSet, observeLoglets } from './look.ts';
+import { observeLoss } from './surveyLoss.ts';
 
 /** A Restate cluster, and who can lay hands on its nodes. */
 export interface RestateParts {
@@ -29,6 +30,8 @@ export interface RestateExtra {
   readonly backups: readonly string[];
   /** Directories of dead nodes. */
   readonly dataDirs: readonly string[];
+  /** The plan is for the registers of an inspection, which give nothing up. */
+  readonly isInspection?: boolean;
   readonly stated: {
     readonly replication?: Replication;
     readonly features?: readonly string[];
@@ -103,10 +106,18 @@ export async function observeRestate(
   };
   // Where nodes are given up, every partition gets a new leader anyway.
   const isAsked = store.state === 'serves' && extra.stated.lost === undefined;
-  const evidence = isAsked ? { ...found, answers: await observeAnswers(cluster, found) } : found;
+  const survey = extra.isInspection ? undefined : await observeLoss(cluster, found);
+  const evidence = {
+    ...found,
+    ...(isAsked && { answers: await observeAnswers(cluster, found) }),
+    ...(survey !== undefined && { losses: survey.losses }),
+  };
+  const unread = (survey?.failures ?? []).map(
+    (failure) => `Surviving records could not be read: ${failure}.`,
+  );
   return {
     ...{ evidence, nodes, store, places: hands.places, hands: hands.hands },
-    damaged: [...backups.problems, ...all.flatMap(({ damaged }) => damaged)],
+    damaged: [...backups.problems, ...all.flatMap(({ damaged }) => damaged), ...unread],
     usesUnsigned: backups.found.length > 0 && parts.backups?.repository.signed === undefined,
   };
 }

@@ -14,10 +14,12 @@ import { CHAINS } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 import { Lanes } from '../../system/lanes.ts';
 import { withMethods } from '../../system/ports.ts';
+import { queryAdmin } from './adminApi.ts';
 import { BuiltinStore } from './builtinStore.ts';
 import type { ExtendRequest, RestateCluster } from './Cluster.ts';
 import { RestateClient, type RestateClientOptions } from './client.ts';
-import { askAsClient, viewOfClients } from './clientView.ts';
+import { adminAddresses, askAsClient, viewOfClients } from './clientView.ts';
+import { Fabric } from './fabric/fabric.ts';
 import { formatReplication } from './format/flexbuffers.ts';
 import { NodeRegisters } from './nodeRegisters.ts';
 import { addressesIn, answering, askDefaultFeatures, evidenceOf, normalAddress, onceEach } from './nodes.ts';
@@ -56,6 +58,7 @@ const DIGEST_STATES: Readonly<Record<string, DigestRange['state']>> = {
 export class GrpcRestateCluster implements RestateCluster {
   readonly kind = 'restate';
   readonly registers: RegisterStore;
+  readonly records: Fabric;
   /** As they were read last, for whatever reason. */
   lastChains: RegisterValue | undefined;
   readonly #client: RestateClient;
@@ -71,6 +74,7 @@ export class GrpcRestateCluster implements RestateCluster {
 
   constructor(options: RestateClusterOptions) {
     this.#client = new RestateClient(options);
+    this.records = new Fabric(this.#client, CONTROL_TIMEOUT_MS);
     this.#requestTimeoutMs = options.requestTimeoutMs;
     this.#configured = options.addresses.map(normalAddress);
     const throughNodes = () =>
@@ -176,6 +180,10 @@ export class GrpcRestateCluster implements RestateCluster {
     return sequencerLooks(this.#query);
   }
 
+  async queryApplication(query: string): ReturnType<RestateCluster['queryApplication']> {
+    return await queryAdmin(await adminAddresses(this.#client, this.#addresses()), query);
+  }
+
   async findTail(logId: number): Promise<{ readonly state: 'open' | 'sealed'; readonly lsn: bigint }> {
     const { tail_state, tail_lsn } = await this.#control<{ tail_state: string; tail_lsn: string }>(
       'FindTail',
@@ -270,6 +278,7 @@ export class GrpcRestateCluster implements RestateCluster {
 
   async close(): Promise<void> {
     await this.registers.close();
+    await this.records.close();
     this.#client.close();
   }
 

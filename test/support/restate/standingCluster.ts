@@ -113,6 +113,8 @@ export function standingCluster({
     settings: async () => [],
     sequencers: async () => [],
     snapshotRepository: async () => 'none',
+    defaultFeatures: async () => undefined,
+    records: { read: async (_: string, { to }: { to: bigint }) => ({ records: [], next: to + 1n }) },
   } as unknown as RestateCluster;
 }
 

@@ -62,15 +62,20 @@ export function decodePartitionTable(bytes: Uint8Array): Decoded<PartitionTable>
 }
 
 export function decodeEpoch(partitionId: number, bytes: Uint8Array): Decoded<PartitionEpoch> {
-  return decodeAs(epochSchema, bytes, ({ version, epoch, leader_metadata, current }) => ({
-    version,
-    partitionId,
-    epoch,
-    ...(leader_metadata == null ? {} : { leader: leader_metadata.node_id }),
-    replicaSet: current.replica_set,
-    currentVersion: current.version,
-    replication: current.replication,
-  }));
+  return decodeAs(
+    epochSchema,
+    bytes,
+    ({ version, epoch, leader_metadata, current, leadership_policy: policy }) => ({
+      version,
+      partitionId,
+      epoch,
+      ...(leader_metadata == null ? {} : { leader: leader_metadata.node_id }),
+      replicaSet: current.replica_set,
+      currentVersion: current.version,
+      replication: current.replication,
+      ...(policy?.freeze != null && { freeze: policy.freeze.reason }),
+    }),
+  );
 }
 
 function decodeAs<Raw, T>(schema: z.ZodType<Raw>, bytes: Uint8Array, build: (raw: Raw) => T): Decoded<T> {
@@ -95,6 +100,7 @@ function nodeOf(id: number, entry: z.infer<typeof nodesSchema>['nodes'][number][
       // What this tool does not know is treated as its most careful kin: it must be heard, and vouches for nothing.
       storageState: storageStateOf(node.log_server_config?.storage_state),
       metadataState: node.metadata_server_config?.metadata_server_state ?? 'none',
+      ...(node.binary_version != null && { version: node.binary_version }),
     },
   ];
 }
@@ -167,6 +173,7 @@ const nodeSchema = z.looseObject({
   address: z.string(),
   location: z.string().default(''),
   roles: z.array(z.string()),
+  binary_version: z.string().nullish().catch(undefined),
   log_server_config: z.looseObject({ storage_state: word }).optional(),
   metadata_server_config: z.looseObject({ metadata_server_state: word }).optional(),
 });
@@ -230,4 +237,5 @@ const epochSchema = z.looseObject({
   epoch: z.bigint(),
   leader_metadata: z.looseObject({ node_id: incarnationPair, partition_id: number }).nullish(),
   current: z.looseObject({ version: number, replica_set: z.array(number), replication }),
+  leadership_policy: z.looseObject({ freeze: z.looseObject({ reason: z.string() }).nullish() }).nullish(),
 });

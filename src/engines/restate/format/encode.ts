@@ -15,8 +15,11 @@ import { decodeChains } from './decode.ts';
 import {
   decodeValue,
   encodeValue,
+  type Fields,
   formatIncarnation,
   formatReplication,
+  listOf,
+  recordIn,
   withVersion,
 } from './flexbuffers.ts';
 
@@ -69,27 +72,48 @@ export function encodePartitionTable({ version, partitions, replication }: Parti
   });
 }
 
-/** `modifiedAt` in milliseconds since 1970. */
-export function encodeEpoch(epoch: PartitionEpoch, modifiedAt: bigint): Uint8Array {
+/**
+ * Everything else in `base` is kept, including the operator's policies for placement and leadership. A move of the partition that
+ * was under way is dropped: it may name lost nodes, and Restate plans it again. `modifiedAt` is in milliseconds since 1970.
+ */
+export function encodeEpoch(epoch: PartitionEpoch, modifiedAt: bigint, base?: Uint8Array): Uint8Array {
+  const fields = base === undefined ? {} : fieldsOf(base);
+  const { leader } = epoch;
   return encodeValue({
+    ...withFreeze(fields, epoch.freeze),
     version: BigInt(epoch.version),
     epoch: epoch.epoch,
     leader_metadata:
-      epoch.leader === undefined
+      leader === undefined
         ? null
         : {
-            node_id: [BigInt(epoch.leader.id), BigInt(epoch.leader.generation)],
+            ...recordIn(fields.leader_metadata),
+            node_id: [BigInt(leader.id), BigInt(leader.generation)],
             partition_id: BigInt(epoch.partitionId),
           },
     current: {
+      modified_at: modifiedAt,
+      context: {},
+      ...recordIn(fields.current),
       version: BigInt(epoch.currentVersion),
       replica_set: epoch.replicaSet.map(BigInt),
       replication: formatReplication(epoch.replication),
-      modified_at: modifiedAt,
-      context: {},
     },
     next: null,
   });
+}
+
+export function patchFreeze(bytes: Uint8Array, version: number, reason: string): Uint8Array {
+  return encodeValue({ ...withFreeze(fieldsOf(bytes), reason), version: BigInt(version) });
+}
+
+function withFreeze(fields: Fields, reason: string | undefined): Fields {
+  if (reason === undefined && fields.leadership_policy === undefined) return fields;
+  const { freeze, ...policy } = recordIn(fields.leadership_policy);
+  return {
+    ...fields,
+    leadership_policy: reason === undefined ? policy : { ...policy, freeze: { ...recordIn(freeze), reason } },
+  };
 }
 
 function nodeValue(node: ClusterNode): Value {
@@ -122,8 +146,6 @@ function segmentValue(segment: Segment): Value {
  * Registers with a few things changed: everything else is kept, also what this tool does not know. Each throws on
  * bytes that were never decoded: nothing is changed in what cannot be read.
  */
-type Fields = { readonly [key: string]: Value };
-
 interface NodeChange {
   readonly generation?: number;
   readonly storageState?: StorageState;
@@ -142,9 +164,13 @@ export function patchNodes(
     const node = change === undefined ? undefined : nodeIn(kept);
     return change === undefined || node === undefined
       ? entry
-      : [id ?? null, { Node: changedNode(node, change) }];
+      : [id ?? null, { ...recordIn(kept), Node: changedNode(node, change) }];
   });
   return encodeValue({ ...fields, nodes, version: BigInt(version) });
+}
+
+export function patchFeatures(bytes: Uint8Array, version: number, features: readonly string[]): Uint8Array {
+  return encodeValue({ ...fieldsOf(bytes), features, version: BigInt(version) });
 }
 
 /** With those that joined after it was written. */
@@ -205,7 +231,11 @@ export function patchLogReplication(bytes: Uint8Array, replication: Replication)
 }
 
 function patchPartitionReplication(bytes: Uint8Array, replication: Replication): Uint8Array {
-  return encodeValue({ ...fieldsOf(bytes), replication: { limit: formatReplication(replication) } });
+  const fields = fieldsOf(bytes);
+  return encodeValue({
+    ...fields,
+    replication: { ...recordIn(fields.replication), limit: formatReplication(replication) },
+  });
 }
 
 function rawIn(log: Fields, { base, index, kind }: Segment): Fields | undefined {
@@ -238,16 +268,6 @@ function fieldsOf(bytes: Uint8Array): Fields {
 function nodeIn(entry: Value | undefined): Fields | undefined {
   const fields = typeof entry === 'object' && entry !== null ? recordIn(entry) : {};
   return 'Node' in fields ? recordIn(fields.Node) : undefined;
-}
-
-function recordIn(value: Value | undefined): Fields {
-  if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Uint8Array)
-    return {};
-  return value as Fields;
-}
-
-function listOf(value: Value | undefined): readonly Value[] {
-  return Array.isArray(value) ? (value as readonly Value[]) : [];
 }
 
 /** Must not be 0, which no server can read. A plan is a function of evidence: there is no clock in it. */
@@ -300,6 +320,6 @@ function bytesOf(
       return replication === undefined ? bytes : patchPartitionReplication(bytes, replication);
     }
     case 'epoch':
-      return encodeEpoch(content.epoch, MODIFIED_AT);
+      return encodeEpoch(content.epoch, MODIFIED_AT, content.base?.bytes);
   }
 }

@@ -1,6 +1,7 @@
 import type { Decoded } from '../../../core/codec/chain.ts';
 import type { NodeIncarnation } from '../../../core/restate/evidence.ts';
 import type { Replication, Value } from '../../../core/restate/values.ts';
+import { writeFlexbuffer } from './flexbufferWriter.ts';
 
 /**
  * Reads FlexBuffers (the schema-less sibling of FlatBuffers), the encoding in which Restate keeps its registers. A
@@ -239,8 +240,9 @@ export function decodeValue(bytes: Uint8Array): Decoded<Value> {
   }
 }
 
-/** As JSON, whole numbers of any size as they are. Bytes have no JSON: what holds some is only ever copied. */
+/** As JSON, which every server reads. A value that holds bytes has no JSON form, and is written as FlexBuffers. */
 export function encodeValue(value: Value): Uint8Array {
+  if (holdsBytes(value)) return encodeFlexbuffers(value);
   const text = new TextEncoder().encode(formatJson(value));
   const bytes = new Uint8Array(1 + text.byteLength);
   bytes[0] = JSON_TEXT;
@@ -257,7 +259,19 @@ export function withVersion(bytes: Uint8Array, version: number): Uint8Array {
   if (value === null || typeof value !== 'object' || !('version' in value))
     throw new RangeError('a register without a version');
   if (bytes[0] === JSON_TEXT) return encodeValue({ ...(value as object), version: BigInt(version) });
-  const body = withNumber(bytes.subarray(1 + LENGTH_BYTES), 'version', BigInt(version));
+  return frameFlexbuffer(withNumber(bytes.subarray(1 + LENGTH_BYTES), 'version', BigInt(version)));
+}
+
+export function encodeFlexbuffers(value: Value): Uint8Array {
+  return frameFlexbuffer(writeFlexbuffer(value));
+}
+
+function holdsBytes(value: Value): boolean {
+  if (value instanceof Uint8Array) return true;
+  return typeof value === 'object' && value !== null && Object.values(value).some(holdsBytes);
+}
+
+function frameFlexbuffer(body: Uint8Array): Uint8Array {
   const made = new Uint8Array(1 + LENGTH_BYTES + body.byteLength);
   made[0] = FLEXBUFFERS;
   new DataView(made.buffer).setUint32(1, body.byteLength, true);
@@ -286,6 +300,18 @@ export function formatJson(value: Value): string {
     ([key, member]) => `${JSON.stringify(key)}:${formatJson(member)}`,
   );
   return `{${members.join(',')}}`;
+}
+
+export type Fields = { readonly [key: string]: Value };
+
+export function recordIn(value: Value | undefined): Fields {
+  if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Uint8Array)
+    return {};
+  return value as Fields;
+}
+
+export function listOf(value: Value | undefined): readonly Value[] {
+  return Array.isArray(value) ? (value as readonly Value[]) : [];
 }
 
 function isList(value: object): value is readonly Value[] {

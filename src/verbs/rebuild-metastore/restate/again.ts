@@ -30,6 +30,7 @@ export async function lookAgainAndKeep(
   const again = planRegisters({
     ...{ command, observation, stated, consent: consentOf(plan) },
     ...(newEtcd !== undefined && { newEtcd }),
+    isInspection: extra.isInspection === true,
   });
   const changes = worsened(plan, again.plan);
   if (changes.length > 0)

@@ -3,15 +3,21 @@ import type { RegisterValue } from '../../../core/registerSet.ts';
 import type { SequencerLook } from '../../../core/restate/evidence.ts';
 import { logletNamed } from '../../../core/restate/loglets.ts';
 import { sameSequencers, sequencersToCorrect, withSequencers } from '../../../core/restate/sequencers.ts';
-import { CHAINS, type Chains, EPOCH_PREFIX, serverIdOf } from '../../../core/restate/values.ts';
-import type { NodePlace } from '../../../engines/restate/Cluster.ts';
+import { CHAINS, type Chains, EPOCH_PREFIX, NODES, serverIdOf } from '../../../core/restate/values.ts';
 import { decodeChains } from '../../../engines/restate/format/decode.ts';
 import { patchChains } from '../../../engines/restate/format/encode.ts';
 import { observeRestate } from '../../../engines/restate/observe.ts';
 import { thoseWhoTell } from '../../restate.ts';
+import { nodesToFlush, STEPS } from './actions.ts';
 import { consentOf, type KeptInput, lookAgainAndKeep, type RegistersApplyInput } from './again.ts';
-import { nodesToFlush, planRegisters } from './plan.ts';
+import { checkApplication } from './application.ts';
+import { inspectAndPlanAgain } from './inspect.ts';
+import { checkFeatures, disableLostNodes, freezeElections } from './patch.ts';
+import { planRegisters } from './plan.ts';
 import {
+  type ApplicationResult,
+  type FeatureCheck,
+  featuresStepSchema,
   keptStepSchema,
   missingStepSchema,
   type RegistersPlan,
@@ -19,17 +25,8 @@ import {
   sequencersStepSchema,
   tailsStepSchema,
 } from './schema.ts';
-import {
-  awaitJoined,
-  awaitWaiting,
-  fillAsItIsNow,
-  findTails,
-  mustAnswerEverywhere,
-  placeOf,
-  replaceAll,
-  restartNode,
-  TAIL_MS,
-} from './steps.ts';
+import { awaitJoined, findTails, replaceAll, restartNode, TAIL_MS } from './steps.ts';
+import { writeRegisters } from './write.ts';
 
 /**
  * Writes a reviewed set of registers. The order, and what each place in it survives:
@@ -47,48 +44,35 @@ import {
  *   5. sequencers   known only now: a guess that is wrong stops a log whose last records must be completed first.
  *   6. verify       every log's tail is found by the cluster itself, every partition answers a call, and nodes know who leads it.
  *                   If not, its log tells of a later leader than we knew of: its epoch is raised above that one.
+ *   7. application  guessed features are checked, and after a loss so are messages and waiting calls (`application.ts`).
+ *
+ * A cluster that gives up nodes may go through steps 2 and 3 for an inspection first (`inspect.ts`).
  *
  * Killed anywhere it is resumed: from step 2 on everything needed is in the run's file.
  */
 export async function applyRegisters(reviewed: RegistersApplyInput): Promise<RegistersApplied> {
   const { journal, parts } = reviewed;
   const kept = await journal.step('keep', () => lookAgainAndKeep(reviewed), keptStepSchema.parse);
-  const { plan } = kept;
-  for (const { name, address } of nodesToFlush(plan))
+  for (const { name, address } of nodesToFlush(kept.plan))
     await journal.step(`flush ${name}`, () => parts.cluster.flushPartitions(address));
-  if (plan.store.kind === 'builtin' && plan.store.state === 'lost') {
-    await setAside({ ...reviewed, plan });
-    const places = placesToStart({ ...reviewed, plan });
-    for (const place of places) await journal.step(`start ${place.name}`, () => parts.hands.start(place));
-    await journal.step('await a node', () => awaitWaiting(reviewed, places));
-  } else if (plan.store.kind === 'etcd') {
-    await journal.step('every endpoint', () => mustAnswerEverywhere(parts.cluster.registers));
-  }
-  const input = await fillAsItIsNow({ ...reviewed, ...kept });
+  const isInspected = kept.plan.inspectedPartitions !== undefined;
+  const final = isInspected ? await inspectAndPlanAgain({ ...reviewed, ...kept }) : kept;
+  const extra = { ...reviewed.extra, stated: final.plan.stated };
+  // A partition that was inspected reads its old loglet up to the seal that held the log. With the lost nodes disabled, it could
+  // repair that loglet and read past the new end. So they are disabled only after the restart.
+  const input = await writeRegisters({
+    ...reviewed,
+    ...final,
+    extra,
+    ...(isInspected && { postponed: NODES }),
+  });
   for (const { name } of input.plan.nodes.filter((node) => node.restart))
     await journal.step(`restart ${name} as written`, () => restartNode(parts.hands, name));
+  if (isInspected) await journal.step(STEPS.disable, () => disableLostNodes(input));
   return await settle(input);
 }
 
-async function setAside({ plan, parts, journal }: RegistersApplyInput): Promise<void> {
-  for (const node of plan.nodes.filter((one) => one.setAside)) {
-    const place = placeOf(parts.hands.places, node.name);
-    await journal.step(`set aside ${node.name}`, async () => {
-      // Nobody who is left could tell again what this one knows.
-      await parts.hands.stop(place, plan.stated.lost === undefined ? 'at once' : 'in order');
-      await parts.hands.setMetadataAside(place, journal.runId);
-    });
-  }
-}
-
-/** Those that were stopped here. A node that was silent before was not, and stays as it is. */
-function placesToStart({ plan, parts }: RegistersApplyInput): NodePlace[] {
-  return plan.nodes
-    .filter((node) => node.setAside && node.state !== 'silent')
-    .map(({ name }) => placeOf(parts.hands.places, name));
-}
-
-export interface RegistersApplied {
+export interface RegistersApplied extends ApplicationResult {
   /** As it was carried out: the cluster has gone on since it was reviewed. */
   readonly plan: RegistersPlan;
   readonly results: readonly RestateLogResult[];
@@ -102,15 +86,31 @@ const ELECTION_MS = 20_000;
 
 /** Once the registers are written, wherever: nodes join, what was guessed is settled, and every partition answers a call. */
 export async function settle(input: KeptInput): Promise<RegistersApplied> {
-  const { journal, parts, plan, keptAs } = input;
+  const { journal, plan, keptAs } = input;
   const joined = await journal.step('await the nodes', () => awaitJoined(input), missingStepSchema.parse);
   const missing = (await settleSequencers(input)) ?? joined;
-  const verify = (name: string, patienceMs: number) =>
-    journal.step(name, () => findTails(input, patienceMs), tailsStepSchema.parse);
+  const { results, features } = await settleFeatures(input, await verifyPartitions(input));
+  const { frozenElections } = plan;
+  if (frozenElections !== undefined)
+    await journal.step(STEPS.freeze, () => freezeElections(input, frozenElections));
+  const application = await checkApplication(input, results);
+  return { plan, results, missing, keptAs, ...(features !== undefined && { features }), ...application };
+}
+
+function verify(input: KeptInput, step: string, patienceMs: number): Promise<RestateLogResult[]> {
+  return input.journal.step(step, () => findTails(input, patienceMs), tailsStepSchema.parse);
+}
+
+async function verifyPartitions(input: KeptInput): Promise<RestateLogResult[]> {
+  const { journal, parts, plan } = input;
   // Where nodes were given up, those that are left may have to read whole logs before they lead.
-  const results = await verify('verify', plan.stated.lost === undefined ? ELECTION_MS : TAIL_MS);
+  const results = await verify(
+    input,
+    'verify',
+    plan.stated.lost === undefined ? ELECTION_MS : TAIL_MS + fillerMs(plan),
+  );
   const failed = results.flatMap(({ logId, writable }) => (writable ? [] : [Number(logId)]));
-  if (failed.length === 0) return { plan, results, missing, keptAs };
+  if (failed.length === 0) return results;
   const toRestart = await journal.step(
     'raise epochs',
     () => raiseEpochs(input, failed),
@@ -118,7 +118,31 @@ export async function settle(input: KeptInput): Promise<RegistersApplied> {
   );
   for (const name of toRestart)
     await journal.step(`restart ${name} for its epoch`, () => restartNode(parts.hands, name));
-  return { plan, results: await verify('verify again', TAIL_MS), missing, keptAs };
+  return await verify(input, 'verify again', TAIL_MS);
+}
+
+/** Partitions apply their fillers before they lead. This allows a millisecond for each. */
+function fillerMs({ logs }: RegistersPlan): number {
+  return logs.reduce((sum, { fillers }) => sum + Number(fillers?.count ?? 0n), 0);
+}
+
+/** The features are guessed only if the services are lost too, so no call is accepted before they are corrected. */
+async function settleFeatures(
+  input: KeptInput,
+  results: readonly RestateLogResult[],
+): Promise<{ readonly results: readonly RestateLogResult[]; readonly features?: FeatureCheck }> {
+  const { journal, parts, plan } = input;
+  if (plan.guessedFeatures === undefined) return { results };
+  if (results.some(({ writable }) => !writable)) return { results, features: 'unchecked' };
+  const features = await journal.step(
+    STEPS.checkFeatures,
+    () => checkFeatures(input),
+    featuresStepSchema.parse,
+  );
+  if (features !== 'corrected') return { results, features };
+  for (const { name } of plan.nodes.filter(({ state }) => state !== 'silent'))
+    await journal.step(`restart ${name} for its features`, () => restartNode(parts.hands, name));
+  return { results: await verify(input, 'verify with the features', TAIL_MS), features };
 }
 
 /**

@@ -20,9 +20,10 @@ import {
   notJoined,
   titleOf,
 } from '../../words.ts';
-import { applyRegisters } from './apply.ts';
+import { describeApplication, describeLoss, needsAttention } from './applicationText.ts';
+import { applyRegisters, type RegistersApplied } from './apply.ts';
 import { planRegisters } from './plan.ts';
-import type { NewEtcd, RegistersPlan, RestateLogPlan, RestateLogResult } from './schema.ts';
+import type { NewEtcd, RegistersPlan, RestateLogPlan } from './schema.ts';
 
 /** `rebuild-metastore` and `force-new-cluster`: all registers of a Restate cluster, from whatever is left that knows of them. */
 export async function rebuildRegisters(
@@ -93,7 +94,10 @@ export const registersKind: PlanKind<RegistersPlan> = {
     const { plan: done, ...applied } = await (made && admin
       ? applyToNewEtcd({ ...input, admin, made, reporter: connection.reporter })
       : applyRegisters(input));
-    const isWhole = applied.results.every((log) => log.writable) && applied.missing.length === 0;
+    const isWhole =
+      applied.results.every((log) => log.writable) &&
+      applied.missing.length === 0 &&
+      !needsAttention(applied);
     return {
       // What was written, and lost, not what was foreseen.
       results: { registers: done.registers, logs: done.logs, ...applied },
@@ -222,6 +226,7 @@ function logText(log: RestateLogPlan, segments = log.segments): string[] {
     ...segments.map(segmentText),
     ...log.dropped.map(({ logletId, because }) => `  ${logletId} is left out: ${because}`),
     log.loss.lost.length > 0 && `  LOST: ${intervals(log.loss.lost)}`,
+    ...describeLoss(log),
     log.loss.possiblyLost.length > 0 &&
       `  Stored at the end, perhaps never acknowledged, kept: ${intervals(log.loss.possiblyLost)}`,
     log.wouldSettle.length > 0 &&
@@ -237,10 +242,7 @@ function segmentText(segment: RestateLogPlan['segments'][number]): string {
   return `  ${index}  ${range}  ${logletId} on ${names(nodeset)} ${replication ?? ''}; answering: ${names(responders)}${sealed}; ${evidence.join('; ')}`;
 }
 
-function writtenText(
-  plan: RegistersPlan,
-  applied: { readonly results: readonly RestateLogResult[]; readonly missing: readonly string[] },
-): string {
+function writtenText(plan: RegistersPlan, applied: Omit<RegistersApplied, 'plan'>): string {
   const written = plan.registers.filter(({ action }) => action === 'write').length;
   return [
     `${plan.cluster.name} has its registers again: ${written} written, ${plan.registers.length - written} were right.`,
@@ -254,6 +256,12 @@ function writtenText(
     ...plan.unknowns.flatMap(({ what, consequence, mayBeMissing }) =>
       mayBeMissing ? [`MAY BE MISSING: ${what}. ${consequence}`] : [],
     ),
+    ...plan.logs.flatMap((log) =>
+      log.loss.application
+        ? [`Log ${log.logId}: LOST ${intervals(log.loss.lost)}`, ...describeLoss(log)]
+        : [],
+    ),
+    ...describeApplication(applied),
     ...notJoined(applied.missing),
     applied.results.every(({ writable }) => writable)
       ? 'Next: `vlog-dr verify`, and `vlog-dr backup`: a backup has what no log-server knows.'

@@ -91,7 +91,12 @@ export function describeLog(log: RebuiltLog, registers: readonly PlannedRegister
     lastSegment: log.last,
     completed: log.completed,
     dropped: log.dropped.map(({ logletId, because }) => ({ logletId: logletName(logletId), because })),
-    loss: { lost: [...log.lost], possiblyLost: log.atRisk === undefined ? [] : [log.atRisk] },
+    loss: {
+      lost: [...log.lost],
+      possiblyLost: log.atRisk === undefined ? [] : [log.atRisk],
+      ...(log.application && { application: log.application }),
+    },
+    ...(log.fillers && { fillers: { logletId: logletName(log.fillers.logletId), count: log.fillers.count } }),
     problems: log.problems.map(({ message }) => message),
     wouldSettle: distinct(log.problems.flatMap(({ wouldSettle }) => wouldSettle ?? [])),
     orphans: [],
@@ -102,12 +107,15 @@ function logIdOf({ logId: number }: RebuiltLog): LogId {
   return logId(String(number));
 }
 
+const ORIGINS: Readonly<Record<RebuiltSegment['from'], string>> = {
+  register: 'told by a register',
+  loglets: 'found on the log-servers',
+  fillers: 'written by this recovery to advance sequence numbers',
+};
+
 function describeSegment({ segment, end, from, look }: RebuiltSegment): RestateLogPlan['segments'][number] {
   const isReplicated = segment.kind === 'replicated';
-  const evidence = listOf(
-    from === 'register' ? 'told by a register' : 'found on the log-servers',
-    look !== undefined && tailText(look),
-  );
+  const evidence = listOf(ORIGINS[from], look !== undefined && tailText(look));
   return {
     index: segment.index,
     logletId: isReplicated ? logletName(segment.logletId) : '',

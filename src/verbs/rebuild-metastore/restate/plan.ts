@@ -1,17 +1,20 @@
 import { sha256 } from '../../../core/canonical.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
-import { withoutLost } from '../../../core/restate/giveUp.ts';
+import { registersForInspection, withoutLost } from '../../../core/restate/giveUp.ts';
+import { findHeldLogs } from '../../../core/restate/inspection.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
 import { type RebuiltSet, rebuildSet, verdictOfSet } from '../../../core/restate/rebuildSet.ts';
 import { guessedSequencers } from '../../../core/restate/sequencers.ts';
-import { nodeIdAt, sameAddress } from '../../../core/restate/setEvidence.ts';
-import { CHAINS, serverIdOf } from '../../../core/restate/values.ts';
+import { findLiftedFreezes, nodeIdAt, sameAddress } from '../../../core/restate/setEvidence.ts';
+import { newestCopy } from '../../../core/restate/sets.ts';
+import { CHAINS, NODES, serverIdOf } from '../../../core/restate/values.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe.ts';
-import { problemsOfMaking, STEPS, stepsThatMake } from '../../force-new-cluster/newMetaStore.ts';
+import { problemsOfMaking } from '../../force-new-cluster/newMetaStore.ts';
 import { etcdAssumptionsOf } from '../../force-new-cluster/plan.ts';
-import { actionsIn, type PlanAction, withPlanId } from '../../plan.ts';
+import { withPlanId } from '../../plan.ts';
 import { listOf, unsignedAssumption } from '../../words.ts';
+import { listActions } from './actions.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
 import type { NewEtcd, PlannedRegister, RegistersPlan } from './schema.ts';
 
@@ -22,6 +25,8 @@ interface RegistersPlanInput {
   readonly stated: RestateExtra['stated'];
   /** The etcd is made anew of what is left of it. */
   readonly newEtcd?: NewEtcd;
+  /** Plan the registers of the inspection instead of the final ones. */
+  readonly isInspection?: boolean;
 }
 
 /** A plan, and the values that it is about: these stay out of it, they may hold what services keep secret. */
@@ -33,9 +38,12 @@ interface PlannedSet {
 /** What it takes to have all registers right again. Pure: the same evidence gives the same plan. */
 export function planRegisters(input: RegistersPlanInput): PlannedSet {
   const { observation, command, consent, stated, newEtcd } = input;
-  const rebuilt = withoutLost(rebuildSet(observation.evidence), observation.evidence);
-  const values = new Map(rebuilt.registers.map((register) => [register.key, registerValue(register)]));
-  const registers = rebuilt.registers.map((register) => plannedRegister(register, values, observation));
+  const { evidence } = observation;
+  const whole = rebuildSet(evidence);
+  const rebuilt = withoutLost(whole, evidence);
+  const written = input.isInspection ? registersForInspection(whole, rebuilt, evidence) : rebuilt.registers;
+  const values = new Map(written.map((register) => [register.key, registerValue(register)]));
+  const registers = written.map((register) => plannedRegister(register, values, observation));
   const verdict = verdictOfSet(rebuilt);
   // Nobody can consent to a contradiction.
   const needs = verdict === 'contradiction' ? [] : consentNeeded(rebuilt, observation, newEtcd);
@@ -57,6 +65,7 @@ export function planRegisters(input: RegistersPlanInput): PlannedSet {
     logs: rebuilt.logs.map((log) => describeLog(log, registers)),
     nodes: nodesOf(observation, rebuilt),
     ...(guessed.length > 0 && { guessedSequencers: guessed.map(logletName) }),
+    ...planExtraSteps(rebuilt, observation),
     unknowns: rebuilt.unknowns,
     stated: planned(stated),
     ...(newEtcd !== undefined && { newEtcd }),
@@ -67,10 +76,34 @@ export function planRegisters(input: RegistersPlanInput): PlannedSet {
     ...problemsOf(rebuilt, observation, decision, newEtcd),
     ...(newEtcd === undefined ? [] : problemsOfMaking(newEtcd, given)),
   ];
-  const whole = { ...body, decision, problems };
-  const actions = decision === 'apply' ? actionsOf(whole) : [];
-  const plan = withPlanId({ ...whole, actions, assumptions: assumptionsOf(whole, observation) });
+  const decided = { ...body, decision, problems };
+  const actions = decision === 'apply' ? listActions(decided) : [];
+  const plan = withPlanId({ ...decided, actions, assumptions: assumptionsOf(decided, observation) });
   return { plan, values };
+}
+
+/** The fields of a plan that call for steps beyond writing the registers. */
+function planExtraSteps(
+  { registers, toInspect }: RebuiltSet,
+  observation: RestateObservation,
+): Pick<RegistersPlan, 'guessedFeatures' | 'inspectedPartitions' | 'releasesHeldLogs' | 'frozenElections'> {
+  const { evidence, store } = observation;
+  const nodes = registers.find(({ key }) => key === NODES)?.content;
+  const isGuessed =
+    nodes?.kind === 'nodes' && nodes.base === undefined && evidence.stated.features === undefined;
+  // Fillers can be stored only on nodes that have joined, and nodes can join only if the store serves.
+  const isInspected = toInspect !== undefined && (toInspect.length > 0 || store.state !== 'serves');
+  const frozenElections = findLiftedFreezes(registers);
+  return {
+    ...(isGuessed && { guessedFeatures: nodes.nodes.features }),
+    ...(isInspected && { inspectedPartitions: toInspect }),
+    ...(releasesHeldLogs(observation) && { releasesHeldLogs: true }),
+    ...(frozenElections.length > 0 && { frozenElections }),
+  };
+}
+
+function releasesHeldLogs({ evidence: { stated, sets } }: RestateObservation): boolean {
+  return stated.lost === undefined && findHeldLogs(newestCopy(CHAINS, sets)?.set).length > 0;
 }
 
 function planned({ nodes, lost, ...stated }: RestateExtra['stated']): RegistersPlan['stated'] {
@@ -137,10 +170,8 @@ export function chainsVersion({ registers }: Pick<RegistersPlan, 'registers'>): 
 type Body = Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions'>;
 
 /** The nodes as they answered, and which of them must give up their part of a lost built-in store. */
-function nodesOf(
-  { nodes, evidence, places, store, hands }: RestateObservation,
-  rebuilt: RebuiltSet,
-): RegistersPlan['nodes'] {
+function nodesOf(observation: RestateObservation, rebuilt: RebuiltSet): RegistersPlan['nodes'] {
+  const { nodes, evidence, places, store, hands } = observation;
   const isAnew = store.kind === 'builtin' && store.state === 'lost';
   return nodes.map(({ address, answer }) => {
     const id = nodeIdAt(evidence, rebuilt.nodes, address);
@@ -155,7 +186,8 @@ function nodesOf(
     const holdsPart = roles === undefined || roles.includes('metadata-server');
     const setAside = isAnew && holdsPart && !isWaiting && isWithinReach;
     // Those that are left with shorter logs, and leaders that are passed over, go on with what they have in memory.
-    const isShortened = evidence.stated.lost !== undefined && answer.kind === 'answered';
+    const isShortened =
+      (evidence.stated.lost !== undefined || releasesHeldLogs(observation)) && answer.kind === 'answered';
     const isRestarted = id !== undefined && (rebuilt.passedOver.has(id) || isShortened);
     return {
       ...(id !== undefined && { id: serverIdOf(id) }),
@@ -166,88 +198,6 @@ function nodesOf(
       ...(isRestarted && !setAside && { restart: true as const }),
     };
   });
-}
-
-/** The steps of an apply in their order, in words for the person who says yes. */
-function actionsOf(plan: Body): PlanAction[] {
-  const { nodes, registers, stated, guessedSequencers } = plan;
-  const restarted = nodes.filter(({ restart }) => restart);
-  return [
-    ...actionsIn({
-      keep: `Look at everything again, go on only if the plan still holds, and keep all ${registers.length} registers in a file that only you can read.`,
-    }),
-    ...nodesToFlush(plan).map(({ name }) => ({
-      step: `flush ${name}`,
-      says: `Have ${name} write to its disk what its partitions have applied: it is restarted, and the records that they would read again may be lost.`,
-    })),
-    ...actionsThatFill(plan),
-    ...restarted.map(({ name }) => ({
-      step: `restart ${name} as written`,
-      says:
-        stated.lost === undefined
-          ? `Restart ${name}: it leads a partition that answers no call, since it was led with a later epoch before. The next leader begins above that.`
-          : `Restart ${name}: its partitions go on with the logs as they are now.`,
-    })),
-    ...actionsIn({
-      'await the nodes': 'Wait until every node that answers has joined with these registers.',
-      sequencers:
-        guessedSequencers !== undefined &&
-        `Ask the nodes that joined who wrote ${guessedSequencers.join(', ')}: not every record there is on enough nodes, and log-servers take the missing copies in the name of its sequencer only. Where the guess is wrong, write the chains again and restart the nodes one after the other.`,
-      verify:
-        'Find the tail of every log, and call every partition as a client does: each answers again. A log that a failed reconfiguration left sealed gets a new segment.',
-    }),
-  ];
-}
-
-function actionsThatFill(plan: Body): PlanAction[] {
-  const { nodes, store, newEtcd } = plan;
-  const writes = plan.registers.filter(({ action }) => action === 'write');
-  if (store.kind === 'builtin' && store.state === 'lost') {
-    const aside = nodes.filter(({ setAside }) => setAside);
-    return [
-      ...aside.map(({ name }) => ({
-        step: `set aside ${name}`,
-        says: `Stop ${name}, copy its part of the lost store, and take it out of its place.`,
-      })),
-      ...aside
-        .filter(({ state }) => state !== 'silent')
-        .map(({ name }) => ({ step: `start ${name}`, says: `Start ${name}: it waits for a store.` })),
-      ...actionsIn({
-        'await a node': 'Wait until a node asks to be provisioned.',
-        fill: `Provision the store with the original nodes configuration, then write ${writes.length - 1} more registers.`,
-      }),
-    ];
-  }
-  const fill = writeText(plan, writes);
-  if (newEtcd === undefined)
-    return actionsIn({
-      'every endpoint':
-        store.kind === 'etcd' &&
-        'Make sure that every address of the etcd answers, before anything depends on it.',
-      fill,
-    });
-  return [
-    ...stepsThatMake(newEtcd, actionsIn({ fill })),
-    ...actionsIn({ [STEPS.verify]: 'Ask every member, and prove that the registers can be written.' }),
-  ];
-}
-
-/** Where nodes are given up: those that are left, each with partitions in its memory. */
-export function nodesToFlush({
-  nodes,
-  stated,
-}: Pick<RegistersPlan, 'nodes' | 'stated'>): RegistersPlan['nodes'] {
-  return stated.lost === undefined ? [] : nodes.filter(({ state }) => state !== 'silent');
-}
-
-function writeText({ store, registers }: Body, writes: RegistersPlan['registers']): string {
-  const keys = writes.map(({ key, version }) => `${key} (version ${version})`).join(', ');
-  if (writes.length === 0) return 'Every register is right as it is.';
-  if (registers.every(({ before }) => before === null))
-    return `Write ${keys} into the empty store${store.kind === 'etcd' ? ', in one transaction' : ''}.`;
-  const order =
-    store.state === 'empty' ? ' The epochs come first, and the rest when live nodes have read them.' : '';
-  return `Write ${keys}, each only over what was seen there.${order}`;
 }
 
 /** What the plan rests on, printed with it. */

@@ -39,6 +39,25 @@ const segmentSchema = z.strictObject({
   evidence: z.array(z.string()),
 });
 
+/** A loss in the terms of the application. Times are in milliseconds, by the clocks of the nodes. */
+const applicationLossSchema = z.strictObject({
+  /** The time of the last readable record that the partition keeps. */
+  since: z.number().exactOptional(),
+  /** The time of the newest record that survives and is given up. */
+  until: z.number().exactOptional(),
+  /** The partition's invocations that a surviving record mentions after the cut. */
+  invocations: z.array(
+    z.strictObject({
+      id: z.string(),
+      service: z.string().exactOptional(),
+      key: z.string().exactOptional(),
+      handler: z.string().exactOptional(),
+      idempotencyKey: z.string().exactOptional(),
+    }),
+  ),
+  allRecordsRead: z.boolean(),
+});
+
 const restateLogSchema = z.strictObject({
   logId: logIdSchema,
   verdict: z.enum(['proven', 'unproven', 'contradiction']),
@@ -53,7 +72,10 @@ const restateLogSchema = z.strictObject({
     lost: z.array(intervalSchema),
     /** Stored at the end, perhaps never acknowledged: kept. */
     possiblyLost: z.array(intervalSchema),
+    application: applicationLossSchema.exactOptional(),
   }),
+  /** The loglet with which a shortened log uses up the sequence numbers that other partitions have already seen. */
+  fillers: z.strictObject({ logletId: z.string(), count: positionSchema }).exactOptional(),
   problems: z.array(z.string()),
   wouldSettle: z.array(z.array(serverIdSchema)),
   orphans: z.array(z.never()),
@@ -127,6 +149,16 @@ export const registersPlanSchema = z.strictObject({
    * them in its name only, so it is asked for again when nodes have joined.
    */
   guessedSequencers: z.array(z.string()).min(1).exactOptional(),
+  /** The features that are written because they are the default. They are compared with stored invocations afterwards. */
+  guessedFeatures: z.array(z.string()).exactOptional(),
+  /** Present if the cluster first runs with its logs held. Lists the partitions that are started on every surviving worker then. */
+  inspectedPartitions: z.array(z.number().int().min(0)).exactOptional(),
+  /** An interrupted recovery left logs held, and this plan releases them. */
+  releasesHeldLogs: z.literal(true).exactOptional(),
+  /** Leader elections that the operator had frozen. They are unfrozen until each partition has a leader. */
+  frozenElections: z
+    .array(z.strictObject({ partitionId: z.number().int().min(0), reason: z.string() }))
+    .exactOptional(),
   unknowns: z.array(
     z.strictObject({
       what: z.string(),
@@ -163,7 +195,40 @@ export const restateLogResultSchema = z.object({
 });
 export type RestateLogResult = Frozen<z.infer<typeof restateLogResultSchema>>;
 
+/** Whether other partitions accept the messages of a partition that was rolled back. `accepted late`: only after more fillers. */
+const messageCheckSchema = z.object({
+  logId: logIdSchema,
+  state: z.enum(['accepted', 'accepted late', 'dropped', 'unknown']),
+  detail: z.string().exactOptional(),
+});
+export type MessageCheck = Frozen<z.infer<typeof messageCheckSchema>>;
+
+const stuckInvocationSchema = z.object({
+  id: z.string(),
+  target: z.string(),
+  reason: z.string(),
+  command: z.string(),
+});
+export type StuckInvocation = Frozen<z.infer<typeof stuckInvocationSchema>>;
+
+export const featuresStepSchema = z.enum(['confirmed', 'corrected', 'no evidence', 'unchecked']);
+export type FeatureCheck = z.infer<typeof featuresStepSchema>;
+
+/** The state of the application after a recovery. A field is absent if the recovery had no reason to check it. */
+export const applicationResultSchema = z.object({
+  features: featuresStepSchema.exactOptional(),
+  messages: z.array(messageCheckSchema).exactOptional(),
+  /** How many waiting calls were sent the result of a callee that had already completed. */
+  resentResults: z.number().int().min(0).exactOptional(),
+  /** Invocations that can never finish, each with the command that clears it. */
+  stuckInvocations: z.array(stuckInvocationSchema).exactOptional(),
+  /** Why the invocations could not be checked. */
+  invocationsUnchecked: z.string().exactOptional(),
+});
+export type ApplicationResult = Frozen<z.infer<typeof applicationResultSchema>>;
+
 /** Results of steps, as a journal keeps them. */
+export const messagesStepSchema = z.array(messageCheckSchema);
 export const keptStepSchema = z.strictObject({ plan: registersPlanSchema, keptAs: z.string() });
 /** The version of the chains with the right ones. */
 export const sequencersStepSchema = z.number().int().nullable();

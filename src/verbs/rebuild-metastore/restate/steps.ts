@@ -11,15 +11,9 @@ import type { RestateParts } from '../../../engines/restate/observe.ts';
 import type { RegisterStore } from '../../../log/RegisterStore.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { insist } from '../../restate.ts';
-import { type KeptInput, lookAgainAndKeep, type RegistersApplyInput } from './again.ts';
+import type { RegistersApplyInput } from './again.ts';
 import { chainsVersion } from './plan.ts';
-import {
-  keptStepSchema,
-  type PlannedRegister,
-  type RegistersPlan,
-  type RestateLogPlan,
-  type RestateLogResult,
-} from './schema.ts';
+import type { PlannedRegister, RegistersPlan, RestateLogPlan, RestateLogResult } from './schema.ts';
 
 /** A booting node that finds one address of its list dead stops, and a live one fails every other change. */
 export async function mustAnswerEverywhere(store: RegisterStore): Promise<void> {
@@ -30,38 +24,6 @@ export async function mustAnswerEverywhere(store: RegisterStore): Promise<void> 
     message: `${silent.map(({ endpoint }) => endpoint).join(', ')} of the etcd do not answer. Nothing was written, and no node was started: one that cannot reach an address of its list stops, and the metadata that it caches is gone.`,
     hint: 'Start them, or take them out of the nodes’ configuration and of ours, then resume the run.',
   });
-}
-
-/** How often registers that others write meanwhile may make it look again. */
-const TURNS = 5;
-
-/**
- * Fills the store. Where somebody else wrote a register after the last look, everything is looked at again, and what is right now is
- * written: a leader that extends its log must not end a recovery half-way. Answers what was written.
- */
-export async function fillAsItIsNow(input: KeptInput): Promise<KeptInput> {
-  const { journal, keep, parts, clock } = input;
-  let now = input;
-  for (let turn = 1; ; turn += 1) {
-    const { plan, keptAs } = now;
-    try {
-      await journal.step(turn === 1 ? 'fill' : `fill ${turn}`, async () => {
-        const filling = { plan, values: await keep.load(keptAs), clock };
-        await replaceEpochsOfNodes(parts.cluster, filling);
-        await fillStore(parts.cluster.registers, filling);
-      });
-      return now;
-    } catch (error) {
-      if (!(error instanceof DrError && error.code === 'E_REGISTER_TAKEN') || turn === TURNS) throw error;
-      const looked = now;
-      const kept = await journal.step(
-        `keep ${turn + 1}`,
-        () => lookAgainAndKeep(looked, 'Some registers were written; each is right by itself.'),
-        keptStepSchema.parse,
-      );
-      now = { ...input, ...kept };
-    }
-  }
 }
 
 interface Filling {
@@ -77,7 +39,7 @@ const REREAD_MS = 40_000;
  * Live nodes may have moved a partition through the emptied store, under a version that its log has for other members. A node that
  * reads this in the log stops itself. So they must know the raised versions before the other registers let more nodes join.
  */
-async function replaceEpochsOfNodes(
+export async function replaceEpochsOfNodes(
   cluster: RestateCluster,
   { plan, values, clock }: Filling,
 ): Promise<void> {
@@ -91,10 +53,17 @@ async function replaceEpochsOfNodes(
   };
   const deadline = clock.now() + REREAD_MS;
   while ((await cluster.partitions())?.every(isKnown) !== true && clock.now() < deadline) {
-    await cluster.rereadEpochs().catch((error) => {
-      if (!isPortError(error)) throw error;
-    });
+    await rereadEpochs(cluster);
     await clock.sleep(TRY_AGAIN_MS);
+  }
+}
+
+/** A failure only costs time, because the controller also reads the epochs by itself. */
+export async function rereadEpochs(cluster: RestateCluster): Promise<void> {
+  try {
+    await cluster.rereadEpochs();
+  } catch (error) {
+    if (!isPortError(error)) throw error;
   }
 }
 

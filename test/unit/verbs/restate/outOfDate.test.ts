@@ -13,7 +13,7 @@ import { observeRestate } from '../../../../src/engines/restate/observe.ts';
 import type { RegisterStore } from '../../../../src/log/RegisterStore.ts';
 import { lookAgainAndKeep } from '../../../../src/verbs/rebuild-metastore/restate/again.ts';
 import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
-import { fillAsItIsNow } from '../../../../src/verbs/rebuild-metastore/restate/steps.ts';
+import { fillAsItIsNow } from '../../../../src/verbs/rebuild-metastore/restate/write.ts';
 import { REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

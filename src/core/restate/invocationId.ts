@@ -1,0 +1,41 @@
+import type { PartitionTable } from './values.ts';
+
+/** An invocation id is `inv_1`, the partition key in 11 base-62 digits, and a 128-bit number in 22. The key's bytes are reversed. */
+const PREFIX = 'inv_1';
+const KEY_DIGITS = 11;
+const DIGITS = '0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ';
+
+export function isInvocationId(text: unknown): text is string {
+  return typeof text === 'string' && /^inv_1[0-9a-zA-Z]{33}$/.test(text);
+}
+
+/** `unique` must be between 1 and 2^128 - 1. */
+export function formatInvocationId(partitionKey: bigint, unique: bigint): string {
+  return `${PREFIX}${toBase62(reverseBytes(partitionKey), KEY_DIGITS)}${toBase62(unique, 22)}`;
+}
+
+export function parsePartitionKey(invocationId: string): bigint {
+  const digits = [...invocationId.slice(PREFIX.length, PREFIX.length + KEY_DIGITS)];
+  return reverseBytes(digits.reduce((sum, digit) => sum * 62n + BigInt(DIGITS.indexOf(digit)), 0n));
+}
+
+/** The partition that owns an invocation. */
+export function findOwner(
+  partitions: PartitionTable['partitions'],
+  invocationId: string,
+): PartitionTable['partitions'][number] | undefined {
+  const key = parsePartitionKey(invocationId);
+  return partitions.find(({ from, to }) => from <= key && key <= to);
+}
+
+function reverseBytes(key: bigint): bigint {
+  let reversed = 0n;
+  for (let shift = 0n; shift < 64n; shift += 8n) reversed = (reversed << 8n) | ((key >> shift) & 255n);
+  return reversed;
+}
+
+function toBase62(value: bigint, length: number): string {
+  let text = '';
+  for (let rest = value; rest > 0n; rest /= 62n) text = `${DIGITS[Number(rest % 62n)]}${text}`;
+  return text.padStart(length, '0');
+}

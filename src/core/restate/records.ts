@@ -1,0 +1,38 @@
+/** A record as a log-server holds it. */
+export interface StoredRecord {
+  readonly offset: bigint;
+  /** In milliseconds, by the clock of the node that appended it. */
+  readonly createdAt: number;
+  readonly body: Uint8Array;
+}
+
+/** A record to append. Only the partition that owns `partitionKey` applies it. */
+export interface NewRecord {
+  readonly partitionKey: bigint;
+  readonly body: Uint8Array;
+}
+
+/** An invocation, with as much about it as a record states. Arguments and results are never extracted. */
+export interface NamedInvocation {
+  readonly id: string;
+  readonly service?: string;
+  /** Of a virtual object or a workflow. */
+  readonly key?: string;
+  readonly handler?: string;
+  readonly idempotencyKey?: string;
+}
+
+/** The parts of a record that a recovery needs. */
+export interface RecordContent {
+  /** Present if another partition, or the same one, sent the record through its outbox. */
+  readonly message?: { readonly sender: number; readonly sequenceNumber: bigint };
+  /** The partition has sent all of its messages up to this sequence number. */
+  readonly sentUpTo?: bigint;
+  /** The invocation that the record starts or advances comes first, then the others that it mentions. */
+  readonly invocations: readonly NamedInvocation[];
+}
+
+/** A partition stops for good at a record that it cannot decode, so records are written only to versions known to read them. */
+export function readsOurRecords(version: string | undefined): boolean {
+  return version !== undefined && /^1\.[78]\./.test(version);
+}

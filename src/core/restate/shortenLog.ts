@@ -1,0 +1,141 @@
+import { union } from '../archive.ts';
+import { largest, smallest } from '../compare.ts';
+import { logletIdOf, placeOf, showsExistence } from './loglets.ts';
+import type { RebuiltLog, RebuiltSegment } from './rebuiltLog.ts';
+import { heldOf, type SetEvidence, type StoredLoglet } from './setEvidence.ts';
+import { type ClusterNode, type Loglet, type Problem, type Replication, verdictOf } from './values.ts';
+
+/** A cluster that goes on without some of its nodes. */
+export interface Survivors {
+  readonly evidence: SetEvidence;
+  /** The log-servers that survive. */
+  readonly left: readonly ClusterNode[];
+  readonly lost: ReadonlySet<number>;
+  readonly nodes: readonly ClusterNode[];
+  /** Of all that is new. */
+  readonly replication: Replication;
+  /** How many partitions there are; zero if fillers cannot be written to this cluster. */
+  readonly probes: number;
+}
+
+/** Ends a log where its partition can read no further. A loglet of fillers follows, and then the segment for new records. */
+export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
+  const { evidence, left, lost, nodes, replication, probes } = survivors;
+  const { logId } = log;
+  const applied = appliedBy(survivors, logId);
+  const stored = storedOf(survivors, logId);
+  const end = readableUntil(log, applied + 1n, stored);
+  const kept = log.segments.filter(({ segment }) => segment.kind !== 'sealed' && segment.base < end);
+  const unused = Math.max(-1, ...log.segments.map(({ segment }) => segment.index), ...existing(stored)) + 1;
+  const loglet = (index: number, base: bigint, sequencer: ClusterNode | undefined): Loglet => ({
+    kind: 'replicated',
+    index,
+    base,
+    logletId: logletIdOf(logId, index),
+    replication,
+    sequencer: { id: sequencer?.id ?? 1, generation: sequencer?.generation ?? 1 },
+    nodeset: left.map(({ id }) => id),
+  });
+  const surveyed = evidence.losses?.get(logId);
+  // A single partition has no other one that could drop its messages.
+  const count = probes > 1 ? surveyed?.fillers : undefined;
+  const resumesAt = count === undefined ? end : end + count + BigInt(probes);
+  const [holder] = findHolders(survivors, log, end);
+  const segments: RebuiltSegment[] = kept.map((one, index) =>
+    index === kept.length - 1 ? { ...one, end } : one,
+  );
+  if (count !== undefined) {
+    // A live sequencer would take this loglet for empty, so the chain names a lost node.
+    const segment = loglet(
+      unused,
+      end,
+      nodes.find(({ id }) => lost.has(id)),
+    );
+    segments.push({ segment, end: resumesAt, from: 'fillers' });
+  }
+  const sequencer = left.find(({ id }) => id === holder) ?? left[0];
+  segments.push({
+    segment: loglet(count === undefined ? unused : unused + 1, resumesAt, sequencer),
+    from: 'loglets',
+  });
+  const problems = [
+    ...log.problems.filter(({ weighs }) => weighs === 'contradiction'),
+    describeCut(survivors, logId, end),
+  ];
+  const { atRisk: _, ...rest } = log;
+  return {
+    ...rest,
+    segments,
+    last: 'active',
+    lost: [{ from: end }],
+    ...(surveyed !== undefined && { application: surveyed.application }),
+    ...(count !== undefined && { fillers: { logletId: logletIdOf(logId, unused), count } }),
+    problems,
+    verdict: verdictOf(problems),
+  };
+}
+
+function describeCut(survivors: Survivors, logId: number, end: bigint): Problem {
+  const applied = appliedBy(survivors, logId);
+  const state =
+    applied === 0n
+      ? 'no node that is left shows a state. If the recovery finds an old state or a snapshot that is further on, it uses that and less is lost'
+      : `it has applied everything below ${applied + 1n}`;
+  const archived = (survivors.evidence.replicas ?? []).some(
+    ({ partitionId, archivedLsn = 0n }) => partitionId === logId && archivedLsn >= end,
+  );
+  const snapshot = archived
+    ? ` The newest snapshot of partition ${logId} contains some of the lost work. Move the partition's snapshots aside before you add a node, or that node starts with a different state.`
+    : '';
+  return {
+    weighs: 'loss',
+    logId,
+    message: `Log ${logId} goes on at ${end}. What was acknowledged from there on is lost: only the lost nodes had it, or it lies behind a record that only they had. Of partition ${logId}, ${state}.${snapshot}`,
+  };
+}
+
+/** Up to which LSN a partition of this log has applied it, on a node that is left; 0 where none has its state. */
+export function appliedBy({ evidence, lost }: Survivors, partitionId: number): bigint {
+  const own = (evidence.replicas ?? []).filter(
+    (one) => one.partitionId === partitionId && !lost.has(one.node.id),
+  );
+  return own.map(({ appliedLsn }) => appliedLsn).reduce(largest, 0n);
+}
+
+/** The surviving nodes whose state of a partition can follow its log up to `end`. A state before a lost record never gets there. */
+export function findHolders(survivors: Survivors, log: RebuiltLog, end = 0n): number[] {
+  const stored = storedOf(survivors, log.logId);
+  const replicas = (survivors.evidence.replicas ?? []).filter(
+    ({ partitionId, appliedLsn }) =>
+      partitionId === log.logId && appliedLsn > 0n && readableUntil(log, appliedLsn + 1n, stored) >= end,
+  );
+  return survivors.left.map(({ id }) => id).filter((id) => replicas.some(({ node }) => node.id === id));
+}
+
+function storedOf({ evidence }: Survivors, logId: number): StoredLoglet[] {
+  return [...evidence.stored.values()].flat().filter(({ logletId }) => placeOf(logletId).logId === logId);
+}
+
+function existing(stored: readonly StoredLoglet[]): number[] {
+  return stored.filter(showsExistence).map(({ logletId }) => placeOf(logletId).index);
+}
+
+/**
+ * From `next` on, the first record that nobody who is left holds, or shows to readers: those of the last loglet only as far as it was
+ * told that they are acknowledged.
+ */
+function readableUntil({ segments }: RebuiltLog, next: bigint, stored: readonly StoredLoglet[]): bigint {
+  let at = next;
+  for (const { segment, end } of segments) {
+    if (segment.kind !== 'replicated' || (end !== undefined && end <= at)) continue;
+    const copies = stored.filter(({ logletId }) => logletId === segment.logletId);
+    const told = copies.map(({ knownGlobalTail }) => knownGlobalTail).reduce(largest, 1n);
+    const start = largest(at, segment.base);
+    const held = union(heldOf(segment, copies)).find(({ from, to }) => from <= start && start < to);
+    at = largest(at, smallest(held?.to ?? start, segment.base + told - 1n));
+    if (end === undefined || at < end) return at;
+    // A seal that lost may have completed records beyond the end. They are not those of the next segment.
+    at = end;
+  }
+  return at;
+}

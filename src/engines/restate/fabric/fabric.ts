@@ -1,0 +1,217 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isPortError, PortError } from '../../../core/errors.ts';
+import type { NewRecord } from '../../../core/restate/records.ts';
+import type { LogletWrite, RecordAccess, RecordBatch } from '../Cluster.ts';
+import type { RestateClient } from '../client.ts';
+import { encodeMessage, type Field, lengthPrefixed, Message } from '../format/bilrost.ts';
+import { type FabricCall, FabricConnection } from './connection.ts';
+
+const SERVICE = { logServerData: 26, logServerMeta: 27, partitionLeader: 55 } as const;
+/** The statuses in a log-server's reply, by their numbers. */
+const STATUSES = [
+  'unknown',
+  'ok',
+  'disabled',
+  'dropped',
+  'sealed',
+  'sealing',
+  'of another sequencer',
+  'out of bounds',
+  'malformed',
+];
+const READ_BYTES = 4 * 1024 * 1024;
+/** A log-server declines the first call for a loglet while it loads it. */
+const TRIES = 5;
+const RETRY_MS = 100;
+
+/** Reads and writes the records of a cluster through its fabric, with one connection to each node. */
+export class Fabric implements RecordAccess {
+  readonly #client: RestateClient;
+  readonly #timeoutMs: number;
+  readonly #connections = new Map<string, Promise<FabricConnection>>();
+
+  constructor(client: RestateClient, timeoutMs: number) {
+    this.#client = client;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  async read(...[address, { logletId, from, to }]: Parameters<RecordAccess['read']>): Promise<RecordBatch> {
+    const fields: Field[] = [
+      [1, requestHeader(logletId, 0n)],
+      [2, READ_BYTES],
+      [4, from],
+      [5, to],
+    ];
+    const call = { service: SERVICE.logServerData, type: 'GetRecords', changes: false };
+    const reply = await this.#callLogServer(
+      address,
+      { ...call, sortCode: logletId, payload: encodeMessage(fields) },
+      ['ok'],
+    );
+    return decoded(address, () => ({
+      next: reply.number(2),
+      records: reply.messages(3).flatMap((entry) => {
+        const item = entry.message(1);
+        // Any other kind of item is a gap.
+        if (!item.has(1)) return [];
+        const record = item.message(1);
+        return [
+          {
+            offset: entry.number(0),
+            createdAt: Number(record.number(1) / 1_000_000n),
+            body: record.message(2).bytes(1),
+          },
+        ];
+      }),
+    }));
+  }
+
+  async store(
+    ...[address, loglet, { firstOffset, records, createdAt }]: Parameters<RecordAccess['store']>
+  ): Promise<void> {
+    const encoded = records.map((record) =>
+      lengthPrefixed(
+        encodeMessage([
+          [1, BigInt(createdAt) * 1_000_000n],
+          [2, encodeKey(record)],
+          [3, record.body],
+        ]),
+      ),
+    );
+    const payload = encodeMessage([
+      [1, requestHeader(loglet.logletId, firstOffset)],
+      [4, firstOffset],
+      [5, encodeSequencer(loglet)],
+      [7, encodeMessage([[0, Buffer.concat(encoded)]])],
+    ]);
+    const call = {
+      service: SERVICE.logServerData,
+      type: 'Store',
+      sortCode: loglet.logletId,
+      payload,
+      changes: true,
+    };
+    await this.#callLogServer(address, call, ['ok']);
+  }
+
+  async seal(address: string, loglet: LogletWrite, tail: bigint): Promise<void> {
+    const payload = encodeMessage([
+      [1, requestHeader(loglet.logletId, tail)],
+      [2, encodeSequencer(loglet)],
+    ]);
+    const call = {
+      service: SERVICE.logServerMeta,
+      type: 'Seal',
+      sortCode: loglet.logletId,
+      payload,
+      changes: true,
+    };
+    await this.#callLogServer(address, call, ['ok', 'sealed']);
+  }
+
+  async append(address: string, partitionId: number, records: readonly NewRecord[]): Promise<void> {
+    const encoded = records.map((record) =>
+      lengthPrefixed(
+        encodeMessage([
+          [1, encodeKey(record)],
+          [2, record.body],
+        ]),
+      ),
+    );
+    const payload = encodeMessage([[1, Buffer.concat(encoded)]]);
+    const call = {
+      service: SERVICE.partitionLeader,
+      type: 'IngestRequest',
+      sortCode: BigInt(partitionId),
+      payload,
+      changes: true,
+    };
+    const reply = await this.#call(address, call);
+    if (decoded(address, () => reply.message(1).has(1))) return;
+    throw new PortError('unavailable', {
+      subject: `restate IngestRequest at ${address}`,
+      message: `the node did not append to partition ${partitionId}; it may not be the leader`,
+    });
+  }
+
+  async close(): Promise<void> {
+    for (const opened of await Promise.allSettled(this.#connections.values()))
+      if (opened.status === 'fulfilled') opened.value.close();
+    this.#connections.clear();
+  }
+
+  async #callLogServer(address: string, call: FabricCall, accepted: readonly string[]): Promise<Message> {
+    const reply = await this.#call(address, call);
+    const status = STATUSES[Number(decoded(address, () => reply.message(1).number(4)))] ?? 'unknown';
+    if (accepted.includes(status)) return reply;
+    throw new PortError(status === 'sealed' ? 'conflict' : 'unavailable', {
+      subject: `restate ${call.type} at ${address}`,
+      message: `the log-server replied with the status "${status}"`,
+    });
+  }
+
+  async #call(address: string, call: FabricCall): Promise<Message> {
+    const connection = await this.#connect(address);
+    for (let tries = 1; ; tries += 1) {
+      try {
+        const reply = await connection.call(call);
+        return decoded(address, () => new Message(reply));
+      } catch (error) {
+        if (!isPortError(error, 'unavailable') || !connection.isOpen || tries === TRIES) throw error;
+        await sleep(RETRY_MS);
+      }
+    }
+  }
+
+  /** Replaces a connection that has failed, because a recovery restarts nodes. */
+  #connect(address: string): Promise<FabricConnection> {
+    const reopen = (): Promise<FabricConnection> => this.#open(address);
+    const connection =
+      this.#connections.get(address)?.then((known) => (known.isOpen ? known : reopen()), reopen) ?? reopen();
+    this.#connections.set(address, connection);
+    return connection;
+  }
+
+  async #open(address: string): Promise<FabricConnection> {
+    const { cluster_name: clusterName } = await this.#client.ask<{ cluster_name: string }>(address, {
+      method: 'node_ctl_svc.NodeCtlSvc/GetIdent',
+    });
+    return await FabricConnection.open(this.#client.channel(address), {
+      address,
+      clusterName,
+      timeoutMs: this.#timeoutMs,
+    });
+  }
+}
+
+/** `committedTail` tells the log-server that all records below it are committed; zero tells it nothing. */
+function requestHeader(logletId: bigint, committedTail: bigint): Uint8Array {
+  return encodeMessage([
+    [1, logletId],
+    [2, committedTail],
+  ]);
+}
+
+function encodeKey({ partitionKey }: NewRecord): Uint8Array {
+  return encodeMessage([[1, partitionKey]]);
+}
+
+function encodeSequencer({ sequencer }: LogletWrite): Uint8Array {
+  return encodeMessage([
+    [0, sequencer.id],
+    [1, sequencer.generation],
+  ]);
+}
+
+function decoded<T>(address: string, decode: () => T): T {
+  try {
+    return decode();
+  } catch (cause) {
+    if (!(cause instanceof RangeError)) throw cause;
+    throw new PortError('corrupt', {
+      subject: `restate at ${address}`,
+      message: `cannot decode the reply: ${cause.message}`,
+      cause,
+    });
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * Bilrost, the encoding of Restate's node-to-node messages and record headers. It resembles protobuf, with two differences: a field's
+ * key holds the distance from the previous tag, and every number has exactly one varint encoding.
+ */
+
+const WIRE = { varint: 0, bytes: 1, fixed32: 2, fixed64: 3 } as const;
+/** The ninth byte of a varint uses all of its bits. */
+const MAX_VARINT_BYTES = 9;
+const EMPTY = new Uint8Array();
+
+/** A number is written as a varint. Fields must be listed in ascending order of their tags. */
+export type Field = readonly [
+  tag: number,
+  value: bigint | number | Uint8Array | { readonly fixed32: number },
+];
+
+export function encodeVarint(value: bigint): Uint8Array {
+  const bytes: number[] = [];
+  let rest = value;
+  while (rest >= 128n && bytes.length < MAX_VARINT_BYTES - 1) {
+    bytes.push(Number(rest & 127n) | 128);
+    rest = (rest >> 7n) - 1n;
+  }
+  return Uint8Array.of(...bytes, Number(rest));
+}
+
+export function lengthPrefixed(bytes: Uint8Array): Uint8Array {
+  return Buffer.concat([encodeVarint(BigInt(bytes.byteLength)), bytes]);
+}
+
+/** Writes every field that is listed, including zeros: the chosen variant of a union must be present even if its value is zero. */
+export function encodeMessage(fields: readonly Field[]): Uint8Array {
+  let previous = 0;
+  const parts = fields.flatMap(([tag, value]) => {
+    const [wire, bytes] = encodeValue(value);
+    const key = encodeVarint(BigInt((tag - previous) * 4 + wire));
+    previous = tag;
+    return [key, bytes];
+  });
+  return Buffer.concat(parts);
+}
+
+function encodeValue(value: Field[1]): [wire: number, bytes: Uint8Array] {
+  if (value instanceof Uint8Array) return [WIRE.bytes, lengthPrefixed(value)];
+  if (typeof value !== 'object') return [WIRE.varint, encodeVarint(BigInt(value))];
+  const bytes = Buffer.alloc(4);
+  bytes.writeUInt32LE(value.fixed32);
+  return [WIRE.fixed32, bytes];
+}
+
+/** Reads from the front of a buffer. Throws `RangeError` if the buffer ends too early. */
+export class ByteReader {
+  readonly #bytes: Buffer;
+  #offset = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  }
+
+  get remaining(): number {
+    return this.#bytes.byteLength - this.#offset;
+  }
+
+  varint(): bigint {
+    let value = 0n;
+    for (let index = 0; ; index += 1) {
+      const byte = this.#bytes.readUInt8(this.#offset);
+      this.#offset += 1;
+      value += BigInt(byte) << BigInt(7 * index);
+      if (byte < 128 || index === MAX_VARINT_BYTES - 1) return value;
+    }
+  }
+
+  take(length: number): Buffer {
+    if (length > this.remaining) throw new RangeError(`${length} bytes expected, ${this.remaining} left`);
+    this.#offset += length;
+    return this.#bytes.subarray(this.#offset - length, this.#offset);
+  }
+
+  lengthPrefixed(): Buffer {
+    return this.take(Number(this.varint()));
+  }
+}
+
+/** A decoded message. An absent field reads as zero or empty, because the encoder omits those values. */
+export class Message {
+  readonly #fields = new Map<number, (bigint | Uint8Array)[]>();
+
+  /** Throws `RangeError` if the bytes are not a complete message. */
+  constructor(bytes: Uint8Array) {
+    const reader = new ByteReader(bytes);
+    for (let tag = 0; reader.remaining > 0; ) {
+      const key = reader.varint();
+      tag += Number(key >> 2n);
+      const values = this.#fields.get(tag) ?? [];
+      values.push(readValue(reader, Number(key & 3n)));
+      this.#fields.set(tag, values);
+    }
+  }
+
+  has(tag: number): boolean {
+    return this.#fields.has(tag);
+  }
+
+  number(tag: number): bigint {
+    const [value = 0n] = this.#fields.get(tag) ?? [];
+    if (typeof value !== 'bigint') throw new RangeError(`field ${tag} is not a number`);
+    return value;
+  }
+
+  bytes(tag: number): Uint8Array {
+    return this.#allBytes(tag)[0] ?? EMPTY;
+  }
+
+  message(tag: number): Message {
+    return new Message(this.bytes(tag));
+  }
+
+  messages(tag: number): Message[] {
+    return this.#allBytes(tag).map((bytes) => new Message(bytes));
+  }
+
+  #allBytes(tag: number): Uint8Array[] {
+    return (this.#fields.get(tag) ?? []).map((value) => {
+      if (typeof value === 'bigint') throw new RangeError(`field ${tag} is a number`);
+      return value;
+    });
+  }
+}
+
+function readValue(reader: ByteReader, wire: number): bigint | Uint8Array {
+  if (wire === WIRE.varint) return reader.varint();
+  if (wire === WIRE.bytes) return reader.lengthPrefixed();
+  return wire === WIRE.fixed32 ? BigInt(reader.take(4).readUInt32LE()) : reader.take(8).readBigUInt64LE();
+}

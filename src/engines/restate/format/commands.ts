@@ -1,0 +1,82 @@
+import { formatInvocationId, parsePartitionKey } from '../../../core/restate/invocationId.ts';
+import type { NewRecord } from '../../../core/restate/records.ts';
+import type { Value } from '../../../core/restate/values.ts';
+import { encodeMessage, lengthPrefixed } from './bilrost.ts';
+import { CODEC, COMMAND } from './envelope.ts';
+import { encodeFlexbuffers } from './flexbuffers.ts';
+
+/** The records that a recovery appends to a partition's log. None of them runs code of the application. */
+
+/** Asks the callee's partition to send its result to the caller, or "not found" if there is no such callee. */
+export function encodeResultRequest(call: {
+  readonly calleeId: string;
+  readonly callerId: string;
+  readonly completionId: number;
+}): NewRecord {
+  return encodeCommand(parsePartitionKey(call.calleeId), COMMAND.attach, {
+    invocation_query: { Invocation: call.calleeId },
+    block_on_inflight: true,
+    response_sink: { PartitionProcessor: { caller: call.callerId, entry_index: BigInt(call.completionId) } },
+  });
+}
+
+/**
+ * Uses up one sequence number of the partition and changes nothing else. An invocation that does not exist asks for its own result, so
+ * the partition sends itself a "not found", which it then ignores.
+ */
+export function encodeFiller(partitionKey: bigint): NewRecord {
+  const id = formatInvocationId(partitionKey, 1n);
+  return encodeResultRequest({ calleeId: id, callerId: id, completionId: 1 });
+}
+
+/** No deployment can register this name, because service names may not contain a colon. */
+export const PROBE_SERVICE = 'vlog-dr:probe';
+/** 2100-01-01. A probe is removed long before it would start. */
+const PROBE_START_MS = 4_102_444_800_000n;
+
+/** Makes the partition that owns `senderKey` send a delayed invocation, which the receiver's tables show if the message is accepted. */
+export function encodeProbe(senderKey: bigint, probeId: string): NewRecord {
+  const zeros = (length: number): bigint[] => Array.from({ length }, () => 0n);
+  return encodeCommand(senderKey, COMMAND.proxyThrough, {
+    proxy_partition: { Single: senderKey },
+    invocation: {
+      invocation_id: probeId,
+      invocation_target: { Service: { name: PROBE_SERVICE, handler: 'probe' } },
+      argument: new Uint8Array(),
+      source: 'Internal',
+      headers: [],
+      execution_time: PROBE_START_MS,
+      span_context: {
+        cause: null,
+        span_context: {
+          trace_id: zeros(16),
+          span_id: zeros(8),
+          trace_flags: 0n,
+          is_remote: false,
+          trace_state: '',
+        },
+      },
+    },
+  });
+}
+
+export function encodeProbeRemoval(probeId: string): NewRecord {
+  return encodeCommand(parsePartitionKey(probeId), COMMAND.terminate, {
+    invocation_id: probeId,
+    flavor: 'Kill',
+  });
+}
+
+function encodeCommand(partitionKey: bigint, command: number, payload: Value): NewRecord {
+  const header = encodeMessage([
+    [2, { fixed32: command }],
+    [3, { fixed32: CODEC.flexbuffers }],
+  ]);
+  // The header names the codec, so the payload does not repeat it.
+  const body = [
+    Uint8Array.of(CODEC.headerAndCommand),
+    lengthPrefixed(header),
+    encodeFlexbuffers(payload).subarray(1),
+  ];
+  return { partitionKey, body: Buffer.concat(body) };
+}

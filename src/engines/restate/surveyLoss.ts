@@ -1,0 +1,174 @@
+import { largest, smallest } from '../../core/compare.ts';
+import { isPortError } from '../../core/errors.ts';
+import { withoutLost } from '../../core/restate/giveUp.ts';
+import {
+  type Cut,
+  LossSurvey,
+  type SurveyedLoss,
+  type SurveyedRecord,
+} from '../../core/restate/lossSurvey.ts';
+import { rebuildSet } from '../../core/restate/rebuildSet.ts';
+import type { RebuiltLog } from '../../core/restate/rebuiltLog.ts';
+import type { StoredRecord } from '../../core/restate/records.ts';
+import type { SetEvidence } from '../../core/restate/setEvidence.ts';
+import { newestCopy } from '../../core/restate/sets.ts';
+import { type Loglet, PARTITIONS, type PartitionTable } from '../../core/restate/values.ts';
+import { Lanes } from '../../system/lanes.ts';
+import type { RecordAccess, RestateCluster } from './Cluster.ts';
+import { decodeRecord } from './format/envelope.ts';
+
+/** Bounds the time and the memory that a plan takes. A log's newest records are read first. */
+const RECORDS_PER_LOG = 250_000;
+const CHUNK = 2_000n;
+const LOGS_AT_A_TIME = 4;
+
+interface SurveyInput {
+  readonly records: RecordAccess;
+  readonly stored: SetEvidence['stored'];
+  readonly partitions: PartitionTable['partitions'];
+  /** All logs, as they were before any was shortened. */
+  readonly logs: readonly RebuiltLog[];
+  /** The first LSN that is given up, for each log that is shortened. */
+  readonly ends: ReadonlyMap<number, bigint>;
+}
+
+export interface Survey {
+  readonly losses: ReadonlyMap<number, SurveyedLoss>;
+  /** Why some log-servers could not be read. */
+  readonly failures: readonly string[];
+}
+
+/** Returns `undefined` if no log is shortened, or if the nodes have not joined a cluster and so serve no records. */
+export async function observeLoss(
+  cluster: RestateCluster,
+  evidence: SetEvidence,
+): Promise<Survey | undefined> {
+  const partitions = newestCopy(PARTITIONS, evidence.sets)?.set.table?.partitions;
+  if (evidence.stated.lost === undefined || evidence.replicas === undefined || partitions === undefined)
+    return undefined;
+  const rebuilt = rebuildSet(evidence);
+  const ends = new Map(
+    withoutLost(rebuilt, evidence).logs.flatMap((log) =>
+      rebuilt.logs.includes(log) ? [] : log.lost.map(({ from }) => [log.logId, from] as const),
+    ),
+  );
+  if (ends.size === 0) return undefined;
+  return await surveyLoss({
+    records: cluster.records,
+    stored: evidence.stored,
+    partitions,
+    logs: rebuilt.logs,
+    ends,
+  });
+}
+
+/** Reads the records that survive around the cuts. Changes nothing. */
+export async function surveyLoss(input: SurveyInput): Promise<Survey> {
+  const { logs, ends } = input;
+  const reader = new BackwardReader(input);
+  const cuts = logs.flatMap((log): (Cut & { readonly log: RebuiltLog })[] => {
+    const end = ends.get(log.logId);
+    return end === undefined
+      ? []
+      : [{ log, logId: log.logId, end, lostRecords: largest(knownTail(log) - end, 0n) }];
+  });
+  const survey = new LossSurvey(input.partitions, cuts);
+  await Lanes.each(cuts, LOGS_AT_A_TIME, async ({ log, end }) => {
+    let isComplete = true;
+    for await (const item of reader.read(log, end)) {
+      if (!('content' in item)) isComplete = false;
+      else if (survey.addKept(log.logId, item)) return;
+    }
+    if (isComplete) survey.markNothingSent(log.logId);
+  });
+  const { horizon } = survey;
+  await Lanes.each(logs, LOGS_AT_A_TIME, async (log) => {
+    for await (const item of reader.read(log, largest(knownTail(log), ends.get(log.logId) ?? 0n))) {
+      if (!('content' in item)) {
+        survey.addGap(log.logId, item.gapFrom);
+        if (item.isUnread) survey.markUnread();
+      } else if (item.createdAt < horizon) return;
+      else survey.add(log.logId, item);
+    }
+  });
+  return { losses: survey.result(), failures: [...reader.failures.values()] };
+}
+
+/** One past the highest LSN that the chain or any surviving log-server knows. */
+function knownTail({ segments }: RebuiltLog): bigint {
+  const last = segments.at(-1);
+  if (last === undefined) return 1n;
+  return last.segment.base + largest(last.look?.highestLocal ?? 1n, last.look?.bounds.told ?? 1n) - 1n;
+}
+
+/** Records that were not returned, from `gapFrom` up to the previous item. `isUnread`: they may survive, but were not read. */
+interface Gap {
+  readonly gapFrom: bigint;
+  readonly isUnread: boolean;
+}
+
+/** Reads a log from newest to oldest, merging what each surviving log-server holds. */
+class BackwardReader {
+  /** By address. A log-server that failed once is not asked again. */
+  readonly failures = new Map<string, string>();
+  readonly #input: SurveyInput;
+
+  constructor(input: SurveyInput) {
+    this.#input = input;
+  }
+
+  async *read(log: RebuiltLog, tail: bigint): AsyncGenerator<SurveyedRecord | Gap> {
+    let expected = tail - 1n;
+    let count = 0;
+    for (const { segment, end = tail } of log.segments.toReversed()) {
+      if (segment.kind !== 'replicated') continue;
+      for await (const { offset, createdAt, body } of this.#readLoglet(segment, smallest(end, tail))) {
+        const lsn = segment.base + offset - 1n;
+        if (lsn < expected) yield { gapFrom: lsn + 1n, isUnread: this.failures.size > 0 };
+        const content = decodeRecord(body);
+        yield content === undefined ? { gapFrom: lsn, isUnread: true } : { lsn, createdAt, content };
+        expected = lsn - 1n;
+        count += 1;
+        if (count === RECORDS_PER_LOG && expected > 0n) return yield { gapFrom: 1n, isUnread: true };
+      }
+    }
+    if (expected > 0n) yield { gapFrom: 1n, isUnread: this.failures.size > 0 };
+  }
+
+  async *#readLoglet({ logletId, base }: Loglet, end: bigint): AsyncGenerator<StoredRecord> {
+    const holders = [...this.#input.stored].flatMap(([address, copies]) =>
+      copies
+        .filter((copy) => copy.logletId === logletId && copy.localTail > 1n)
+        .map((copy) => ({ address, ...copy })),
+    );
+    if (holders.length === 0) return;
+    const first = holders.map(({ trimPoint }) => trimPoint + 1n).reduce(smallest);
+    const last = smallest(end - base, holders.map(({ localTail }) => localTail - 1n).reduce(largest));
+    for (let to = last; to >= first; to -= CHUNK) {
+      const from = largest(to - CHUNK + 1n, first);
+      const found = new Map<bigint, StoredRecord>();
+      for (const { address } of holders) {
+        if (BigInt(found.size) > to - from) break;
+        for (const record of await this.#readRange(address, { logletId, from, to }))
+          found.set(record.offset, record);
+      }
+      yield* [...found.values()].sort((a, b) => Number(b.offset - a.offset));
+    }
+  }
+
+  async #readRange(address: string, range: Parameters<RecordAccess['read']>[1]): Promise<StoredRecord[]> {
+    const records: StoredRecord[] = [];
+    try {
+      for (let { from } = range; from <= range.to && !this.failures.has(address); ) {
+        const batch = await this.#input.records.read(address, { ...range, from });
+        records.push(...batch.records);
+        if (batch.next <= from) break;
+        from = batch.next;
+      }
+    } catch (error) {
+      if (!isPortError(error)) throw error;
+      this.failures.set(address, error.message);
+    }
+    return records;
+  }
+}

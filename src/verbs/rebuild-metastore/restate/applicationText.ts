@@ -1,0 +1,129 @@
+import { momentText } from '../../../cli/text.ts';
+import type { NamedInvocation } from '../../../core/restate/records.ts';
+import { listOf } from '../../words.ts';
+import type { ApplicationResult, MessageCheck, RestateLogPlan } from './schema.ts';
+
+/** What a loss and a recovery mean for the application. The screen gets a summary; `--json` has the full lists. */
+
+const SERVICES_SHOWN = 8;
+const KEYS_SHOWN = 5;
+const STUCK_SHOWN = 10;
+
+export function describeLoss({ logId, loss: { application } }: RestateLogPlan): string[] {
+  if (application === undefined) return [];
+  const { since, until, invocations, allRecordsRead } = application;
+  const services = groupByService(invocations);
+  const unnamed = invocations.filter(({ service }) => service === undefined).length;
+  return listOf(
+    since === undefined
+      ? `The time at which the loss of partition ${logId} begins is unknown: no surviving record precedes it.`
+      : `Partition ${logId} loses any work that it acknowledged after ${momentText(since)}.`,
+    until !== undefined && `The lost records go on until at least ${momentText(until)}.`,
+    invocations.length === 0
+      ? 'No surviving record names an affected invocation.'
+      : `Surviving records name ${count(invocations.length, 'affected invocation')} (--json lists them):`,
+    ...services
+      .slice(0, SERVICES_SHOWN)
+      .map(([service, own]) => `  ${printable(service)}: ${own.length}${describeKeys(own)}`),
+    services.length > SERVICES_SHOWN && `  and ${count(services.length - SERVICES_SHOWN, 'more service')}`,
+    unnamed > 0 && `  known only by id: ${unnamed}`,
+    !allRecordsRead && 'Some surviving records were not read, and may name more.',
+  ).map((line) => `    ${line}`);
+}
+
+/** The service with the most invocations comes first. */
+function groupByService(invocations: readonly NamedInvocation[]): [string, NamedInvocation[]][] {
+  const groups = new Map<string, NamedInvocation[]>();
+  for (const invocation of invocations) {
+    if (invocation.service === undefined) continue;
+    const group = groups.get(invocation.service) ?? [];
+    group.push(invocation);
+    groups.set(invocation.service, group);
+  }
+  return [...groups].sort(([a, one], [b, other]) => other.length - one.length || (a < b ? -1 : 1));
+}
+
+function describeKeys(invocations: readonly NamedInvocation[]): string {
+  const keys = [...new Set(invocations.flatMap(({ key }) => key ?? []))].sort();
+  if (keys.length === 0) return '';
+  const more = keys.length > KEYS_SHOWN ? ` and ${keys.length - KEYS_SHOWN} more` : '';
+  return `, with ${keys.length === 1 ? 'key' : 'keys'} ${keys.slice(0, KEYS_SHOWN).map(printable).join(', ')}${more}`;
+}
+
+export function describeApplication(result: ApplicationResult): string[] {
+  const {
+    messages = [],
+    resentResults = 0,
+    stuckInvocations: stuck,
+    invocationsUnchecked,
+    features,
+  } = result;
+  const failed = messages.filter(({ state }) => state !== 'accepted');
+  return listOf(
+    features !== undefined && FEATURES[features],
+    messages.length > 0 &&
+      failed.length === 0 &&
+      'Every partition accepts new messages from the partitions that were rolled back.',
+    ...failed.map(describeMessages),
+    resentResults > 0 &&
+      `${count(resentResults, 'waiting call')} received the result of a callee that had already completed.`,
+    invocationsUnchecked !== undefined &&
+      `NOT CHECKED: whether some invocations can never finish (${invocationsUnchecked}).`,
+    stuck?.length === 0 && 'No invocation waits for a lost call or is pinned to a lost deployment.',
+    ...describeStuck(stuck ?? []),
+  );
+}
+
+const FEATURES = {
+  confirmed: 'Stored invocations confirm the features of the cluster.',
+  corrected:
+    'Stored invocations showed that the cluster had other features than the default. They were corrected.',
+  'no evidence':
+    'No stored invocation has an idempotency key that depends on the features, so the default stays.',
+  unchecked: 'NOT CHECKED: whether the features are right. The partitions or the admin API did not answer.',
+} as const;
+
+function describeMessages({ logId, state, detail }: MessageCheck): string {
+  if (state === 'accepted late')
+    return `WARN: other partitions accept messages from partition ${logId} now, but may have dropped calls and one-way sends that it made during the recovery.`;
+  return state === 'dropped'
+    ? `CRITICAL: new calls and one-way sends from partition ${logId} are DROPPED ${detail}. Keep traffic away from the cluster, and restore it from a restore point.`
+    : `NOT CHECKED: whether other partitions accept new messages from partition ${logId} (${detail}).`;
+}
+
+function describeStuck(stuck: NonNullable<ApplicationResult['stuckInvocations']>): string[] {
+  if (stuck.length === 0) return [];
+  return listOf(
+    `STUCK: ${count(stuck.length, 'invocation')} can never finish. Later calls to the same object wait until you run:`,
+    ...stuck
+      .slice(0, STUCK_SHOWN)
+      .map(({ command, target, reason }) => `  ${command}  # ${printable(target)}: ${reason}`),
+    stuck.length > STUCK_SHOWN &&
+      `  and ${stuck.length - STUCK_SHOWN} more, listed in the journal of this run and by --json.`,
+  );
+}
+
+/** Whether the operator has something to do or to check. */
+export function needsAttention({
+  messages = [],
+  stuckInvocations = [],
+  invocationsUnchecked,
+}: ApplicationResult): boolean {
+  return (
+    messages.some(({ state }) => state !== 'accepted') ||
+    stuckInvocations.length > 0 ||
+    invocationsUnchecked !== undefined
+  );
+}
+
+function count(number: number, noun: string): string {
+  return `${number} ${noun}${number === 1 ? '' : 's'}`;
+}
+
+const LONGEST_NAME = 60;
+
+/** Callers choose the keys, so a key may hold a line break or a terminal escape. These lines get pasted into a shell. */
+function printable(text: string): string {
+  const safe = text.replace(/[\p{C}\u2028\u2029`]/gu, '?');
+  return safe.length > LONGEST_NAME ? `${safe.slice(0, LONGEST_NAME)}…` : safe;
+}
