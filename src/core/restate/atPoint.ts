@@ -1,4 +1,5 @@
-import { type Span, without } from '../archive.ts';
+import { type Span, within, without } from '../archive.ts';
+import { largest } from '../compare.ts';
 import type { Interval } from '../evidence.ts';
 import type { RegisterSet } from '../registerSet.ts';
 import { fMajority, logletIdOf, membersOf, placeOf, showsExistence } from './loglets.ts';
@@ -99,7 +100,13 @@ function isEndFound(loglet: Loglet, end: bigint, { nodes, stored }: Copies): boo
 
 function missingOf(segment: Segment, end: bigint | undefined, copies: readonly StoredLoglet[]): Span[] {
   if (segment.kind !== 'replicated' || end === undefined) return [];
-  return without({ from: segment.base, to: end }, heldOf(segment, copies));
+  // A reader skips everything up to the highest trim point that any node reports, even if another node still has the records.
+  const trimmed = copies
+    .filter(({ logletId }) => logletId === segment.logletId)
+    .map(({ trimPoint }) => trimPoint)
+    .reduce(largest, 0n);
+  const readable = within({ from: segment.base + trimmed, to: end }, heldOf(segment, copies));
+  return without({ from: segment.base, to: end }, readable);
 }
 
 /** The highest that any server has of each loglet. */

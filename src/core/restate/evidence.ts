@@ -91,6 +91,11 @@ export interface NodeSettings {
   readonly store?: StoreKind;
   /** Addresses of the etcd that holds them; empty where there is none. */
   readonly etcd: readonly string[];
+  /** When logs are trimmed, such as `replica-set-only`. Absent if the node uses the default. */
+  readonly durabilityMode?: string;
+  /** Present if the log-server writes its newest records outside the node's directory. */
+  readonly logWalDir?: string;
+  readonly isLogInMemory?: true;
 }
 
 /** Who writes a loglet, as a node knows it that has the loglet in memory. */

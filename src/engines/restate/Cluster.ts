@@ -157,7 +157,7 @@ export interface NodeHands {
   setPartitionsAside(place: NodePlace, runId: string): Promise<void>;
   start(place: NodePlace): Promise<void>;
   /** Reads what a stopped node's directory says of whose it is. Never opens a database. */
-  marker(dataDir: string): Promise<OfflineMarker>;
+  marker(dataDir: string, nodeName?: string): Promise<OfflineMarker>;
 }
 
 /** Registers that a run is about, on this machine: they may hold what services keep secret, so no plan has them. */

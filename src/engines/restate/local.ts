@@ -14,12 +14,11 @@ import {
 } from '../../system/processes.ts';
 import type { NodeHands, NodePlace } from './Cluster.ts';
 import { probeAddress } from './client.ts';
-import { nodeDirectory, readMarker } from './marker.ts';
+import { listPartitionStores, nodeDirectory } from './dataLayout.ts';
+import { readMarker } from './marker.ts';
 
 /** A node's part of Restate's own metadata store, in the node's directory. */
 export const METADATA_DIRECTORY = 'replicated-metadata-server';
-/** The state of a node's partitions. */
-export const PARTITIONS_DIRECTORY = 'db';
 const LOOK_AGAIN_MS = 20;
 const START_MS = 60_000;
 const GRACE_MS = 15_000;
@@ -58,7 +57,7 @@ export class LocalRestateHands implements NodeHands {
    * 2. Delete the original. A crash in between leaves a whole copy, and the next run goes on here.
    */
   async setMetadataAside(place: NodePlace, runId: string): Promise<string> {
-    const metadata = join(await nodeDirectory(dataDirOf(place)), METADATA_DIRECTORY);
+    const metadata = join(await nodeDirectory(dataDirOf(place), place.name), METADATA_DIRECTORY);
     const aside = `${metadata}.${runId}.old`;
     if (!(await exists(metadata))) return aside;
     if (!(await exists(aside))) {
@@ -73,11 +72,12 @@ export class LocalRestateHands implements NodeHands {
   }
 
   async setPartitionsAside(place: NodePlace, runId: string): Promise<void> {
-    const state = join(await nodeDirectory(dataDirOf(place)), PARTITIONS_DIRECTORY);
-    const aside = `${state}.${runId}.old`;
-    if ((await exists(aside)) || !(await exists(state))) return;
-    await rename(state, aside);
-    await syncDirectory(dirname(state));
+    const nodeDir = await nodeDirectory(dataDirOf(place), place.name);
+    for (const store of await listPartitionStores(nodeDir)) {
+      const aside = `${store}.${runId}.old`;
+      if (!(await exists(aside))) await rename(store, aside);
+    }
+    await syncDirectory(nodeDir);
   }
 
   async start(place: NodePlace): Promise<void> {
@@ -93,8 +93,8 @@ export class LocalRestateHands implements NodeHands {
     }
   }
 
-  marker(dataDir: string) {
-    return readMarker(dataDir);
+  marker(dataDir: string, nodeName?: string): ReturnType<NodeHands['marker']> {
+    return readMarker(dataDir, nodeName);
   }
 
   async #spawn(place: NodePlace): Promise<void> {

@@ -81,7 +81,11 @@ export function newestOf(sets: readonly RegisterSet[]): RegisterSet {
 export async function observeLoglets(
   cluster: RestateCluster,
   addresses: readonly string[],
-  { known, isWhole }: { readonly known: readonly bigint[]; readonly isWhole: boolean },
+  {
+    known,
+    isWhole,
+    toList,
+  }: { readonly known: readonly bigint[]; readonly isWhole: boolean; readonly toList?: ReadonlySet<bigint> },
 ): Promise<Map<string, readonly StoredLoglet[]>> {
   const stored = new Map<string, StoredLoglet[]>(addresses.map((address) => [address, []]));
   const asked = new Set<bigint>();
@@ -94,7 +98,7 @@ export async function observeLoglets(
     });
   }
   await observeRecords(cluster, stored);
-  if (isWhole) await observeHeld(cluster, stored);
+  if (isWhole) await observeHeld(cluster, stored, toList);
   return stored;
 }
 
@@ -120,11 +124,19 @@ async function observeRecords(cluster: RestateCluster, stored: Map<string, Store
   }
 }
 
-/** Every record that is left: where nodes are given up, a hole anywhere stops a partition. */
-async function observeHeld(cluster: RestateCluster, stored: Map<string, StoredLoglet[]>): Promise<void> {
+/** Every record that is left: a hole anywhere stops a partition. A loglet that `toList` leaves out is taken to have no holes. */
+async function observeHeld(
+  cluster: RestateCluster,
+  stored: Map<string, StoredLoglet[]>,
+  toList?: ReadonlySet<bigint>,
+): Promise<void> {
   await forEachServer(stored, async (address, copies) => {
     for (const [place, copy] of copies.entries()) {
       if (copy.localTail <= 1n) continue;
+      if (toList?.has(copy.logletId) === false) {
+        copies[place] = { ...copy, held: [{ from: copy.trimPoint + 1n, to: copy.localTail }] };
+        continue;
+      }
       const request = { logletId: copy.logletId, from: 1n, to: copy.localTail - 1n };
       const ranges = (await cluster.digest(address, request)).filter(({ state }) => state === 'exists');
       copies[place] = { ...copy, held: ranges.map(({ from, to }) => ({ from, to: to + 1n })) };

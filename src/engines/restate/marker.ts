@@ -1,9 +1,17 @@
 import { createReadStream } from 'node:fs';
-import { open, readdir, readFile, stat } from 'node:fs/promises';
+import { open, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Decompress } from 'fzstd';
 import { DrError } from '../../core/errors.ts';
 import type { OfflineMarker } from '../../core/restate/evidence.ts';
+import {
+  CLUSTER_MARK,
+  findSeparateWal,
+  LOG_STORE,
+  listOrEmpty,
+  listStoredPartitions,
+  nodeDirectory,
+} from './dataLayout.ts';
 import { parseJson } from './format/flexbuffers.ts';
 
 /**
@@ -13,18 +21,17 @@ import { parseJson } from './format/flexbuffers.ts';
 const NODE_MARK = /torage-marker[\s\S]{1,8}\{"id":(\d{1,9}),"created_at":"[^"]{1,64}"\}/g;
 /** The mark is shorter: what is carried over to the next chunk so that none is cut in two. */
 const MARK_BYTES = 128;
-const CLUSTER_MARK = '.cluster-marker';
 
 /**
  * Whose a stopped node's directory is. `directory` is Restate's `base-dir`, or the node's own directory in it. Reads
  * only; throws `E_USAGE` where there is no node's directory.
  */
-export async function readMarker(directory: string): Promise<OfflineMarker> {
-  const nodeDir = await nodeDirectory(directory);
+export async function readMarker(directory: string, nodeName?: string): Promise<OfflineMarker> {
+  const nodeDir = await nodeDirectory(directory, nodeName);
   const [cluster, nodeId, partitions] = await Promise.all([
     clusterMark(nodeDir),
-    nodeMark(join(nodeDir, 'log-store')),
-    partitionsIn(join(nodeDir, 'db')),
+    readNodeId(nodeDir),
+    listStoredPartitions(nodeDir),
   ]);
   return {
     ...cluster,
@@ -32,29 +39,6 @@ export async function readMarker(directory: string): Promise<OfflineMarker> {
     ...(nodeId === undefined ? {} : { nodeId }),
     nodeName: nodeDir.split('/').at(-1) ?? '',
   };
-}
-
-/** The node's own directory: where its stores are. */
-export async function nodeDirectory(directory: string): Promise<string> {
-  const entries = await readdir(directory, { withFileTypes: true }).catch((cause: unknown) => {
-    throw noNode(directory, cause);
-  });
-  if (entries.some(({ name }) => name === CLUSTER_MARK || name === 'log-store')) return directory;
-  for (const entry of entries) {
-    if (!entry.isDirectory()) continue;
-    const inner = await readdir(join(directory, entry.name));
-    if (inner.includes(CLUSTER_MARK) || inner.includes('log-store')) return join(directory, entry.name);
-  }
-  throw noNode(directory);
-}
-
-function noNode(directory: string, cause?: unknown): DrError {
-  return new DrError('E_USAGE', {
-    message: `${directory} is no data directory of a Restate node. Nothing was read or changed.`,
-    hint: "Give the node's `base-dir`, or the directory with the node's name in it.",
-    context: { directory },
-    ...(cause === undefined ? {} : { cause }),
-  });
 }
 
 async function clusterMark(nodeDir: string): Promise<Pick<OfflineMarker, 'clusterName' | 'fingerprint'>> {
@@ -69,8 +53,15 @@ async function clusterMark(nodeDir: string): Promise<Pick<OfflineMarker, 'cluste
   };
 }
 
+/** Until the log-store is flushed for the first time, the id is only in its write-ahead log. */
+async function readNodeId(nodeDir: string): Promise<number | undefined> {
+  const id = await nodeMark(join(nodeDir, LOG_STORE));
+  const wal = id === undefined ? await findSeparateWal(nodeDir) : undefined;
+  return wal === undefined ? id : await nodeMark(wal);
+}
+
 async function nodeMark(logStore: string): Promise<number | undefined> {
-  const files = await readdir(logStore).catch((): string[] => []);
+  const files = await listOrEmpty(logStore);
   const found = new Set<number>();
   for (const file of files.filter((name) => /\.(log|sst)$/.test(name)).sort())
     for await (const id of marksIn(join(logStore, file))) found.add(id);
@@ -83,22 +74,6 @@ async function nodeMark(logStore: string): Promise<number | undefined> {
     message: `${logStore} says of itself that it is of the nodes ${[...found].join(' and ')}. It was not used, and not changed.`,
     context: { logStore },
   });
-}
-
-/** RocksDB writes down, as text, which column families there are, at every change of them: one for each partition. */
-const PARTITION = /^\[CFOptions "data-(\d{1,9})"\]$/gm;
-
-async function partitionsIn(partitionStore: string): Promise<readonly number[] | undefined> {
-  const files = await readdir(partitionStore).catch((): string[] => []);
-  const newest = files
-    .filter((name) => /^OPTIONS-\d+$/.test(name))
-    .sort()
-    .at(-1);
-  if (newest === undefined) return undefined;
-  // It may be replaced at this moment: then nobody knows.
-  const text = await readFile(join(partitionStore, newest), 'utf8').catch(() => undefined);
-  if (text === undefined) return undefined;
-  return [...text.matchAll(PARTITION)].map(([, id]) => Number(id)).sort((a, b) => a - b);
 }
 
 /** The key of the mark stands beside its block, as text. */

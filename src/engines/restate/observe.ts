@@ -208,7 +208,7 @@ async function observeMarkers(hands: NodeHands, given: readonly string[]): Promi
   const found = await Promise.all(
     own.map(async ({ name, dataDir }): Promise<FoundMarker[]> => {
       try {
-        const marker = await hands.marker(dataDir);
+        const marker = await hands.marker(dataDir, name);
         return isOfAnother(marker, name, own) ? [] : [{ place: dataDir, marker, nodeName: name }];
       } catch {
         // On another host: the configuration says where it lies there.

@@ -5,7 +5,8 @@ import type { Clock, Reporter } from '../../system/ports.ts';
 import type { ProcessControl } from '../config/config.ts';
 import type { NodeHands, NodePlace } from './Cluster.ts';
 import { type Probe, probeAddress } from './client.ts';
-import { METADATA_DIRECTORY, PARTITIONS_DIRECTORY } from './local.ts';
+import { PARTITION_STORE_PATTERNS } from './dataLayout.ts';
+import { METADATA_DIRECTORY } from './local.ts';
 import { readMarker } from './marker.ts';
 
 /** What an operator types to stop a node, to change its directory meanwhile, and to start it: ready to be pasted. */
@@ -141,11 +142,16 @@ export class OperatorRestateHands implements NodeHands {
   }
 
   async setMetadataAside(place: NodePlace, runId: string): Promise<string> {
-    return this.#setAside(place, runId, METADATA_DIRECTORY, 'its part of the metadata store');
+    const aside = `${METADATA_DIRECTORY}.${runId}.old`;
+    const script = `{ [ ! -e ${METADATA_DIRECTORY} ] || [ -e ${aside} ] || mv ${METADATA_DIRECTORY} ${aside}; }`;
+    return join(this.#setAside(place, script, 'its part of the metadata store'), aside);
   }
 
   async setPartitionsAside(place: NodePlace, runId: string): Promise<void> {
-    this.#setAside(place, runId, PARTITIONS_DIRECTORY, 'the state of its partitions');
+    const move = `[ ! -e "$d" ] || [ -e "$d.${runId}.old" ] || mv "$d" "$d.${runId}.old" || exit`;
+    // `sh` keeps a pattern that matches nothing, where zsh would stop.
+    const loop = `for d in ${PARTITION_STORE_PATTERNS}; do case "$d" in *.old) ;; *) ${move};; esac; done`;
+    this.#setAside(place, shellText(['sh', '-c', loop]), 'the state of its partitions');
   }
 
   async start(place: NodePlace): Promise<void> {
@@ -154,26 +160,23 @@ export class OperatorRestateHands implements NodeHands {
     await this.#await(place, true);
   }
 
-  marker(dataDir: string) {
-    return readMarker(dataDir);
+  marker(dataDir: string, nodeName?: string): ReturnType<NodeHands['marker']> {
+    return readMarker(dataDir, nodeName);
   }
 
   /**
    * Typed twice it changes nothing more; where the node's directory is not there it fails aloud. A node that holds no such part, as one
-   * beside an etcd, has nothing to move.
+   * beside an etcd, has nothing to move. Returns the node's own directory.
    */
-  #setAside(place: NodePlace, runId: string, directory: string, what: string): string {
+  #setAside(place: NodePlace, script: string, what: string): string {
     const dataDir = place.dataDir ?? commandsFor(this.#control, place).dataDir;
     // Its own directory is in its `base-dir`, by its name: either may be configured.
     const own = basename(dataDir) === place.name ? dataDir : join(dataDir, place.name);
-    const aside = `${directory}.${runId}.old`;
     this.#say(place, ({ offline }) => [
       `# while it is stopped: keep ${what}, and take it out of its place`,
-      offline(
-        `(cd ${shellText([own])} && { [ ! -e ${directory} ] || [ -e ${aside} ] || mv ${directory} ${aside}; })`,
-      ),
+      offline(`(cd ${shellText([own])} && ${script})`),
     ]);
-    return join(own, aside);
+    return own;
   }
 
   async #await(place: NodePlace, isUp: boolean): Promise<void> {

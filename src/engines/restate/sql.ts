@@ -102,7 +102,14 @@ export async function sequencerLooks(query: Query): Promise<readonly SequencerLo
   );
 }
 
-const SETTINGS = ['base-dir', 'metadata-client.type', 'metadata-client.addresses'] as const;
+const SETTINGS = [
+  'base-dir',
+  'metadata-client.type',
+  'metadata-client.addresses',
+  'worker.durability-mode',
+  'log-server.rocksdb-wal-dir',
+  'log-server.in-memory',
+] as const;
 
 /** By `metadata-client.type`. */
 const STORES: Readonly<Record<string, StoreKind | undefined>> = {
@@ -117,7 +124,7 @@ export async function nodeSettings(query: Query): Promise<readonly NodeSettings[
   const rows = (await query(`SELECT * FROM config WHERE key IN (${keys})`)) ?? [];
   const nodes = new Map<number, Map<string, string>>();
   for (const row of rows)
-    for (const id of nodeNumber(textOf(row.plain_node_id)))
+    for (const id of row.value === 'null' ? [] : nodeNumber(textOf(row.plain_node_id)))
       nodes.set(id, (nodes.get(id) ?? new Map()).set(textOf(row.key), textOf(row.value)));
   return [...nodes].map(([nodeId, settings]) => {
     const store = STORES[settings.get('metadata-client.type') ?? ''];
@@ -125,6 +132,9 @@ export async function nodeSettings(query: Query): Promise<readonly NodeSettings[
       nodeId,
       ...present('baseDir', settings.get('base-dir')),
       ...present('store', store),
+      ...present('durabilityMode', settings.get('worker.durability-mode')),
+      ...present('logWalDir', settings.get('log-server.rocksdb-wal-dir')),
+      ...(settings.get('log-server.in-memory') === 'true' && { isLogInMemory: true as const }),
       etcd: store === 'etcd' ? listed(settings.get('metadata-client.addresses')) : [],
     };
   });

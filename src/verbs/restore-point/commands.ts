@@ -112,16 +112,21 @@ export const restorePointVerifyCommand: Command = async (app, names) => {
   const points = await (connection.engine === 'restate'
     ? verifyOfRestate(connection, names)
     : verifyNative(connection, names));
-  const ok = points.length > 0 && points.every(({ problems }) => problems.length === 0);
+  const ok = points.length > 0 && points.every((point) => statusOf(point) === 'ok');
   const result = {
     ...{ ok, repository: pointsOf(connection).repository.url },
-    points: points.map((point) => ({ ...point, problems: [...point.problems] })),
+    points: points.map((point) => ({ ...point, status: statusOf(point), problems: [...point.problems] })),
   };
   app.out.result(result, () => pointsVerifiedText(result));
   return ok ? EXIT.done : EXIT.attention;
 };
 
-type Verified = Omit<VerifiedPoint, 'bytes'>;
+type Verified = Omit<VerifiedPoint, 'bytes'> & { readonly unchecked?: string };
+
+function statusOf({ problems, unchecked }: Verified): 'ok' | 'damaged' | 'unknown' {
+  if (problems.length > 0) return 'damaged';
+  return unchecked === undefined ? 'ok' : 'unknown';
+}
 
 /** Every byte. */
 async function verifyNative(connection: Connection, names: readonly string[]): Promise<Verified[]> {
@@ -140,12 +145,8 @@ async function verifyOfRestate(connection: RestateConnection, names: readonly st
   for (const wanted of names.length === 0 ? ['latest'] : names) {
     const found = await restatePoint(connection, wanted);
     const { id, name, at } = found.point;
-    const { problems, hasAsked } = await verifyRestatePoint(restateParts(connection), found);
-    if (!hasAsked)
-      connection.reporter.note(
-        `No node serves. What copies of the volumes hold is found out by \`vlog-dr restore --to ${id} --apply\`, before it writes anything.`,
-      );
-    points.push({ id, at, problems, ...(name !== undefined && { name }) });
+    const check = await verifyRestatePoint(restateParts(connection), found);
+    points.push({ id, at, ...check, ...(name !== undefined && { name }) });
   }
   return points;
 }

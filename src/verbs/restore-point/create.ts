@@ -115,7 +115,7 @@ async function createOfRestate(
   );
   stage.done(`${created.logs.length} logs`);
   reporter.note(
-    'Copies of the nodes’ volumes that are taken from now on, each at any time, can be brought back to this moment.',
+    'Copies of the nodes’ volumes that are taken from now on, each at any time, can be brought back to this moment, as long as Restate retains the snapshots and records from before it.',
   );
   return created;
 }

@@ -44,7 +44,16 @@ type PointShown = z.infer<typeof pointShownSchema>;
 export const pointsVerifiedSchema = z.object({
   ok: z.boolean(),
   repository: z.string(),
-  points: z.array(z.object({ ...named, bytes: z.number().exactOptional(), problems: z.array(z.string()) })),
+  points: z.array(
+    z.object({
+      ...named,
+      bytes: z.number().exactOptional(),
+      status: z.enum(['ok', 'damaged', 'unknown']),
+      problems: z.array(z.string()),
+      /** Why the status is unknown. */
+      unchecked: z.string().exactOptional(),
+    }),
+  ),
 });
 type PointsVerified = z.infer<typeof pointsVerifiedSchema>;
 
@@ -87,9 +96,11 @@ export function pointsVerifiedText({ points, repository }: PointsVerified): stri
   if (points.length === 0) return `${repository} holds no restore point of this cluster.`;
   return points
     .flatMap((point) => [
-      point.problems.length === 0
-        ? `OK: ${pointTitle(point)} could be restored now${point.bytes === undefined ? '' : `; ${point.bytes} bytes were read and checked`}.`
-        : `DAMAGED: ${pointTitle(point)} cannot be restored whole.`,
+      point.status === 'unknown'
+        ? `UNKNOWN: ${pointTitle(point)} could not be checked.\n  ${point.unchecked}`
+        : point.status === 'ok'
+          ? `OK: ${pointTitle(point)} could be restored now${point.bytes === undefined ? '' : `; ${point.bytes} bytes were read and checked`}.`
+          : `DAMAGED: ${pointTitle(point)} cannot be restored whole.`,
       ...point.problems.map((problem) => `  ${problem}`),
     ])
     .join('\n');

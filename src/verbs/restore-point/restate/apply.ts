@@ -15,16 +15,17 @@ import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts
 import type { Clock } from '../../../system/ports.ts';
 import { backupSet } from '../../backup/sets.ts';
 import { type PlanKind, refuseByDecision } from '../../planFlow.ts';
+import { freezeElections } from '../../rebuild-metastore/restate/patch.ts';
 import { missingStepSchema } from '../../rebuild-metastore/restate/schema.ts';
 import { findTail, mayPassWhileFilling, placeOf, until } from '../../rebuild-metastore/restate/steps.ts';
 import { insist, restateParts } from '../../restate.ts';
 import { endingText, listOf, notJoined, titleOf } from '../../words.ts';
 import { restatePoint } from '../create.ts';
 import { pointTitle } from '../results.ts';
-import { beginWith } from './create.ts';
 import { askForCopies, lackingText, setOf } from './look.ts';
 import {
   copiesStepSchema,
+  findFrozenElections,
   type HeldLog,
   hasCopy,
   isPart,
@@ -35,6 +36,7 @@ import {
   restoredLogsStepSchema,
   STEPS,
 } from './plan.ts';
+import { beginWith } from './snapshots.ts';
 
 interface RestoreInput {
   readonly parts: RestateParts;
@@ -93,6 +95,8 @@ async function applyRestateRestore(input: RestoreInput): Promise<Restored> {
   const missing = await journal.step(STEPS.join, () => awaitJoined(input), missingStepSchema.parse);
   await journal.step(STEPS.backUp, () => backUp(input));
   const logs = await journal.step(STEPS.verify, () => findTails(input), restoredLogsStepSchema.parse);
+  const frozen = findFrozenElections(setOf(input.point));
+  if (frozen.length > 0) await journal.step(STEPS.freeze, () => freezeElections(input, frozen));
   const whole = held.map((log) => ({
     ...log,
     ...(logs.find((one) => one.logId === log.logId) ?? { writable: false }),

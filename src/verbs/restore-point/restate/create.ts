@@ -1,11 +1,6 @@
 import { DrError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
-import {
-  decodeNewest,
-  encodeAsNewest,
-  type PartitionSnapshot,
-} from '../../../engines/restate/format/partitionSnapshots.ts';
 import { decodeSet } from '../../../engines/restate/look.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import type { SetBackups } from '../../../repository/registerSets.ts';
@@ -14,6 +9,9 @@ import type { RestorePoints } from '../../../repository/snapshots/restorePoints.
 import { type ExpectedOwner, keepSet, takeSet } from '../../backup/sets.ts';
 import type { PointCreated } from '../results.ts';
 import { type BarrierDeps, standStill } from './barrier.ts';
+import type { UnwrittenPoint } from './look.ts';
+import { checkSettings, findMissingRecords, missingRecordsError } from './restorable.ts';
+import { newestOf } from './snapshots.ts';
 
 interface CreateRequest {
   readonly points: RestorePoints;
@@ -39,19 +37,52 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
       message: `The metadata store cannot be read (${because}). No log was sealed, and no restore point was written.`,
       hint: 'Run `vlog-dr assess`.',
     });
-  const { partitionSnapshots, warnings } = await snapshotsBefore(deps, request, taken.set);
-  // A repository that takes nothing shows before logs stand still.
-  await keepSet({ cluster: deps.cluster, backups, expected }, taken);
-  const { at, ends, pauseMs, registers, tries } = await standStill(deps);
-  const logs = [...ends].map(([log, end]) => ({ logId: logId(String(log)), end }));
-  const head = { id, at, pauseMs, ...(name !== undefined && { name }) };
-  const written = await points.write({
-    ...{ schemaVersion: 1, kind: 'restore-point', engine: 'restate', writtenBy, logs, ...head },
-    cluster: { name: owner.name, fingerprint: owner.fingerprint.toString() },
-    registers: encoded(registers),
-    ...(partitionSnapshots !== undefined && { partitionSnapshots }),
-  });
-  return { ...head, at: written.at, logs, tries, repository: points.repository.url, warnings };
+  const { cluster } = deps;
+  const { set } = decodeSet('store', 'the store', taken.set);
+  const settingWarnings = checkSettings(await cluster.settings(), set);
+  const tryPoint = async () => {
+    const { partitionSnapshots, warnings } = await snapshotsBefore(deps, request, taken.set);
+    // A repository that takes nothing shows before logs stand still.
+    await keepSet({ cluster, backups, expected }, taken);
+    const { at, ends, pauseMs, registers, tries } = await standStill(deps);
+    const point: UnwrittenPoint = {
+      schemaVersion: 1,
+      kind: 'restore-point',
+      engine: 'restate',
+      writtenBy,
+      id,
+      ...(name !== undefined && { name }),
+      at,
+      pauseMs,
+      logs: [...ends].map(([log, end]) => ({ logId: logId(String(log)), end })),
+      cluster: { name: owner.name, fingerprint: owner.fingerprint.toString() },
+      registers: encoded(registers),
+      ...(partitionSnapshots !== undefined && { partitionSnapshots }),
+    };
+    return { point, tries, warnings, missing: await findMissingRecords(cluster, point) };
+  };
+  const hasSnapshots = request.partitionSnapshots !== undefined;
+  let made = await tryPoint();
+  if (made.missing.length > 0 && hasSnapshots) {
+    deps.reporter.note(
+      'The newest snapshots do not cover all records that were trimmed or lost. Taking new ones.',
+    );
+    for (const partition of set.table?.partitions ?? []) await cluster.snapshotPartition(partition.id);
+    made = await tryPoint();
+  }
+  const { point, tries, warnings, missing } = made;
+  if (missing.length > 0) throw missingRecordsError(missing, hasSnapshots);
+  const { at } = await points.write(point);
+  return {
+    id,
+    ...(name !== undefined && { name }),
+    at,
+    pauseMs: point.pauseMs,
+    logs: [...point.logs],
+    tries,
+    repository: points.repository.url,
+    warnings: [...warnings, ...settingWarnings],
+  };
 }
 
 /**
@@ -106,68 +137,4 @@ function encoded(registers: RegisterSet): RestatePoint['registers'] {
       { version, bytes: Buffer.from(bytes).toString('base64') },
     ]),
   );
-}
-
-export function registersOf({ registers }: RestatePoint): RegisterSet {
-  return new Map(
-    Object.entries(registers).map(([key, { version, bytes }]) => [
-      key,
-      { version, bytes: new Uint8Array(Buffer.from(bytes, 'base64')) },
-    ]),
-  );
-}
-
-const latestOf = (partitionId: number) => `${partitionId}/latest.json`;
-
-/** What Restate would begin a partition with now. It was whole before this was asked. */
-export async function newestOf(
-  repository: Repository,
-  partitionId: number,
-): Promise<PartitionSnapshot | undefined> {
-  const bytes = await repository.get(latestOf(partitionId));
-  if (bytes === undefined) return undefined;
-  const decoded = decodeNewest(bytes);
-  if (decoded.ok) return decoded.value;
-  throw unreadable(repository, latestOf(partitionId), decoded.problem);
-}
-
-/** Restate deletes the files of a snapshot that it does not retain any more. */
-export async function isThere(
-  repository: Repository,
-  partitionId: number,
-  { path }: PartitionSnapshot,
-): Promise<boolean> {
-  for await (const _ of repository.list(`${partitionId}/${path}/`)) return true;
-  return false;
-}
-
-/**
- * Has Restate begin a partition with this snapshot; without one, with its log. The file of now is kept beside it: a later restore may
- * want a snapshot that this one passes over. Idempotent: a run that was killed in between finds its own copy.
- */
-export async function beginWith(
-  repository: Repository,
-  { partitionId, snapshot, runId }: { partitionId: number; snapshot?: PartitionSnapshot; runId: string },
-): Promise<void> {
-  const key = latestOf(partitionId);
-  const bytes = await repository.get(key);
-  if (bytes !== undefined) await repository.putIfAbsent(`${partitionId}/latest.${runId}.json`, bytes);
-  if (snapshot === undefined) return await repository.delete(key);
-  const lists: string[] = [];
-  for await (const one of repository.list(`${partitionId}/latest.`)) lists.push(one);
-  let problem = 'It is not there.';
-  // That of now, then those that earlier restores kept, newest first.
-  for (const one of lists.reverse()) {
-    const changed = encodeAsNewest((await repository.get(one)) ?? new Uint8Array(), snapshot);
-    if (changed.ok) return await repository.put(key, changed.value);
-    problem = changed.problem;
-  }
-  throw unreadable(repository, key, problem);
-}
-
-function unreadable({ url }: Repository, key: string, problem: string): DrError {
-  return new DrError('E_BAD_SNAPSHOT', {
-    message: `${key} in ${url} cannot be used. ${problem} It was not changed.`,
-    hint: 'Is `partitionSnapshots` what `worker.snapshots.destination` says in Restate’s own configuration?',
-  });
 }

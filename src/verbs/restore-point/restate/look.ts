@@ -1,6 +1,7 @@
 import { usageError } from '../../../cli/options.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
+import type { RegisterSet } from '../../../core/registerSet.ts';
 import { logsAtPoint, standstill } from '../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
@@ -13,7 +14,6 @@ import { isOfAnother, type RestateParts, storeKindOf } from '../../../engines/re
 import type { Repository } from '../../../repository/Repository.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
 import type { FoundPoint } from '../create.ts';
-import { isThere, registersOf } from './create.ts';
 import {
   type HeldLog,
   type PlannedNode,
@@ -22,6 +22,7 @@ import {
   type RestoreRegistersPlan,
   trimmedIn,
 } from './plan.ts';
+import { isThere } from './snapshots.ts';
 
 /** The point, and what lies where its nodes were. Changes nothing, and starts nothing. */
 export async function lookForRestore(
@@ -95,7 +96,7 @@ function withoutMarker({ hands }: NodeHands, { roles }: ClusterNode): PlannedNod
 async function markerOf(hands: NodeHands, { name, dataDir }: NodePlace): Promise<OfflineMarker | undefined> {
   if (dataDir === undefined) return undefined;
   try {
-    const marker = await hands.marker(dataDir);
+    const marker = await hands.marker(dataDir, name);
     return isOfAnother(marker, name, hands.places) ? undefined : marker;
   } catch (error) {
     if (error instanceof DrError && error.code === 'E_USAGE') return undefined;
@@ -118,6 +119,9 @@ async function isEmpty(registers: RestateParts['cluster']['registers']): Promise
   }
 }
 
+/** A point gets its digest when it is written. */
+export type UnwrittenPoint = Omit<RestatePoint, 'digest'>;
+
 interface HeldLogs {
   readonly logs: readonly HeldLog[];
   /** Addresses that did not answer, or not to the end. */
@@ -131,10 +135,13 @@ export async function askForCopies(
     point,
     copies,
     logs,
+    toList,
   }: {
-    readonly point: RestatePoint;
-    readonly copies: RestoreRegistersPlan['nodes'];
-    readonly logs: RestoreRegistersPlan['logs'];
+    readonly point: UnwrittenPoint;
+    readonly copies: readonly Pick<PlannedNode, 'id' | 'address'>[];
+    readonly logs: readonly Pick<RestoreRegistersPlan['logs'][number], 'logId' | 'from'>[];
+    /** If given, only these loglets are listed record by record. The others are taken to have no holes. */
+    readonly toList?: ReadonlySet<bigint>;
   },
 ): Promise<HeldLogs> {
   const { chains, nodes } = setOf(point);
@@ -142,7 +149,11 @@ export async function askForCopies(
   const addresses = copies.map(({ address }) => address);
   const segments = [...chains.logs.values()].flat();
   const known = segments.flatMap((one) => (one.kind === 'replicated' ? [one.logletId] : []));
-  const answers = await observeLoglets(cluster, addresses, { known, isWhole: true });
+  const answers = await observeLoglets(cluster, addresses, {
+    known,
+    isWhole: true,
+    ...(toList && { toList }),
+  });
   const stored = new Map(
     copies.flatMap(({ id, address }) => {
       const answer = answers.get(address);
@@ -169,46 +180,60 @@ export function lackingText(logs: readonly HeldLog[]): string[] {
     );
 }
 
-export function setOf(point: RestatePoint): FoundSet {
+function registersOf({ registers }: UnwrittenPoint): RegisterSet {
+  return new Map(
+    Object.entries(registers).map(([key, { version, bytes }]) => [
+      key,
+      { version, bytes: new Uint8Array(Buffer.from(bytes, 'base64')) },
+    ]),
+  );
+}
+
+export function setOf(point: UnwrittenPoint): FoundSet {
   return decodeSet('backup', `restore point ${point.name ?? point.id}`, registersOf(point)).set;
 }
 
-/**
- * What keeps a cluster from being brought back to this point from copies of its volumes that are taken now, in whole sentences. What
- * copies hold that lie elsewhere is found out when they are put back.
- */
-export async function verifyRestatePoint(
-  parts: RestateParts,
-  found: FoundPoint,
-): Promise<{
-  readonly problems: readonly string[];
-  /** Whether nodes were there to ask for what their logs hold. */
-  readonly hasAsked: boolean;
-}> {
+/** Whether the point could be restored from copies of the volumes that are taken now. */
+export async function verifyRestatePoint(parts: RestateParts, found: FoundPoint): Promise<PointCheck> {
   const look = await lookForRestore(parts, found, []);
-  const addresses = look.nodes
-    .filter(({ node, state }) => state === 'serves' && node.roles.includes('log-server'))
-    .map(({ address }) => address);
-  return { problems: await problemsOf(parts, look, addresses), hasAsked: addresses.length > 0 };
-}
-
-async function problemsOf(
-  { cluster }: RestateParts,
-  look: RestoreLook,
-  addresses: readonly string[],
-): Promise<string[]> {
   const { point, set } = look;
   const ends = set.chains && standstill(set.chains);
   const isMoment = point.logs.every(({ logId, end }) => ends?.get(Number(logId)) === end);
-  if (!isMoment) return ['Its chains do not show a moment at which all logs stood still.'];
+  if (!isMoment) return { problems: ['Its chains do not show a moment at which all logs stood still.'] };
   const trimmed = trimmedIn(look);
-  if (trimmed.length > 0) return trimmed;
+  if (trimmed.length > 0) return { problems: trimmed };
   const { nodes, logs } = planRestore(look, { plannedAt: 0, acceptLoss: new Set() });
-  if (addresses.length === 0) return [];
-  const copies = nodes.filter(({ address }) => addresses.includes(address));
-  const lacking = lackingText((await askForCopies(cluster, { point, copies, logs })).logs);
-  if (lacking.length === 0) return [];
-  return [
-    `The nodes that answer do not hold all records up to it any more: ${lacking.join('; ')}. Only copies that were taken earlier can bring it back.`,
-  ];
+  const logServers = look.nodes.filter(
+    ({ node }) => node.roles.includes('log-server') && node.storageState !== 'disabled',
+  );
+  const copies = nodes.filter(
+    ({ address, state }) => state === 'serves' && logServers.some((one) => one.address === address),
+  );
+  if (copies.length === 0)
+    return {
+      problems: [],
+      unchecked: `No node serves, so no log was read. \`vlog-dr restore --to ${point.id} --apply\` checks the copies of the volumes before it writes anything.`,
+    };
+  const held = await askForCopies(parts.cluster, { point, copies, logs });
+  const lacking = lackingText(held.logs);
+  if (lacking.length === 0) return { problems: [] };
+  const silent = logServers.filter(
+    ({ address, state }) => state !== 'serves' || held.silent.includes(address),
+  );
+  if (silent.length > 0)
+    return {
+      problems: [],
+      unchecked: `The nodes that answer lack records (${lacking.join('; ')}), and ${silent.map(({ node }) => node.name).join(', ')} could not be asked.`,
+    };
+  return {
+    problems: [
+      `The nodes that answer do not hold all records up to it any more: ${lacking.join('; ')}. Only copies that were taken earlier can bring it back.`,
+    ],
+  };
+}
+
+interface PointCheck {
+  readonly problems: readonly string[];
+  /** Why it is unknown whether the point could be restored. */
+  readonly unchecked?: string;
 }

@@ -155,7 +155,7 @@ export function planRestore(
     ),
     assumptions: assumptionsOf(look),
   };
-  const actions = body.decision === 'apply' ? actionsOf(body) : [];
+  const actions = body.decision === 'apply' ? [...actionsOf(body), ...listFreezeActions(look.set)] : [];
   return withPlanId({ ...body, actions });
 }
 
@@ -239,7 +239,15 @@ export const STEPS = {
   join: 'await the nodes',
   backUp: 'back up',
   verify: 'verify',
+  freeze: 'freeze elections',
 } as const;
+
+/** The leader elections that the operator had frozen at the point. A restore unfreezes them until each partition has a leader. */
+export function findFrozenElections({ epochs }: FoundSet): { partitionId: number; reason: string }[] {
+  return epochs.flatMap(({ partitionId, freeze }) =>
+    freeze === undefined ? [] : [{ partitionId, reason: freeze }],
+  );
+}
 
 /** Its volume is there, as it was at some moment after the point. */
 export function hasCopy({ copy }: Pick<PlannedNode, 'copy'>): boolean {
@@ -249,6 +257,15 @@ export function hasCopy({ copy }: Pick<PlannedNode, 'copy'>): boolean {
 /** The cluster begins with it: with a copy, or as a node that has no logs. */
 export function isPart({ copy }: Pick<PlannedNode, 'copy'>): boolean {
   return copy !== 'missing';
+}
+
+function listFreezeActions(set: FoundSet): PlanAction[] {
+  const ids = findFrozenElections(set).map(({ partitionId }) => partitionId);
+  return actionsIn({
+    [STEPS.freeze]:
+      ids.length > 0 &&
+      `Freeze the leader election of partition ${ids.join(', ')} again. It is unfrozen until then, so that a leader can be elected.`,
+  });
 }
 
 /** In the order of `apply`. */
