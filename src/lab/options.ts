@@ -47,7 +47,10 @@ export const sandbox: readonly CommandSpec[] = [
     summary: 'start a cluster of real processes on this machine, in the background',
     options: [
       ['--dir <DIR>', 'where it lives; made if it is not there'],
-      ['--driver <KIND>', 'native (default) or restate: real Restate nodes, and counters deployed on them'],
+      [
+        '--driver <KIND>',
+        'native (default) or restate: real Restate nodes, with counters and a bank deployed',
+      ],
       ['--servers <N>', 'LogServers (default: 5), or Restate nodes (default: 3)'],
       ['--zones <N>', 'zones that they are spread over (default: 1)'],
       ['--logs <N>', 'logs to create (default: 1); 0 to restore others into it'],

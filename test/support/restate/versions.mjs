@@ -1,12 +1,15 @@
 /**
  * `npm run restate:versions -- 1.6.2 1.8.1`: each kind of disaster once, on a new cluster, for each of these versions of the server, and
  * the table in `docs/operations/restate.md`. Servers come from npm, into a directory of their own.
+ *
+ * `npm run restate:versions -- --drills 1.8.1` runs every Restate drill instead, and changes no file. It also accepts the path of a
+ * `restate-server` program in place of a version.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { join, resolve } from 'node:path';
+import { parseArgs, promisify } from 'node:util';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
 const PAGE = new URL('../../../docs/operations/restate.md', import.meta.url).pathname;
@@ -28,6 +31,18 @@ const DISASTERS = {
   },
 };
 
+/** Returns a command's JSON result, whatever its exit code is. */
+async function vlogDr(args, env) {
+  const options = { env, maxBuffer: 1 << 28 };
+  const { stdout } = await run(process.execPath, [BIN, ...args, '--json'], options).catch((failure) => {
+    if (typeof failure.code === 'number' && failure.stdout) return failure;
+    throw failure;
+  });
+  const answer = JSON.parse(stdout);
+  if (answer.error === undefined) return answer;
+  throw new Error(`${args.join(' ')}: ${answer.error.code} ${answer.error.message}`);
+}
+
 class Sandbox {
   constructor(dir, env) {
     this.dir = dir;
@@ -38,30 +53,31 @@ class Sandbox {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-disasters-'));
     const sandbox = new Sandbox(dir, { ...process.env, ...(server && { VLOG_DR_RESTATE_SERVER: server }) });
     const repository = `file://${dir}.repo`;
-    await sandbox.cli('sandbox', 'up', '--driver', 'restate', '--metastore', metaStore, '--repo', repository);
+    const shape = ['--driver', 'restate', '--logs', '3', '--metastore', metaStore];
+    await sandbox.cli('sandbox', 'up', ...shape, '--repo', repository);
     return sandbox;
   }
 
-  /** What a command answers, whatever its exit code is. */
   async cli(...args) {
     const place = args[0] === 'sandbox' ? ['--dir', this.dir] : ['--config', join(this.dir, 'vlog-dr.yaml')];
-    const options = { env: this.env, maxBuffer: 1 << 28 };
-    const { stdout } = await run(process.execPath, [BIN, ...args, ...place, '--json'], options).catch(
-      (failure) => {
-        if (typeof failure.code === 'number' && failure.stdout) return failure;
-        throw failure;
-      },
-    );
-    const answer = JSON.parse(stdout);
-    if (answer.error === undefined) return answer;
-    throw new Error(`${args.join(' ')}: ${answer.error.code} ${answer.error.message}`);
+    return await vlogDr([...args, ...place], this.env);
   }
 
+  /** Registers both versions of the bank again. */
   async deploy() {
     const { restate } = await this.cli('sandbox', 'status');
-    const body = JSON.stringify({ uri: restate.counters.url, force: true });
     const headers = { 'content-type': 'application/json' };
-    await fetch(`${restate.admin[0]}/deployments`, { method: 'POST', headers, body });
+    for (const uri of [restate.counters.url, `${restate.counters.url}/v2`]) {
+      const body = JSON.stringify({ uri, force: true });
+      await fetch(`${restate.admin[0]}/deployments`, { method: 'POST', headers, body });
+    }
+  }
+
+  /** Throws if the bank has a fault. After a stated loss, earlier payments may be missing. */
+  async check({ mayLose = false } = {}) {
+    const { faults } = await this.cli('sandbox', 'load', '--bank', '--check');
+    const wrong = faults.filter(({ kind }) => !(mayLose && ['lost', 'unbalanced'].includes(kind)));
+    if (wrong.length > 0) throw new Error(wrong.map(({ message }) => message).join(' '));
   }
 
   async down() {
@@ -70,7 +86,7 @@ class Sandbox {
   }
 }
 
-/** The way out of a disaster. Answers the consents that it took; throws where a counter is not what callers were told. */
+/** Recovers the cluster and checks the bank. Returns the consents that the recovery needed. */
 async function recover(sandbox, { flags, isBlind, mayLose }) {
   const rebuild = ['rebuild-metastore', ...flags];
   const { needs, verdict, problems } = await sandbox.cli(...rebuild);
@@ -81,11 +97,7 @@ async function recover(sandbox, { flags, isBlind, mayLose }) {
   const stuck = results.find(({ writable }) => !writable);
   if (stuck) throw new Error(`log ${stuck.logId} takes no records: ${stuck.detail}`);
   if (isBlind) await sandbox.deploy();
-  const { unknown } = await sandbox.cli('sandbox', 'load', '--entries', '40');
-  const { counters } = await sandbox.cli('sandbox', 'load', '--check');
-  const wrong = counters.filter(({ verdict: is }) => is === 'surplus' || (is === 'lost' && !mayLose));
-  if (unknown > 0 || wrong.length > 0)
-    throw new Error(`${unknown} calls unknown, wrong: ${JSON.stringify(wrong)}`);
+  await sandbox.check({ mayLose });
   return needs;
 }
 
@@ -107,7 +119,9 @@ async function eachOn(version) {
   for (const [name, disaster] of Object.entries(DISASTERS)) {
     const sandbox = await Sandbox.up(disaster.on, server);
     try {
-      await sandbox.cli('sandbox', 'load', '--entries', '100');
+      await sandbox.cli('sandbox', 'load', '--bank', '--entries', '100');
+      // These disasters can destroy jobs that are in flight, so a first check finishes them. The drills cover that case.
+      if (disaster.isBlind || disaster.wipe) await sandbox.check();
       await sandbox.cli('backup');
       if (disaster.wipe) await sandbox.cli('sandbox', 'wipe', ...disaster.wipe);
       else await sandbox.cli('sandbox', 'lose-metastore', ...disaster.lose);
@@ -145,4 +159,27 @@ async function table(versions) {
 
 const byVersion = (one, other) => one.localeCompare(other, 'en', { numeric: true });
 
-await table(process.argv.slice(2));
+/** Runs every Restate drill on each server. The exit code is 1 if a drill does not hold. */
+async function drills(servers) {
+  const { scenarios } = await vlogDr(['drill', 'list'], process.env);
+  const names = scenarios.map(({ name }) => name).filter((name) => name.startsWith('restate-'));
+  for (const server of servers) {
+    const program = server.includes('/') ? resolve(server) : await serverOf(server);
+    const env = { ...process.env, VLOG_DR_RESTATE_SERVER: program };
+    for (const name of names) {
+      const { ok, problems, lostEntries, ackedEntries } = await vlogDr(
+        ['drill', 'run', name, '--seed', '1'],
+        env,
+      );
+      const outcome = ok ? `held, ${lostEntries} of ${ackedEntries} lost` : `FAILED: ${problems.join(' ')}`;
+      console.log(`${server}, ${name}: ${outcome}`);
+      if (!ok) process.exitCode = 1;
+    }
+  }
+}
+
+const { values, positionals } = parseArgs({
+  options: { drills: { type: 'boolean' } },
+  allowPositionals: true,
+});
+await (values.drills ? drills : table)(positionals);

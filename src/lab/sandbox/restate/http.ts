@@ -49,14 +49,15 @@ export class HttpApi {
     return reply;
   }
 
-  /** Repeats an idempotent request until it has a final answer or the time is up. */
-  async retry(request: HttpRequest, patienceMs = PATIENCE_MS): Promise<Reply> {
-    const deadline = this.#clock.now() + patienceMs;
+  /** Repeats an idempotent request until it has a final answer or the time is up. With `mayBeGone`, a refusal is final. */
+  async retry(request: HttpRequest, { mayBeGone = false } = {}): Promise<Reply> {
+    const deadline = this.#clock.now() + PATIENCE_MS;
     for (;;) {
       const reply = await this.send(request);
-      const isFinal = reply.outcome === 'acknowledged' || reply.outcome === 'failed';
+      const isFinal = reply.outcome === 'refused' ? mayBeGone : reply.outcome !== 'unknown';
       if (isFinal || this.#clock.now() > deadline) return reply;
-      await this.#clock.sleep(RETRY_MS, this.#signal);
+      await this.#clock.sleep(RETRY_MS);
+      this.#signal?.throwIfAborted();
     }
   }
 

@@ -1,4 +1,3 @@
-import { PATIENCE_MS } from '../http.ts';
 import { type Bank, paymentRequest } from './client.ts';
 import { finishJob } from './jobs.ts';
 import {
@@ -20,8 +19,6 @@ export interface CheckResult extends Judgement {
 }
 
 const REPEATS = 24;
-/** A job that may have been lost gets one attempt, because Restate may no longer know it. */
-const ONE_ATTEMPT_MS = 0;
 /** Every request has had its answer or its timeout by then, so only one-way sends can still be under way. */
 const STILL_MS = 20_000;
 
@@ -60,7 +57,7 @@ async function finishOpenJobs(bank: Bank, allowance: Allowance): Promise<Observa
   );
   const results = open.map(async (payment) => {
     const mayBeGone = mayBeRolledBack(payment, allowance) || mayBeDamaged(ledger, payment, allowance);
-    return [payment.id, await finishJob(bank, payment, mayBeGone ? ONE_ATTEMPT_MS : PATIENCE_MS)] as const;
+    return [payment.id, await finishJob(bank, payment, { mayBeGone })] as const;
   });
   return Object.fromEntries(await Promise.all(results));
 }

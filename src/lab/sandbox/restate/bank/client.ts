@@ -78,10 +78,10 @@ export class Bank {
   }
 
   /** Leaves out the accounts that do not answer in time. */
-  async readBooks(patienceMs = PATIENCE_MS): Promise<Record<string, Book>> {
+  async readBooks(): Promise<Record<string, Book>> {
     const books = await Promise.all(
       listAccounts(this.ledger).map(async (account) => {
-        const reply = await this.ingress.retry({ path: `/account/${account}/read` }, patienceMs);
+        const reply = await this.ingress.retry({ path: `/account/${account}/read` });
         return reply.outcome === 'acknowledged' ? [[account, reply.value as Book] as const] : [];
       }),
     );
@@ -135,8 +135,9 @@ export class Bank {
     }
   }
 
-  pause(): Promise<void> {
-    return this.clock.sleep(POLL_MS, this.#options.signal);
+  async pause(): Promise<void> {
+    await this.clock.sleep(POLL_MS);
+    this.#options.signal?.throwIfAborted();
   }
 
   async close(): Promise<void> {

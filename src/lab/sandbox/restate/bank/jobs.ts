@@ -1,4 +1,3 @@
-import { PATIENCE_MS } from '../http.ts';
 import { type Bank, paymentRequest } from './client.ts';
 import {
   addPayment,
@@ -64,17 +63,16 @@ async function startJob(bank: Bank, payment: Payment, kind: JobKind): Promise<vo
 export async function finishJob(
   bank: Bank,
   payment: Payment,
-  patienceMs = PATIENCE_MS,
+  { mayBeGone = false } = {},
 ): Promise<number | null> {
   const { ingress, clock } = bank;
   const { id, job } = payment;
   if (job === undefined) return null;
   const attach = { method: 'GET', path: `/restate/invocation/${job.invocationId}/attach` } as const;
-  if (job.kind === 'promise')
-    await ingress.retry({ path: `/order/${id}/approve`, idempotencyKey: id }, patienceMs);
+  if (job.kind === 'promise') await ingress.retry({ path: `/order/${id}/approve`, idempotencyKey: id });
   if (job.kind === 'awakeable')
-    await ingress.retry({ path: `/restate/awakeables/${job.awakeableId}/resolve`, body: true }, patienceMs);
-  const reply = await ingress.retry(attach, patienceMs);
+    await ingress.retry({ path: `/restate/awakeables/${job.awakeableId}/resolve`, body: true });
+  const reply = await ingress.retry(attach, { mayBeGone });
   if (reply.outcome !== 'acknowledged') return null;
   payment.acknowledgedAt = clock.now();
   return Number(reply.value);
