@@ -135,6 +135,13 @@ describe('after a stated loss in partition 1, the judge', () => {
   });
 });
 
+it('a stated loss excuses a job that was waiting before it only if the job has a timer', () => {
+  const allowance = { losses: [{ partition: 1, since: 15, until: 20 }] };
+  const kinds = ['promise', 'awakeable', 'timer', 'delayed'];
+  const found = kinds.map((kind) => judge([[job(kind, 11), 0, 0]], { jobs: { p0: null } }, allowance).kinds);
+  expect(found).toEqual([['job'], ['job'], [], []]);
+});
+
 describe('after a restore to a point, the judge', () => {
   const allowance = { restorePoint: { at: 20, until: 40 } };
   const LATER = { begunAt: 30, acknowledgedAt: 31 };

@@ -170,8 +170,15 @@ export function mayBeDamaged(ledger: Ledger, payment: Payment, { losses = [] }: 
     ({ partition, since, until }) =>
       (mayBeAnywhere || partitions.includes(partition)) &&
       payment.begunAt <= until &&
-      (payment.acknowledgedAt ?? Infinity) >= since,
+      findLastActivity(payment, until) >= since,
   );
+}
+
+/** The latest time before `until` at which the payment may have written records. */
+function findLastActivity({ acknowledgedAt = Infinity, job }: Payment, until: number): number {
+  if (acknowledgedAt <= until) return acknowledgedAt;
+  // Unlike a timer, these jobs write nothing until the client finishes them.
+  return job?.kind === 'promise' || job?.kind === 'awakeable' ? job.waitingAt : Infinity;
 }
 
 function isAfterRestorePoint(payment: Payment, allowance: Allowance): boolean {
