@@ -37,7 +37,7 @@ const PAUSE_MS = 2_000;
 const LOOK_HOLDS_MS = 60_000;
 
 /** The commands of the tool as the engine of playbooks uses them: through the same parser, plan flow and consents. */
-export function createHands(app: App, options: Options): CliHands {
+export function createHands(app: App, options: Options, onResult?: (document: object) => void): CliHands {
   const chosen = Object.entries(CHOOSING).flatMap(([name, flag]) => {
     const value = options.text(name);
     return value === undefined ? [] : [flag, value];
@@ -69,6 +69,7 @@ export function createHands(app: App, options: Options): CliHands {
     const out: App['out'] = {
       ...app.out,
       result: (document, text) => {
+        onResult?.(document);
         // What scrolls here is read a page at a time: all of it is shown.
         const [all = ''] = [text()].flat();
         ran = { document, text: underReview(all.trimEnd()) };

@@ -16,6 +16,7 @@ import { CallLoad } from '../../src/lab/sandbox/restate/load.ts';
 import { awaitApplied, readChains, settle } from '../../src/lab/sandbox/restate/settle.ts';
 import type { SandboxState } from '../../src/lab/sandbox/results.ts';
 import { EtcdRegisterStore } from '../../src/log/metastore/etcd/etcdRegisterStore.ts';
+import { applicationResultSchema } from '../../src/verbs/rebuild-metastore/restate/schema.ts';
 import { CliSandbox } from './cli.ts';
 import { realClock } from './realClock.ts';
 
@@ -119,6 +120,12 @@ export class RestateSandbox {
 
   finishJobs(): Promise<void> {
     return finishJobs(this.bank);
+  }
+
+  /** Kills exactly the invocations that a recovery's JSON result lists as stuck. Returns the allowance for `check`. */
+  async killStuck(result: unknown): Promise<Allowance> {
+    const { stuckInvocations = [] } = applicationResultSchema.parse(result);
+    return { killed: await this.bank.kill(stuckInvocations.map(({ id }) => id)) };
   }
 
   /** Stops the load and checks the bank. The test fails on any fault that the allowance does not explain. */

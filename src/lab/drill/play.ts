@@ -20,6 +20,8 @@ export interface Setting<S extends DrillStage> {
 export interface Clients {
   /** The disaster has been made. */
   goOn(): Promise<void>;
+  /** Does what the results of the recovery tell the operator to do afterwards. */
+  followUp?(results: readonly object[]): Promise<void>;
   /** When one of them was first acknowledged from that moment on. */
   answeredSince(at: number): Promise<number>;
   /** Ends their work, and looks what is left of it. `isBack`: then the control plane has to work, too. */
@@ -75,6 +77,7 @@ export async function play<S extends DrillStage>(
   });
   const times = { disasterAt, detectedAt, ...playbookTimes(records, operator.playbook) };
   const isBack = ended === 'done';
+  await clients.followUp?.(operator.results);
   const appendedAt = isBack ? await clients.answeredSince(times.recoveredAt ?? detectedAt) : undefined;
   tell({ ...timesOf({ ...times, appendedAt }), ended, runId });
   const truth = await clients.end(operator, isBack, { applied, detectedAt });

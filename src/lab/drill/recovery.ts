@@ -26,8 +26,9 @@ export async function findOperator(stage: DrillStage, id: string): Promise<Opera
   const options = new Options(values);
   const known = await loadPlaybooks(app, options);
   const { playbook } = findPlaybook(known, id);
-  const hands = createHands(app, options);
-  return { app, hands, playbook, playbooks: known.map((one) => one.playbook) };
+  const results: object[] = [];
+  const hands = createHands(app, options, (document) => results.push(document));
+  return { app, hands, results, playbook, playbooks: known.map((one) => one.playbook) };
 }
 
 function nobody(): Promise<never> {

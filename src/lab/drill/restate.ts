@@ -3,10 +3,11 @@ import { DrError, isPortError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import type { RestateCluster } from '../../engines/restate/Cluster.ts';
 import { silentReporter } from '../../system/ports.ts';
+import { applicationResultSchema } from '../../verbs/rebuild-metastore/restate/schema.ts';
 import { openSandbox, paths } from '../sandbox/layout.ts';
 import { checkBank, describeCheck } from '../sandbox/restate/bank/check.ts';
 import { Bank } from '../sandbox/restate/bank/client.ts';
-import { finishJobs, startJobs, upgradeWithJobsInFlight } from '../sandbox/restate/bank/jobs.ts';
+import { startJobs, upgradeWithJobsInFlight } from '../sandbox/restate/bank/jobs.ts';
 import { CallLoad } from '../sandbox/restate/load.ts';
 import { loseMetadata, volumesOf } from '../sandbox/restate/lostDisks.ts';
 import { restateSandbox } from '../sandbox/restate/members.ts';
@@ -18,7 +19,8 @@ import { operate } from './recovery.ts';
 import { type Checkpoint, findAllowance, judgeRecovery } from './restateTruth.ts';
 import type { DrillStage, Operator, RestateScenario, RestateScene } from './scenario.ts';
 
-const FIRST_PAYMENTS = 60;
+const FIRST_PAYMENTS = 40;
+const stuckSchema = applicationResultSchema.pick({ stuckInvocations: true });
 
 /** A Restate cluster that runs the bank, and clients that make payments throughout the drill. */
 export async function setRestate(
@@ -56,11 +58,10 @@ export async function setRestate(
     begin: async () => {
       if (scenario.callers === 'pause') {
         await callers.stop();
-        if (scenario.jobs === 'finished') await finishJobs(bank);
         checkpoints.push(await takeCheckpoint(scene));
         await awaitApplied(cluster, app.clock, app.signal);
       }
-      return clientsOf(scene, callers, checkpoints);
+      return clientsOf(scene, scenario, callers, checkpoints);
     },
   };
 }
@@ -73,11 +74,29 @@ async function takeCheckpoint(scene: RestateScene): Promise<Checkpoint> {
   return { at, tails: tails.map(({ lsn }) => lsn) };
 }
 
-function clientsOf(scene: RestateScene, callers: Callers, checkpoints: readonly Checkpoint[]): Clients {
+function clientsOf(
+  scene: RestateScene,
+  scenario: RestateScenario,
+  callers: Callers,
+  checkpoints: readonly Checkpoint[],
+): Clients {
   const { step, bank, logs } = scene;
   const { load } = callers;
+  let killed: readonly string[] = [];
   return {
     goOn: async () => callers.start(),
+    followUp: async (results) => {
+      const stuck = results.flatMap((result) => stuckSchema.parse(result).stuckInvocations ?? []);
+      if (stuck.length === 0) return;
+      killed = await step('kill the stuck invocations', async () => {
+        if (!scenario.mayStrandInvocations)
+          throw new Error(
+            `the recovery lists ${stuck.length} invocations as stuck, but this disaster leaves none`,
+          );
+        const value = await bank.kill(stuck.map(({ id }) => id));
+        return { value, detail: `${value.length} killed, as listed by the recovery` };
+      });
+    },
     answeredSince: (at) =>
       step('call', async () => {
         const value = await callers.firstSince(at);
@@ -93,14 +112,17 @@ function clientsOf(scene: RestateScene, callers: Callers, checkpoints: readonly 
       const checked = await step('check the bank', async () => {
         await callers.stop();
         const allowance = findAllowance(applied, { partitions: logs.length, checkpoints, until: detectedAt });
-        const value = await checkBank(bank, allowance);
+        const value = await checkBank(bank, { ...allowance, killed });
         return { value, detail: describeCheck(value) };
       });
       return {
         logs: logs.map(logId),
         ackedAt: load.acknowledgedAt,
         unknown: load.unknown,
-        judge: (words) => judgeRecovery(words, checked, load.acknowledged),
+        judge: (words) => ({
+          ...judgeRecovery(words, checked, load.acknowledged),
+          killedInvocations: killed.length,
+        }),
       };
     },
   };

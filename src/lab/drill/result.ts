@@ -63,6 +63,8 @@ const drillResultSchema = z.object({
   statedLoss: z.array(z.object({ from: positionSchema, to: positionSchema.exactOptional() })),
   /** Appends whose outcome their client never learnt; neither promised nor lost. */
   unknownEntries: z.number().nullable(),
+  /** Restate only: how many invocations the recovery listed as stuck and the drill then killed. */
+  killedInvocations: z.number().exactOptional(),
   /** The run of the playbook. */
   runId: z.string().nullable(),
   steps: z.array(

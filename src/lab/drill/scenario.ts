@@ -53,6 +53,8 @@ export interface ClusterShape {
 export interface Operator {
   readonly app: App;
   readonly hands: CliHands;
+  /** The JSON results of the commands that this operator has run. */
+  readonly results: readonly object[];
   readonly playbook: Playbook;
   readonly playbooks: readonly Playbook[];
 }
@@ -113,8 +115,8 @@ export interface RestateScenario extends ScenarioOn<RestateScene> {
   };
   /** `pause`: at the moment of the disaster every record is applied wherever it can be, and calls begin again after it. */
   readonly callers: 'call on' | 'pause';
-  /** Jobs are in flight at the disaster, unless they are finished while the callers pause. */
-  readonly jobs?: 'finished';
+  /** The disaster can leave invocations that never finish. The drill kills those that the recovery lists. */
+  readonly mayStrandInvocations?: true;
 }
 
 export type AnyScenario = Scenario | RestateScenario;

@@ -82,7 +82,7 @@ test('two of three nodes gone with their disks: one plan for all logs, and every
     const isStated = !kept.has(partition) && from < (tails[partition]?.lsn ?? 0n);
     return [{ partition, since: isStated ? -Infinity : quietSince, until }];
   });
-  await sandbox.check({ losses });
+  await sandbox.check({ losses, ...(await sandbox.killStuck(done)) });
   if (hasSnapshots) await backToTwoCopies(dead);
 });
 

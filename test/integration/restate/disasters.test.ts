@@ -88,17 +88,12 @@ test(`${DISASTERS} drawn disasters in a row on one cluster, with calls all along
     await sandbox.until(sandbox.startLoad({ isPaced: false }), 50);
     const isBlind = forgets === true && backup === 'no';
     await sandbox.startJobs();
-    // An invocation that is under way when all services are forgotten would stay pinned to a lost deployment.
-    if (isBlind) {
-      await sandbox.finishJobs();
-      await sandbox.applied();
-    }
     const startedAt = Date.now();
     await strike(sandbox);
     const flags = backup === 'no' ? ['--no-backup', ...(forgets ? ['--replication', '{node: 2}'] : [])] : [];
-    const consents = await recover(sandbox, flags);
+    const { consents, result } = await recover(sandbox, flags);
     if (isBlind) await sandbox.redeploy();
-    await sandbox.check();
+    await sandbox.check(isBlind ? await sandbox.killStuck(result) : {});
     console.info(
       `   right after ${Math.round((Date.now() - startedAt) / 1_000)} s; ${consents || 'no consent'}`,
     );
@@ -107,7 +102,7 @@ test(`${DISASTERS} drawn disasters in a row on one cluster, with calls all along
 });
 
 /** As an operator who types what is printed, and consents to it. */
-async function recover({ cli }: RestateSandbox, flags: readonly string[]): Promise<string> {
+async function recover({ cli }: RestateSandbox, flags: readonly string[]) {
   const rebuild = ['rebuild-metastore', ...flags, '--json'];
   const { needs, verdict, problems } = JSON.parse((await cli.run(rebuild)).stdout) as Plan;
   expect(verdict, problems.join(' ')).not.toBe('contradiction');
@@ -119,9 +114,10 @@ async function recover({ cli }: RestateSandbox, flags: readonly string[]): Promi
     applied = await apply();
   expect([0, 3], applied.stdout + applied.stderr).toContain(applied.code);
   // None where nothing had to be done.
-  const { results = [] } = JSON.parse(applied.stdout) as Plan;
+  const result = JSON.parse(applied.stdout) as Plan;
+  const { results = [] } = result;
   expect(results.flatMap(({ writable, detail }) => (writable ? [] : [detail]))).toEqual([]);
-  return needs.join(' ');
+  return { consents: needs.join(' '), result };
 }
 
 /** The same seed draws the same things. */

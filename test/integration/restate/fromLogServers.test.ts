@@ -20,7 +20,6 @@ interface Plan {
  * test's and Restate's own, the one that loses completes such a record behind the end, and nobody remembers that it lost.
  */
 async function fill(cluster: RestateSandbox): Promise<Chains> {
-  await cluster.finishJobs();
   for (let turn = 0; turn < 3; turn += 1) {
     await cluster.until(cluster.startLoad(), 30);
     await cluster.applied();
@@ -54,7 +53,10 @@ describe('everything was restarted, no cache, no backup, and the metadata is gon
     expect(plan.applied).toBe(true);
     expectContinued(await sandbox.chains(), truth);
     await sandbox.redeploy();
-    await sandbox.check();
+    const allowance = await sandbox.killStuck(plan);
+    // The six jobs that were waiting on the first deployment.
+    expect(allowance.killed).toEqual(Array(6).fill(expect.stringMatching(/^order\//)));
+    await sandbox.check(allowance);
     expect(await sandbox.panics()).toEqual([]);
   });
 });

@@ -27,7 +27,6 @@ async function add(more: number): Promise<void> {
 
 /** Chains with an empty segment, and with a loglet whose end one node never heard of: started again, it would be told. */
 async function fill(down: string): Promise<{ truth: Chains; leftOpen: Segment | undefined }> {
-  await sandbox.finishJobs();
   await add(30);
   const leftOpen = (await sandbox.chains()).logs.get(0)?.at(-1);
   await sandbox.cli.must(0, 'sandbox', 'kill', down);
@@ -68,6 +67,6 @@ test('one log-server gone for good, an empty segment, a loglet left open on one 
   expect(plan.logs.flatMap(({ dropped }) => dropped.map(({ because }) => because))).toContain('empty');
   expectContinued(await sandbox.chains(), truth);
   await sandbox.redeploy();
-  await sandbox.check();
+  await sandbox.check(await sandbox.killStuck(plan));
   expect(await sandbox.panics()).toEqual([]);
 });

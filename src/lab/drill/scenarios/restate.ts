@@ -3,6 +3,8 @@ import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { patchNodes } from '../../../engines/restate/format/encode.ts';
 import { createPoint } from '../../../verbs/restore-point/create.ts';
+import { settle } from '../../sandbox/restate/settle.ts';
+import { awaitServing } from '../../sandbox/restate/up.ts';
 import { again } from '../restate.ts';
 import type { RestateScenario } from '../scenario.ts';
 import { PROVEN } from '../truth.ts';
@@ -61,9 +63,9 @@ export const restateNaiveProvision: RestateScenario = {
     'No node remembers, and there is no backup. `restatectl provision` is not run; the chains come back from the log-servers alone.',
   playbook: 'restate-awaiting-provisioning',
   cluster: { metaStores: ['builtin'], backup: 'none' },
-  // An invocation that is under way would stay pinned to a lost deployment, and hold its account's lock forever.
-  callers: 'pause',
-  jobs: 'finished',
+  callers: 'call on',
+  // The invocations that are under way stay pinned to deployments that are lost.
+  mayStrandInvocations: true,
   disaster: async (scene) => {
     const lost = await scene.loseMetadata({ stayDown: false, keep: 0 });
     return `${lost.join(', ')} restarted with empty metadata directories`;
@@ -113,20 +115,33 @@ export const restateSilentLogServers: RestateScenario = {
   },
 };
 
+const MISSED_PAYMENTS = 10;
+
 export const restateLostLogServers: RestateScenario = {
   engine: 'restate',
   name: 'restate-lost-logservers',
   title: 'Restate: two of three log-servers are gone for good',
   about:
-    'The logs are ended with the one that is left, and what may be missing is said before. Nothing is: all records were applied.',
+    'The surviving node was down for a while and lacks some records, so partitions are rolled back. The plan states the loss, and new work must not be affected.',
   playbook: 'restate-logserver-lost',
   cluster: { metaStores: ['etcd'], backup: 'none' },
-  // A record that only lost log-servers have stops its partition for good, where it was not applied yet.
-  callers: 'pause',
+  callers: 'call on',
+  mayStrandInvocations: true,
+  prepare: async (scene) => {
+    const { app, bank, cluster, nodes } = scene;
+    const [survivor = ''] = nodes;
+    await scene.kill(survivor);
+    for (let made = 0; made < MISSED_PAYMENTS; made += 1)
+      await bank.waitFor('a payment', async () => (await bank.pay()).outcome === 'acknowledged' || undefined);
+    await scene.start(survivor);
+    await awaitServing(app, cluster, { nodes: nodes.length, partitions: scene.logs.length });
+    await settle(cluster, app.clock, app.signal);
+    return `${survivor} was down during at least ${MISSED_PAYMENTS} payments, and is back`;
+  },
   disaster: async (scene) => {
-    const lost = await allButOne(scene);
+    const lost = scene.nodes.slice(1);
     await scene.kill(...lost);
-    return `${lost.join(' and ')} killed; what was acknowledged was applied before`;
+    return `${lost.join(' and ')} killed`;
   },
   answers: async (scene) => {
     const lost = await silent(scene);
@@ -140,7 +155,7 @@ export const restateLostLogServers: RestateScenario = {
   expect: { verdict: 'unproven', loss: 'as stated' },
 };
 
-/** All but a node that keeps every partition. */
+/** All nodes but one. The survivor is a node that keeps every partition, if there is one. */
 async function allButOne({ cluster, nodes }: Parameters<RestateScenario['disaster']>[0]): Promise<string[]> {
   const [looks, replicas = []] = await Promise.all([cluster.look(), cluster.replicas()]);
   const partitions = new Set(replicas.map(({ partitionId }) => partitionId));
@@ -161,12 +176,15 @@ async function silent({ cluster, nodes }: Parameters<RestateScenario['disaster']
 }
 
 export const restateStuckLog: RestateScenario = {
-  ...restateLostLogServers,
+  engine: 'restate',
   name: 'restate-stuck-log',
   title: 'Restate: a recovery by hand was left half-way, and the logs are stuck',
   about:
     'Two of three log-servers were declared lost and a log was sealed, but the settings still ask for two copies: no new segment can be made.',
   playbook: 'restate-log-stuck',
+  cluster: { metaStores: ['etcd'], backup: 'none' },
+  // The seal by hand names the tail, so the log must not grow after the tail was read.
+  callers: 'pause',
   disaster: async (scene) => {
     const lost = await allButOne(scene);
     const { lsn: tail } = await scene.cluster.findTail(0);
