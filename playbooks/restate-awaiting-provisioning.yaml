@@ -114,8 +114,7 @@ steps:
     instruction: |
       For each deployment, with the address that it had:
         restate deployments register --force http://SERVICE:PORT
-      Then find the invocations that retry since their deployment "was not found in the registry", and kill each one:
-        restate invocations list --status backing-off
+      The rebuild listed the invocations that are pinned to a lost deployment. Kill each one:
         restate invocations kill INVOCATION
     check: { not: { finding: SERVICES_NONE } }
     ifItFails: Nothing is lost by waiting. Invocations of services that are not registered stay where they are.

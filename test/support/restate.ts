@@ -154,14 +154,17 @@ export class RestateSandbox {
   /** Stopped as an operator stops them, and started again: what partitions applied is then on their disks. */
   async restart(): Promise<void> {
     const { names } = this;
-    for (const name of names) {
-      const { pid } = JSON.parse(await this.cli.text(`run/${name}.json`)) as { pid: number };
-      process.kill(pid, 'SIGTERM');
-      await eventually(`the end of ${name}`, () => !isRunning(pid));
-    }
+    for (const name of names) await this.stop(name);
     await this.cli.must(0, 'sandbox', 'start', ...names);
     await eventually('tails of all logs', () => isDone(this.#tails()));
     await this.settled();
+  }
+
+  /** Shuts a node down cleanly. */
+  async stop(name: string): Promise<void> {
+    const { pid } = JSON.parse(await this.cli.text(`run/${name}.json`)) as { pid: number };
+    process.kill(pid, 'SIGTERM');
+    await eventually(`the end of ${name}`, () => !isRunning(pid));
   }
 
   /** A node listens before it answers. */

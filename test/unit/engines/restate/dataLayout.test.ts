@@ -1,0 +1,96 @@
+import { execFileSync } from 'node:child_process';
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { LocalRestateHands } from '../../../../src/engines/restate/local.ts';
+import { readMarker } from '../../../../src/engines/restate/marker.ts';
+import { OperatorRestateHands } from '../../../../src/engines/restate/processControl.ts';
+import { silentReporter } from '../../../../src/system/ports.ts';
+import { realClock } from '../../../support/realClock.ts';
+
+let dir: string;
+beforeEach(async () => {
+  dir = await mkdtemp(join(tmpdir(), 'vlog-dr-layout-'));
+});
+afterEach(() => rm(dir, { recursive: true }));
+
+async function write(files: Record<string, string>) {
+  for (const [name, text] of Object.entries(files)) {
+    await mkdir(dirname(join(dir, name)), { recursive: true });
+    await writeFile(join(dir, name), text);
+  }
+}
+
+const mark = (id: number) => `storage-marker6{"id":${id},"created_at":"2026-12-17T13:13:15.7Z"}`;
+const family = (partition: number) => `[CFOptions "data-${partition}"]\n`;
+
+test('finds the partitions of a node that has one database for each', async () => {
+  await write({
+    'n1/log-store/1.log': mark(1),
+    'n1/db-0/OPTIONS-7': family(0),
+    'n1/db-12/OPTIONS-7': family(12),
+    'n1/db-3.RUN.old/OPTIONS-7': family(3),
+  });
+  expect((await readMarker(dir)).partitions).toEqual([0, 12]);
+});
+
+test('reads the newest options file by its number', async () => {
+  await write({
+    'n1/log-store/1.log': mark(1),
+    'n1/db/OPTIONS-999999': family(0),
+    'n1/db/OPTIONS-1000000': family(1),
+  });
+  expect((await readMarker(dir)).partitions).toEqual([1]);
+});
+
+test('finds the node id in a write-ahead log that is kept elsewhere', async () => {
+  await write({ 'n1/log-store/OPTIONS-7': `[DBOptions]\n  wal_dir=${dir}/wal\n`, 'wal/4.log': mark(5) });
+  expect((await readMarker(join(dir, 'n1'))).nodeId).toBe(5);
+});
+
+test('selects a node by name in a shared base-dir, and refuses to guess without one', async () => {
+  await write({ 'n1/log-store/1.log': mark(1), 'n2/log-store/1.log': mark(2) });
+  expect((await readMarker(dir, 'n2')).nodeId).toBe(2);
+  await expect(readMarker(dir)).rejects.toThrow('several Restate nodes (n1, n2)');
+  await expect(readMarker(dir, 'n3')).rejects.toMatchObject({ code: 'E_USAGE' });
+});
+
+const reporter = {
+  ...silentReporter,
+  note: (text: string) => void execFileSync('sh', ['-c', text.split('\n').at(-1) ?? '']),
+};
+
+test.each([
+  ['vlog-dr', () => new LocalRestateHands([], { runDir: dir, clock: realClock })],
+  [
+    'the printed command',
+    () =>
+      new OperatorRestateHands([], {
+        processControl: { kind: 'systemd', unit: 'restate' },
+        reporter,
+        clock: realClock,
+      }),
+  ],
+])('%s sets every partition store aside, once, and nothing else', async (_, open) => {
+  const names = ['log-store', 'db', 'db-0', 'db-11', 'db-0.EARLIER.old', 'db-snapshots'];
+  await write(
+    Object.fromEntries([
+      ...names.map((name) => [`n2/${name}/file`, '']),
+      ['n1/log-store/file', ''],
+      ['n1/db/file', ''],
+    ]),
+  );
+  const place = { name: 'n2', address: 'http://n2', dataDir: dir };
+  await open().setPartitionsAside(place, 'RUN');
+  await open().setPartitionsAside(place, 'RUN');
+  expect((await readdir(join(dir, 'n2'))).sort()).toEqual([
+    'db-0.EARLIER.old',
+    'db-0.RUN.old',
+    'db-11.RUN.old',
+    'db-snapshots',
+    'db.RUN.old',
+    'log-store',
+  ]);
+  expect(await readdir(join(dir, 'n1'))).toContain('db');
+});

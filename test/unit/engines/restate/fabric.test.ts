@@ -1,0 +1,86 @@
+import {
+  Client,
+  credentials,
+  Server,
+  ServerCredentials,
+  type ServerDuplexStream,
+  status,
+} from '@grpc/grpc-js';
+import { expect, onTestFinished, test } from 'vitest';
+import { NotOffered } from '../../../../src/core/errors.ts';
+import { FabricConnection, FRAME } from '../../../../src/engines/restate/fabric/connection.ts';
+
+interface Frame {
+  hello?: object;
+  datagram?: { call: { id: number; sortCode?: string } };
+}
+type Stream = ServerDuplexStream<Frame, object>;
+
+const welcome = (stream: Stream, version = 3) => void stream.write({ welcome: { version } });
+const CALL = { service: 26, type: 'Store', sortCode: 0n, payload: Uint8Array.of(1), changes: true };
+
+/** Connects to a node that reacts to each frame as it is told. */
+async function connect(onFrame: (frame: Frame, stream: Stream) => void, timeoutMs = 30_000) {
+  const { serialize, deserialize } = FRAME;
+  const server = new Server();
+  const path = '/restate.core_node_svc.CoreNodeSvc/CreateConnection';
+  const handle = (stream: Stream) => stream.on('data', (frame) => onFrame(frame, stream));
+  server.register(path, handle as never, serialize, deserialize, 'bidi');
+  const port = await new Promise((resolve) =>
+    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_, bound) => resolve(bound)),
+  );
+  const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
+  onTestFinished(() => {
+    client.close();
+    server.forceShutdown();
+  });
+  return await FabricConnection.open(client, { address: 'n1', clusterName: 'lab', timeoutMs });
+}
+
+function replying(reply: (call: { id: number; sortCode?: string }, stream: Stream) => object | undefined) {
+  return connect(({ datagram }, stream) => {
+    if (datagram === undefined) return welcome(stream);
+    const body = reply(datagram.call, stream);
+    if (body !== undefined) stream.write({ datagram: { reply: { id: datagram.call.id, ...body } } });
+  });
+}
+
+test('refuses a node that rejects our protocol version, and names the versions that work', async () => {
+  const details = "peer has unsupported protocol version 3, supported versions are '[6:7]'";
+  const opened = connect((_, stream) => stream.emit('error', { code: status.INVALID_ARGUMENT, details }));
+  await expect(opened).rejects.toBeInstanceOf(NotOffered);
+  await expect(opened).rejects.toThrow(/speaks version 3 .*Restate 1\.6 to 1\.8.*\[6:7\]/);
+});
+
+test('refuses a node that chooses another protocol version', async () => {
+  await expect(connect((_, stream) => welcome(stream, 6))).rejects.toThrow('it chose version 6');
+});
+
+test('matches replies to calls, and sends a sort code of zero', async () => {
+  const connection = await replying(({ id, sortCode }) => ({ payload: Buffer.from(`${id} ${sortCode}`) }));
+  const replies = await Promise.all([
+    connection.call(CALL),
+    connection.call({ ...CALL, sortCode: 1n << 40n }),
+  ]);
+  expect(replies.map(String)).toEqual(['1 0', `2 ${2 ** 40}`]);
+});
+
+test.each([
+  ['declines it', 4, 'unavailable'],
+  ['drops it', 5, 'outcomeUnknown'],
+  ['fails with a status that we do not know', 0, 'outcomeUnknown'],
+  ['does not know its type', 7, 'notFound'],
+])('reports a write as such when the node %s', async (_, replyStatus, failure) => {
+  const connection = await replying(() => ({ status: replyStatus }));
+  await expect(connection.call(CALL)).rejects.toMatchObject({ failure });
+});
+
+test('fails the calls in flight when the node closes the connection', async () => {
+  const connection = await replying((_, stream) => void stream.end());
+  await expect(connection.call(CALL)).rejects.toMatchObject({ failure: 'outcomeUnknown' });
+  expect(connection.isOpen).toBe(false);
+});
+
+test('gives up on a node that does not answer the handshake', async () => {
+  await expect(connect(() => undefined, 50)).rejects.toMatchObject({ failure: 'unavailable' });
+});

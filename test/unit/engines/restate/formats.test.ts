@@ -1,0 +1,117 @@
+import { readFileSync } from 'node:fs';
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { formatInvocationId, parsePartitionKey } from '../../../../src/core/restate/invocationId.ts';
+import type { Value } from '../../../../src/core/restate/values.ts';
+import {
+  ByteReader,
+  encodeMessage,
+  encodeVarint,
+  Message,
+} from '../../../../src/engines/restate/format/bilrost.ts';
+import { encodeFiller } from '../../../../src/engines/restate/format/commands.ts';
+import { decodeRecord } from '../../../../src/engines/restate/format/envelope.ts';
+import { readFlexbuffer } from '../../../../src/engines/restate/format/flexbuffers.ts';
+import { writeFlexbuffer } from '../../../../src/engines/restate/format/flexbufferWriter.ts';
+
+const u64 = fc.bigInt(0n, (1n << 64n) - 1n);
+const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
+
+describe('bilrost', () => {
+  test.each([
+    [127n, '7f'],
+    [128n, '8000'],
+    [16_511n, 'ff7f'],
+    [16_512n, '808000'],
+    [(1n << 64n) - 1n, 'fffefefefefefefefe'],
+  ])('encodes %s as %s', (value, bytes) => {
+    expect(hex(encodeVarint(value))).toBe(bytes);
+  });
+
+  test('reads back every 64-bit number', () => {
+    fc.assert(fc.property(u64, (value) => new ByteReader(encodeVarint(value)).varint() === value));
+  });
+
+  test('encodes the key of a record as Restate does', () => {
+    expect(hex(encodeMessage([[1, 2738935995649813835n]]))).toBe('04cbd9f2d8ebf7a88025');
+  });
+
+  test('rejects a message that is cut short', () => {
+    expect(() => new Message(encodeMessage([[1, Buffer.from('abc')]]).subarray(0, -1))).toThrow(RangeError);
+  });
+});
+
+test('FlexBuffers that are written read back as the same value', () => {
+  const scalar = fc.oneof(
+    fc.constant(null),
+    fc.boolean(),
+    u64,
+    fc.bigInt(-(1n << 63n), 0n),
+    fc.double({ noNaN: true }),
+    fc.string({ maxLength: 300 }),
+    fc.uint8Array(),
+  );
+  const { value } = fc.letrec((tie) => ({
+    value: fc.oneof(
+      { maxDepth: 3 },
+      scalar,
+      fc.array(tie('value')),
+      fc.dictionary(fc.stringMatching(/^[a-z]{1,8}$/), tie('value')),
+    ),
+  }));
+  fc.assert(
+    fc.property(value, (one) => {
+      expect(readFlexbuffer(new Uint8Array(writeFlexbuffer(one as Value)))).toEqual(one);
+    }),
+  );
+});
+
+test('an invocation id contains its partition key', () => {
+  expect(parsePartitionKey('inv_1hPdQ1YtwOZQ1vedVgHsN4IISxKYjAL6et')).toBe(5962951148862153167n);
+  fc.assert(fc.property(u64, (key) => parsePartitionKey(formatInvocationId(key, 7n)) === key));
+});
+
+/** Records that real servers wrote while `acct/a1/pay` called `bank/b1/credit`. */
+const RECORDED: Record<string, Record<'call' | 'truncation', string>> = JSON.parse(
+  readFileSync(new URL('../../../support/restate/records.json', import.meta.url), 'utf8'),
+);
+
+describe.each(Object.entries(RECORDED))('a record of Restate %s', (_, { call, truncation }) => {
+  test('gives the sender, the sequence number, the callee and the caller of a call', () => {
+    const content = decodeRecord(Buffer.from(call, 'base64'));
+    expect(content?.message).toEqual({ sender: 0, sequenceNumber: 2n });
+    expect(content?.invocations[0]).toEqual({
+      id: expect.stringMatching(/^inv_/),
+      service: 'bank',
+      key: 'b1',
+      handler: 'credit',
+    });
+    expect(content?.invocations).toContainEqual(
+      expect.objectContaining({ service: 'acct', key: 'a1', handler: 'pay' }),
+    );
+  });
+
+  test('gives the sequence number up to which an outbox was sent', () => {
+    expect(decodeRecord(Buffer.from(truncation, 'base64'))).toEqual({ sentUpTo: 3n, invocations: [] });
+  });
+
+  test('never throws when it is damaged', () => {
+    const bytes = Buffer.from(call, 'base64');
+    fc.assert(
+      fc.property(fc.nat(bytes.length - 1), fc.nat(255), (position, byte) => {
+        expect(() => decodeRecord(bytes.with(position, byte))).not.toThrow();
+        expect(() => decodeRecord(bytes.subarray(0, position))).not.toThrow();
+      }),
+    );
+  });
+});
+
+test('a record in an unknown format is not mistaken for an empty one', () => {
+  expect(decodeRecord(Uint8Array.of(9, 0, 0))).toBeUndefined();
+});
+
+test('a filler names only an invocation of its own partition', () => {
+  const { partitionKey, body } = encodeFiller(42n);
+  expect(partitionKey).toBe(42n);
+  expect(decodeRecord(body)?.invocations.map(({ id }) => parsePartitionKey(id))).toEqual([42n, 42n]);
+});
