@@ -56,7 +56,7 @@ export interface RebuiltLog {
   /** Stored at the end, perhaps never acknowledged: kept. `to` is absent when silent nodes could hold more. */
   readonly atRisk?: Interval;
   readonly lost: readonly Interval[];
-  /** Of a log that is shortened, if its surviving records were read. */
+  /** Present if the log is shortened and its surviving records were read. */
   readonly application?: ApplicationLoss;
   /** The loglet after the cut: `count` records that use up sequence numbers, then one probe for each partition. */
   readonly fillers?: { readonly logletId: bigint; readonly count: bigint };

@@ -16,7 +16,7 @@ export interface NewRecord {
 export interface NamedInvocation {
   readonly id: string;
   readonly service?: string;
-  /** Of a virtual object or a workflow. */
+  /** The key of a virtual object or a workflow. */
   readonly key?: string;
   readonly handler?: string;
   readonly idempotencyKey?: string;
@@ -32,7 +32,7 @@ export interface RecordContent {
   readonly invocations: readonly NamedInvocation[];
 }
 
-/** A partition stops for good at a record that it cannot decode, so records are written only to versions known to read them. */
+/** A partition stops permanently at a record that it cannot decode, so records are written only to versions known to read them. */
 export function readsOurRecords(version: string | undefined): boolean {
   return version !== undefined && /^1\.[78]\./.test(version);
 }

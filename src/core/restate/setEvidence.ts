@@ -36,7 +36,7 @@ export interface SetEvidence extends IdentityEvidence {
   readonly answers?: ReadonlyMap<number, PartitionAnswer>;
   /** Partitions that a recovery has just waited for in vain. */
   readonly unverified?: readonly number[];
-  /** What the surviving records show about each log that is shortened. */
+  /** The loss of each log that is shortened, as the surviving records show it. */
   readonly losses?: ReadonlyMap<number, SurveyedLoss>;
   /** The features that the nodes' version gives a new cluster. Requested only if no nodes configuration survives. */
   readonly defaultFeatures?: readonly string[];

@@ -5,7 +5,7 @@ import type { RebuiltLog, RebuiltSegment } from './rebuiltLog.ts';
 import { heldOf, type SetEvidence, type StoredLoglet } from './setEvidence.ts';
 import { type ClusterNode, type Loglet, type Problem, type Replication, verdictOf } from './values.ts';
 
-/** A cluster that goes on without some of its nodes. */
+/** A cluster that continues without some of its nodes. */
 export interface Survivors {
   readonly evidence: SetEvidence;
   /** The log-servers that survive. */

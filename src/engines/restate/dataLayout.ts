@@ -2,7 +2,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { basename, isAbsolute, join } from 'node:path';
 import { DrError } from '../../core/errors.ts';
 
-/** Where a Restate node keeps what, found by looking at its directory. No database is opened. */
+/** Finds the stores of a Restate node by looking at its directory. No database is opened. */
 
 export const CLUSTER_MARK = '.cluster-marker';
 export const LOG_STORE = 'log-store';

@@ -184,7 +184,7 @@ export class Fabric implements RecordAccess {
   }
 }
 
-/** `committedTail` tells the log-server that all records below it are committed; zero tells it nothing. */
+/** The log-server takes all records below `committedTail` as committed. Zero means unknown. */
 function requestHeader(logletId: bigint, committedTail: bigint): Uint8Array {
   return encodeMessage([
     [1, logletId],

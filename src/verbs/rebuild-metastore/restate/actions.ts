@@ -38,7 +38,7 @@ export function listActions(plan: Body): PlanAction[] {
   const fillers = plan.logs.reduce((sum, log) => sum + (log.fillers?.count ?? 0n), 0n);
   return [
     ...actionsIn({
-      keep: `Look at everything again, go on only if the plan still holds, and keep all ${registers.length} registers in a file that only you can read.`,
+      keep: `Look at everything again, continue only if the plan still holds, and keep all ${registers.length} registers in a file that only you can read.`,
     }),
     ...nodesToFlush(plan).map(({ name }) => ({
       step: `flush ${name}`,
@@ -62,7 +62,7 @@ export function listActions(plan: Body): PlanAction[] {
       'await the nodes': 'Wait until every node that answers has joined with these registers.',
       sequencers:
         guessedSequencers !== undefined &&
-        `Ask the nodes that joined who wrote ${guessedSequencers.join(', ')}: not every record there is on enough nodes, and log-servers take the missing copies in the name of its sequencer only. Where the guess is wrong, write the chains again and restart the nodes one after the other.`,
+        `Ask the nodes that joined who wrote ${guessedSequencers.join(', ')}: not every record there is on enough nodes, and log-servers take the missing copies in the name of its sequencer only. If the guess is wrong, write the chains again and restart the nodes one after the other.`,
       verify:
         'Find the tail of every log, and call every partition as a client does: each answers again. A log that a failed reconfiguration left sealed gets a new segment.',
       [STEPS.checkFeatures]:
@@ -83,7 +83,7 @@ export function listActions(plan: Body): PlanAction[] {
 
 function describeRestart({ stated, releasesHeldLogs }: Body, name: string): string {
   if (stated.lost !== undefined || releasesHeldLogs)
-    return `Restart ${name}: its partitions go on with the logs as they are now.`;
+    return `Restart ${name}: its partitions continue with the logs as they are now.`;
   return `Restart ${name}: it leads a partition that answers no call, since it was led with a later epoch before. The next leader begins above that.`;
 }
 
@@ -105,7 +105,7 @@ function listInspectionActions(plan: Body): PlanAction[] {
   return [
     ...inspection.map(({ step, says }) => ({ step: `${INSPECTION_PREFIX}${step}`, says })),
     ...actionsIn({
-      [STEPS.planAgain]: 'Plan again with that state, and go on only if no more is lost than this plan says.',
+      [STEPS.planAgain]: 'Plan again with that state, and continue only if no more is lost than this plan says.',
     }),
   ];
 }

@@ -26,7 +26,7 @@ import {
   type StuckInvocation,
 } from './schema.ts';
 
-/** After the logs take records again: checks that the application can go on, and repairs what it can. */
+/** After the logs take records again: checks that the application works, and repairs what it can. */
 export async function checkApplication(
   input: KeptInput,
   logs: readonly RestateLogResult[],
@@ -79,9 +79,9 @@ function describeStuck(id: string, target: string, reason: string): StuckInvocat
 
 /**
  * A call whose request or response was in the lost records waits for ever. If the callee has completed, its result is sent again.
- * If the callee is gone, nobody knows whether it ran, so the decision is left to the operator.
+ * If the callee is gone, it is unknown whether it ran, so the decision is left to the operator.
  *
- * Calls of live traffic look the same for a moment. Flushing the outboxes before each query tells them apart: afterwards a callee
+ * Calls of live traffic look the same for a moment. Flushing the outboxes before each query separates them: afterwards a callee
  * that is missing was never started, and a response that is missing was never sent.
  */
 async function settleCalls(

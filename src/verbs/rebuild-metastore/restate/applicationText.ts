@@ -3,7 +3,7 @@ import type { NamedInvocation } from '../../../core/restate/records.ts';
 import { listOf } from '../../words.ts';
 import type { ApplicationResult, MessageCheck, RestateLogPlan } from './schema.ts';
 
-/** What a loss and a recovery mean for the application. The screen gets a summary; `--json` has the full lists. */
+/** Describes a loss and a recovery in the terms of the application. The screen gets a summary; `--json` has the full lists. */
 
 const SERVICES_SHOWN = 8;
 const KEYS_SHOWN = 5;
@@ -18,7 +18,7 @@ export function describeLoss({ logId, loss: { application } }: RestateLogPlan): 
     since === undefined
       ? `The time at which the loss of partition ${logId} begins is unknown: no surviving record precedes it.`
       : `Partition ${logId} loses any work that it acknowledged after ${momentText(since)}.`,
-    until !== undefined && `The lost records go on until at least ${momentText(until)}.`,
+    until !== undefined && `The lost records continue until at least ${momentText(until)}.`,
     invocations.length === 0
       ? 'No surviving record names an affected invocation.'
       : `Surviving records name ${count(invocations.length, 'affected invocation')} (--json lists them):`,

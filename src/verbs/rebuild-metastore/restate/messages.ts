@@ -148,7 +148,7 @@ interface ProbeRound {
   readonly backlog: bigint;
 }
 
-/** A partition always accepts its own probe. That tells a probe that was dropped from one that has not been sent yet. */
+/** A partition always accepts its own probe. That distinguishes a probe that was dropped from one that has not been sent yet. */
 async function awaitProbes(
   { parts, clock }: Messaging,
   { round, sender, receivers, backlog }: ProbeRound,

@@ -29,7 +29,7 @@ async function setAside({ plan, parts, journal }: RegistersApplyInput): Promise<
   for (const node of plan.nodes.filter((one) => one.setAside)) {
     const place = placeOf(parts.hands.places, node.name);
     await journal.step(`set aside ${node.name}`, async () => {
-      // Nobody who is left could tell again what this one knows.
+      // If nodes are lost, no other node has this one's state, so it must shut down cleanly.
       await parts.hands.stop(place, plan.stated.lost === undefined ? 'at once' : 'in order');
       await parts.hands.setMetadataAside(place, journal.runId);
     });
@@ -47,7 +47,7 @@ function placesToStart({ plan, parts }: RegistersApplyInput): NodePlace[] {
 const TURNS = 5;
 
 /**
- * Fills the store. Where somebody else wrote a register after the last look, everything is looked at again, and what is right now is
+ * Fills the store. If a node wrote a register after the last look, everything is looked at again, and what is right now is
  * written: a leader that extends its log must not end a recovery half-way. Answers what was written.
  */
 export async function fillAsItIsNow(input: WriteInput): Promise<KeptInput> {

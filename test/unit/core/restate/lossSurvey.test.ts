@@ -17,7 +17,7 @@ const from = (sender: number, number: number) => ({ message: { sender, sequenceN
 const idIn = (partition: number, unique: bigint) =>
   formatInvocationId(PARTITIONS[partition]?.from ?? 0n, unique);
 
-/** Partition 0 goes on with sequence number 200. */
+/** Partition 0 continues with sequence number 200. */
 function begin(cuts = [CUT]) {
   const survey = new LossSurvey(PARTITIONS, cuts);
   expect(survey.addKept(0, record(99, {}))).toBe(false);

@@ -19,7 +19,7 @@ type Stream = ServerDuplexStream<Frame, object>;
 const welcome = (stream: Stream, version = 3) => void stream.write({ welcome: { version } });
 const CALL = { service: 26, type: 'Store', sortCode: 0n, payload: Uint8Array.of(1), changes: true };
 
-/** Connects to a node that reacts to each frame as it is told. */
+/** Connects to a node that passes each frame to `onFrame`. */
 async function connect(onFrame: (frame: Frame, stream: Stream) => void, timeoutMs = 30_000) {
   const { serialize, deserialize } = FRAME;
   const server = new Server();
