@@ -1,4 +1,4 @@
-import { findHeldLogs, HOLD_REASON, hold } from './inspection.ts';
+import { findHeldLogs, HOLD_REASON } from './inspection.ts';
 import { fMajority, membersOf } from './loglets.ts';
 import type { RebuiltSet, Unknown } from './rebuildSet.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
@@ -44,67 +44,42 @@ export function withoutLost(rebuilt: RebuiltSet, evidence: SetEvidence): Rebuilt
     ...partitionsOf(survivors, replicaSet),
   ];
   const held = findHeldLogs(newestCopy(CHAINS, evidence.sets)?.set);
-  const toInspect = logs
-    .map(({ logId }) => logId)
-    .filter(
-      (id) =>
-        held.includes(id) || (shortened.some(({ logId }) => logId === id) && !hasCurrentState(survivors, id)),
-    );
+  const heldLogs = logs
+    .filter((log) => shortened.includes(log) || held.includes(log.logId))
+    .map(({ logId }) => logId);
+  const partitions = heldLogs.filter((id) => held.includes(id) || !hasCurrentState(survivors, id));
   const isUnguarded = shortened.length > 0 && rebuilt.logs.length > 1 && survivors.probes === 0;
   return {
     ...rebuilt,
     nodes,
     registers: replaceRegisters(rebuilt.registers, made),
     logs,
-    toInspect,
+    inspection: { heldLogs, partitions },
     unknowns: isUnguarded ? [...rebuilt.unknowns, UNKNOWN_RECORD_FORMAT] : rebuilt.unknowns,
     problems: [...rebuilt.problems, ...contradictionsIn(survivors, shortened.length + held.length > 0)],
   };
 }
 
 /**
- * The registers with which the cluster runs during an inspection. They give up no node and no record. Every log that `planned`
- * shortens is held, and the partitions that it inspects start on all surviving workers.
+ * The registers with which an inspection begins. They give up no node and no record. The partitions whose logs will be held elect no
+ * leader, and those that are inspected start on all surviving workers.
  */
 export function registersForInspection(
   rebuilt: RebuiltSet,
   planned: RebuiltSet,
   evidence: SetEvidence,
 ): RebuiltRegister[] {
-  const survivors = findSurvivors(rebuilt, evidence);
-  const inspected = planned.toInspect ?? [];
-  const isHeld = (id: number): boolean =>
-    inspected.includes(id) || planned.logs.some((log) => log.logId === id && !rebuilt.logs.includes(log));
-  const logs = new Map(
-    rebuilt.logs.map(({ logId, segments }) => {
-      const chain = segments.map(({ segment }) => segment);
-      return [logId, isHeld(logId) ? hold(chain) : chain];
-    }),
-  );
-  const base = newestCopy(CHAINS, evidence.sets)?.value;
-  const content = {
-    kind: 'chains' as const,
-    ...(base !== undefined && { base }),
-    chains: { version: 0, logs },
-    made: new Set(logs.keys()),
-  };
+  const workers = listWorkers(findSurvivors(rebuilt, evidence));
+  const { heldLogs = [], partitions = [] } = planned.inspection ?? {};
   const epochs = planned.registers.flatMap((register) => {
     if (register.content.kind !== 'epoch') return [];
     const { epoch, liftedFreeze } = register.content;
-    const freeze = liftedFreeze ?? (isHeld(epoch.partitionId) ? HOLD_REASON : undefined);
-    const replicaSet = inspected.includes(epoch.partitionId) ? listWorkers(survivors) : epoch.replicaSet;
-    return [
-      {
-        ...register,
-        content: {
-          ...register.content,
-          epoch: { ...epoch, replicaSet, ...(freeze !== undefined && { freeze }) },
-        },
-      },
-    ];
+    const freeze = liftedFreeze ?? (heldLogs.includes(epoch.partitionId) ? HOLD_REASON : undefined);
+    const replicaSet = partitions.includes(epoch.partitionId) ? workers : epoch.replicaSet;
+    const changed = { ...epoch, replicaSet, ...(freeze !== undefined && { freeze }) };
+    return [{ ...register, content: { ...register.content, epoch: changed } }];
   });
-  const chains = asMade(evidence, { key: CHAINS, content, from: 'what is left, held for an inspection' });
-  return replaceRegisters(rebuilt.registers, [chains, ...epochs]);
+  return replaceRegisters(rebuilt.registers, epochs);
 }
 
 function replaceRegisters(

@@ -10,6 +10,8 @@ import type { Segment } from './values.ts';
  * every surviving worker without a leader. Each worker then reports how far its state has come. No record is given up at this stage,
  * and removing the seal undoes it.
  *
+ * No leader may be left when the seal is written: a leader that finds a permanent seal rewrites the chains in a tight loop.
+ *
  * The seal is this far from the start of the last loglet. A node panics if the distance does not fit into 32 bits.
  */
 const HOLD_DISTANCE = 4_000_000_000n;

@@ -34,8 +34,8 @@ export interface RebuiltSet {
   readonly unknowns: readonly Unknown[];
   /** Nodes that lead a partition which passes over what they write: restarted, another leader begins with the raised epoch. */
   readonly passedOver: ReadonlySet<number>;
-  /** Logs whose partitions must show their state before the registers are written; see `inspection.ts`. */
-  readonly toInspect?: readonly number[];
+  /** If nodes are given up: the logs that an inspection would hold, and the partitions that need one. See `inspection.ts`. */
+  readonly inspection?: { readonly heldLogs: readonly number[]; readonly partitions: readonly number[] };
   /** Those that are of no single log. */
   readonly problems: readonly Problem[];
 }

@@ -15,8 +15,8 @@ type Result = RegistersPlan & ApplicationResult & { results: { writable: boolean
 /** The survivor's log has a hole. Partition 0 moved away after the hole, partition 1 stayed, and partition 2 moved away before it. */
 const [MOVED_AWAY, KEPT, ROLLED_BACK] = [0, 1, 2];
 const LOST = ['n2', 'n3'];
-/** In the journal, the record that ends the step `inspection: fill`. */
-const LOGS_HELD = 15;
+/** In the journal, the record that ends the step `inspection: hold the logs`. */
+const LOGS_HELD = 17;
 
 async function place(sandbox: RestateSandbox, partition: number, names: string[]) {
   const ids = await sandbox.idsByName();
@@ -152,4 +152,27 @@ test('the application works after partitions are rolled back to different moment
   const { lost } = await sandbox.check({ losses, killed: stuck });
   expect(lost.length).toBeGreaterThan(0);
   expect(await sandbox.panics()).toEqual([]);
+});
+
+test('nothing is lost when the nodes come back while an interrupted recovery holds the logs', async () => {
+  const sandbox = await RestateSandbox.up('etcd');
+  onTestFinished(() => sandbox.down());
+  const { cli } = sandbox;
+  await place(sandbox, ROLLED_BACK, LOST);
+  await sandbox.until(sandbox.startLoad(), 20);
+  await sandbox.applied();
+  await cli.must(0, 'sandbox', 'kill', ...LOST);
+  const flags = ['--without-silent', '--accept-loss', 'all', ...LOST.flatMap((name) => ['--lost', name])];
+  const killed = await cli.run(['rebuild-metastore', ...flags, '--apply', '--yes'], {
+    killAtRecord: LOGS_HELD,
+  });
+  expect(killed.signal, killed.stderr).toBe('SIGKILL');
+  await cli.must(0, 'sandbox', 'start', ...LOST);
+  await eventually('all nodes', async () =>
+    (await sandbox.cluster.look()).every(({ answer }) => answer.kind === 'answered' && answer.ident.node),
+  );
+
+  const done = await cli.json<Result>(0, 'rebuild-metastore', '--apply', '--yes');
+  expect(done.releasesHeldLogs).toBe(true);
+  await sandbox.check();
 });

@@ -134,7 +134,7 @@ function segmentValue(segment: Segment): Value {
   const index = BigInt(segment.index);
   if (segment.kind === 'other') throw new Error(`a segment of kind ${segment.name} can only be copied`);
   if (segment.kind === 'sealed') {
-    const params = JSON.stringify({ permanent_seal: segment.permanent });
+    const params = JSON.stringify({ permanent_seal: segment.permanent, sealed_at: Number(MODIFIED_AT) });
     return { created_at: null, index, kind: 'sealed', params };
   }
   const { logletId, sequencer, replication, nodeset } = segment;

@@ -6,6 +6,9 @@ type Body = Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions'>;
 
 /** Names of steps, the same in the plan and in the journal. */
 export const STEPS = {
+  stop: (name: string) => `stop ${name}`,
+  startAgain: (name: string) => `start ${name} again`,
+  hold: 'hold the logs',
   awaitState: 'await the state',
   planAgain: 'plan again',
   storeFillers: 'store fillers',
@@ -28,10 +31,19 @@ export function checksInvocations(plan: Pick<RegistersPlan, 'logs' | 'unknowns'>
   return hasFillers(plan) || plan.unknowns.some(({ mayBeMissing }) => mayBeMissing);
 }
 
+/**
+ * A controller remembers whom it has made a leader, even if the election is frozen. So all survivors have to be down at once before
+ * an inspection, unless setting their parts of the store aside has already seen to that.
+ */
+export function nodesToStopTogether({ nodes }: Pick<RegistersPlan, 'nodes'>): RegistersPlan['nodes'] {
+  const survivors = nodes.filter(({ state }) => state !== 'silent');
+  return survivors.every(({ setAside }) => setAside) ? [] : survivors;
+}
+
 /** The steps of an apply in their order, in words for the person who says yes. */
 export function listActions(plan: Body): PlanAction[] {
   const { nodes, registers, guessedSequencers, guessedFeatures, frozenElections } = plan;
-  const isInspected = plan.inspectedPartitions !== undefined;
+  const isInspected = plan.inspection !== undefined;
   const restarted = nodes.filter(
     ({ restart, setAside, state }) => restart || (isInspected && setAside && state !== 'silent'),
   );
@@ -88,24 +100,36 @@ function describeRestart({ stated, releasesHeldLogs }: Body, name: string): stri
 }
 
 function listInspectionActions(plan: Body): PlanAction[] {
-  const partitions = plan.inspectedPartitions ?? [];
+  const partitions = plan.inspection?.partitions ?? [];
   const isProvisioned = plan.store.kind === 'builtin' && plan.store.state === 'lost';
   const inspection = [
     ...actionsIn({
-      keep: 'Prepare registers that hold the logs as they are. They give up no node and no record.',
+      keep: 'Prepare registers under which the affected partitions elect no leader. They give up no node and no record.',
     }),
     ...listFillActions(plan).filter(({ step }) => step !== 'fill'),
     ...actionsIn({
       fill: isProvisioned
         ? 'Provision the store with the original nodes configuration, and write those registers.'
         : 'Write those registers.',
+    }),
+    ...nodesToStopTogether(plan).map(({ name }) => ({
+      step: STEPS.stop(name),
+      says: `Stop ${name}, so that none of its partitions leads.`,
+    })),
+    ...nodesToStopTogether(plan).map(({ name }) => ({
+      step: STEPS.startAgain(name),
+      says: `Start ${name}.`,
+    })),
+    ...actionsIn({
+      [STEPS.hold]: 'Hold the affected logs with a temporary seal, so that their partitions can start.',
       [STEPS.awaitState]: `Wait until the surviving nodes show how far their partitions have come.${partitions.length > 0 ? ` Each of them looks for an old state or a snapshot of partition ${partitions.join(', ')}.` : ''}`,
     }),
   ];
   return [
     ...inspection.map(({ step, says }) => ({ step: `${INSPECTION_PREFIX}${step}`, says })),
     ...actionsIn({
-      [STEPS.planAgain]: 'Plan again with that state, and continue only if no more is lost than this plan says.',
+      [STEPS.planAgain]:
+        'Plan again with that state, and continue only if no more is lost than this plan says.',
     }),
   ];
 }

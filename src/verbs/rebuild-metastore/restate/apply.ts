@@ -55,7 +55,7 @@ export async function applyRegisters(reviewed: RegistersApplyInput): Promise<Reg
   const kept = await journal.step('keep', () => lookAgainAndKeep(reviewed), keptStepSchema.parse);
   for (const { name, address } of nodesToFlush(kept.plan))
     await journal.step(`flush ${name}`, () => parts.cluster.flushPartitions(address));
-  const isInspected = kept.plan.inspectedPartitions !== undefined;
+  const isInspected = kept.plan.inspection !== undefined;
   const final = isInspected ? await inspectAndPlanAgain({ ...reviewed, ...kept }) : kept;
   const extra = { ...reviewed.extra, stated: final.plan.stated };
   // A partition that was inspected reads its old loglet up to the seal that held the log. With the lost nodes disabled, it could

@@ -3,10 +3,11 @@ import { largest } from '../../../core/compare.ts';
 import type { ReplicaLook } from '../../../core/restate/evidence.ts';
 import type { Chains } from '../../../core/restate/values.ts';
 import { decodeSet, observeLoglets } from '../../../engines/restate/look.ts';
-import { INSPECTION_PREFIX, STEPS } from './actions.ts';
+import { INSPECTION_PREFIX, nodesToStopTogether, STEPS } from './actions.ts';
 import { type KeptInput, type KeptPlan, lookAgainAndKeep } from './again.ts';
+import { holdLogs } from './patch.ts';
 import { keptStepSchema } from './schema.ts';
-import { awaitJoined, rereadEpochs } from './steps.ts';
+import { awaitJoined, placeOf, rereadEpochs } from './steps.ts';
 import { writeRegisters } from './write.ts';
 
 /**
@@ -19,6 +20,14 @@ export async function inspectAndPlanAgain(input: KeptInput): Promise<KeptPlan> {
   const holding = { ...input, journal, extra: { ...extra, isInspection: true } };
   const kept = await journal.step('keep', () => lookAgainAndKeep(holding), keptStepSchema.parse);
   const written = await writeRegisters({ ...holding, ...kept });
+  const { hands } = input.parts;
+  const places = nodesToStopTogether(written.plan).map(({ name }) => placeOf(hands.places, name));
+  for (const place of places) await journal.step(STEPS.stop(place.name), () => hands.stop(place, 'in order'));
+  for (const place of places) await journal.step(STEPS.startAgain(place.name), () => hands.start(place));
+  await journal.step(STEPS.hold, async () => {
+    await awaitJoined(written);
+    await holdLogs(written, written.plan.inspection?.heldLogs ?? []);
+  });
   await journal.step(STEPS.awaitState, () => awaitState(written));
   return await input.journal.step(
     STEPS.planAgain,
@@ -48,7 +57,6 @@ const POLL_MS = 250;
 async function awaitState(input: KeptInput): Promise<void> {
   const { parts, clock, keep, keptAs } = input;
   const { cluster } = parts;
-  await awaitJoined(input);
   const { epochs, chains } = decodeSet('store', 'the run', await keep.load(keptAs)).set;
   // A worker whose state is below the trim point shows it for a moment, and then replaces it with a snapshot.
   const trimmed =

@@ -1,8 +1,14 @@
 import { isPortError, PortError } from '../../../core/errors.ts';
+import { hold } from '../../../core/restate/inspection.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
-import { EPOCH_PREFIX, NODES } from '../../../core/restate/values.ts';
-import { decodeNodes } from '../../../engines/restate/format/decode.ts';
-import { patchFeatures, patchFreeze, patchNodes } from '../../../engines/restate/format/encode.ts';
+import { CHAINS, EPOCH_PREFIX, NODES } from '../../../core/restate/values.ts';
+import { decodeChains, decodeNodes } from '../../../engines/restate/format/decode.ts';
+import {
+  patchChains,
+  patchFeatures,
+  patchFreeze,
+  patchNodes,
+} from '../../../engines/restate/format/encode.ts';
 import { detectIdempotentSharding } from '../../../engines/restate/invocations.ts';
 import { insist } from '../../restate.ts';
 import type { KeptInput } from './again.ts';
@@ -46,6 +52,15 @@ export async function disableLostNodes(input: KeptInput): Promise<void> {
   const lost = decoded.value.nodes.filter(({ storageState }) => storageState === 'disabled');
   const changes = new Map(lost.map(({ id, storageState }) => [id, { storageState }]));
   await patchRegister(input, NODES, (bytes, version) => patchNodes(bytes, version, changes), planned.version);
+}
+
+export async function holdLogs(cluster: Cluster, logIds: readonly number[]): Promise<void> {
+  await patchRegister(cluster, CHAINS, (bytes, version) => {
+    const chains = decodeChains(bytes);
+    if (!chains.ok) throw new PortError('corrupt', { subject: `restate ${CHAINS}`, message: chains.problem });
+    const held = [...chains.value.logs].filter(([logId]) => logIds.includes(logId));
+    return patchChains(bytes, version, new Map(held.map(([logId, segments]) => [logId, hold(segments)])));
+  });
 }
 
 /** A partition whose election is frozen would never get a leader, so a recovery lifts the freeze and puts it back at the end. */

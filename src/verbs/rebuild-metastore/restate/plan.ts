@@ -84,19 +84,20 @@ export function planRegisters(input: RegistersPlanInput): PlannedSet {
 
 /** The fields of a plan that call for steps beyond writing the registers. */
 function planExtraSteps(
-  { registers, toInspect }: RebuiltSet,
+  { registers, inspection }: RebuiltSet,
   observation: RestateObservation,
-): Pick<RegistersPlan, 'guessedFeatures' | 'inspectedPartitions' | 'releasesHeldLogs' | 'frozenElections'> {
+): Pick<RegistersPlan, 'guessedFeatures' | 'inspection' | 'releasesHeldLogs' | 'frozenElections'> {
   const { evidence, store } = observation;
   const nodes = registers.find(({ key }) => key === NODES)?.content;
   const isGuessed =
     nodes?.kind === 'nodes' && nodes.base === undefined && evidence.stated.features === undefined;
   // Fillers can be stored only on nodes that have joined, and nodes can join only if the store serves.
-  const isInspected = toInspect !== undefined && (toInspect.length > 0 || store.state !== 'serves');
+  const isInspected =
+    inspection !== undefined && (inspection.partitions.length > 0 || store.state !== 'serves');
   const frozenElections = findLiftedFreezes(registers);
   return {
     ...(isGuessed && { guessedFeatures: nodes.nodes.features }),
-    ...(isInspected && { inspectedPartitions: toInspect }),
+    ...(isInspected && { inspection }),
     ...(releasesHeldLogs(observation) && { releasesHeldLogs: true }),
     ...(frozenElections.length > 0 && { frozenElections }),
   };

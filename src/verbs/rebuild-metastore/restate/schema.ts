@@ -151,8 +151,13 @@ export const registersPlanSchema = z.strictObject({
   guessedSequencers: z.array(z.string()).min(1).exactOptional(),
   /** The features that are written because they are the default. They are compared with stored invocations afterwards. */
   guessedFeatures: z.array(z.string()).exactOptional(),
-  /** Present if the cluster first runs with its logs held. Lists the partitions that are started on every surviving worker then. */
-  inspectedPartitions: z.array(z.number().int().min(0)).exactOptional(),
+  /** Present if the cluster first runs with logs held. `partitions` are started on every surviving worker then. */
+  inspection: z
+    .strictObject({
+      heldLogs: z.array(z.number().int().min(0)),
+      partitions: z.array(z.number().int().min(0)),
+    })
+    .exactOptional(),
   /** An interrupted recovery left logs held, and this plan releases them. */
   releasesHeldLogs: z.literal(true).exactOptional(),
   /** Leader elections that the operator had frozen. They are unfrozen until each partition has a leader. */

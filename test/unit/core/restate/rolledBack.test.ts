@@ -76,18 +76,16 @@ describe('fillers', () => {
 
 describe('an inspection', () => {
   test('is needed unless a survivor has caught up with the log', () => {
-    expect(recover().planned.toInspect).toContain(0);
-    expect(recover({ replicas: [replica(3n, 1, 'catching_up')] }).planned.toInspect).toContain(0);
-    expect(recover({ replicas: [replica(19n)] }).planned.toInspect).not.toContain(0);
+    expect(recover().planned.inspection?.partitions).toContain(0);
+    expect(recover({ replicas: [replica(3n, 1, 'catching_up')] }).planned.inspection?.partitions).toContain(
+      0,
+    );
+    expect(recover({ replicas: [replica(19n)] }).planned.inspection?.partitions).not.toContain(0);
   });
 
-  test('holds the whole log, elects no leader and gives up no node', () => {
+  test('elects no leader, and gives up no node and no record', () => {
     const { inspection } = recover();
-    const chains = contentOf(inspection, CHAINS);
-    expect(chains?.kind === 'chains' && chains.chains.logs.get(0)).toEqual([
-      ...OPEN,
-      expect.objectContaining({ kind: 'sealed', permanent: true }),
-    ]);
+    expect(contentOf(inspection, CHAINS)?.kind).toBe('copy');
     expect(contentOf(inspection, 'pp_epoch_0')).toMatchObject({
       epoch: { replicaSet: [1], freeze: HOLD_REASON },
     });
