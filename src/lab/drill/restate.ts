@@ -234,6 +234,8 @@ class Callers {
     this.load = new CallLoad({ call: () => bank.pay(), isPaced: true, clock: app.clock });
     // Also when the drill is interrupted: calls under way would go on while their cluster is taken down.
     app.signal.addEventListener('abort', () => this.#running?.ending.abort(), { once: true });
+    // A step that fails leaves the callers running, and they would keep the process alive.
+    app.defer(async () => this.#running?.ending.abort());
   }
 
   start(): void {
@@ -265,7 +267,10 @@ class Callers {
     for (;;) {
       const value = found();
       if (value !== undefined) return value;
-      if (clock.now() > deadline) throw new Error(`${what} should have been acknowledged by now`);
+      if (clock.now() > deadline)
+        throw new Error(
+          `${what} should have been acknowledged by now; the last failure was: ${this.load.whyUnknown}`,
+        );
       await clock.sleep(CALL_AGAIN_MS, signal);
     }
   }

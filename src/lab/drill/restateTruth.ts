@@ -37,7 +37,7 @@ export function findAllowance(
 /** Compares what the recovery reported with the check of the bank. This function is pure. */
 export function judgeRecovery(words: Words, { faults, lost, killed }: Judgement, acknowledged: number): Told {
   const { expect, verdict, disasterAt } = words;
-  // What the log-servers had been told before they died varies from run to run, and is sometimes enough for a proof.
+  // The tails that the log-servers recorded before they died vary from run to run, and sometimes suffice for a proof.
   const isProven = expect.verdict === 'unproven' && verdict === 'proven' && lost.length === 0;
   const problems = [
     ...wrongWords(isProven ? { ...words, verdict: 'unproven' } : words, {

@@ -9,8 +9,8 @@ export interface Applied {
 }
 
 /**
- * The store is lost for good and made again, while calls go on: none fails, the chains are the old ones, all logs
- * reconfigure, no node panics, also when a leader dies. Ends with a check of the bank.
+ * The store is lost permanently and rebuilt while calls continue: none fails, the chains are the old ones, all logs
+ * reconfigure, no node panics, even if a leader dies. Ends with a check of the bank.
  */
 export async function rebuiltUnderLoad(
   sandbox: RestateSandbox,

@@ -6,6 +6,7 @@
  * `restate-server` program in place of a version.
  */
 import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -104,13 +105,15 @@ async function recover(sandbox, { flags, isBlind, mayLose }) {
 /** The server's program of a version, from npm. */
 async function serverOf(version) {
   const dir = join(tmpdir(), `restate-server-${version}`);
+  const platform = `restate-server-${process.platform}-${process.arch}`;
+  const program = join(dir, 'node_modules', '@restatedev', platform, 'bin', 'restate-server');
+  if (existsSync(program)) return program;
   await mkdir(dir, { recursive: true });
   await writeFile(join(dir, 'package.json'), '{"private":true}');
   await run('npm', ['install', '--no-audit', '--no-fund', `@restatedev/restate-server@${version}`], {
     cwd: dir,
   });
-  const platform = `restate-server-${process.platform}-${process.arch}`;
-  return join(dir, 'node_modules', '@restatedev', platform, 'bin', 'restate-server');
+  return program;
 }
 
 async function eachOn(version) {

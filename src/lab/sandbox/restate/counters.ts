@@ -26,7 +26,7 @@ export interface CounterVerdict {
   readonly verdict: 'equal' | 'within' | 'lost' | 'surplus';
 }
 
-/** Compares every counter with what its callers were told. */
+/** Compares every counter with the acknowledgements that its callers recorded. */
 export async function checkCounters(
   ingress: HttpApi,
   counters: Counters,

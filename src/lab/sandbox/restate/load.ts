@@ -12,7 +12,7 @@ export interface LoadRequest {
 }
 
 const WORKERS = 4;
-const REFUSED_PAUSE_MS = 100;
+const FAILURE_PAUSE_MS = 100;
 const PACE_MS = 200;
 
 /** Calls a Restate application continuously, and counts the outcomes. */
@@ -53,11 +53,11 @@ export class CallLoad {
         this.acknowledgedAt.push(clock.now());
       } else if (reply.outcome === 'refused') {
         this.#begun -= 1;
-        await clock.sleep(REFUSED_PAUSE_MS);
       } else {
         this.unknown += 1;
         this.whyUnknown = reply.reason;
       }
+      if (reply.outcome !== 'acknowledged') await clock.sleep(FAILURE_PAUSE_MS);
       if (isPaced && this.acknowledged >= this.#wanted) await clock.sleep(PACE_MS);
     }
   }

@@ -10,7 +10,7 @@ import {
 import { bankServices } from './bank/services.ts';
 
 /**
- * The program that serves the sandbox's application: `node restateService.js PORT`. It stands in for every deployment. The root
+ * The program that serves the sandbox's application: `node restateService.js PORT`. It serves every deployment. The root
  * path is version 1, and `/v2`, `/v3` and so on are the later versions.
  */
 

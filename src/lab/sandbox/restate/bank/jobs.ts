@@ -30,7 +30,7 @@ export async function startJobs(bank: Bank, kinds: readonly JobKind[] = JOB_KIND
   await Promise.all(started);
 }
 
-/** Starts jobs that wait until they are told to finish, then deploys a new version. The jobs stay pinned to the old one. */
+/** Starts jobs that wait until the client finishes them, then deploys a new version. The jobs stay pinned to the old one. */
 export async function upgradeWithJobsInFlight(bank: Bank): Promise<void> {
   await startJobs(bank, ['promise', 'awakeable']);
   await bank.deployNextVersion();

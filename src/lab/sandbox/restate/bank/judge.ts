@@ -13,7 +13,7 @@ export interface Allowance {
   readonly killed?: readonly string[];
 }
 
-/** What a check found in the cluster. */
+/** The state of the application, as a check observed it. */
 export interface Observation {
   /** By account. An account that did not answer is absent. */
   readonly books: Readonly<Record<string, Book>>;

@@ -23,7 +23,7 @@ const paymentSchema = z.strictObject({
   from: z.string(),
   to: z.string(),
   delivery: deliverySchema,
-  /** What the client called. A `probe` is one of several payments in a single request to the account. */
+  /** The entry point that the client called. A `probe` is one of several payments in a single request to the account. */
   via: z.enum(['account', 'teller', 'probe', 'job']),
   job: jobSchema.exactOptional(),
   begunAt: z.number(),
@@ -33,7 +33,7 @@ const paymentSchema = z.strictObject({
 });
 export type Payment = z.infer<typeof paymentSchema>;
 
-/** The clients' own record of what they asked for and what they were told. A sandbox stores it in `bank.json`. */
+/** The clients' own record of their requests and the acknowledgements. A sandbox stores it in `bank.json`. */
 export const ledgerSchema = z.strictObject({
   /** The two accounts of each partition, in the order of the partition ids. */
   partitions: z.array(z.strictObject({ customer: z.string(), merchant: z.string() })),
@@ -61,7 +61,7 @@ export interface OrderRequest {
   readonly timerMs: number;
 }
 
-/** What an `order` workflow reports once it has started. */
+/** The status that an `order` workflow reports once it has started. */
 export interface OrderStatus {
   readonly version: number;
   readonly awakeableId?: string;
