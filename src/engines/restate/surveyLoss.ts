@@ -17,12 +17,13 @@ import { Lanes } from '../../system/lanes.ts';
 import type { RecordAccess, RestateCluster } from './Cluster.ts';
 import { decodeRecord } from './format/envelope.ts';
 
-/** Bounds the time and the memory that a plan takes. A log's newest records are read first. */
-const RECORDS_PER_LOG = 250_000;
+/** Bounds the time and the memory that a plan takes. The logs share it equally, and each log's newest records are read first. */
+const MAX_RECORDS = 250_000;
+const MIN_RECORDS_PER_LOG = 5_000;
 const CHUNK = 2_000n;
 const LOGS_AT_A_TIME = 4;
 
-interface SurveyInput {
+export interface SurveyInput {
   readonly records: RecordAccess;
   readonly stored: SetEvidence['stored'];
   readonly partitions: PartitionTable['partitions'];
@@ -119,7 +120,7 @@ class BackwardReader {
 
   async *read(log: RebuiltLog, tail: bigint): AsyncGenerator<SurveyedRecord | Gap> {
     let expected = tail - 1n;
-    let count = 0;
+    let budget = Math.max(MIN_RECORDS_PER_LOG, Math.floor(MAX_RECORDS / this.#input.logs.length));
     for (const { segment, end = tail } of log.segments.toReversed()) {
       if (segment.kind !== 'replicated') continue;
       for await (const { offset, createdAt, body } of this.#readLoglet(segment, smallest(end, tail))) {
@@ -128,8 +129,8 @@ class BackwardReader {
         const content = decodeRecord(body);
         yield content === undefined ? { gapFrom: lsn, isUnread: true } : { lsn, createdAt, content };
         expected = lsn - 1n;
-        count += 1;
-        if (count === RECORDS_PER_LOG && expected > 0n) return yield { gapFrom: 1n, isUnread: true };
+        budget -= 1;
+        if (budget === 0 && expected > 0n) return yield { gapFrom: 1n, isUnread: true };
       }
     }
     if (expected > 0n) yield { gapFrom: 1n, isUnread: this.failures.size > 0 };
