@@ -185,6 +185,17 @@ export const restateStuckLog: RestateScenario = {
   cluster: { metaStores: ['etcd'], backup: 'none' },
   // The seal by hand names the tail, so the log must not grow after the tail was read.
   callers: 'pause',
+  // With two replicas of each of three partitions, the survivor would have to rebuild one from its own incomplete copy of the log.
+  prepare: async (scene) => {
+    const { bank, cluster, nodes, logs, app } = scene;
+    await again(scene, () => cluster.setReplication({ log: { node: 2 }, partition: { node: nodes.length } }));
+    await bank.waitFor('a replica of every partition on every node', async () => {
+      const active = ((await cluster.replicas()) ?? []).filter(({ replay }) => replay === 'active');
+      return active.length >= nodes.length * logs.length || undefined;
+    });
+    await settle(cluster, app.clock, app.signal);
+    return 'every node keeps every partition';
+  },
   disaster: async (scene) => {
     const lost = await allButOne(scene);
     const { lsn: tail } = await scene.cluster.findTail(0);
