@@ -22,7 +22,7 @@ import { insist, restateParts } from '../../restate.ts';
 import { endingText, listOf, notJoined, titleOf } from '../../words.ts';
 import { restatePoint } from '../create.ts';
 import { pointTitle } from '../results.ts';
-import { askForCopies, lackingText, setOf } from './look.ts';
+import { askForCopies, lackingText, setOf } from './copies.ts';
 import {
   copiesStepSchema,
   findFrozenElections,

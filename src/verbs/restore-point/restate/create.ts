@@ -9,7 +9,7 @@ import type { RestorePoints } from '../../../repository/snapshots/restorePoints.
 import { type ExpectedOwner, keepSet, takeSet } from '../../backup/sets.ts';
 import type { PointCreated } from '../results.ts';
 import { type BarrierDeps, standStill } from './barrier.ts';
-import type { UnwrittenPoint } from './look.ts';
+import type { UnwrittenPoint } from './copies.ts';
 import { checkSettings, findMissingRecords, missingRecordsError } from './restorable.ts';
 import { newestOf } from './snapshots.ts';
 

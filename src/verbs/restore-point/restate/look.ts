@@ -1,27 +1,18 @@
 import { usageError } from '../../../cli/options.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
-import { logId } from '../../../core/ids.ts';
-import type { RegisterSet } from '../../../core/registerSet.ts';
-import { logsAtPoint, standstill } from '../../../core/restate/atPoint.ts';
+import { standstill } from '../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
-import type { FoundSet } from '../../../core/restate/sets.ts';
-import { type ClusterNode, nodeIdOf, serverIdOf } from '../../../core/restate/values.ts';
-import type { NodeHands, NodePlace, RestateCluster } from '../../../engines/restate/Cluster.ts';
+import { type ClusterNode, serverIdOf } from '../../../core/restate/values.ts';
+import type { NodeHands, NodePlace } from '../../../engines/restate/Cluster.ts';
 import type { PartitionSnapshot } from '../../../engines/restate/format/partitionSnapshots.ts';
-import { decodeSet, observeLoglets } from '../../../engines/restate/look.ts';
+import { decodeSet } from '../../../engines/restate/look.ts';
 import { isOfAnother, type RestateParts, storeKindOf } from '../../../engines/restate/observe.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
 import type { FoundPoint } from '../create.ts';
-import {
-  type HeldLog,
-  type PlannedNode,
-  planRestore,
-  type RestoreLook,
-  type RestoreRegistersPlan,
-  trimmedIn,
-} from './plan.ts';
+import { askForCopies, lackingText, registersOf } from './copies.ts';
+import { type PlannedNode, planRestore, type RestoreLook, trimmedIn } from './plan.ts';
 import { isThere } from './snapshots.ts';
 
 /** The point, and what lies where its nodes were. Changes nothing, and starts nothing. */
@@ -117,80 +108,6 @@ async function isEmpty(registers: RestateParts['cluster']['registers']): Promise
     if (!isPortError(error)) throw error;
     return false;
   }
-}
-
-/** A point gets its digest when it is written. */
-export type UnwrittenPoint = Omit<RestatePoint, 'digest'>;
-
-interface HeldLogs {
-  readonly logs: readonly HeldLog[];
-  /** Addresses that did not answer, or not to the end. */
-  readonly silent: readonly string[];
-}
-
-/** What these nodes hold of the logs up to a point: read from their log-servers, record by record, whether they have joined or wait. */
-export async function askForCopies(
-  cluster: RestateCluster,
-  {
-    point,
-    copies,
-    logs,
-    toList,
-  }: {
-    readonly point: UnwrittenPoint;
-    readonly copies: readonly Pick<PlannedNode, 'id' | 'address'>[];
-    readonly logs: readonly Pick<RestoreRegistersPlan['logs'][number], 'logId' | 'from'>[];
-    /** If given, only these loglets are listed record by record. The others are taken to have no holes. */
-    readonly toList?: ReadonlySet<bigint>;
-  },
-): Promise<HeldLogs> {
-  const { chains, nodes } = setOf(point);
-  if (chains === undefined || nodes === undefined) throw new Error(`restore point ${point.id} is not whole`);
-  const addresses = copies.map(({ address }) => address);
-  const segments = [...chains.logs.values()].flat();
-  const known = segments.flatMap((one) => (one.kind === 'replicated' ? [one.logletId] : []));
-  const answers = await observeLoglets(cluster, addresses, {
-    known,
-    isWhole: true,
-    ...(toList && { toList }),
-  });
-  const stored = new Map(
-    copies.flatMap(({ id, address }) => {
-      const answer = answers.get(address);
-      return answer === undefined ? [] : [[nodeIdOf(id), answer]];
-    }),
-  );
-  const from = new Map(logs.map((log) => [Number(log.logId), log.from]));
-  return {
-    logs: logsAtPoint(chains, { nodes: nodes.nodes, stored }, from).map((log) => ({
-      ...log,
-      logId: logId(String(log.logId)),
-    })),
-    silent: addresses.filter((address) => !answers.has(address)),
-  };
-}
-
-/** `log 0: 12 to 40`, of those that lack something. */
-export function lackingText(logs: readonly HeldLog[]): string[] {
-  return logs
-    .filter(({ missing }) => missing.length > 0)
-    .map(
-      ({ logId: id, missing }) =>
-        `log ${id}: ${missing.map(({ from, to }) => `${from} to ${to}`).join(', ')}`,
-    );
-}
-
-function registersOf({ registers }: UnwrittenPoint): RegisterSet {
-  return new Map(
-    Object.entries(registers).map(([key, { version, bytes }]) => [
-      key,
-      { version, bytes: new Uint8Array(Buffer.from(bytes, 'base64')) },
-    ]),
-  );
-}
-
-export function setOf(point: UnwrittenPoint): FoundSet {
-  return decodeSet('backup', `restore point ${point.name ?? point.id}`, registersOf(point)).set;
 }
 
 /** Whether the point could be restored from copies of the volumes that are taken now. */
