@@ -6,11 +6,23 @@ import { expect, test } from 'vitest';
  * The rooms, lowest first. A file imports from its own room and from those before it, types included; the files beside them put
  * everything together.
  */
-const ROOMS = ['core', 'system', 'repository', 'log', 'engines', 'cli', 'verbs', 'guide', 'lab'];
+const ROOMS = [
+  'core',
+  'compat/formats',
+  'system',
+  'repository',
+  'log',
+  'engines',
+  'cli',
+  'verbs',
+  'guide',
+  'lab',
+];
 
 /** Where nothing touches the machine: no clock, randomness, file or socket, and no package but these. */
 const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/core': ['zod', '@node-rs/crc32', 'node:crypto'],
+  'src/compat/formats': ['node:crypto'],
   'src/repository/snapshots': ['zod'],
   'src/repository/data': ['zod'],
   'src/log/client': [],
@@ -134,7 +146,7 @@ test('every file is used', () => {
 
 /** How high its room lies; what lies in none is above all of them. */
 function floorOf(file: string): number {
-  const floor = ROOMS.indexOf(file.split('/')[1] ?? '');
+  const floor = ROOMS.findIndex((room) => file.startsWith(`src/${room}/`));
   return floor < 0 ? ROOMS.length : floor;
 }
 

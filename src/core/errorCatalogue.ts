@@ -274,6 +274,11 @@ export const ERROR_CATALOGUE = {
     exit: EXIT.refused,
     hint: 'Upgrade it, and run the command again.',
   },
+  E_UNKNOWN_VERSION: {
+    title: 'The data was written by a newer version of vlog-dr',
+    exit: EXIT.refused,
+    hint: 'Run the version that wrote it, or a later one. The data is intact: do not delete or format it.',
+  },
   E_NEEDS_TLS: {
     title: 'An address beyond this machine needs TLS and tokens',
     exit: EXIT.usage,

@@ -57,6 +57,15 @@ export class NotOffered extends PortError {
   }
 }
 
+/** The bytes pass their checksum but are in a format that this version cannot read. They must not be treated as damage. */
+export class UnknownVersion extends PortError {
+  constructor(subject: string, cause?: unknown) {
+    const message =
+      'it is intact, but was written by a newer version of vlog-dr. Upgrade, and do not delete it';
+    super('unavailable', { subject, message, isTransient: false, cause });
+  }
+}
+
 export function isPortError(error: unknown, ...failures: PortFailure[]): error is PortError {
   return error instanceof PortError && (failures.length === 0 || failures.includes(error.failure));
 }

@@ -65,7 +65,7 @@ export function decodeJournal(
   const records: JournalRecord[] = [];
   let soundBytes = 0;
   for (const [index, line] of lines.entries()) {
-    const flushed = decodeLine(line);
+    const flushed = decodeLine(line, runId);
     // A last line with its newline but damaged inside can come from a power cut: blocks are not written in order.
     if (flushed === undefined && index === lines.length - 1 && tail === '') break;
     if (flushed === undefined) throw badJournal(runId, `line ${index + 1} is damaged`);
@@ -79,13 +79,18 @@ export function decodeJournal(
   return { head, records, soundBytes };
 }
 
-function decodeLine(line: string): JournalRecord[] | undefined {
+function decodeLine(line: string, runId: string): JournalRecord[] | undefined {
   const [, opening = '', crc] = CLOSING.exec(line) ?? [];
   const text = `${opening}}`;
   // A result is acted on: one flipped digit of a position must not come back as another position.
   if (checksumOf(text) !== crc) return undefined;
   const decoded = decodeJson(journalLineSchema, text);
-  return decoded.ok ? decoded.value : undefined;
+  if (decoded.ok) return decoded.value;
+  // The line is intact, so it must not be dropped as a torn write: resuming would then cut it off.
+  throw new DrError('E_UNKNOWN_VERSION', {
+    message: `The journal of run ${runId} was written by a newer version of vlog-dr. Nothing was changed.`,
+    context: { runId },
+  });
 }
 
 function badJournal(runId: string, what: string): DrError {

@@ -1,5 +1,12 @@
 import type { ErrorCode } from '../../core/errorCatalogue.ts';
-import { DrError, isPortError, messageOf, NotOffered, type PortError } from '../../core/errors.ts';
+import {
+  DrError,
+  isPortError,
+  messageOf,
+  NotOffered,
+  type PortError,
+  UnknownVersion,
+} from '../../core/errors.ts';
 import { originOf, type Part } from '../../engines/origin.ts';
 import { REGISTER_DAMAGED } from '../../log/client/chainView.ts';
 import type { Typed } from '../app.ts';
@@ -80,6 +87,7 @@ function fromPort(error: PortError): DrError {
 
 function codeOf(error: PortError): ErrorCode {
   if (error instanceof NotOffered) return 'E_VERSION_TOO_OLD';
+  if (error instanceof UnknownVersion) return 'E_UNKNOWN_VERSION';
   switch (error.failure) {
     case 'unavailable':
       return UNAVAILABLE[originOf(error) ?? 'logServer'];

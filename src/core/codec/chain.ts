@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { digestOf } from '../canonical.ts';
 import { type Chain, chainDigest, chainProblems } from '../chain.ts';
 import type { LogId } from '../ids.ts';
 import { LIMITS } from '../limits.ts';
@@ -40,7 +41,7 @@ const registerSchema = z.strictObject({
 /** Bytes that were stored, or why they are not a value. */
 export type Decoded<T> =
   | { readonly ok: true; readonly value: T }
-  | { readonly ok: false; readonly problem: string };
+  | { readonly ok: false; readonly problem: string; readonly isUnknownVersion?: true };
 
 /** Refuses, as our own bug, a chain that would not be given back: nobody may store what nobody can read. */
 export function encodeRegister(logId: LogId, chain: Chain): string {
@@ -65,11 +66,33 @@ const registers = new SameText<Decoded<Chain>>();
 
 function checked(text: string): Decoded<Chain> {
   const parsed = decodeJson(registerSchema, text);
-  if (!parsed.ok) return parsed;
+  if (!parsed.ok) return parsed.isUnknownVersion || matchesOwnDigest(text) ? UNKNOWN_VERSION : parsed;
   const { chain, digest } = parsed.value;
   if (chainDigest(chain) !== digest) return { ok: false, problem: 'It does not match its own digest.' };
   const problems = chainProblems(chain);
   return problems.length > 0 ? { ok: false, problem: problems.join(' ') } : { ok: true, value: chain };
+}
+
+/** A register that fails its schema but matches its digest is not damaged: it has fields from a newer version. */
+function matchesOwnDigest(text: string): boolean {
+  try {
+    const { digest, chain } = JSON.parse(text);
+    return digestOf(chain) === digest;
+  } catch {
+    return false;
+  }
+}
+
+const UNKNOWN_VERSION = {
+  ok: false,
+  problem: 'It was written by a newer version of vlog-dr.',
+  isUnknownVersion: true,
+} as const;
+
+/** Whether a document declares a later format than version 1, the only one so far. */
+export function hasLaterVersion(json: unknown): boolean {
+  const version = (json as { schemaVersion?: unknown } | null)?.schemaVersion;
+  return Number.isInteger(version) && Number(version) > 1;
 }
 
 /** JSON text to a checked value; a problem in one line otherwise. Never throws. */
@@ -82,7 +105,7 @@ export function decodeJson<T>(schema: z.ZodType<T>, text: string): Decoded<T> {
   }
   const parsed = compiled(schema).safeParse(json, UNTIL_FIRST_PROBLEM);
   if (parsed.success) return { ok: true, value: parsed.data };
-  return { ok: false, problem: firstProblem(parsed.error) };
+  return hasLaterVersion(json) ? UNKNOWN_VERSION : { ok: false, problem: firstProblem(parsed.error) };
 }
 
 /** `metastore.json`: which cluster a directory of registers belongs to. */
@@ -121,10 +144,11 @@ export const metaStoreHealthSchema = z.strictObject({
   ),
 });
 export type MetaStoreHealth = Frozen<z.infer<typeof metaStoreHealthSchema>>;
-/** One line of a history: a value, the end, or the failure that cut it short. */
+/** One line of a history: a value, a dda11f9d server's keep-alive, the end, or the failure that cut it short. */
 export const chainLineSchema = z.union([
   z.strictObject({ chain: leanChainSchema }),
   z.strictObject({ end: z.literal(true) }),
+  z.strictObject({ alive: z.literal(true) }),
   z.strictObject({ failure: z.string(), message: z.string(), code: z.string().exactOptional() }),
 ]);
 export const failureReplySchema = z.strictObject({

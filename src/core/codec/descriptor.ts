@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { sha256 } from '../canonical.ts';
 import { type Descriptor, descriptorDigest, knowDescriptorDigest } from '../descriptor.ts';
+import { UnknownVersion } from '../errors.ts';
 import type { LogletId } from '../ids.ts';
 import { LIMITS } from '../limits.ts';
 import type { LogletState } from '../logletState.ts';
@@ -79,7 +80,8 @@ export class Descriptors {
     const known = this.#descriptors.get(digest);
     if (known !== undefined) return known;
     const descriptor = decoded(bytes);
-    if (descriptor === undefined) return undefined;
+    // These bytes match their digest, so they are not damaged.
+    if (descriptor === undefined) throw new UnknownVersion('the descriptor of a loglet');
     knowDescriptorDigest(descriptor, digest);
     this.#descriptors.add(digest, descriptor);
     return descriptor;

@@ -1,7 +1,7 @@
 import type { Chain } from '../../core/chain.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
 import type { Location } from '../../core/durability.ts';
-import { isPortError } from '../../core/errors.ts';
+import { DrError, isPortError, UnknownVersion } from '../../core/errors.ts';
 import type {
   ChainEvidence,
   Observation,
@@ -189,6 +189,7 @@ async function readSound(
   const damaged = new Map<LogId, string>();
   const get = (logId: LogId) =>
     metaStore.get(logId).catch((error: unknown) => {
+      if (error instanceof UnknownVersion) throw newerRegister(logId);
       if (!isPortError(error, 'corrupt')) throw error;
       damaged.set(logId, error.message);
       return undefined;
@@ -202,6 +203,14 @@ async function readSound(
       problem,
     })),
   };
+}
+
+/** Such a register is neither lost nor unreachable, and no advice or plan may treat it as if it were. */
+function newerRegister(logId: LogId): DrError {
+  return new DrError('E_UNKNOWN_VERSION', {
+    message: `The register of log ${logId} was written by a newer version of vlog-dr. Nothing was changed.`,
+    context: { logId },
+  });
 }
 
 /** Whose word a cached chain is. */

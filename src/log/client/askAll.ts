@@ -1,4 +1,4 @@
-import { isPortError, type PortError } from '../../core/errors.ts';
+import { isPortError, NotOffered, type PortError } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import type { Answer, LogServer, Refusal } from '../LogServer.ts';
 
@@ -50,6 +50,7 @@ export function describeReplies(replies: readonly Reply<unknown>[]): string {
 function describeReply(reply: Reply<unknown>): string | undefined {
   if (reply.said === 'yes') return undefined;
   if (reply.said === 'no') return `${reply.serverId} ${REFUSED[reply.refusal.code]}`;
+  if (reply.error instanceof NotOffered) return `${reply.serverId} must be upgraded first`;
   return reply.error === undefined
     ? `${reply.serverId} has no address in the configuration`
     : `${reply.serverId} does not answer`;

@@ -4,6 +4,7 @@ import { crc32c, toJson } from '../../core/codec/common.ts';
 import { Descriptors } from '../../core/codec/descriptor.ts';
 import { logletStateSchema, serverStatusSchema } from '../../core/codec/shapes.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
+import { NotOffered } from '../../core/errors.ts';
 import { type Generation, sameGeneration } from '../../core/generation.ts';
 import type { LogId, LogletId, Position, ServerId, StoreId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
@@ -172,6 +173,16 @@ export class HttpLogServer implements LogServer {
   }
 
   async read(request: Parameters<LogServer['read']>[0]): ReturnType<LogServer['read']> {
+    try {
+      return await this.#read(request);
+    } catch (error) {
+      // A server that does not know `givenUp` has never recorded an accepted loss, so a plain read returns the same.
+      if (!(error instanceof NotOffered) || request.givenUp !== true) throw error;
+      return await this.#read({ ...request, givenUp: false });
+    }
+  }
+
+  async #read(request: Parameters<LogServer['read']>[0]): ReturnType<LogServer['read']> {
     const { logletId, from, to, maxBytes, uncommitted, givenUp } = request;
     const limit = maxBytes === undefined ? '' : `&maxBytes=${maxBytes}`;
     const behind = givenUp === true ? '&givenUp=true' : '';

@@ -1,7 +1,8 @@
 import { z } from 'zod';
+import { isUnsupportedCall, upgradeDamageLists } from '../../compat/formats/logServer.ts';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
 import { compiled, SameText } from '../../core/codec/remembered.ts';
-import { isPortError, messageOf, PortError } from '../../core/errors.ts';
+import { isPortError, messageOf, NotOffered, PortError } from '../../core/errors.ts';
 import { Turns } from '../../system/lanes.ts';
 import type { Answer, InventoryItem } from '../LogServer.ts';
 import { decodeInventory, INVENTORY_TYPE } from '../wire/frames.ts';
@@ -173,6 +174,11 @@ function refused(call: Call, status: number, text: string): PortError {
   const message = said?.message ?? `answered ${status} without an explanation: that is no LogServer`;
   if (status === 401 || status === 403) return new PortError('denied', { subject, message });
   if (said?.code === 'corrupt') return new PortError('corrupt', { subject, message });
+  if (said !== undefined && isUnsupportedCall(status, said))
+    return new NotOffered({
+      subject,
+      message: 'the LogServer runs an older version that does not support this request',
+    });
   // 503: it answered before it began. Every other failure may have come after.
   const nothingDone = status === 503 || (status >= 400 && status < 500);
   if (nothingDone || call.changes !== true)
@@ -213,14 +219,15 @@ export function decode<T>(call: Call, schema: z.ZodType<T>, reply: Reply): T {
 
 function decodeText<T>(call: Call, schema: z.ZodType<T>, text: string): T {
   try {
-    return compiled(schema).parse(JSON.parse(text));
+    return compiled(schema).parse(JSON.parse(upgradeDamageLists(text)));
   } catch (error) {
     throw broken(call, problemOf(error));
   }
 }
 
 function problemOf(error: unknown): string {
-  if (error instanceof z.ZodError) return z.prettifyError(error);
+  if (error instanceof z.ZodError)
+    return `the server may run a newer version of vlog-dr. ${z.prettifyError(error)}`;
   return messageOf(error);
 }
 

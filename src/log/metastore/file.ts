@@ -9,7 +9,7 @@ import {
   metaStoreIdentitySchema,
 } from '../../core/codec/chain.ts';
 import { logIdSchema, toJson } from '../../core/codec/common.ts';
-import { DrError, messageOf, PortError } from '../../core/errors.ts';
+import { DrError, messageOf, PortError, UnknownVersion } from '../../core/errors.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
 import {
   createFile,
@@ -279,6 +279,7 @@ async function readRevision(register: string, logId: LogId, revision: number): P
   const path = revisionPath(register, revision);
   const decoded = decodeRegister(logId, readFileSync(path, 'utf8'));
   if (decoded.ok) return decoded.value;
+  if (decoded.isUnknownVersion) throw new UnknownVersion(`register of log ${logId}`);
   throw new PortError('corrupt', {
     subject: `register of log ${logId}`,
     message: `${path} is damaged. ${decoded.problem} Older values are beside it; none of them is the register.`,

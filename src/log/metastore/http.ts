@@ -10,10 +10,12 @@ import {
   registerReplySchema,
 } from '../../core/codec/chain.ts';
 import { toJson } from '../../core/codec/common.ts';
-import { DrError, messageOf, PortError, type PortFailure } from '../../core/errors.ts';
+import { DrError, messageOf, PortError, type PortFailure, UnknownVersion } from '../../core/errors.ts';
+import { compareMoments } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
 import { type Call, Connection, type ConnectionOptions, failureOf, linesOf } from '../http/connection.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../MetaStore.ts';
+import { holds } from './sameCluster.ts';
 
 interface HttpMetaStoreOptions extends Pick<ConnectionOptions, 'url' | 'credentials'> {
   readonly requestTimeoutMs?: number;
@@ -68,7 +70,8 @@ export class HttpMetaStore implements MetaStore {
 
   history(logId: LogId, after?: ChainIdentity): AsyncIterable<Chain> {
     const query = after === undefined ? '' : `?after=${encodeURIComponent(toJson(after))}`;
-    return this.#chains({ subject: `history ${logId}`, path: `${pathOf(logId)}/history${query}` });
+    const chains = this.#chains({ subject: `history ${logId}`, path: `${pathOf(logId)}/history${query}` });
+    return after === undefined ? chains : skipThrough(after, chains);
   }
 
   async health(): Promise<MetaStoreHealth> {
@@ -114,13 +117,30 @@ export class HttpMetaStore implements MetaStore {
         if (!line.ok) throw broken(call, line.problem);
         if ('end' in line.value) return;
         if ('failure' in line.value) throw refused(call, 200, toJson({ error: line.value }));
-        yield line.value.chain;
+        if ('chain' in line.value) yield line.value.chain;
       }
       throw new PortError('unavailable', { subject: call.subject, message: 'the answer was cut short' });
     } catch (error) {
       throw failureOf(call, error);
     }
   }
+}
+
+/**
+ * A dda11f9d server ignores `after` and sends the whole history. Values that are not later than `after` are held back
+ * until it is clear whether `after` itself follows them. If it does not, the server has applied the filter.
+ */
+async function* skipThrough(after: ChainIdentity, chains: AsyncIterable<Chain>): AsyncIterable<Chain> {
+  let held: Chain[] = [];
+  for await (const chain of chains) {
+    if (holds(chain, after)) held = [];
+    else if (compareMoments(chain, after) < 0) held.push(chain);
+    else {
+      yield* held.splice(0);
+      yield chain;
+    }
+  }
+  yield* held;
 }
 
 function pathOf(logId: LogId): string {
@@ -147,6 +167,7 @@ function refused(call: Call, status: number, text: string): PortError | DrError 
   }
   const { failure, message, code } = decoded.value.error;
   if (code === 'E_WRONG_CLUSTER') return new DrError(code, { message });
+  if (code === 'E_UNKNOWN_VERSION') return new UnknownVersion(subject);
   const known = FAILURES.find((one) => one === failure);
   if (known !== undefined && status !== 500) return new PortError(known, { subject, message });
   // It broke while it worked: what it had done by then is not known.

@@ -1,12 +1,12 @@
 import { Readable } from 'node:stream';
 import type { FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { type Chain, chainProblems, identityOf } from '../../core/chain.ts';
+import { type Chain, type ChainIdentity, chainProblems, identityOf } from '../../core/chain.ts';
 import { compareAndSetRequestSchema } from '../../core/codec/chain.ts';
 import { firstProblem, logIdSchema, toJson, UNTIL_FIRST_PROBLEM } from '../../core/codec/common.ts';
 import { compiled } from '../../core/codec/remembered.ts';
 import { chainIdentitySchema } from '../../core/codec/shapes.ts';
-import { DrError, PortError } from '../../core/errors.ts';
+import { DrError, PortError, UnknownVersion } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { CompareAndSetOutcome, MetaStore } from '../MetaStore.ts';
 import type { Outcome } from '../serving/access.ts';
@@ -22,6 +22,8 @@ import {
 interface MetaStoreServerOptions extends Serving {
   /** What is served. It is the caller's: `stop` does not close it. */
   readonly store: MetaStore;
+  /** Adds routes that only clients of earlier releases use. */
+  readonly addEarlierRoutes?: (server: HttpServer) => void;
 }
 
 export interface MetaStoreServer {
@@ -42,6 +44,7 @@ export async function startMetaStoreServer(options: MetaStoreServerOptions): Pro
     failureReply,
   });
   addRoutes(server, options.store);
+  options.addEarlierRoutes?.(server);
   return { url: await server.listen(), stop: () => server.close() };
 }
 
@@ -85,14 +88,14 @@ function outcomeOf({ outcome }: CompareAndSetOutcome): Outcome {
 
 const paramsSchema = z.object({ logId: logIdSchema });
 
-function logIdOf(request: FastifyRequest): LogId {
+export function logIdOf(request: FastifyRequest): LogId {
   return parsed(paramsSchema, request.params).logId;
 }
 
 const historyQuerySchema = z.object({ after: z.string().max(4_096).optional() });
 
 /** `?after=<identity as JSON>`; without it from the oldest value on. */
-function afterOf(request: FastifyRequest) {
+export function afterOf(request: FastifyRequest): ChainIdentity | undefined {
   const { after } = parsed(historyQuerySchema, request.query);
   if (after === undefined) return undefined;
   try {
@@ -132,7 +135,9 @@ export interface FailureReply {
 }
 
 /** How a failure crosses the wire. What is not ours to explain is not told: it may hold anything. */
-function failureReply(error: unknown): FailureReply {
+export function failureReply(error: unknown): FailureReply {
+  if (error instanceof UnknownVersion)
+    return reply(503, { failure: error.failure, message: error.message, code: 'E_UNKNOWN_VERSION' });
   if (error instanceof PortError)
     return reply(STATUS[error.failure], { failure: error.failure, message: error.message });
   if (error instanceof DrError)

@@ -1,4 +1,5 @@
 import type { z } from 'zod';
+import { upgradeDamageLists } from '../../compat/formats/logServer.ts';
 import type { Entry } from '../../core/chain.ts';
 import { crc32c, toJson } from '../../core/codec/common.ts';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
@@ -166,7 +167,7 @@ function decodeRecord(bytes: Buffer, descriptors: Descriptors): InventoryItem {
   if (kind !== LOGLET || body.length < 4) throw brokenInventory(`a record of the unknown kind ${kind}`);
   const split = 4 + body.readUInt32BE(0);
   const { state, logletId, descriptorDigest } = descriptors.copy(
-    body.toString('utf8', 4, split),
+    upgradeDamageLists(body.toString('utf8', 4, split)),
     body.subarray(split),
   );
   // It exists, and it is not used: an inventory must not end over one damaged record.

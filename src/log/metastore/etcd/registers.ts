@@ -1,7 +1,7 @@
 import { type Chain, type ChainIdentity, identityOf } from '../../../core/chain.ts';
 import { decodeJson, decodeRegister, metaStoreIdentitySchema } from '../../../core/codec/chain.ts';
 import { logIdSchema, toJson } from '../../../core/codec/common.ts';
-import { DrError, PortError } from '../../../core/errors.ts';
+import { DrError, PortError, UnknownVersion } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { EtcdError } from './failures.ts';
 import {
@@ -174,6 +174,7 @@ export class EtcdRegisters {
   decode(logId: LogId, written: Written | undefined): Chain | undefined {
     if (written === undefined) return undefined;
     const decoded = decodeRegister(logId, written.text);
+    if (!decoded.ok && decoded.isUnknownVersion) throw new UnknownVersion(`etcd register ${logId}`);
     if (!decoded.ok)
       throw new PortError('corrupt', {
         subject: `etcd register ${logId}`,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { open } from 'lmdb';
 import { z } from 'zod';
-import { DrError, messageOf } from '../../../core/errors.ts';
+import { DrError, messageOf, UnknownVersion } from '../../../core/errors.ts';
 import { type ClusterId, incarnation, type LogId, type ServerId, storeId } from '../../../core/ids.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
 import { makeDirectory } from '../../../system/durableFile.ts';
@@ -14,7 +14,15 @@ import type { InventoryItem, LogServer } from '../../LogServer.ts';
 import { inventoryOf } from '../inventory.ts';
 import { type ReadRequest, read } from '../machine/read.ts';
 import type { LogStore, ServerRecord } from '../store.ts';
-import { type Databases, decodeRecord, encodeRecord, KEYS, LmdbView, serverRecordSchema } from './records.ts';
+import {
+  type Databases,
+  decodeRecord,
+  encodeRecord,
+  KEYS,
+  LmdbView,
+  mustKnowAllRecords,
+  serverRecordSchema,
+} from './records.ts';
 import { LmdbLogStore, Reserve } from './store.ts';
 
 /** Who holds a store: a text that only its maker can read. */
@@ -66,7 +74,7 @@ export function openDatabases(path: string, readOnly: boolean): Databases {
 
 /**
  * Opens the store of this server, and of no other; takes the lock of the directory. Throws `E_STORE_UNFORMATTED`,
- * `E_WRONG_STORE`, `E_STORE_LOCKED`, `E_CORRUPT` or `E_DISK`.
+ * `E_WRONG_STORE`, `E_STORE_LOCKED`, `E_UNKNOWN_VERSION`, `E_CORRUPT` or `E_DISK`.
  */
 export async function openStore(options: StoreOptions): Promise<LmdbLogStore> {
   const { dataDir } = options;
@@ -88,6 +96,7 @@ export async function openStore(options: StoreOptions): Promise<LmdbLogStore> {
 
 async function opened(databases: Databases, path: string, options: StoreOptions): Promise<LmdbLogStore> {
   try {
+    mustKnowAllRecords(databases);
     identify(databases, options);
     return new LmdbLogStore(databases, new Reserve(path), async () => {
       giveUpOwnership(databases);
@@ -173,6 +182,12 @@ function wrongStore(dataDir: string, held: ServerRecord, wanted: StoreOptions): 
 /** An error of the file system, or bytes that are no store. */
 export function unusable(dataDir: string, cause: unknown): DrError {
   const message = messageOf(cause);
+  if (cause instanceof UnknownVersion)
+    return new DrError('E_UNKNOWN_VERSION', {
+      message: `The store in ${dataDir} was written by a newer version of vlog-dr (${cause.subject}). Its data was not changed.`,
+      context: { dataDir },
+      cause,
+    });
   if (cause instanceof Error && 'syscall' in cause)
     return new DrError('E_DISK', { message: `The store in ${dataDir} was not opened: ${message}.`, cause });
   return new DrError('E_CORRUPT', {
@@ -271,6 +286,7 @@ export async function openStoreReadOnly(
     const holder = ownerOf(databases.records);
     if (holder !== undefined && (await owner.isAlive(holder))) throw locked(dataDir);
     if (databases.records.getBinary(KEYS.server) === undefined) throw unformatted(dataDir);
+    mustKnowAllRecords(databases);
     return reader(new ReadOnlyStore(databases), close);
   } catch (error) {
     await close();

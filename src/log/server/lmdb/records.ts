@@ -1,5 +1,6 @@
 import type { Database, RootDatabase } from 'lmdb';
 import { z } from 'zod';
+import { upgradeDamageLists } from '../../../compat/formats/logServer.ts';
 import { canonicalJson } from '../../../core/canonical.ts';
 import type { Entry } from '../../../core/chain.ts';
 import {
@@ -18,7 +19,7 @@ import {
   serverStatusSchema,
 } from '../../../core/codec/shapes.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
-import { PortError } from '../../../core/errors.ts';
+import { isPortError, PortError, UnknownVersion } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import type { LogTrim } from '../../../core/logletState.ts';
 import type { LogletRecord, LogStore, ServerRecord, View } from '../store.ts';
@@ -112,7 +113,7 @@ export const KEYS = {
   owner: 'owner',
   trim: (logId: LogId | '') => `trim/${logId}`,
   loglet: (logletId: LogletId | '') => `loglet/${logletId}`,
-  descriptor: (logletId: LogletId) => `descriptor/${logletId}`,
+  descriptor: (logletId: LogletId | '') => `descriptor/${logletId}`,
   /** Which loglets a log has here; the value is empty. */
   index: (logId: LogId, logletId: LogletId | '') => `of/${logId}/${logletId}`,
   garbage: (copy: number | '') => `garbage/${copy}`,
@@ -150,14 +151,34 @@ export function encodeDescriptor(descriptor: Descriptor): Buffer {
   return withCrc(Buffer.from(canonicalJson(descriptor)));
 }
 
-/** A record that fails its checksum or its schema is never used: `corrupt`. */
+/** Throws `corrupt` if the record fails its checksum, and `UnknownVersion` if it is intact but fails its schema. */
 export function decodeRecord<T>(key: string, stored: Buffer, schema: z.ZodType<T>): T {
   const body = soundBody(key, stored);
   try {
-    return compiled(schema).parse(JSON.parse(body.toString()));
+    return compiled(schema).parse(JSON.parse(upgradeDamageLists(body.toString())));
   } catch (error) {
-    throw broken(key, 'it was written by an unknown version of this program', error);
+    throw new UnknownVersion(`store record ${key}`, error);
   }
+}
+
+/**
+ * Throws `UnknownVersion` if any intact record cannot be read. A server that started on such a store would appear to have
+ * lost replicas, and a recovery could give up their entries. Damaged records are reported later, by the inventory.
+ */
+export function mustKnowAllRecords({ records }: Databases): void {
+  const schemas: readonly (readonly [prefix: string, schema: z.ZodType])[] = [
+    [KEYS.trim(''), logTrimSchema],
+    [KEYS.loglet(''), logletRecordSchema],
+    [KEYS.descriptor(''), descriptorSchema],
+  ];
+  for (const [prefix, schema] of schemas)
+    for (const { key, value } of records.getRange({ start: prefix, end: prefix + AFTER_ALL })) {
+      try {
+        decodeRecord(key, value, schema);
+      } catch (error) {
+        if (!isPortError(error, 'corrupt')) throw error;
+      }
+    }
 }
 
 /** A record's bytes behind their checksum. */
@@ -168,8 +189,8 @@ function soundBody(key: string, stored: Buffer): Buffer {
   return body;
 }
 
-function broken(key: string, message: string, cause?: unknown): PortError {
-  return new PortError('corrupt', { subject: `store record ${key}`, message, cause });
+function broken(key: string, message: string): PortError {
+  return new PortError('corrupt', { subject: `store record ${key}`, message });
 }
 
 export function encodeEntry(entry: Entry): Buffer {

@@ -49,7 +49,8 @@ export function newLogStatus(logId: LogId): LogStatus {
 export function mayHeal(error: unknown): error is Error {
   if (isPortError(error)) return true;
   return (
-    error instanceof DrError && (error.code === 'E_BAD_SNAPSHOT' || error.code === 'E_REPOSITORY_UNSAFE')
+    error instanceof DrError &&
+    ['E_BAD_SNAPSHOT', 'E_REPOSITORY_UNSAFE', 'E_UNKNOWN_VERSION'].includes(error.code)
   );
 }
 

@@ -1,6 +1,6 @@
 import { coverageOf, type Span } from '../../../core/archive.ts';
 import { type Chain, endOfSegment, lastSegment, type Segment } from '../../../core/chain.ts';
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { DrError, isPortError, NotOffered } from '../../../core/errors.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
@@ -227,6 +227,9 @@ async function pauseAll({ clock, logServers, random }: Cluster, loglets: readonl
       const own = loglets.filter(({ sequencer }) => sequencer?.serverId === server.serverId);
       return { ok: true, value: own.length === 0 ? [] : await ask(server, own.map(idOf)) };
     });
+    // Retrying cannot help if a server is too old to pause.
+    for (const reply of replies)
+      if (reply.said === 'nothing' && reply.error instanceof NotOffered) throw reply.error;
     return replies.flatMap((reply) => (reply.said === 'yes' ? reply.value : []));
   };
   const startedAt = clock.now();
