@@ -1,6 +1,7 @@
 import { z } from 'zod';
+import { type UpgradedPlan, upgradePlan } from '../compat/formats/plans.ts';
 import { digestOf } from '../core/canonical.ts';
-import { decodeJson } from '../core/codec/chain.ts';
+import { decodeJson, hasLaterVersion } from '../core/codec/chain.ts';
 import { firstProblem, toJson, toJsonPieces } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
 import { type EvidenceOptions, evidenceOptionsSchema } from '../core/evidence.ts';
@@ -66,12 +67,14 @@ const anyPlanSchema = z.discriminatedUnion('kind', [
 export interface KeptPlan {
   readonly plan: AnyPlan;
   readonly evidence: EvidenceOptions;
+  /** Present if an earlier release wrote the plan. Its digests only match the original `text`, so a run stores that. */
+  readonly earlier?: UpgradedPlan & { readonly text: string };
 }
 
 const trailerSchema = z.looseObject({ evidence: evidenceOptionsSchema, fileDigest: z.string() });
 
 export function encodePlanFile(kept: KeptPlan): string {
-  return `${toJson(planFile(kept), 2)}\n`;
+  return kept.earlier?.text ?? `${toJson(planFile(kept), 2)}\n`;
 }
 
 function planFile({ plan, evidence }: KeptPlan) {
@@ -93,18 +96,47 @@ async function* inPieces(file: object): AsyncGenerator<string> {
   yield* toJsonPieces(file);
 }
 
-/** Throws `E_BAD_PLAN` for anything but what `encodePlanFile` wrote: nobody applies what nobody reviewed. */
+/**
+ * Accepts only an unchanged file from this release or an earlier one, so that nothing is applied without having been
+ * reviewed. Throws `E_BAD_PLAN`, or `E_UNKNOWN_VERSION` for an intact plan from a newer release.
+ */
 export function decodePlanFile(name: string, text: string): KeptPlan {
   if (text === '') throw badPlan(name, 'It is empty, or too long to be read again: plan anew.');
   const outer = decodeJson(trailerSchema, text);
-  if (!outer.ok) throw badPlan(name, outer.problem);
-  const { evidence, fileDigest, ...rest } = outer.value;
-  const plan = anyPlanSchema.safeParse(rest);
-  if (!plan.success) throw badPlan(name, firstProblem(plan.error));
-  const { planId, ...body } = plan.data;
-  if (digestOf(body) !== planId || digestOf({ ...plan.data, evidence }) !== fileDigest)
-    throw badPlan(name, 'It does not match its own digest: it was changed after it was made.');
-  return { plan: plan.data, evidence };
+  if (!outer.ok) throw outer.isUnknownVersion ? newerPlan(name) : badPlan(name, outer.problem);
+  const { evidence, fileDigest, ...stored } = outer.value;
+  const upgraded = upgradePlan(stored);
+  const plan = anyPlanSchema.safeParse(upgraded?.plan ?? stored);
+  const isIntact = matchesDigests(stored, evidence, fileDigest);
+  if (!plan.success) {
+    if (isIntact || hasLaterVersion(stored)) throw newerPlan(name);
+    throw badPlan(name, firstProblem(plan.error));
+  }
+  if (!isIntact) throw badPlan(name, 'It does not match its own digest: it was changed after it was made.');
+  return { plan: plan.data, evidence, ...(upgraded && { earlier: { ...upgraded, text } }) };
+}
+
+/** The digests cover the plan as it was stored, before any conversion. */
+function matchesDigests(
+  stored: Record<string, unknown>,
+  evidence: EvidenceOptions,
+  fileDigest: string,
+): boolean {
+  const { planId, ...body } = stored;
+  try {
+    return digestOf(body) === planId && digestOf({ ...stored, evidence }) === fileDigest;
+  } catch {
+    // A value without a canonical form, such as a fraction, cannot have been written by any release.
+    return false;
+  }
+}
+
+function newerPlan(name: string): DrError {
+  return new DrError('E_UNKNOWN_VERSION', {
+    message: `${name} was written by a newer version of vlog-dr. Nothing was changed.`,
+    hint: 'Use the version that made the plan, or plan again with this one.',
+    context: { file: name },
+  });
 }
 
 function badPlan(name: string, problem: string): DrError {

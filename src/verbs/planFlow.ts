@@ -1,8 +1,9 @@
 import { type App, confirmApply, type Output } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
 import type { Journal, RunHead, RunOutcome } from '../cli/runs/journal.ts';
-import type { OpenRun } from '../cli/runs/store.ts';
+import { type OpenRun, type RunStore, stepsOf } from '../cli/runs/store.ts';
 import { pasteable } from '../cli/typed.ts';
+import { isPassedStep, upgradeStepResult } from '../compat/formats/plans.ts';
 import { consentFlags, shellText } from '../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
@@ -134,6 +135,7 @@ export async function applyPlan<P extends AnyPlan>(
   const { plan } = kept;
   mustBeThisCluster(connection, plan);
   app.reporter.note(underReview(kind.text(plan, app.out)));
+  refuseIfObsolete(kept);
   kind.refuseUnlessApplicable(plan);
   if (!hasWork(plan)) {
     app.out.result({ ...plan, applied: false }, () => 'Nothing was changed.');
@@ -184,6 +186,7 @@ export async function resumeRun<P extends AnyPlan>(
   const { plan } = kept;
   mustBeThisCluster(connection, plan);
   app.reporter.note(underReview(kind.text(plan, app.out)));
+  refuseIfObsolete(kept);
   const run = await app.runs(connection.config).resume(runId);
   return print(app, await carryOut(app, connection, { kept, kind, run }));
 }
@@ -269,7 +272,7 @@ async function partsOf<P extends AnyPlan>(
   connection: AnyConnection,
   { kept, run }: { kept: Kept<P>; run: OpenRun },
 ): Promise<PartsOf<P>> {
-  const { journal } = run;
+  const journal = await journalFor(app.runs(connection.config), kept, run);
   const parts =
     connection.engine === 'restate'
       ? {
@@ -284,6 +287,35 @@ async function partsOf<P extends AnyPlan>(
           metaStoreAdmin: () => app.openMetaStoreAdmin(connection.config),
         };
   return parts as PartsOf<P>;
+}
+
+/** Adapts the journal of a run whose plan an earlier release made: that release may also have begun the run. */
+async function journalFor(
+  runs: RunStore,
+  { earlier }: KeptPlan,
+  { journal, runId }: OpenRun,
+): Promise<Journal> {
+  if (earlier === undefined) return journal;
+  const begun = new Set(stepsOf((await runs.show(runId)).records).map(({ step }) => step));
+  const step = async <T>(name: string, run: () => Promise<T>, decode?: (stored: unknown) => T) => {
+    if (isPassedStep(name, begun)) return undefined as T;
+    return await journal.step(
+      name,
+      run,
+      (stored) => decode?.(upgradeStepResult(name, stored, earlier.plan)) as T,
+    );
+  };
+  return { runId, step, report: () => journal.report() };
+}
+
+function refuseIfObsolete({ plan, earlier }: KeptPlan): void {
+  if (earlier?.obsolete === undefined) return;
+  const { reason, command } = earlier.obsolete;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `An earlier release made this plan, and it is no longer safe to apply. ${reason} Nothing was changed.`,
+    hint: `Plan again with \`${command}\`.`,
+    context: { planId: plan.planId },
+  });
 }
 
 function mustBeThisCluster({ engine, config }: AnyConnection, plan: AnyPlan): void {

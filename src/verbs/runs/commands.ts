@@ -1,11 +1,11 @@
 import { z } from 'zod';
-import type { App, Command } from '../../cli/app.ts';
+import type { App, Command, Output } from '../../cli/app.ts';
 import { runSummarySchema, stepReportSchema } from '../../cli/runs/journal.ts';
 import { stepsOf } from '../../cli/runs/store.ts';
 import { durationText, momentText } from '../../cli/text.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
-import { type AnyPlan, decodePlanFile } from '../planFile.ts';
+import { type AnyPlan, decodePlanFile, type KeptPlan } from '../planFile.ts';
 import { applyPlan, type PlanKind, resumeRun, runOf, underReview } from '../planFlow.ts';
 
 /** `runs list`: what was applied to this cluster from this machine, oldest first. */
@@ -40,7 +40,7 @@ export const runsResumeCommand: Command = async (app, [runId = '']) => {
 export const runsShowCommand: Command = async (app, [runId = '']) => {
   const { head, records, summary, planJson } = await app.runs(await app.anyConfig()).show(runId);
   const steps = stepsOf(records);
-  const reviewed = await planText(app, runId, planJson);
+  const reviewed = await describeRunPlan(app, runId, planJson);
   app.out.result({ run: summary, cluster: head.cluster, steps }, () =>
     [
       `${summary.command} of ${head.cluster.name}, ${summary.state}, started ${momentText(head.at)}${head.by === undefined ? '' : ` by ${head.by}`}`,
@@ -62,14 +62,20 @@ export const runsShowCommand: Command = async (app, [runId = '']) => {
 };
 
 /** A journal is worth reading even if its plan is of another version of this tool, and is not understood. */
-async function planText({ out }: App, runId: string, planJson: string): Promise<string> {
+export async function describeRunPlan({ out }: App, runId: string, planJson: string): Promise<string> {
   try {
-    const { plan } = decodePlanFile(`The plan of run ${runId}`, planJson);
-    return underReview((await kindOf(plan)).text(plan, out));
+    return await describeSavedPlan(decodePlanFile(`The plan of run ${runId}`, planJson), out);
   } catch (error) {
     if (!(error instanceof DrError)) throw error;
     return error.message;
   }
+}
+
+export async function describeSavedPlan({ plan, earlier }: KeptPlan, out: Output): Promise<string> {
+  const text = underReview((await kindOf(plan)).text(plan, out));
+  return earlier?.obsolete === undefined
+    ? text
+    : `${text}\n\nThis plan can no longer be applied. ${earlier.obsolete.reason}`;
 }
 
 const CONSENTED = {

@@ -1,0 +1,125 @@
+import { upgradePositions } from './logServer.ts';
+
+/** Converts the plans and journal results of dda11f9d to the current format. All values are plain JSON. */
+
+type Json = Readonly<Record<string, unknown>>;
+
+/** Why a plan can be shown but must not be applied, and the command that replaces it. */
+export interface Obsolete {
+  readonly reason: string;
+  readonly command: string;
+}
+
+export interface UpgradedPlan {
+  readonly plan: Json;
+  readonly obsolete?: Obsolete;
+}
+
+/** Returns `undefined` if the plan is not in a format of an earlier release. The caller validates the result. */
+export function upgradePlan(plan: Json): UpgradedPlan | undefined {
+  switch (plan.kind) {
+    case 'rebuild-metastore':
+      return upgradeRebuild(plan);
+    case 'force-new-cluster': {
+      const rebuild = upgradeRebuild(asObject(plan.rebuild));
+      return rebuild && { ...rebuild, plan: { ...plan, rebuild: rebuild.plan } };
+    }
+    case 'repair':
+      return 'replace' in plan ? undefined : { plan: upgradeRepair(plan) };
+    case 'fence':
+      return asObjects(plan.servers).some(({ state }) => state === 'foreign')
+        ? { plan: withServerStates(plan) }
+        : undefined;
+    case 'rebuild-registers':
+      return 'plannedAt' in asObject(plan.stated) ? undefined : { plan: upgradeRegisters(plan) };
+    case 'end-log':
+      return 'forced' in plan ? upgradeForcedEnd(plan) : undefined;
+    default:
+      return undefined;
+  }
+}
+
+/** Converts a step's result from a run that an earlier release began. `plan` is the converted plan of that run. */
+export function upgradeStepResult(step: string, result: unknown, plan: Json): unknown {
+  // The step stored only the name of the file with the registers. It now also stores the plan that they belong to.
+  if (step === 'keep' && typeof result === 'string') return { plan, keptAs: result };
+  return upgradePlan(asObject(result))?.plan ?? result;
+}
+
+/**
+ * Whether a step must be skipped because the run had passed that point before the step existed. A rebuild now checks its
+ * plan before it claims a generation. After the claim, that check would take the run's own generation for a rival's.
+ * The plan is still checked behind the fence.
+ */
+export function isPassedStep(step: string, begun: ReadonlySet<string>): boolean {
+  return step === 'check the plan' && !begun.has(step) && begun.has('claim generation');
+}
+
+function upgradeRebuild(plan: Json): UpgradedPlan | undefined {
+  const logs = asObjects(plan.logs);
+  if (!logs.some((log) => 'otherSides' in log)) return undefined;
+  const upgraded = {
+    ...withServerStates(plan),
+    logs: logs.map(({ otherSides: _, ...log }) => ({ ...log, sides: [] })),
+  };
+  const forks = logs.flatMap(({ logId, otherSides }) =>
+    asObjects(otherSides).map(({ logletId, servers }) => `loglet ${logletId} of log ${logId} on ${servers}`),
+  );
+  if (forks.length === 0) return { plan: upgraded };
+  const reason = `It found a fork and does not say which side to keep. The other side has ${forks.join('; ')}.`;
+  return { plan: upgraded, obsolete: { reason, command: 'vlog-dr rebuild-metastore --from-loglets' } };
+}
+
+function withServerStates(plan: Json): Json {
+  const servers = asObjects(plan.servers).map((server) =>
+    server.state === 'foreign' ? { ...server, state: 'other cluster' } : server,
+  );
+  return { ...plan, servers };
+}
+
+/** These plans only healed existing replicas, so the lists of new ones are empty. */
+function upgradeRepair(plan: Json): Json {
+  const upgradeSegment = (segment: Json): Json => ({
+    ...segment,
+    copies: asObjects(segment.copies).map((copy) => ({ ...copy, damaged: upgradePositions(copy.damaged) })),
+    newCopies: [],
+  });
+  const logs = asObjects(plan.logs).map((log) => ({
+    ...log,
+    segments: asObjects(log.segments).map(upgradeSegment),
+  }));
+  return { ...plan, replace: [], descriptors: [], logs };
+}
+
+function upgradeRegisters(plan: Json): Json {
+  if (plan.newEtcd === undefined) return plan;
+  const newEtcd = asObject(plan.newEtcd);
+  const survivors = asObjects(newEtcd.survivors).map(({ isReadable, ...survivor }) =>
+    isReadable === true ? { ...survivor, engine: 'etcd' } : survivor,
+  );
+  return { ...plan, newEtcd: { ...newEtcd, survivors } };
+}
+
+/** Giving up nodes for one log at a time could leave a partition stuck behind records that no node holds. */
+function upgradeForcedEnd({ forced, ...plan }: Json): UpgradedPlan {
+  const { lost, otherLogs, ...own } = asObject(forced);
+  const nodes = asObjects(lost).map(({ name }) => name);
+  const ends = [{ logId: plan.logId, ...own }, ...asObjects(otherLogs)].map(
+    ({ logId, tail, possiblyLost }: Json) =>
+      `log ${logId} at ${tail} (possibly lost: ${asObjects(possiblyLost).map(describeRange).join(', ') || 'nothing'})`,
+  );
+  const reason = `It gives up ${nodes.join(', ') || 'the silent nodes'} and ends ${ends.join(' and ')}. Lost nodes are now given up for all logs in one plan.`;
+  return { plan, obsolete: { reason, command: 'vlog-dr rebuild-metastore --without-silent' } };
+}
+
+function describeRange({ from, to }: Json): string {
+  return `${from} to ${to ?? 'the end'}`;
+}
+
+function asObject(value: unknown): Json {
+  return typeof value === 'object' && value !== null ? (value as Json) : {};
+}
+
+function asObjects(value: unknown): Json[] {
+  return Array.isArray(value) ? value.map(asObject) : [];
+}
