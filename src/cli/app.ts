@@ -187,6 +187,10 @@ export interface CommandSpec {
   readonly summary: string;
   /** flags, description, and `repeat` for an option that may be given several times. */
   readonly options?: readonly (readonly [flags: string, text: string, repeat?: 'repeat'])[];
+  /** Options of earlier releases. They are accepted, but left out of the help, the manual and completions. */
+  readonly hiddenOptions?: CommandSpec['options'];
+  /** The same for a whole command. */
+  readonly hidden?: true;
   /** It ends by itself when interrupted, in its own order: main only tells it. */
   readonly endsItself?: true;
   readonly load: () => Promise<Command>;

@@ -102,10 +102,14 @@ function buildProgram(
 
 function declare(parent: Command, spec: CommandSpec, found: (invocation: Invocation) => void): void {
   const name = spec.path.split(' ').at(-1) ?? spec.path;
-  const command = parent.command(spec.args === undefined ? name : `${name} ${spec.args}`);
+  const command = parent.command(spec.args === undefined ? name : `${name} ${spec.args}`, {
+    hidden: spec.hidden === true,
+  });
   command.description(spec.summary);
-  for (const [flags, text, repeat] of spec.options ?? []) {
-    const option = new Option(flags, text);
+  const { options = [], hiddenOptions = [] } = spec;
+  for (const declared of [...options, ...hiddenOptions]) {
+    const [flags, text, repeat] = declared;
+    const option = new Option(flags, text).hideHelp(hiddenOptions.includes(declared));
     if (repeat === 'repeat')
       option.argParser((value: string, all: string[] | undefined) => [...(all ?? []), value]);
     command.addOption(option);

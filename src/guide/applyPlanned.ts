@@ -1,5 +1,6 @@
 import { DrError } from '../core/errors.ts';
 import type { AnyPlan } from '../verbs/planFile.ts';
+import { findPlanUnderApproval, requireApproval } from './approval.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned } from './context.ts';
 import type { ConsentFlag, RunStep } from './format.ts';
@@ -49,11 +50,12 @@ async function goOn(context: Context, step: RunStep, item: string): Promise<bool
 
 async function fromNew(context: Context, step: RunStep, { item, command }: Work): Promise<void> {
   const { hands, progress, options } = context;
-  for (;;) {
+  for (let isFirst = true; ; isFirst = false) {
     const withConsents = [...command, ...progress.consents(step.id, item).flatMap((flag) => flag.split(' '))];
     hands.say(commandText(hands.commandLine(withConsents)));
     const work = { item, command: withConsents };
-    const made = await plan(context, step, work);
+    const pending = isFirst ? await findPlanUnderApproval(context, step, work) : undefined;
+    const made = pending && isApplicable(pending.plan) ? pending : await plan(context, step, work);
     const missing = missingConsents(made.plan).filter(
       (flag) => step.consents?.[nameOfFlag(flag)] !== undefined,
     );
@@ -72,7 +74,7 @@ async function isApplied(context: Context, step: RunStep, work: Work, made: Plan
   const { hands } = context;
   hands.say(commandText(hands.commandLine(['apply', made.file])));
   return await unlessOutOfDate(context, () =>
-    ran(context, step, work, () => hands.apply(made.file, confirmFor(context, step, work.item))),
+    ran(context, step, work, () => hands.apply(made.file, confirmFor(context, step, work.item, made))),
   );
 }
 
@@ -190,8 +192,9 @@ function nameOfFlag(flag: string): ConsentFlag {
 }
 
 /** The ordinary question, with what the playbook says about the step. */
-function confirmFor(context: Context, step: RunStep, item: string): Confirm {
+function confirmFor(context: Context, step: RunStep, item: string, made: Planned): Confirm {
   return async ({ message, word }) => {
+    await requireApproval(context, step, item, made);
     if (context.options.yes) return true;
     await ask(context, {
       step: step.id,

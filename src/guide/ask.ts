@@ -17,6 +17,8 @@ interface Question extends Omit<GuidedQuestion, 'flag' | 'canGoBack'> {
   readonly question: string;
   /** What of several things the step is being done for. */
   readonly item?: string;
+  /** Describes the word to type in messages, if they must not reveal it. */
+  readonly secret?: string;
 }
 
 /** Asks, and writes the answer down. Throws `Turn` where the person went back or stopped. */
@@ -51,7 +53,7 @@ async function askPerson({ hands, progress }: Context, question: Question): Prom
     const reply = await hands.prompter.guided({ ...question, canGoBack, flag: '--answers FILE' });
     if (reply.kind !== 'answer') throw new Turn(reply.kind);
     if (question.kind !== 'typed' || reply.value === question.word) return reply.value;
-    hands.say(`That is not "${question.word}". Nothing was changed.`);
+    hands.say(`That is not ${takes(question)}. Nothing was changed.`);
   }
 }
 
@@ -79,8 +81,8 @@ function nobodyAnswers(question: Question): DrError {
   });
 }
 
-function takes({ kind, choices, word }: Question): string {
-  if (kind === 'typed') return `"${word}"`;
+function takes({ kind, choices, word, secret }: Question): string {
+  if (kind === 'typed') return secret ?? `"${word}"`;
   if (choices === undefined) return 'a text';
   return choices.length === 0 ? 'nothing now' : choices.map((choice) => choice.value).join(', ');
 }

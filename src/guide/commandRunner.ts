@@ -3,11 +3,13 @@ import type { Options } from '../cli/options.ts';
 import { type Invocation, parseCommandLine, runInvocation } from '../cli/program.ts';
 import { shellText } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
+import { DrError } from '../core/errors.ts';
 import type { Prompter, Reporter } from '../system/ports.ts';
 import { assessAny } from '../verbs/assess/command.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import { decodePlanFile } from '../verbs/planFile.ts';
 import { runOf, underReview } from '../verbs/planFlow.ts';
+import { describeSavedPlan } from '../verbs/runs/commands.ts';
 import type { Hands, Outcome, Planned } from './context.ts';
 import { playbookCommands } from './library.ts';
 import { Pages } from './pages.ts';
@@ -111,6 +113,7 @@ export function createHands(app: App, options: Options, onResult?: (document: ob
     commandLine: (command) => shellText(['vlog-dr', ...command, ...chosen]),
     run: async (command) => outcomeOf(await anew(() => runCommand(command))),
     plan: (command) => planWith(app, runCommand, { command, reporter: pages.reporter }),
+    savedPlan: (file) => readSavedPlan(app, file),
     apply: async (file, confirm) => {
       const prompter = { ...app.prompter, interactive: true, typed: confirm };
       return outcomeOf(await anew(() => runCommand(['apply', file], { prompter })));
@@ -141,6 +144,16 @@ async function look(app: App, { values }: Invocation): Promise<Assessment> {
     return await assessAny(await inner.app.connectAny());
   } finally {
     await inner.cleanUp();
+  }
+}
+
+async function readSavedPlan(app: App, file: string): Promise<Planned | undefined> {
+  try {
+    const saved = decodePlanFile(file, await app.readText(file));
+    return { plan: saved.plan, file, text: await describeSavedPlan(saved, app.out) };
+  } catch (error) {
+    if (error instanceof DrError) return undefined;
+    throw error;
   }
 }
 

@@ -13,6 +13,8 @@ export interface PlaybookOptions {
   readonly yes: boolean;
   /** Only plans: nothing is applied, written or journaled. */
   readonly dryRun: boolean;
+  /** A second person must approve every plan. A resumed run inherits this from its start. */
+  readonly twoPerson?: boolean;
 }
 
 /** What every step is given. */
@@ -103,6 +105,8 @@ export interface Hands {
   run(command: readonly string[]): Promise<Outcome>;
   /** Makes a plan and keeps it in a file. Changes nothing. */
   plan(command: readonly string[]): Promise<Planned>;
+  /** Reads a plan that was saved earlier. Returns `undefined` if the file is gone or unusable. */
+  savedPlan(file: string): Promise<Planned | undefined>;
   /** `vlog-dr apply FILE`: shows the plan, asks by `confirm`, applies it in a run of its own. */
   apply(file: string, confirm: Confirm): Promise<Outcome>;
   /** The run that was begun for a plan, if there was one. */

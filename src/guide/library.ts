@@ -78,18 +78,22 @@ async function ownDirectories(app: App, options: Options): Promise<string[]> {
 const NOT_IN_PLAYBOOKS =
   /^(sandbox|drill|serve|playbook|guide|schema|completion|apply|init|log create|log append|runs)\b/;
 /**
- * A step works on the cluster that the person chose, as the person chose: it gives no option that every command has, so it names no
- * other cluster and no file of secrets. The engine gives the others itself, after asking, or they keep a command from ending.
+ * A step works on the cluster that the person chose, as the person chose: of the global options it may give only harmless
+ * ones, so it names no other cluster and no file of secrets. The engine gives the others itself, after asking, or they keep a command from ending.
  */
 const NOT_GIVEN = [
-  ...GLOBAL_OPTIONS.map(([flags]) => flags.split(' ')[0] ?? ''),
+  ...GLOBAL_OPTIONS.map(([flags]) => flags.split(' ')[0] ?? '').filter(
+    (flag) => !['--request-timeout', '--no-input', '--verbose'].includes(flag),
+  ),
   ...['--plan-out', '--watch', '--follow', '--into', '--from-metastore', '--heartbeat-url', '--webhook-file'],
 ];
 
 /** Asks commander itself, so that a playbook takes exactly what the command line takes. */
 export function playbookCommands(table: CommandTable): Commands {
-  const takes: Commands['takes'] = (command, flag) =>
-    specOf(table, command)?.options?.some(([flags]) => flags.split(' ')[0] === flag) ?? false;
+  const takes: Commands['takes'] = (command, flag) => {
+    const { options = [], hiddenOptions = [] } = specOf(table, command) ?? {};
+    return [...options, ...hiddenOptions].some(([flags]) => flags.split(' ')[0] === flag);
+  };
   const plans: Commands['plans'] = (command) => takes(command, '--plan-out');
   const problemOf: Commands['problemOf'] = (command) => {
     const spec = specOf(table, command);

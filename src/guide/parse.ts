@@ -1,4 +1,5 @@
 import type { z } from 'zod';
+import { upgradePlaybook } from '../compat/formats/playbooks.ts';
 import { DrError } from '../core/errors.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
 import type { ConfigProblem } from '../engines/config/config.ts';
@@ -23,8 +24,9 @@ type Parsed =
 export function parsePlaybook(text: string, commands: Commands): Parsed {
   const shaped = shapedAs(playbookSchema, text);
   if ('problems' in shaped) return shaped;
-  const problems = ruleProblems(shaped.value, commands);
-  return problems.length > 0 ? { problems } : { playbook: shaped.value, problems: [] };
+  const playbook = upgradePlaybook(shaped.value);
+  const problems = ruleProblems(playbook, commands);
+  return problems.length > 0 ? { problems } : { playbook, problems: [] };
 }
 
 /** Throws `E_CONFIG` with everything that is wrong. */

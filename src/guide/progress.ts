@@ -57,6 +57,7 @@ export type PlaybookEvent = Frozen<z.infer<typeof playbookEventSchema>>;
 export const playbookRunSchema = z.strictObject({
   schemaVersion: z.literal(1),
   playbook: playbookSchema,
+  options: z.strictObject({ twoPerson: z.boolean() }).exactOptional(),
 });
 export type PlaybookRun = Frozen<z.infer<typeof playbookRunSchema>>;
 

@@ -1,6 +1,7 @@
 import type { App } from '../cli/app.ts';
 import type { JournalRecord } from '../cli/runs/journal.ts';
 import type { OpenRun } from '../cli/runs/store.ts';
+import { upgradePlaybook } from '../compat/formats/playbooks.ts';
 import { decodeJson } from '../core/codec/chain.ts';
 import { toJson } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
@@ -30,7 +31,11 @@ export async function beginPlaybook(app: App, session: Session): Promise<Session
   const { playbook, options } = session;
   if (options.dryRun) return walkWithout(session);
   const config = await app.anyConfig();
-  const kept: PlaybookRun = { schemaVersion: 1, playbook };
+  const kept: PlaybookRun = {
+    schemaVersion: 1,
+    playbook,
+    ...(options.twoPerson && { options: { twoPerson: true } }),
+  };
   const cluster = { id: clusterIdIn(config) ?? 'unknown', name: config.cluster.name };
   const run = await app
     .playbookRuns(config)
@@ -48,18 +53,18 @@ export async function resumePlaybook(
 ): Promise<SessionResult & { readonly playbook: Playbook }> {
   const store = app.playbookRuns(await app.anyConfig());
   const { planJson, records } = await store.show(runId);
-  const { playbook } = keptRun(runId, planJson);
+  const { playbook, options: begunWith } = keptRun(runId, planJson);
   const run = await store.resume(runId);
-  const whole = { ...session, playbook, options: { ...session.options, dryRun: false } };
+  const whole = { ...session, playbook, options: { ...session.options, ...begunWith, dryRun: false } };
   return { playbook, ...(await journaled(app, whole, { run, records })) };
 }
 
-/** The playbook and the options that a run was begun with. Throws `E_BAD_JOURNAL`. */
+/** The playbook and the options that a run was begun with. Throws `E_BAD_JOURNAL` or `E_UNKNOWN_VERSION`. */
 export function keptRun(runId: string, planJson: string): PlaybookRun {
   const kept = decodeJson(playbookRunSchema, planJson);
-  if (kept.ok) return kept.value;
-  throw new DrError('E_BAD_JOURNAL', {
-    message: `What run ${runId} was begun with cannot be read: ${kept.problem} What it applied stays applied; nothing was done now.`,
+  if (kept.ok) return { ...kept.value, playbook: upgradePlaybook(kept.value.playbook) };
+  throw new DrError(kept.isUnknownVersion ? 'E_UNKNOWN_VERSION' : 'E_BAD_JOURNAL', {
+    message: `Cannot read the saved playbook of run ${runId}: ${kept.problem} The steps that were applied stay applied; nothing was changed now.`,
     context: { runId },
   });
 }

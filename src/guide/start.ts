@@ -32,6 +32,7 @@ export async function startPlaybook(
     ...(answers !== undefined && { answers }),
     yes: app.flags.yes,
     dryRun: options.flag('dryRun'),
+    twoPerson: options.flag('twoPerson'),
   };
   const result = await beginPlaybook(app, { playbook, options: wish, context: { hands, playbooks } });
   return conclude(app, hands, { playbook, result, assessment: await hands.look() });

@@ -90,6 +90,7 @@ export class ScriptedHands {
         return { exit: 0, text: '' };
       },
       plan: async (command) => this.#plan(command),
+      savedPlan: async (file) => this.planned.find((one) => one.file === file),
       apply: async (file, confirm) => {
         const { plan, text } = this.planned.find((one) => one.file === file) as Planned;
         if (this.idle.includes(text)) return { exit: 0, text: '' };
