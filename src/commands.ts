@@ -1,4 +1,5 @@
 import { type CommandSpec, type CommandTable, PLAN_OPTIONS } from './cli/app.ts';
+import { withEarlierCommands } from './compat/commands.ts';
 import { guide } from './guide/options.ts';
 import { drill, sandbox } from './lab/options.ts';
 import { assess } from './verbs/assess/options.ts';
@@ -275,4 +276,8 @@ const COMMANDS: readonly CommandSpec[] = [
   },
 ];
 
-export const COMMAND_TABLE: CommandTable = { commands: COMMANDS, groups: GROUPS, start: startText() };
+export const COMMAND_TABLE: CommandTable = {
+  commands: withEarlierCommands(COMMANDS),
+  groups: GROUPS,
+  start: startText(),
+};

@@ -26,12 +26,16 @@ export const completionCommand: Command = async (app, [what = '', kind = ''], op
   return EXIT.done;
 
   async function textOf(): Promise<string> {
-    if (what === 'man') return manPage(app.commandTable, app.version);
+    const table = {
+      ...app.commandTable,
+      commands: app.commandTable.commands.filter(({ hidden }) => !hidden),
+    };
+    if (what === 'man') return manPage(table, app.version);
     if (what === 'names') return (await knownNames(app, kind, options)).map((name) => `${name}\n`).join('');
     const script = Object.hasOwn(SHELLS, what) ? SHELLS[what] : undefined;
     if (script === undefined)
       throw usageError(`There is no completion for ${what}; there is bash, zsh and fish.`);
-    return script(completions(app.commandTable));
+    return script(completions(table));
   }
 };
 

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Command } from './cli/app.ts';
 import { usageError } from './cli/options.ts';
+import { withEarlierSchemas } from './compat/schemas.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { configJsonSchema } from './engines/config/schema.ts';
 import {
@@ -94,8 +95,7 @@ const endLogResultDocumentSchema = plannedResult(endLogPlanSchema.shape, {
   result: endLogResultSchema,
 });
 
-/** Every `--json` result by the name of its command: what `vlog-dr schema` lists. `runs list` is `runs-list`. */
-export const RESULT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
+const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   backup: backupResultSchema,
   'backup-follow': followEventSchema,
   'backups-diff': backupsDiffResultSchema,
@@ -176,6 +176,9 @@ export const RESULT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   'sandbox-wipe': sandboxVerbSchema,
   verify: z.union([verificationSchema, ackedResultSchema]),
 };
+
+/** Every `--json` result by the name of its command: what `vlog-dr schema` lists. `runs list` is `runs-list`. */
+export const RESULT_SCHEMAS = withEarlierSchemas(CURRENT_SCHEMAS, registersResultSchema);
 
 /** What every document has besides its result. */
 export const versionedSchema = z.looseObject({ schemaVersion: z.literal(1) });

@@ -61,13 +61,18 @@ export async function serveMetaStore(
   launch: MetaStoreLaunch,
   around: Around,
 ): ReturnType<App['serveMetaStore']> {
-  const [{ openFileMetaStore }, { startMetaStoreServer }] = await Promise.all([
+  const [{ openFileMetaStore }, { startMetaStoreServer }, { addWatchRoute }] = await Promise.all([
     import('./log/metastore/file.ts'),
     import('./log/metastore/server.ts'),
+    import('./compat/watchRoute.ts'),
   ]);
   const id = launch.clusterId === undefined ? {} : { clusterId: clusterId(launch.clusterId) };
   const store = await openFileMetaStore({ dir: launch.dir, ...id });
-  const server = await startMetaStoreServer({ ...servingOf(launch, around), store });
+  const server = await startMetaStoreServer({
+    ...servingOf(launch, around),
+    store,
+    addEarlierRoutes: (http) => addWatchRoute(http, { store, clock: systemClock }),
+  });
   return outlivingHangUps({ url: server.url, facts: { dir: launch.dir } }, async () => {
     await server.stop();
     await store.close();

@@ -32,7 +32,7 @@ const drillPhasesSchema = z.object({
 });
 
 /** One run of a scenario. `null` where the drill did not come so far. */
-const drillResultSchema = z.object({
+export const drillResultSchema = z.object({
   scenario: z.string(),
   title: z.string(),
   playbook: z.string(),

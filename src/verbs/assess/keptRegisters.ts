@@ -41,6 +41,7 @@ export async function backupOf(
       // Registers, not versions: a recovery raises those by a billion.
       behind: registers.size === 0 ? null : without.length,
       ageSeconds: Math.max(0, Math.round((now - newest.ref.takenAt) / 1_000)),
+      last: newest.ref.takenAt,
       without,
     };
   } catch (error) {

@@ -91,8 +91,8 @@ async function lookOnce(parts: RestateParts, clock: Clock): Promise<Assessment> 
   const { evidence, store } = observation;
   const rebuilt = rebuildSet(evidence);
   const kept = await backupOf(parts.backups, rebuilt.identity, store.registers, clock.now());
-  const { lastVersion, behind, ageSeconds } = kept;
-  const backup = { lastVersion, behind, ageSeconds };
+  const { lastVersion, behind, ageSeconds, last = null } = kept;
+  const backup = { lastVersion, behind, ageSeconds, last };
   const fingerprint = rebuilt.identity?.fingerprint.toString();
   const point = await newestPoint(parts.backups?.repository, fingerprint, clock.now());
   const facts = {
@@ -124,7 +124,7 @@ async function lookOnce(parts: RestateParts, clock: Clock): Promise<Assessment> 
       id: rebuilt.identity?.fingerprint.toString() ?? 'unknown',
       ...{ name: parts.name, engine: 'restate', generation: null },
     },
-    ...{ ...facts, ...point, takenAt: clock.now(), backup, findings },
+    ...{ ...facts, ...point, takenAt: clock.now(), backup, findings, snapshotRepository },
     causes: causesIn(findings),
     next: isFull(facts.metaStore) ? null : nextOf(findings),
     verdict: clusterVerdict(facts.logServers, findings),
@@ -299,6 +299,8 @@ function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
   return {
     ...{ logId: logId(String(log.logId)), chainFrom, version, writable, backup, data: null },
     trimPoint: first === undefined ? 0n : first.segment.base + (first.look?.trimPoint ?? 0n),
+    verdict: log.verdict,
+    sealable: margin?.majority ?? 'no',
     ...tailOf(last, isSealed),
     segments: loglets.map((one) => assessSegment(one, log, context)),
     sequencer: last === undefined ? null : nameIn(context, last.segment.sequencer.id),
@@ -360,11 +362,15 @@ function assessSegment(
   };
 }
 
-function marginOf({ nodeset, replication }: Loglet, { nodes, alive }: LogContext): Margin {
+function marginOf(
+  { nodeset, replication }: Loglet,
+  { nodes, alive }: LogContext,
+): Margin & { readonly majority: ReturnType<typeof fMajority> } {
   const members = membersOf(nodeset, nodes);
   const answering = new Set<ServerId>(nodeset.filter((id) => alive.has(id)).map(serverIdOf));
   const margin = marginIn(sealSystem(replication, members), members, answering);
-  return { ...margin, sealable: fMajority(replication, members, answering) !== 'no' };
+  const majority = fMajority(replication, members, answering);
+  return { ...margin, majority, sealable: majority !== 'no' };
 }
 
 function takesRecords({ last }: RebuiltLog, { nodeset, replication }: Loglet, context: LogContext): boolean {

@@ -34,6 +34,8 @@ const backupSchema = z.object({
   /** Versions of the register that are not in the repository. */
   behind: z.number().nullable(),
   ageSeconds: z.number().nullable(),
+  /** Restate only: when the newest backup was taken, in milliseconds since 1970. */
+  last: z.number().nullable().exactOptional(),
 });
 
 const assessedLogSchema = z.object({
@@ -68,6 +70,10 @@ const assessedLogSchema = z.object({
     problems: z.array(z.string()),
     wouldSettle: z.array(z.array(serverName)),
   }),
+  /** Restate only: the verdict on the chain, from all evidence including the MetaStore. */
+  verdict: z.enum(['proven', 'unproven', 'contradiction']).exactOptional(),
+  /** Restate only: whether the last loglet can be sealed. `with risk`: only by counting nodes that lost data. */
+  sealable: z.enum(['yes', 'with risk', 'no']).exactOptional(),
   backup: backupSchema,
   /** How far its entries are in the repository, as names there tell; `null`: nothing of them, or it does not answer. */
   data: z.object({ upTo: positionSchema, whole: z.number() }).nullable(),
@@ -126,6 +132,8 @@ export const assessmentSchema = z.object({
   ),
   logs: z.array(assessedLogSchema),
   partitions: z.array(partitionSchema).exactOptional(),
+  /** Restate only: whether its partitions have a snapshot repository. */
+  snapshotRepository: z.enum(['configured', 'none', 'unknown']).exactOptional(),
   /** Of the log whose backup lies farthest behind. */
   backup: backupSchema,
   /** The newest one in the repository; absent where there is none. */

@@ -31,10 +31,6 @@ export const backupCommand: Command = async (app, _, options) => {
   const isFollow = options.flag('follow');
   if (!isFollow && OF_FOLLOW.some((name) => options.text(name) !== undefined))
     throw usageError('Checks, metrics, heartbeats, webhooks and regular restore points belong to --follow.');
-  if (isFollow && options.flag('data'))
-    throw usageError(
-      '--follow keeps chains, not entries. For entries run `vlog-dr backup --data` regularly, or give --restore-points.',
-    );
   const connection = await app.connectAny({ create: true });
   if (isFollow) return await follow(app, connection, options);
   if (connection.engine === 'restate') return await backupRegisters(app, connection, options);
@@ -59,8 +55,6 @@ export const backupCommand: Command = async (app, _, options) => {
 async function backupRegisters(app: App, connection: RestateConnection, options: Options): Promise<ExitCode> {
   if (options.texts('log').length > 0)
     throw usageError('Restate keeps the chains of all logs in one register: leave --log out.');
-  if (options.flag('data'))
-    throw usageError('--data is not for Restate: it keeps snapshots of its partitions itself.');
   const stage = app.reporter.stage('backing up the registers');
   const result = await backupSet(setBackupDeps(connection));
   const { id = '', outcome, because, versions = {} } = result.registers ?? {};

@@ -32,6 +32,7 @@ const logDataBackupSchema = z.object({
 /** All registers of a Restate cluster: they are only good together, so a backup holds every one. */
 export const registersBackupSchema = z.object({
   id: z.string(),
+  cluster: z.object({ name: z.string(), fingerprint: z.string() }),
   outcome: z.enum(['written', 'there']),
   /** `caches`: what nodes remember. The registers that none of them keeps are missing. */
   source: z.enum(['store', 'caches']),
@@ -69,6 +70,8 @@ export const backupResultSchema = z.object({
 
 export const backupsListResultSchema = z.object({
   repository: z.string(),
+  /** Identifies a Restate cluster. */
+  fingerprint: z.string().exactOptional(),
   snapshots: z.array(
     z.object({
       id: z.string(),
@@ -84,6 +87,7 @@ export const backupsListResultSchema = z.object({
       sizeBytes: z.number().exactOptional(),
       /** Of Restate: the versions that it holds. */
       registers: z.record(z.string(), z.number()).exactOptional(),
+      source: registersBackupSchema.shape.source.exactOptional(),
       problem: z.string().exactOptional(),
     }),
   ),

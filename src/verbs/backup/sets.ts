@@ -40,6 +40,7 @@ export async function keepSet(
   const { outcome, ref } = await backups.write(owner, set, source);
   return {
     ...{ id: idOf(ref.key), outcome, source, takenAt: ref.takenAt, versions: versionsOf(set) },
+    cluster: { name: owner.name, fingerprint: String(owner.fingerprint) },
     ...(because === undefined ? {} : { because }),
   };
 }
@@ -50,14 +51,20 @@ export async function listSets({ backups, expected }: SetBackupDeps): Promise<Ba
   const snapshots: BackupsListResult['snapshots'] = [];
   for (const ref of await backups.list(fingerprint)) {
     const item = await backups.read(ref);
-    const head = { id: idOf(ref.key), takenAt: ref.takenAt };
+    const head = { id: idOf(ref.key), takenAt: ref.takenAt, source: ref.source };
     snapshots.push(
       'problem' in item
         ? { ...head, state: 'damaged', problem: item.problem }
         : { ...head, state: 'sound', registers: versionsOf(item.document.set) },
     );
   }
-  return { repository: backups.repository.url, snapshots, fences: [], configSavedAt: null };
+  return {
+    repository: backups.repository.url,
+    fingerprint: String(fingerprint),
+    snapshots,
+    fences: [],
+    configSavedAt: null,
+  };
 }
 
 async function theOnlyCluster(backups: SetBackups): Promise<bigint> {

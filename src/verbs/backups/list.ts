@@ -1,5 +1,4 @@
 import type { Command } from '../../cli/app.ts';
-import { usageError } from '../../cli/options.ts';
 import { momentText } from '../../cli/text.ts';
 import { canonicalJson } from '../../core/canonical.ts';
 import type { Chain, Segment } from '../../core/chain.ts';
@@ -24,8 +23,6 @@ export const backupsListCommand: Command = async (app, _, options) => {
   const logs = options.texts('log').map(logId);
   const connection = await app.connectAny();
   const isRestate = connection.engine === 'restate';
-  if (isRestate && logs.length > 0)
-    throw usageError('Each snapshot of a Restate cluster holds the chains of all logs: leave --log out.');
   const result = isRestate
     ? await listSets(setBackupDeps(connection))
     : await listBackups(backupDeps(connection), logs.length === 0 ? {} : { logs });

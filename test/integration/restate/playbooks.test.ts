@@ -59,9 +59,9 @@ test('where nothing is wrong none is proposed, and none of them begins', async (
   }
 });
 
-test('its load are calls, not entries: what only a log has is refused, not passed over', async () => {
-  const { stderr } = await sandbox.cli.must(2, 'sandbox', 'load', '--reconfigure-every', '5');
-  expect(stderr).toContain('--reconfigure-every means nothing there');
+test('its load are calls, not entries: a flag for native logs is ignored with a warning', async () => {
+  const { stderr } = await sandbox.cli.must(0, 'sandbox', 'load', '--entries', '1', '--size', '5');
+  expect(stderr).toContain('Ignoring --size');
 });
 
 test('a sealed log that cannot go on: the guide proposes its playbook, and it does', async () => {

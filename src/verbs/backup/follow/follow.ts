@@ -33,6 +33,8 @@ export interface RegistersStatus {
   readonly versions: ReadonlyMap<string, number>;
   readonly snapshots: number;
   readonly failures: number;
+  /** When the registers were last written to the repository or found there. */
+  readonly savedAt?: number;
 }
 
 /** What `backup --follow` runs, for every engine. */

@@ -1,3 +1,4 @@
+import { listSetMetrics } from '../../../compat/formats/metrics.ts';
 import type { Metric } from '../../../system/ports.ts';
 import { listOf } from '../../words.ts';
 import type { FollowStatus, RegistersStatus } from './follow.ts';
@@ -91,6 +92,7 @@ export function metricsOf(status: FollowStatus, now: number): Metric[] {
         ...ofRegisters(name, status.registers),
       ],
     })),
+    ...(status.registers ? listSetMetrics({ ...status.registers, isBackedUp: status.isBackedUp }, now) : []),
   );
 }
 

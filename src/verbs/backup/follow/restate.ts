@@ -24,6 +24,7 @@ export class SetFollower implements BackupFollower {
   #versions: ReadonlyMap<string, number> = new Map();
   #snapshots = 0;
   #failures = 0;
+  #savedAt: number | undefined;
   #metaStore: MetaStoreHealth['health'] | undefined;
 
   constructor(deps: FollowSetsDeps, { problems }: Pick<RepositoryGuarantees, 'problems'>) {
@@ -36,7 +37,12 @@ export class SetFollower implements BackupFollower {
     return {
       ...{ logs: [], alarms: this.alarms.all(), metaStore: this.#metaStore },
       isBackedUp: this.#standsNothingBut('repositoryUnsafe'),
-      registers: { versions: this.#versions, snapshots: this.#snapshots, failures: this.#failures },
+      registers: {
+        versions: this.#versions,
+        snapshots: this.#snapshots,
+        failures: this.#failures,
+        ...(this.#savedAt !== undefined && { savedAt: this.#savedAt }),
+      },
     };
   }
 
@@ -69,6 +75,7 @@ export class SetFollower implements BackupFollower {
     if (kept === undefined) return;
     this.alarms.clear(null, 'repositoryFailing');
     this.#versions = new Map(Object.entries(kept.versions));
+    this.#savedAt = this.#deps.clock.now();
     if (kept.outcome === 'there') return;
     this.#snapshots += 1;
     this.#deps.tell({ event: 'registers', ...kept });

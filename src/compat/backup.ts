@@ -1,0 +1,56 @@
+import type { App } from '../cli/app.ts';
+import type { FollowEvent } from '../verbs/backup/follow/status.ts';
+import type { BackupResult, BackupsListResult } from '../verbs/backup/results.ts';
+import { ignoreFlags } from './ignoredFlags.ts';
+import { mapDocuments, type Wrapper } from './wrapper.ts';
+
+/** The flags and JSON fields that `backup` and `backups list` had in dda11f9d. */
+
+const FOLLOW_FLAGS = ['checkEvery', 'assessEvery', 'metricsPort', 'metricsHost', 'heartbeatUrl'];
+
+export const withEarlierBackup: Wrapper = (current) => async (app, args, given) => {
+  const isFollow = given.flag('follow');
+  // The current command checks its flags before it reads the configuration, so it reports a broken one itself.
+  const config = await app.anyConfig().catch(() => undefined);
+  if (config?.driver !== 'restate') {
+    const why =
+      '--follow saves only chains, so run `vlog-dr backup --data` regularly or add --restore-points';
+    return await current(app, args, ignoreFlags(app, given, isFollow ? ['data'] : [], why));
+  }
+  const options = ignoreFlags(app, given, ['data'], 'Restate saves its data in its own partition snapshots');
+  if (isFollow) return await current(withSetEvents(app, config.cluster.name), args, options);
+  const once = ignoreFlags(app, options, FOLLOW_FLAGS, 'add --follow to use them');
+  return await current(mapDocuments(app, addBackupFields), args, once);
+};
+
+function addBackupFields(document: object): object {
+  const { versions: _, ...fields } = (document as BackupResult).registers ?? { versions: {} };
+  return { ...fields, ...document };
+}
+
+/** Each `registers` event is followed by the same backup under its earlier name, `set`. */
+function withSetEvents(app: App, cluster: string): App {
+  if (!app.flags.json) return app;
+  let repository = '';
+  const line: App['out']['line'] = (value, text) => {
+    const event = value as FollowEvent;
+    if (event.event === 'started') repository = event.repository;
+    const added =
+      event.event === 'started' ? { cluster } : event.event === 'ended' && { sets: event.snapshots };
+    app.out.line({ ...event, ...added }, text);
+    if (event.event !== 'registers') return;
+    const { versions, ...backup } = event;
+    app.out.line(
+      { ...backup, event: 'set', ok: event.source === 'store', repository, registers: versions },
+      text,
+    );
+  };
+  return { ...app, out: { ...app.out, line } };
+}
+
+export const withEarlierList: Wrapper = (current) => async (app, args, options) => {
+  if ((await app.anyConfig()).driver !== 'restate') return await current(app, args, options);
+  const addSets = (document: object) => ({ ...document, sets: (document as BackupsListResult).snapshots });
+  const why = 'each backup of a Restate cluster holds the chains of all logs';
+  return await current(mapDocuments(app, addSets), args, ignoreFlags(app, options, ['log'], why));
+};

@@ -1,0 +1,27 @@
+import type { App } from '../cli/app.ts';
+import { flagOf, type Options } from '../cli/options.ts';
+import { openSandbox } from '../lab/sandbox/layout.ts';
+import type { Wrapper } from './wrapper.ts';
+
+/** Flags that dda11f9d accepted and ignored. They are still ignored, now with a warning. */
+
+/** Returns the options without the named flags, and warns once if any of them was given. */
+export function ignoreFlags(app: App, options: Options, names: readonly string[], why: string): Options {
+  const given = names.filter((name) => options.flag(name) || options.texts(name).length > 0);
+  if (given.length > 0) app.reporter.warn(`Ignoring ${given.map(flagOf).join(', ')}: ${why}.`);
+  return options.with(Object.fromEntries(given.map((name) => [name, undefined])));
+}
+
+export const withCaNotice: Wrapper = (current) => (app, args, options) =>
+  current(
+    app,
+    args,
+    ignoreFlags(app, options, ['ca'], 'set `caFile` in the configuration given with --peers'),
+  );
+
+export const withNativeLoadFlags: Wrapper = (current) => async (app, args, options) => {
+  const { state } = await openSandbox(options.required('dir'));
+  const names = state.restate === undefined ? [] : ['log', 'size', 'reconfigureEvery'];
+  const why = 'a Restate sandbox is loaded with calls to its counters, so use only --entries';
+  return await current(app, args, ignoreFlags(app, options, names, why));
+};

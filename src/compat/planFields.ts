@@ -1,0 +1,27 @@
+import type { AnyPlan } from '../verbs/planFile.ts';
+import type { LogPlan, RebuildPlan } from '../verbs/rebuild-metastore/schema.ts';
+import { mapDocuments, type Wrapper } from './wrapper.ts';
+
+/** Fields that the `--json` plans of dda11f9d had. They are only printed: saved plans and their digests do not have them. */
+export const withPlanFields: Wrapper = (current) => (app, args, options) =>
+  current(mapDocuments(app, addPlanFields), args, options);
+
+function addPlanFields(document: object): object {
+  const plan = document as AnyPlan;
+  if (plan.kind === 'rebuild-metastore') return addOtherSides(plan);
+  if (plan.kind === 'force-new-cluster') return { ...plan, rebuild: addOtherSides(plan.rebuild) };
+  if (plan.kind !== 'rebuild-registers' || plan.newEtcd === undefined) return plan;
+  const survivors = plan.newEtcd.survivors.map((one) => ({ ...one, isReadable: one.engine !== undefined }));
+  return { ...plan, newEtcd: { ...plan.newEtcd, survivors } };
+}
+
+function addOtherSides(plan: RebuildPlan): object {
+  return { ...plan, logs: plan.logs.map((log) => ({ ...log, otherSides: listOtherSides(log) })) };
+}
+
+/** The loglets of a fork that are not among the planned segments. */
+function listOtherSides({ sides, segments }: LogPlan): object[] {
+  const planned = new Set(segments.map(({ logletId }) => logletId));
+  const others = sides.flatMap(({ loglets }) => loglets).filter(({ logletId }) => !planned.has(logletId));
+  return [...new Map(others.map(({ logletId, servers }) => [logletId, { logletId, servers }])).values()];
+}

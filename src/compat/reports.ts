@@ -1,0 +1,59 @@
+import type { App } from '../cli/app.ts';
+import { stepsOf } from '../cli/runs/store.ts';
+import { durationText, momentText } from '../cli/text.ts';
+import { pasteable } from '../cli/typed.ts';
+import { EXIT } from '../core/errorCatalogue.ts';
+import { fenced, list, report, section, table } from '../guide/report.ts';
+import { describeRunPlan } from '../verbs/runs/commands.ts';
+import { renderPage } from './html.ts';
+import { capture, type Wrapper } from './wrapper.ts';
+
+/** `--format` of `playbook report` and `runs show`. As in dda11f9d, `--json` takes precedence over it. */
+
+export const withPlaybookReportFormat: Wrapper = (current) => async (app, args, options) => {
+  const format = options.oneOf('format', ['md', 'html']);
+  app.reporter.warn('--format is deprecated: without it, the report is printed as Markdown.');
+  if (format === 'md' || app.flags.json) return await current(app, args, options);
+  const { exit, text } = await capture(current, app, args, options);
+  await print(app, text, format);
+  return exit;
+};
+
+export const withRunReportFormat: Wrapper = (current) => async (app, args, options) => {
+  const format = options.oneOf('format', ['text', 'md', 'html']);
+  app.reporter.warn('--format is deprecated: without it, the same report is printed as text.');
+  if (format === 'text' || app.flags.json) return await current(app, args, options);
+  await print(app, await writeRunReport(app, args[0] ?? ''), format);
+  return EXIT.done;
+};
+
+/** As in the text output, the commands in a report get the flags that select this cluster. */
+function print({ out, typed }: App, markdown: string, format: string | undefined): Promise<void> {
+  const text = typed === undefined ? markdown : pasteable(markdown, typed);
+  return out.bytes(format === 'html' ? renderPage(text) : text);
+}
+
+async function writeRunReport(app: App, runId: string): Promise<string> {
+  const { head, records, summary, planJson } = await app.runs(await app.anyConfig()).show(runId);
+  const steps = stepsOf(records).map(({ step, outcome, startedAt, finishedAt = startedAt, message = '' }) => [
+    step,
+    outcome,
+    durationText(finishedAt - startedAt),
+    message,
+  ]);
+  return report(
+    `${summary.command} of ${head.cluster.name}`,
+    list([
+      `State: ${summary.state}`,
+      `Cluster: ${head.cluster.name} (${head.cluster.id})`,
+      `Started: ${momentText(head.at)}${head.by === undefined ? '' : `, by ${head.by}`}`,
+      `Took: ${durationText((records.at(-1)?.at ?? head.at) - head.at)}`,
+      `Run: ${runId}`,
+      ...(head.consent === undefined ? [] : [`Confirmed: ${CONFIRMED[head.consent]}`]),
+    ]),
+    section('What was done', table(['Step', 'Outcome', 'Took', 'Message'], steps)),
+    section('The plan as it was reviewed', fenced(await describeRunPlan(app, runId, planJson))),
+  );
+}
+
+const CONFIRMED = { typed: "by typing the cluster's name", yes: 'with --yes' } as const;

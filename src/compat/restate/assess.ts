@@ -1,0 +1,37 @@
+import type { AssessedLog, Assessment } from '../../verbs/assess/result.ts';
+import { mapDocuments, type Wrapper } from '../wrapper.ts';
+
+/** Adds the fields that `assess --json` had for Restate in dda11f9d. */
+export const withAssessFields: Wrapper = (current) => (app, args, options) =>
+  current(
+    mapDocuments(app, (document) => addAssessFields(document as Assessment)),
+    args,
+    options,
+  );
+
+export function addAssessFields(assessment: Assessment): object {
+  if (assessment.cluster.engine !== 'restate') return assessment;
+  const { logServers, logs } = assessment;
+  // The earlier fields name a node by its id, such as N1.
+  const toNodeId = (name: string) => logServers.find(({ id }) => id === name)?.node?.id ?? name;
+  return {
+    ...assessment,
+    logServers: logServers.map((server) => {
+      const { address = '', storage = null, remembers = {} } = server.node ?? {};
+      return { ...server, name: server.id, address, storage, remembers };
+    }),
+    logs: logs.map((log) => ({ ...log, ...describeLastLoglet(log, toNodeId) })),
+  };
+}
+
+function describeLastLoglet({ segments, loss }: AssessedLog, toNodeId: (name: string) => string): object {
+  const last = segments.at(-1);
+  return {
+    lastLoglet: last?.logletId ?? '',
+    nodeset: last?.nodeset.map(toNodeId) ?? [],
+    replication: last?.durability ?? '',
+    responders: last?.responders.map(toNodeId) ?? [],
+    lossesUntilUnsealable: last === undefined ? 0 : last.lossesUntilUnsealable,
+    atRisk: loss.possiblyLost[0] ?? loss.unknownOutcomeResolved[0] ?? null,
+  };
+}

@@ -1,0 +1,75 @@
+import type { Options } from '../../cli/options.ts';
+import { serverIdOf } from '../../core/restate/values.ts';
+import { rebuildMetastoreCommand } from '../../verbs/rebuild-metastore/command.ts';
+import type { RegistersPlan, RestateLogPlan } from '../../verbs/rebuild-metastore/restate/schema.ts';
+import { restateParts } from '../../verbs/restate.ts';
+import { lookAtEnd } from '../../verbs/seal/restate.ts';
+import type { EndLogSituation } from '../../verbs/seal/restatePlan.ts';
+import { ignoreFlags } from '../ignoredFlags.ts';
+import { mapDocuments, type Wrapper } from '../wrapper.ts';
+
+const REPLACEMENT = '`vlog-dr rebuild-metastore --without-silent`';
+
+/**
+ * `--lost` and `--accept-loss` of `seal` and `reconfigure` on Restate. If the log cannot be sealed without giving up nodes,
+ * the command becomes the rebuild that gives them up for all logs. That plan asks for the same consents.
+ */
+export const withLostNodes: Wrapper = (current) => async (app, args, options) => {
+  const [log = ''] = args;
+  if ((await app.anyConfig()).driver !== 'restate')
+    return await current(app, args, ignoreFlags(app, options, ['lost'], 'it applies only to Restate'));
+  const connection = await app.connectAny();
+  if (connection.engine !== 'restate' || args.length !== 1 || !/^\d{1,9}$/.test(log))
+    return await current(app, args, options);
+  const shared = { ...app, connectAny: async () => connection };
+  const situation = await lookAtEnd(restateParts(connection), Number(log));
+  // As before, these commands refuse to run while the metadata store is down. They must not rebuild it unasked.
+  if (situation.end.majority !== 'no' || situation.store.state !== 'serves') {
+    const why = `no node is given up here; ${REPLACEMENT} does that`;
+    return await current(
+      shared,
+      args,
+      ignoreFlags(app, avoidLostNodes(options, situation), ['lost', 'acceptLoss'], why),
+    );
+  }
+  app.reporter.warn(`Giving up nodes for a single log is deprecated: running ${REPLACEMENT} instead.`);
+  const addFields = (plan: object) => addForced(plan as RegistersPlan, situation);
+  return await rebuildMetastoreCommand(
+    mapDocuments(shared, addFields),
+    [],
+    options.with({ withoutSilent: true, backup: true }),
+  );
+};
+
+/** A node that was declared lost gets no part in the new segment, even if it still answers. */
+function avoidLostNodes(options: Options, { nodes, answering }: EndLogSituation): Options {
+  const lost = options.texts('lost');
+  const live = nodes.filter(({ id }) => answering.has(id));
+  const others = live.filter(({ id, name }) => !lost.includes(name) && !lost.includes(serverIdOf(id)));
+  if (others.length === live.length || options.texts('servers').length > 0) return options;
+  const usable = others.filter(
+    ({ roles, storageState }) => roles.includes('log-server') && storageState === 'read-write',
+  );
+  return options.with({ servers: usable.map(({ name }) => name) });
+}
+
+/** `forced` says which nodes are given up, where each affected log ends, and which records may be lost. */
+function addForced(plan: RegistersPlan, { logId: id, nodes, last }: EndLogSituation): object {
+  const logId = String(id);
+  const describeEnd = ({ loss, segments }: RestateLogPlan) => ({
+    tail: segments.at(-1)?.start ?? last.base,
+    possiblyLost: [...loss.lost, ...loss.possiblyLost],
+  });
+  const own = plan.logs.find((log) => log.logId === logId);
+  const affected = plan.logs.filter(
+    (log) => log !== own && plan.needs.includes(`--accept-loss ${log.logId}`),
+  );
+  const forced = {
+    lost: nodes
+      .filter(({ name }) => plan.given.includes(`--lost ${name}`))
+      .map((node) => ({ id: serverIdOf(node.id), name: node.name })),
+    ...(own && describeEnd(own)),
+    otherLogs: affected.map((log) => ({ logId: log.logId, ...describeEnd(log) })),
+  };
+  return { ...plan, logId, forced };
+}

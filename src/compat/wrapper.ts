@@ -1,0 +1,42 @@
+import type { App, Command } from '../cli/app.ts';
+import type { Options } from '../cli/options.ts';
+import type { ExitCode } from '../core/errorCatalogue.ts';
+
+/** Adds the behaviour of an earlier release around the current command. */
+export type Wrapper = (current: Command) => Command;
+
+/** Returns an app that passes every `--json` document through `change` before it is printed. */
+export function mapDocuments(app: App, change: (document: object) => object): App {
+  if (!app.flags.json) return app;
+  const { out } = app;
+  return {
+    ...app,
+    out: {
+      ...out,
+      result: (value, text) => out.result(change(value), text),
+      look: (value, text) => out.look(change(value), text),
+    },
+  };
+}
+
+export interface Captured<Document> {
+  readonly exit: ExitCode;
+  readonly document: Document;
+  readonly text: string;
+}
+
+/** Runs a command and returns its result instead of printing it. */
+export async function capture<Document extends object>(
+  command: Command,
+  app: App,
+  args: readonly string[],
+  options: Options,
+): Promise<Captured<Document>> {
+  let printed: Omit<Captured<Document>, 'exit'> | undefined;
+  const result: App['out']['result'] = (document, text) => {
+    printed = { document: document as Document, text: [text()].flat()[0] ?? '' };
+  };
+  const exit = await command({ ...app, out: { ...app.out, result } }, args, options);
+  if (printed === undefined) throw new Error('the command printed no result');
+  return { ...printed, exit };
+}
