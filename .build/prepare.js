@@ -1,0 +1,48 @@
+import { execFileSync } from 'node:child_process';
+import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+/**
+ * The `prepare` script: builds `dist/` after `npm ci`, before `npm pack`, and during an installation from git.
+ *
+ * The build needs the development dependencies. `npm ci --omit=dev` and a global installation from git do not install them,
+ * so in those cases the build runs in a temporary copy, and the user's `node_modules` stays as small as they asked for.
+ */
+const ROOT = fileURLToPath(new URL('..', import.meta.url));
+const SOURCES = ['package.json', 'package-lock.json', 'tsconfig.json', '.build', 'bin', 'src'];
+
+/** The outer npm passes its options on through the environment. These would apply to the inner commands as well. */
+const LOCAL = ['--global=false', '--location=project', '--dry-run=false'];
+
+if (['typescript', 'esbuild'].every((name) => existsSync(join(ROOT, 'node_modules', name)))) build(ROOT);
+else buildInCopy();
+
+function buildInCopy() {
+  process.stderr.write(
+    'The build tools are not installed here, so vlog-dr is built in a temporary directory.\n',
+  );
+  const copy = mkdtempSync(join(tmpdir(), 'vlog-dr-build-'));
+  try {
+    for (const name of SOURCES) cpSync(join(ROOT, name), join(copy, name), { recursive: true });
+    npm(copy, ['ci', '--include=dev', '--include=optional', '--ignore-scripts', '--no-audit', '--no-fund']);
+    build(copy);
+    rmSync(join(ROOT, 'dist'), { recursive: true, force: true });
+    cpSync(join(copy, 'dist'), join(ROOT, 'dist'), { recursive: true });
+  } finally {
+    rmSync(copy, { recursive: true, force: true });
+  }
+}
+
+function build(directory) {
+  npm(directory, ['run', 'build']);
+}
+
+/** Output goes to stderr, because `npm pack` prints the name of the tarball on stdout. */
+function npm(directory, args) {
+  execFileSync('npm', [...args, ...LOCAL, '--prefix', directory], {
+    cwd: directory,
+    stdio: ['ignore', 2, 2],
+  });
+}
