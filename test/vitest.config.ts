@@ -3,10 +3,11 @@ import { delimiter, join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-/** `npm test`: whatever shows most per second, and needs no program but Node. `npm run test:all` runs every project. */
+/** `npm test`: whatever shows most per second, and needs no program but Node. `npm run test:slow` runs the other projects. */
 const QUICK = [
   'test/*.test.ts',
   'test/{unit,property,contract,simulation,cli}/**/*.test.ts',
+  'test/compat/*.test.ts',
   'test/integration/{operations,logserver,metastore,virtuallog}/*.test.ts',
   'test/integration/recovery/{restore,returned}.test.ts',
 ];

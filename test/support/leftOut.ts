@@ -13,7 +13,7 @@ export default class LeftOut implements Reporter {
     );
     const folders = [...new Set(left.map((file) => file.split(sep).slice(-2, -1).join()))].sort();
     console.log(
-      `Left out: ${left.length} of ${left.length + ran.size} files (${folders.join(', ')}). They need minutes, or etcd, an S3 server and others. \`npm run test:all\` runs everything; CONTRIBUTING.md says what it needs.\n`,
+      `Left out: ${left.length} of ${left.length + ran.size} files (${folders.join(', ')}). They need minutes, or etcd, an S3 server and others. \`npm run test:slow\` runs most of them; CONTRIBUTING.md lists the other scripts.\n`,
     );
   }
 }

@@ -1,0 +1,84 @@
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { CHECKOUT } from '../support/build.ts';
+
+/** Installs the last commit in every documented way, outside the checkout, and runs the drill from each installation. */
+
+const env = {
+  ...process.env,
+  // `npm run` puts the checkout's tools on the PATH, where they would hide a missing dependency.
+  PATH: process.env.PATH?.split(':')
+    .filter((dir) => !dir.includes('node_modules/.bin'))
+    .join(':'),
+  npm_config_local_prefix: undefined,
+};
+const run = async (cwd: string, program: string, ...args: string[]) =>
+  (await promisify(execFile)(program, args, { cwd, env })).stdout;
+
+let root = '';
+let clone = '';
+const sources = { tarball: '', git: '' };
+
+beforeAll(async () => {
+  root = await mkdtemp(join(tmpdir(), 'vlog-dr-install-'));
+  clone = join(root, 'clone');
+  await mkdir(clone);
+  await run(CHECKOUT, 'git', 'archive', '--output', join(root, 'source.tar'), 'HEAD');
+  await run(clone, 'tar', '-xf', join(root, 'source.tar'));
+  await run(clone, 'git', 'init');
+  await run(clone, 'git', 'add', '.');
+  await run(
+    clone,
+    'git',
+    '-c',
+    'user.name=test',
+    '-c',
+    'user.email=test@example.com',
+    'commit',
+    '-qm',
+    'test',
+  );
+  sources.git = `git+file://${clone}`;
+  sources.tarball = join(
+    root,
+    (await run(clone, 'npm', 'pack', '--silent', '--pack-destination', root)).trim(),
+  );
+});
+afterAll(() => rm(root, { recursive: true, force: true }));
+
+async function expectDrillToHold(command: string) {
+  const result = JSON.parse(await run(root, command, 'drill', 'run', 'lost-metastore', '--json'));
+  expect(result).toMatchObject({ ok: true, verdict: 'proven', lostEntries: 0 });
+}
+
+test.each(['tarball', 'git'] as const)('from the %s, into a project', async (source) => {
+  const project = join(root, `project-${source}`);
+  await mkdir(project);
+  await writeFile(join(project, 'package.json'), '{ "private": true }');
+  await run(project, 'npm', 'install', sources[source]);
+  await expectDrillToHold(join(project, 'node_modules/.bin/vlog-dr'));
+  const script =
+    "import('vlog-dr').then(({ connect }) => console.log(typeof connect, typeof require('vlog-dr').connect))";
+  expect(await run(project, process.execPath, '-e', script)).toBe('function function\n');
+});
+
+test.each([
+  ['tarball', []],
+  ['git', ['--install-links']],
+] as const)('from the %s, globally', async (source, flags) => {
+  const prefix = join(root, `global-${source}`);
+  await run(root, 'npm', 'install', '--global', '--prefix', prefix, ...flags, sources[source]);
+  await expectDrillToHold(join(prefix, 'bin/vlog-dr'));
+});
+
+test('in a checkout, with npm ci --omit=dev', async () => {
+  await rm(join(clone, 'dist'), { recursive: true, force: true });
+  await run(clone, 'npm', 'ci', '--omit=dev');
+  expect(existsSync(join(clone, 'node_modules/typescript'))).toBe(false);
+  await expectDrillToHold(join(clone, 'bin/vlog-dr.js'));
+});
