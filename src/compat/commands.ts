@@ -23,7 +23,7 @@ const isGiven = (name: string) => (_: App, options: Options) =>
 const LOST = ['--lost <NODE>', 'Restate: a node that never comes back', 'repeat'] as const;
 const ASK_FOR_LOST = [
   OFFER_LOST,
-  'Restate: if the log cannot be sealed, plan to give up the silent nodes',
+  'Restate: if the log cannot be sealed, plan to give up the unreachable nodes',
 ] as const;
 
 const planFields: Extension = {

@@ -22,6 +22,6 @@ export const withCaNotice: Wrapper = (current) => (app, args, options) =>
 export const withNativeLoadFlags: Wrapper = (current) => async (app, args, options) => {
   const { state } = await openSandbox(options.required('dir'));
   const names = state.restate === undefined ? [] : ['log', 'size', 'reconfigureEvery'];
-  const why = 'a Restate sandbox is loaded with calls to its counters, so use only --entries';
+  const why = 'a Restate sandbox is loaded with calls to its services, so use --entries';
   return await current(app, args, ignoreFlags(app, options, names, why));
 };

@@ -8,7 +8,7 @@ import type { HttpServer } from '../log/serving/httpServer.ts';
 import type { Clock } from '../system/ports.ts';
 
 const POLL_MS = 250;
-/** Clients take a silent stream for a dead server, so an idle stream sends a line every two seconds. */
+/** Clients time out if a stream is idle, so the server sends a line every two seconds. */
 const POLLS_PER_KEEP_ALIVE = 8;
 
 interface Deps {

@@ -1,7 +1,7 @@
 import { type App, confirmApply, type Output } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
 import type { Journal, RunHead, RunOutcome } from '../cli/runs/journal.ts';
-import { type OpenRun, type RunStore, stepsOf } from '../cli/runs/store.ts';
+import type { OpenRun, RunStore } from '../cli/runs/store.ts';
 import { pasteable } from '../cli/typed.ts';
 import { isPassedStep, upgradeStepResult } from '../compat/formats/plans.ts';
 import { consentFlags, shellText } from '../core/commandLine.ts';
@@ -296,14 +296,12 @@ async function journalFor(
   { journal, runId }: OpenRun,
 ): Promise<Journal> {
   if (earlier === undefined) return journal;
-  const begun = new Set(stepsOf((await runs.show(runId)).records).map(({ step }) => step));
+  const results = new Map<string, unknown>();
+  for (const record of (await runs.show(runId)).records)
+    if ('step' in record) results.set(record.step, record.type === 'done' ? record.result : undefined);
   const step = async <T>(name: string, run: () => Promise<T>, decode?: (stored: unknown) => T) => {
-    if (isPassedStep(name, begun)) return undefined as T;
-    return await journal.step(
-      name,
-      run,
-      (stored) => decode?.(upgradeStepResult(name, stored, earlier.plan)) as T,
-    );
+    if (isPassedStep(name, results)) return undefined as T;
+    return await journal.step(name, run, () => decode?.(upgradeStepResult(name, results, earlier.plan)) as T);
   };
   return { runId, step, report: () => journal.report() };
 }

@@ -1,4 +1,4 @@
-/** What the follower of a Restate cluster knows about its backups. */
+/** The state of a Restate cluster's backups, as its follower reports it. */
 interface SetStatus {
   readonly isBackedUp: boolean;
   readonly versions: ReadonlyMap<string, number>;

@@ -39,10 +39,20 @@ export function upgradePlan(plan: Json): UpgradedPlan | undefined {
   }
 }
 
-/** Converts a step's result from a run that an earlier release began. `plan` is the converted plan of that run. */
-export function upgradeStepResult(step: string, result: unknown, plan: Json): unknown {
-  // The step stored only the name of the file with the registers. It now also stores the plan that they belong to.
+/** The steps that a run has begun, each with its stored result if it has one. */
+export type StepResults = ReadonlyMap<string, unknown>;
+
+/** Converts the result of a finished step of a run that an earlier release began. `plan` is that run's converted plan. */
+export function upgradeStepResult(step: string, results: StepResults, plan: Json): unknown {
+  const result = results.get(step);
+  // This step stored only the name of the file with the registers. It now also stores the plan that they belong to.
   if (step === 'keep' && typeof result === 'string') return { plan, keptAs: result };
+  // This step stored nothing, because it always installed the chain that had been planned behind the fence.
+  const logId = /^log (.+): install$/.exec(step)?.[1];
+  if (logId !== undefined && result === undefined) {
+    const { logs } = asObject(results.get('observe behind the fence'));
+    return asObjects(logs).find((log) => log.logId === logId)?.chain;
+  }
   return upgradePlan(asObject(result))?.plan ?? result;
 }
 
@@ -51,8 +61,8 @@ export function upgradeStepResult(step: string, result: unknown, plan: Json): un
  * plan before it claims a generation. After the claim, that check would take the run's own generation for a rival's.
  * The plan is still checked behind the fence.
  */
-export function isPassedStep(step: string, begun: ReadonlySet<string>): boolean {
-  return step === 'check the plan' && !begun.has(step) && begun.has('claim generation');
+export function isPassedStep(step: string, results: StepResults): boolean {
+  return step === 'check the plan' && !results.has(step) && results.has('claim generation');
 }
 
 function upgradeRebuild(plan: Json): UpgradedPlan | undefined {
@@ -108,7 +118,7 @@ function upgradeForcedEnd({ forced, ...plan }: Json): UpgradedPlan {
     ({ logId, tail, possiblyLost }: Json) =>
       `log ${logId} at ${tail} (possibly lost: ${asObjects(possiblyLost).map(describeRange).join(', ') || 'nothing'})`,
   );
-  const reason = `It gives up ${nodes.join(', ') || 'the silent nodes'} and ends ${ends.join(' and ')}. Lost nodes are now given up for all logs in one plan.`;
+  const reason = `It gives up ${nodes.join(', ') || 'the unreachable nodes'} and ends ${ends.join(' and ')}. Lost nodes are now given up for all logs in one plan.`;
   return { plan, obsolete: { reason, command: 'vlog-dr rebuild-metastore --without-silent' } };
 }
 

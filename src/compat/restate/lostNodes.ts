@@ -56,10 +56,11 @@ function avoidLostNodes(options: Options, { nodes, answering }: EndLogSituation)
 /** `forced` says which nodes are given up, where each affected log ends, and which records may be lost. */
 function addForced(plan: RegistersPlan, { logId: id, nodes, last }: EndLogSituation): object {
   const logId = String(id);
-  const describeEnd = ({ loss, segments }: RestateLogPlan) => ({
-    tail: segments.at(-1)?.start ?? last.base,
-    possiblyLost: [...loss.lost, ...loss.possiblyLost],
-  });
+  const describeEnd = ({ loss, segments }: RestateLogPlan) => {
+    const possiblyLost = [...loss.lost, ...loss.possiblyLost];
+    const cut = possiblyLost.find(({ to }) => to === undefined)?.from;
+    return { tail: cut ?? segments.at(-1)?.start ?? last.base, possiblyLost };
+  };
   const own = plan.logs.find((log) => log.logId === logId);
   const affected = plan.logs.filter(
     (log) => log !== own && plan.needs.includes(`--accept-loss ${log.logId}`),

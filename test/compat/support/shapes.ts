@@ -86,7 +86,7 @@ function findBreaksIn(before: Alternative, now: Shape, direction: Direction, pat
 
 type Fields = Exclude<Alternative, string>;
 
-/** A tag is a field with one constant value, such as `event: "alarm"`. It tells the objects of a union apart. */
+/** A tag is a field with one constant value, such as `event: "alarm"`. It distinguishes the objects of a union. */
 function hasSameTags(before: Fields, now: Fields): boolean {
   return Object.entries(before).every(([key, [only, ...others]]) => {
     const isTag = others.length === 0 && typeof only === 'string' && only.startsWith('=');

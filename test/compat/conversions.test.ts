@@ -1,0 +1,47 @@
+import { expect, test } from 'vitest';
+import { upgradeDamageLists } from '../../src/compat/formats/logServer.ts';
+import { upgradePlan, upgradeStepResult } from '../../src/compat/formats/plans.ts';
+import { upgradePlaybook } from '../../src/compat/formats/playbooks.ts';
+
+/** Cases that the recorded fixtures do not contain. */
+
+test('damaged positions become ascending ranges, and current ranges are unchanged', () => {
+  const text = upgradeDamageLists('{"state":{"corrupt":["9","3","4"]}}');
+  expect(JSON.parse(text).state.corrupt).toEqual([
+    { from: '3', to: '5' },
+    { from: '9', to: '10' },
+  ]);
+  expect(upgradeDamageLists(text)).toBe(text);
+});
+
+test('an install step without a result yields the chain that was planned behind the fence', () => {
+  const logs = ['a', 'b'].map((logId) => ({ logId, chain: { logId } }));
+  const results = new Map([
+    ['observe behind the fence', { logs }],
+    ['log b: install', undefined],
+  ]);
+  expect(upgradeStepResult('log b: install', results, {})).toEqual({ logId: 'b' });
+});
+
+test('the file of a Restate run is paired with its plan', () => {
+  const plan = { kind: 'rebuild-registers' };
+  expect(upgradeStepResult('keep', new Map([['keep', 'registers.json']]), plan)).toEqual({
+    plan,
+    keptAs: 'registers.json',
+  });
+});
+
+test('a rebuild plan that found a fork is obsolete and names the other side', () => {
+  const logs = [{ logId: '1', otherSides: [{ logletId: 'X', servers: ['s1'] }] }];
+  const upgraded = upgradePlan({ kind: 'rebuild-metastore', servers: [{ state: 'foreign' }], logs });
+  expect(upgraded?.obsolete?.reason).toContain('loglet X of log 1 on s1');
+  expect(upgraded?.plan).toMatchObject({ servers: [{ state: 'other cluster' }], logs: [{ sides: [] }] });
+});
+
+test('LOG_NOT_WRITABLE also matches a sealed log only in a Restate playbook with old codes', () => {
+  const withCodes = (...finding: string[]) => ({ drivers: ['restate'], steps: [{ when: { finding } }] });
+  expect(upgradePlaybook(withCodes('LOG_NOT_WRITABLE'))).toEqual(withCodes('LOG_NOT_WRITABLE'));
+  expect(upgradePlaybook(withCodes('LOG_NOT_WRITABLE', 'NODES_SILENT'))).toEqual(
+    withCodes('LOG_NOT_WRITABLE', 'LOG_STUCK_SEALED', 'SERVER_UNREACHABLE'),
+  );
+});
