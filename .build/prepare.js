@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /**
@@ -16,8 +16,25 @@ const SOURCES = ['package.json', 'package-lock.json', 'tsconfig.json', '.build',
 /** The outer npm passes its options on through the environment. These would apply to the inner commands as well. */
 const LOCAL = ['--global=false', '--location=project', '--dry-run=false'];
 
+if (isLinkedToTemporaryClone()) {
+  process.stderr.write(
+    'npm has linked vlog-dr to a temporary clone that it is about to delete.\n' +
+      'To install globally from git, run: npm install --global --install-links git+URL\n',
+  );
+  process.exit(1);
+}
 if (['typescript', 'esbuild'].every((name) => existsSync(join(ROOT, 'node_modules', name)))) build(ROOT);
 else buildInCopy();
+
+/** Without `--install-links`, a global installation from git reports success and leaves a dangling link. */
+function isLinkedToTemporaryClone() {
+  const installed = join(process.env.npm_config_global_prefix ?? '', 'lib/node_modules/vlog-dr');
+  return (
+    basename(ROOT).startsWith('git-clone') &&
+    existsSync(installed) &&
+    realpathSync(installed) === realpathSync(ROOT)
+  );
+}
 
 function buildInCopy() {
   process.stderr.write(

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, lstatSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -56,7 +56,7 @@ async function expectDrillToHold(command: string) {
   expect(result).toMatchObject({ ok: true, verdict: 'proven', lostEntries: 0 });
 }
 
-test.each(['tarball', 'git'] as const)('from the %s, into a project', async (source) => {
+test.each(['tarball', 'git'] as const)('from %s, into a project', async (source) => {
   const project = join(root, `project-${source}`);
   await mkdir(project);
   await writeFile(join(project, 'package.json'), '{ "private": true }');
@@ -70,10 +70,17 @@ test.each(['tarball', 'git'] as const)('from the %s, into a project', async (sou
 test.each([
   ['tarball', []],
   ['git', ['--install-links']],
-] as const)('from the %s, globally', async (source, flags) => {
+] as const)('from %s, globally', async (source, flags) => {
   const prefix = join(root, `global-${source}`);
   await run(root, 'npm', 'install', '--global', '--prefix', prefix, ...flags, sources[source]);
   await expectDrillToHold(join(prefix, 'bin/vlog-dr'));
+});
+
+test('from git, globally and without the flag, names the command that works', async () => {
+  const prefix = join(root, 'global-linked');
+  const install = run(root, 'npm', 'install', '--global', '--prefix', prefix, sources.git);
+  await expect(install).rejects.toThrow('npm install --global --install-links');
+  expect(() => lstatSync(join(prefix, 'bin/vlog-dr'))).toThrow('ENOENT');
 });
 
 test('in a checkout, with npm ci --omit=dev', async () => {
