@@ -135,7 +135,8 @@ describe.runIf(needs('etcd'))('a Restate cluster', () => {
     });
     const before = await new Operator(build, current.dir).json(line, 3);
     expect([...plan.needs].sort()).toEqual([...before.needs].sort());
-    expect(plan.forced.tail).toBe(before.forced.tail);
+    expect(plan.forced.lost).toEqual(before.forced.lost);
+    expect(plan.logs[0].loss.lost).toContainEqual({ from: plan.forced.tail });
     const applied = await current.json(`${line} --accept-loss 0 --accept-loss 1 --apply --yes`, 0, 3);
     expect(applied.results).toMatchObject([{ writable: true }, { writable: true }]);
     await current.run('sandbox load --entries 5');
