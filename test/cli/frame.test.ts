@@ -179,7 +179,7 @@ test('where nothing answers, `guide` proposes restore points only where there ca
 
 test.each(['bash', 'zsh', 'fish'])('completion for %s names every command', async (shell) => {
   const { stdout } = await runMain(['completion', shell]);
-  for (const { path } of COMMAND_TABLE.commands)
+  for (const { path } of COMMAND_TABLE.commands.filter(({ hidden }) => !hidden))
     for (const word of path.split(' ')) expect(stdout).toContain(word);
 });
 

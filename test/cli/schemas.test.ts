@@ -162,6 +162,10 @@ const ELSEWHERE = [
   'schema',
   'completion',
   'init',
+  // test/compat/commandLines.test.ts validates these three.
+  'playbook approve',
+  'drill trend',
+  'drill verify-records',
 ];
 
 describe('what --json prints is what `vlog-dr schema` says', () => {

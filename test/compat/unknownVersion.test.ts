@@ -91,9 +91,10 @@ test('a newer snapshot is reported as that', async () => {
 });
 
 test("a newer descriptor in a server's inventory is not taken for a damaged one", () => {
-  const bytes = Buffer.from('{"future":true}');
+  const logletId = '01M81QSXKM2ZKCCS0M1822Q07H';
+  const bytes = Buffer.from(JSON.stringify({ logletId, future: true }));
   const state = {
-    logletId: '01M81QSXKM2ZKCCS0M1822Q07H',
+    logletId,
     descriptorDigest: sha256(bytes),
     firstHeld: '0',
     localTail: '0',

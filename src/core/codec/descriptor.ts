@@ -80,8 +80,10 @@ export class Descriptors {
     const known = this.#descriptors.get(digest);
     if (known !== undefined) return known;
     const descriptor = decoded(bytes);
-    // These bytes match their digest, so they are not damaged.
-    if (descriptor === undefined) throw new UnknownVersion('the descriptor of a loglet');
+    // Bytes that match their digest and name a loglet are not damaged. They are a descriptor in a newer format.
+    if (descriptor === undefined && decodeJson(anyDescriptorSchema, utf8.decode(bytes)).ok)
+      throw new UnknownVersion('the descriptor of a loglet');
+    if (descriptor === undefined) return undefined;
     knowDescriptorDigest(descriptor, digest);
     this.#descriptors.add(digest, descriptor);
     return descriptor;
@@ -95,6 +97,8 @@ function stateOf({ logletId: _, ...lean }: LeanState, descriptor: Descriptor): L
   // Node 20 gives each object that begins with a spread a hidden class of its own: 400 bytes for each loglet.
   return { descriptor, ...lean, ...told };
 }
+
+const anyDescriptorSchema = z.looseObject({ logletId: logletIdSchema });
 
 const utf8 = new TextDecoder();
 

@@ -43,7 +43,8 @@ export async function temporaryDir(): Promise<string> {
   const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-compat-'));
   onTestFinished(async () => {
     if (existsSync(join(dir, 'sandbox.json'))) await runMain(['sandbox', 'down', '--dir', dir]);
-    await rm(dir, { recursive: true, force: true });
+    // A command that failed inside this process may still be finishing its probe of the repository.
+    await rm(dir, { recursive: true, force: true, maxRetries: 10 });
   });
   return dir;
 }
