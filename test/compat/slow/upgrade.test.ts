@@ -71,7 +71,8 @@ describe.each(RELEASES)('a cluster of %s', (release) => {
     // The follower. The old one keeps running, to show that it also works with new servers.
     const follower = inBackground(current, 'backup --follow');
     for (const id of SERVERS) {
-      await current.run(`reconfigure --all --exclude ${id} --apply --yes`);
+      const move = `reconfigure --all --exclude ${id} --apply --yes`;
+      await until(`the log to leave ${id}`, async () => (await current.run(move, 0, 3)).code === 0);
       await restart(current, id);
       await until('a healthy cluster', async () => (await current.json('assess', 0, 3)).verdict === 'ok');
       await expectProgress(old);
