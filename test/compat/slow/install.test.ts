@@ -16,6 +16,7 @@ const env = {
     .filter((dir) => !dir.includes('node_modules/.bin'))
     .join(':'),
   npm_config_local_prefix: undefined,
+  npm_config_loglevel: undefined,
 };
 const run = async (cwd: string, program: string, ...args: string[]) =>
   (await promisify(execFile)(program, args, { cwd, env })).stdout;
