@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { z } from 'zod';
 import type { App } from '../../../cli/app.ts';
-import { flagOf, type Options, usageError } from '../../../cli/options.ts';
+import { type Options, usageError } from '../../../cli/options.ts';
 import { decodeJson } from '../../../core/codec/chain.ts';
 import { shellText } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
@@ -22,18 +22,15 @@ import { CallLoad } from './load.ts';
 export async function loadRestate(app: App, sandbox: Sandbox, options: Options): Promise<ExitCode> {
   const isBank = options.flag('bank');
   if (options.flag('check')) return await (isBank ? checkSandboxBank : checkSandboxCounters)(app, sandbox);
-  for (const name of ['log', 'size', 'reconfigureEvery'])
-    if (options.text(name) !== undefined)
-      throw usageError(
-        `A Restate sandbox is loaded with calls to its services: ${flagOf(name)} means nothing there.`,
-      );
   const calls = options.flag('forever') ? Infinity : (options.count('entries', 1) ?? 1_000);
   const { file, ...summary } = await (isBank ? loadBank : loadCounters)(app, sandbox, calls);
   const { acknowledged, unknown, elapsedMs } = summary;
   app.out.result({ dir: sandbox.dir, ...summary, [isBank ? 'ledgerFile' : 'countersFile']: file }, () =>
     [
       `${acknowledged} ${isBank ? 'payments' : 'additions'} acknowledged, ${unknown} unknown, in ${(elapsedMs / 1000).toFixed(1)} s.`,
-      `Next: \`vlog-dr sandbox load ${isBank ? '--bank ' : ''}--check --dir ${shellText([sandbox.dir])}\``,
+      isBank
+        ? `Next: \`vlog-dr sandbox load --bank --check --dir ${shellText([sandbox.dir])}\``
+        : `Next: \`vlog-dr sandbox load --check --dir ${shellText([sandbox.dir])}\``,
     ].join('\n'),
   );
   return unknown === 0 ? EXIT.done : EXIT.attention;

@@ -160,7 +160,7 @@ function problemsOf(
       `The etcd does not answer (${store.detail ?? 'no answer'}). Is something of it left, \`vlog-dr force-new-cluster\` makes a new one of that. Else start an empty one on every address that the nodes' configuration lists, and plan again. Do not restart any node before: one that cannot reach an address of its list stops, and its cache is gone with it.`,
     ...found.map(({ message }) => message),
     rebuilt.logs.some(({ application }) => application !== undefined) &&
-      'The partitions go back to different moments. A call between two of them may have had its effect on one side only, and an invocation that goes back to an earlier step repeats its later calls and side effects. Reconcile the affected keys afterwards.',
+      'The partitions go back to different moments. A call between two of them may have had its effect on one side only, and an invocation that goes back to an earlier step repeats its later calls and side effects, and waits again for promises and awakeables that had been resolved. Reconcile the affected keys afterwards.',
     ...damaged,
   );
 }

@@ -20,8 +20,8 @@ import { silentReporter } from '../../../../src/system/ports.ts';
 import { letGoOn, standStill } from '../../../../src/verbs/restore-point/restate/barrier.ts';
 import { createRestatePoint } from '../../../../src/verbs/restore-point/restate/create.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
-import { REPLICATION, segment } from '../../../support/restate/evidence.ts';
-import { registersOfThree } from '../../../support/restate/standingCluster.ts';
+import { copy, REPLICATION, segment } from '../../../support/restate/evidence.ts';
+import { registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
 /** Three logs under load: whoever leads one extends it as soon as it is sealed, if the settings let a new segment be had. */
@@ -142,6 +142,12 @@ test('a point has the snapshots of all partitions, though no node has time to te
   const cluster = {
     ...{ ...port, partitions: async () => undefined, snapshotRepository: async () => 'unknown' },
     registers: { ...registers, readAll, versions },
+    settings: async () => [],
+    look: standingCluster({ held: { 1: [], 2: [], 3: [] }, tail: 1n }).look,
+    copies: async (_: string, ids: bigint[]) =>
+      ids
+        .filter((id) => id % (1n << 32n) < 9n && id < 3n << 32n)
+        .map((logletId) => ({ ...copy(0, 0, 'sealed 9999/9999'), logletId })),
   } as unknown as RestateCluster;
   const clock = new VirtualClock();
   const repository = new MemoryRepository();

@@ -47,13 +47,13 @@ export async function checkBank(bank: Bank, allowance: Allowance = {}): Promise<
 
 async function finishOpenJobs(bank: Bank, allowance: Allowance): Promise<Observation['jobs']> {
   const { ledger } = bank;
-  // Going back to a restore point reopens the jobs that finished after it.
+  // Going back to a restore point reopens the jobs that finished after it, and so does losing the records of their end.
   const closedBefore = allowance.restorePoint?.at ?? Infinity;
   const open = ledger.payments.filter(
     (payment) =>
       payment.job !== undefined &&
       !isWrittenOff(payment, allowance) &&
-      (payment.acknowledgedAt ?? Infinity) >= closedBefore,
+      ((payment.acknowledgedAt ?? Infinity) >= closedBefore || mayBeDamaged(ledger, payment, allowance)),
   );
   const results = open.map(async (payment) => {
     const mayBeGone = mayBeRolledBack(payment, allowance) || mayBeDamaged(ledger, payment, allowance);
