@@ -9,13 +9,14 @@ const QUICK = [
   'test/{unit,property,contract,simulation,cli}/**/*.test.ts',
   'test/compat/*.test.ts',
   'test/integration/{operations,logserver,metastore,virtuallog}/*.test.ts',
-  'test/integration/recovery/{restore,returned}.test.ts',
+  'test/integration/recovery/restore.test.ts',
 ];
 /** Of these: other programs, or too long for what they show. */
 const NOT_QUICK = [
-  'test/cli/{place,nonsenseStorage}.test.ts',
-  'test/integration/operations/clockSkew.test.ts',
-  'test/integration/logserver/{api,durability,full}.test.ts',
+  'test/cli/{place,nonsenseStorage,recovery,schemas}.test.ts',
+  'test/property/fuzz/{documents,servers}.test.ts',
+  'test/integration/operations/{advice,clockSkew,keys}.test.ts',
+  'test/integration/logserver/{api,doors,durability,full}.test.ts',
   'test/integration/metastore/{http,crash}.test.ts',
 ];
 

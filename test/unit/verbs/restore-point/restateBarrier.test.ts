@@ -143,7 +143,14 @@ test('a point has the snapshots of all partitions, though no node has time to te
     ...{ ...port, partitions: async () => undefined, snapshotRepository: async () => 'unknown' },
     registers: { ...registers, readAll, versions },
     settings: async () => [],
-    look: standingCluster({ held: { 1: [], 2: [], 3: [] }, tail: 1n }).look,
+    look: async () => {
+      const nodes = await standingCluster({ held: { 1: [], 2: [], 3: [] }, tail: 1n }).look();
+      const current = await versions();
+      return nodes.map(({ address, answer }) => ({
+        address,
+        answer: { ...answer, caches: new Map(), ident: { ...answer.ident, versions: current } },
+      }));
+    },
     copies: async (_: string, ids: bigint[]) =>
       ids
         .filter((id) => id % (1n << 32n) < 9n && id < 3n << 32n)
