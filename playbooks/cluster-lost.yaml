@@ -1,7 +1,7 @@
 schemaVersion: 1
 id: cluster-lost
-title: Everything is gone - a new cluster from the repository
-symptom: The servers and their disks are lost for good, the MetaStore with them. What is left is the repository, and a new, empty cluster.
+title: The whole cluster is lost - restore it from the repository
+symptom: The servers, their disks and the MetaStore are permanently lost. You have the repository and a new, empty cluster.
 severity: planned
 drivers: [native]
 minutes: { least: 5, most: 240 }
@@ -9,72 +9,73 @@ appliesWhen:
   logs: none
   metaStore: [ok, degraded]
   not: { finding: [FORK, CONTRADICTION] }
-now: >
-  Nothing can be read from the lost cluster. The repository holds its restore points: moments at which all logs fit together. What was
-  appended after the newest point is lost with the disks.
+now: >-
+  The lost cluster cannot be read. The repository holds its restore points, each of which is a consistent moment across all
+  logs. Entries appended after the newest point were lost with the disks.
 doNot:
-  - command: wiping an old disk, or giving up a machine of the lost cluster
-    because: >
-      one disk of each log may hold what was appended after the point. As long as most of the old disks exist, start the old servers instead:
-      nothing has to be restored.
-  - command: log create LOG, so that clients find something
-    because: the restore puts the old log there, and refuses a place that is taken.
+  - command: wiping an old disk, or discarding a machine of the lost cluster
+    because: >-
+      an old disk may hold entries that were appended after the restore point. If most of the old disks still exist, start
+      the old servers instead, and no restore is needed.
+  - command: log create LOG, so that clients find a log
+    because: the restore needs that name for the old log, and refuses to overwrite an existing one.
   - command: giving the new cluster the id of the lost one
-    because: old servers and clients that come back would mix with it.
+    because: old servers and clients that return would mix with the new cluster.
 steps:
   - do: decide
     id: disks
     phase: activation
-    title: Is it certain that the old disks are gone?
-    why: A restore point is older than the last append. Servers that start with their old disks lose nothing.
+    title: Are the old disks definitely gone?
+    why: A restore point is older than the last append. Restarting the servers with their old disks would lose nothing.
     question: Do the disks of the lost cluster still exist?
     options:
       - id: gone
-        title: No, they are gone for good
-        consequence: All logs come back as they stood at a restore point. What came later is lost.
+        title: No, they are permanently lost
+        consequence: All logs are restored to a restore point. Later entries are lost.
       - id: perhaps
         title: Some do, or it is not known yet
         consequence: Nothing is restored now.
-        stop: >
-          Nothing was changed. Start the old servers with their disks, and run the guide with the old configuration: it says what they hold.
+        stop: >-
+          Nothing was changed. Start the old servers with their disks, and run the guide with the old configuration to see
+          what they hold.
     recommended: perhaps
   - do: run
     id: points
     phase: activation
-    title: See which moments there are
-    why: Each is one moment of the whole cluster. The newest one loses least.
+    title: List the restore points
+    why: Each point is one moment of the whole cluster. The newest point loses the fewest entries.
     command: restore-point list
-    ifItFails: Nothing was changed. Check the address and the credentials of the repository.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. Check the repository's address and credentials.
+    undo: There is nothing to undo, because this step only reads.
   - do: ask
     id: point
     phase: recovery
-    title: Choose the moment
-    why: Take the newest one, unless the data was damaged before it was made.
-    question: Which point (its name, its id, or latest)?
+    title: Choose a restore point
+    why: Choose the newest point, unless the data was already damaged when it was created.
+    question: Which restore point (a name, an id, or latest)?
     of: text
   - do: run
     id: restore
     phase: recovery
-    title: Bring all logs back to it
-    why: >
-      The entries are written to the new servers. Each log can be seen once it is whole, and takes appends from there on. The plan lists
-      what is later than the point.
+    title: Restore all logs to that point
+    why: >-
+      The entries are written to the new servers. Each log becomes visible and accepts appends as soon as it is complete.
+      The plan shows the position from which entries are lost.
     command: restore --to ${point}
     needs: { logs: none }
     verify: { logs: some, writable: true }
-    ifItFails: Logs that can be seen are whole. The others are not there yet; the run goes on with them when it is resumed.
+    ifItFails: Every visible log is complete. Resume the run to restore the remaining logs.
     undo: Delete the new cluster. The repository is not changed.
   - do: run
     id: read
     phase: reconstitution
     title: Read everything back
-    why: Every copy is held against the others.
+    why: Every copy is compared with the others.
     command: verify
     exits: [0, 3]
-    ifItFails: Nothing was changed. The list says which positions, on which servers.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. The output lists the affected positions and servers.
+    undo: There is nothing to undo, because this step only reads.
 afterwards:
-  - Give clients the new configuration. The old one leads to servers that are gone.
-  - "Bring back what applications keep outside the logs, from copies that are not later than the point."
-  - "Make restore points of the new cluster too: `vlog-dr backup --follow --restore-points 15m`"
+  - Give your clients the new configuration. The old one points to the lost servers.
+  - Restore any state that applications keep outside the logs, from copies that are no newer than the restore point.
+  - Create restore points of the new cluster with `vlog-dr backup --follow --restore-points 15m`.

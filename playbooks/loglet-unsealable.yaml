@@ -1,107 +1,112 @@
 schemaVersion: 1
 id: loglet-unsealable
 title: The last loglet of a log cannot be sealed
-symptom: >
-  So many members of the last loglet are silent that nobody can say where the log ends: entries may have been acknowledged
-  on the silent servers alone; the log takes no appends.
+symptom: >-
+  The log accepts no appends, and its end is unknown. So many members of the last loglet are unreachable that they alone
+  could hold acknowledged entries.
 severity: critical
 drivers: [native]
 minutes: { least: 3, most: 60 }
 appliesWhen:
   { finding: LOGLET_UNSEALABLE, metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
-now: >
-  Everything below the last loglet can be read. In the last loglet the newest entries may be on silent servers only. The log
-  waits. Waiting loses nothing; going on without those servers may lose acknowledged entries.
+now: >-
+  All entries before the last loglet can be read. The newest entries may exist only on the unreachable servers. Waiting for
+  those servers loses nothing, but continuing without them may lose acknowledged entries.
 doNot:
-  - command: wiping or re-formatting a silent server
-    because: it may hold the only copies of acknowledged entries. A new disk can never settle what the old one knew.
-  - command: seal --accept-loss, because it is quick
-    because: it gives up what only the silent servers hold, for good. Ask first how long it takes to bring one back.
-  - command: lowering the durability to get going
-    because: the rules of the loglet that exists do not change. Only its successor could have others.
+  - command: wiping or reformatting an unreachable server
+    because: it may hold the only copies of acknowledged entries. A new disk cannot show where the log ends.
+  - command: seal --accept-loss, just to save time
+    because: >-
+      it permanently gives up the entries that only the unreachable servers hold. First find out how long it would take to
+      bring one back.
+  - command: lowering the durability policy
+    because: the policy of an existing loglet cannot change. A new policy would apply only to its successors.
 steps:
   - do: decide
     id: wait-or-lose
     phase: activation
-    title: Wait for a survivor, or go on without
-    why: >
-      The finding names the sets of servers of which any one would settle where the log ends. If one of them returns with its
-      old disk, nothing is lost. If they are gone for good, the log can go on with the longest copy that answers, and the loss
-      is written into the chain so that readers are told.
-    question: Can one of the named sets of servers come back with its old disks?
+    title: Wait for a server, or continue without it
+    why: >-
+      The finding lists sets of servers, any one of which would show where the log ends. If such a set returns with its old
+      disks, nothing is lost. If the servers are permanently lost, the log can continue from the longest reachable copy, and
+      the loss is recorded in the chain for readers to see.
+    question: Can one of the listed sets of servers return with its old disks?
     options:
       - id: wait
         title: Yes, or perhaps - wait for it
-        consequence: >
-          Nothing is lost and nothing is changed. You start a server or mount its disk elsewhere; the playbook looks until the
-          log can be sealed, then goes on.
+        consequence: >-
+          Nothing is lost or changed. You start a server or mount its disk elsewhere, and the playbook continues as soon as
+          the log can be sealed.
       - id: accept-loss
-        title: No, they are gone for good - go on without
-        consequence: >
-          Acknowledged entries that only they held are lost for good. How many cannot be known. You will be asked to type the
-          loss in full before anything is done.
+        title: No, they are permanently lost - continue without them
+        consequence: >-
+          Acknowledged entries that only those servers held are permanently lost, and their number is unknown. You must type
+          a confirmation of the loss before anything is changed.
     recommended: wait
   - do: manual
     id: survivor
     phase: recovery
-    title: Bring one of the named sets of servers back
+    title: Bring back one of the listed sets of servers
     when: { answer: { wait-or-lose: wait } }
-    why: Its old disk says where the log ends. Another disk does not.
+    why: Only the original disks can show where the log ends.
     instruction: |
-      Start the servers with the data directories that they had.
-      A dead machine with a whole disk: mount the disk on another machine, start the LogServer there
-      on its data directory, and correct the address in the configuration.
+      Start the servers with their original data directories.
+      If a machine is dead but its disk is intact, mount the disk on another machine,
+      start the LogServer there, and update its address in the configuration.
     check: { not: { finding: LOGLET_UNSEALABLE } }
-    ifItFails: Nothing was changed. The log waits.
-    undo: Nothing to undo.
+    ifItFails: Nothing was changed. The log still accepts no appends.
+    undo: There is nothing to undo.
   - do: run
     id: accept
     phase: recovery
     title: Seal with the survivors, and accept the loss
     when: { answer: { wait-or-lose: accept-loss }, finding: LOGLET_UNSEALABLE, lastLogletSilent: false }
-    why: >
-      The loglet is sealed on those who answer, and the loss is recorded in the chain before anything is built on it. Silent
-      servers must never be used by anybody again: if they return, they are fenced.
+    why: >-
+      The loglet is sealed on the reachable servers, and the loss is recorded in the chain before the log continues. If the
+      unreachable servers return, they must be fenced before they are used.
     command: seal ${log}
     each: { of: log, finding: LOGLET_UNSEALABLE }
     needs: { finding: LOGLET_UNSEALABLE, metaStore: [ok, degraded] }
     consents:
-      accept-loss: >
-        Entries that only the silent servers hold are given up for good, also acknowledged ones. The plan says from which
-        position on. The loss is written into the chain, and readers are told. Bringing one of the named sets of servers back
-        with its old disk loses nothing.
-    ifItFails: The loglet may be sealed on those who answered. No entry was removed, and no loss is recorded unless it says so.
-    undo: It cannot be undone. A recorded loss stays in the chain, also if the servers return.
+      accept-loss: >-
+        Entries that exist only on the unreachable servers are permanently given up, even if they were acknowledged. The
+        plan shows the first affected position, and the loss is recorded in the chain for readers to see. To lose nothing,
+        bring back one of the listed sets of servers with their old disks instead.
+    ifItFails: >-
+      The loglet may already be sealed on the reachable servers. No entry was removed, and no loss is recorded unless the
+      output says so.
+    undo: This cannot be undone. A recorded loss stays in the chain, even if the servers return.
   - do: run
     id: rebuild
     phase: recovery
-    title: Go on without the last loglet, and accept the loss
+    title: Continue without the last loglet, and accept the loss
     when: { answer: { wait-or-lose: accept-loss }, finding: LOGLET_UNSEALABLE, lastLogletSilent: true }
-    why: >
-      No member of the last loglet answers, so nothing of it can be sealed or kept. The log goes on where that loglet began, under
-      a new generation: whatever its servers or another control plane still do there is refused afterwards.
+    why: >-
+      No member of the last loglet is reachable, so none of its entries can be kept. The log continues from the start of
+      that loglet, under a new generation. Later actions of its servers, or of another control plane, are refused.
     command: rebuild-metastore --from-loglets
     needs: { finding: LOGLET_UNSEALABLE, metaStore: [ok, degraded], lastLogletSilent: true }
     consents:
-      accept-loss: >
-        Everything that was appended to the last loglet is given up for good, also acknowledged entries. The plan says from which
-        position on. The loss is written into the chain, and readers are told.
-      accept-unproven: >
-        The silent servers could show that the log already went on elsewhere. What was acknowledged there is given up too.
-      old-metastore-destroyed: >
-        You state that no other MetaStore of this cluster can write than the one that is configured.
+      accept-loss: >-
+        Every entry in the last loglet is permanently given up, even if it was acknowledged. The plan shows the first lost
+        position, and the loss is recorded in the chain for readers to see.
+      accept-unproven: >-
+        The log may already have continued in a newer loglet on the unreachable servers. Entries acknowledged there are also
+        given up.
+      old-metastore-destroyed: >-
+        You confirm that the configured MetaStore is the only one of this cluster that can accept writes.
     verify: { not: { finding: [LOGLET_UNSEALABLE, METASTORE_STALE] } }
-    ifItFails: >
-      Servers that answer may be fenced already: that loses nothing. No register is written before the plan has been checked again
-      behind the fence.
-    undo: It cannot be undone. A recorded loss stays in the chain, also if the servers return.
+    ifItFails: >-
+      The reachable servers may already be fenced, which loses nothing. No register is written until the plan has been
+      checked again behind the fence.
+    undo: This cannot be undone. A recorded loss stays in the chain, even if the servers return.
   - do: run
     id: go-on
     phase: recovery
-    title: Go on in a new loglet
+    title: Continue in a new loglet
     when:
       { finding: [LOG_NOT_WRITABLE, LOG_STUCK_SEALED, SEQUENCER_GONE, LOG_NOT_ACTIVATED, LOGLET_UNSEALABLE] }
-    why: The old loglet takes no more appends. A new one on servers that answer does.
+    why: The old loglet no longer accepts appends. A new loglet on reachable servers does.
     command: reconfigure ${log}
     each:
       {
@@ -110,29 +115,30 @@ steps:
       }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
     verify: { writable: true }
-    ifItFails: The old loglet may be sealed. No entry is lost by it. Running it again finishes what was begun.
-    undo: It cannot be undone, and need not be. The log goes on where the old loglet ended.
+    ifItFails: The old loglet may already be sealed, but no entry is lost. Run the step again to finish the reconfiguration.
+    undo: This cannot be undone, but it is harmless. The log continues from the end of the old loglet.
   - do: run
     id: repair
     phase: reconstitution
-    title: Make the copies whole again
+    title: Restore the number of copies
     when: { finding: SEGMENT_UNDER_REPLICATED }
-    why: What the silent servers held has fewer copies than promised now.
+    why: The segments that were on the unreachable servers now have fewer copies than their policy requires.
     command: repair
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
-    ifItFails: Nothing is lost by it. The log works; copies stay fewer until their servers return.
-    undo: Nothing to undo, it only adds copies.
+    ifItFails: No data is lost, and the log works. The segments stay under-replicated until their servers return.
+    undo: There is nothing to undo, because this step only adds copies.
   - do: run
     id: verify
     phase: reconstitution
     title: Read everything back
-    why: So that the report says what is there and what is not, by position.
+    why: The report then lists exactly which positions are present and which are missing.
     command: verify --apply
     exits: [0, 3, 4]
-    ifItFails: Nothing is deleted while it finds losses. The list says which positions, on which servers.
-    undo: Nothing to undo, it only reads, and after a recovery lifts the freeze where nothing is lost.
+    ifItFails: Nothing is deleted while the check finds losses. The output lists the affected positions and servers.
+    undo: There is nothing to undo. This step only reads, and allows trimming again if nothing is lost.
 afterwards:
   - when: { finding: LOSS_RECORDED }
-    text: Tell the owners of the data from which position on a loss was accepted. `vlog-dr assess` says it.
+    text: Inform the owners of the data about the accepted loss. `vlog-dr assess` shows its first position.
   - when: { finding: SERVER_UNREACHABLE }
-    text: "When the silent servers return: `vlog-dr guide`. They are fenced, and what they hold is kept aside, never served."
+    text: >-
+      When the unreachable servers return, run `vlog-dr guide` to fence them. Their extra entries are kept but never served.

@@ -1,8 +1,9 @@
 schemaVersion: 1
 id: logservers-lost
 title: Servers, a zone or a region are lost
-symptom: >
-  LogServers are silent, perhaps all of a zone or region; a log may take no appends, or may be one loss away from that.
+symptom: >-
+  Some LogServers are unreachable, perhaps a whole zone or region. A log may accept no appends, or may be one failure away
+  from that.
 severity: critical
 drivers: [native]
 minutes: { least: 3, most: 20 }
@@ -10,49 +11,49 @@ appliesWhen:
   finding: [LOG_NOT_WRITABLE, LOGLET_ONE_LOSS_FROM_UNSEALABLE, SERVER_UNREACHABLE]
   metaStore: [ok, degraded]
   not: { finding: [LOGLET_UNSEALABLE, METASTORE_STALE, FORK, CONTRADICTION] }
-now: >
-  The map is whole, and every last loglet can be sealed with the servers that answer: nothing acknowledged is lost. A log
-  whose last loglet needs a silent server takes no appends until it goes on in a new loglet on servers that answer.
+now: >-
+  The chains are intact, and the reachable servers can seal every last loglet, so no acknowledged entry is lost. If a log's
+  last loglet needs an unreachable server, the log accepts no appends until it is moved to reachable servers.
 doNot:
   - command: waiting to see what happens
-    because: one more lost server may make a log unsealable, and then entries can be lost.
-  - command: wiping or re-formatting the silent servers
-    because: they hold copies of earlier segments. Unreachable is not lost.
-  - command: retire, while they may come back
-    because: it writes down that their disks will never count again.
+    because: losing one more server may make a log unsealable, and then entries can be lost.
+  - command: wiping or reformatting the unreachable servers
+    because: they hold copies of earlier segments, and they may still return.
+  - command: retire, while the servers may still return
+    because: it permanently excludes their disks from the cluster.
 steps:
   - do: decide
     id: back-soon
     phase: activation
-    title: Will they be back in a moment?
-    why: >
-      Servers that restart by themselves need no recovery. A log that takes no appends is waiting, though, and moving it is
-      safe: it can be moved back at any time.
-    question: Are the silent servers coming back within minutes?
+    title: Will the servers return soon?
+    why: >-
+      Servers that restart by themselves need no recovery. However, appends may be blocked until then. Moving a log is safe,
+      and you can move it back at any time.
+    question: Will the unreachable servers return within minutes?
     options:
       - id: wait
         title: Yes - wait for them
-        consequence: Nothing is changed. The playbook looks until all logs take appends again.
+        consequence: Nothing is changed. The playbook waits until all logs accept appends again.
       - id: move
         title: No, or it is not known - move the logs now
-        consequence: >
-          Logs that need them go on in new loglets on servers that answer. Takes seconds, loses nothing, and needs no silent
-          server.
+        consequence: >-
+          The affected logs continue in new loglets on reachable servers. This takes seconds, loses nothing, and does not
+          need the unreachable servers.
     recommended: move
   - do: manual
     id: returned
     phase: recovery
     title: Wait for the servers
     when: { answer: { back-soon: wait } }
-    why: As soon as they answer the logs take appends again.
-    instruction: Start the servers, or wait until they are started, with the data that they had.
+    why: The logs accept appends again as soon as the servers respond.
+    instruction: Start the servers with their original data, or wait until they have started.
     check: { writable: true, not: { finding: [LOGLET_ONE_LOSS_FROM_UNSEALABLE] } }
     ifItFails: Nothing was changed. Run the playbook again and move the logs.
-    undo: Nothing to undo.
+    undo: There is nothing to undo.
   - do: run
     id: move
     phase: recovery
-    title: Go on in new loglets on servers that answer
+    title: Move the logs to reachable servers
     when:
       answer: { back-soon: move }
       finding:
@@ -63,9 +64,9 @@ steps:
           SEQUENCER_GONE,
           LOG_NOT_ACTIVATED,
         ]
-    why: >
-      The last loglet is sealed with the servers that answer, its tail is settled and copied, and a new loglet is installed on
-      servers that answer. Clients follow by themselves.
+    why: >-
+      The last loglet is sealed on the reachable servers, its tail is settled and copied, and a new loglet is installed on
+      reachable servers. Clients follow automatically.
     command: reconfigure ${log}
     each:
       of: log
@@ -83,34 +84,34 @@ steps:
         not: { finding: [LOGLET_UNSEALABLE, METASTORE_STALE, FORK, CONTRADICTION] },
       }
     verify: { writable: true }
-    ifItFails: >
-      The old loglet may be sealed. No entry is lost by it. If too few servers answer to host a new loglet, start more, and
-      resume.
-    undo: "Move it back when the servers are there: playbook move-log."
+    ifItFails: >-
+      The old loglet may already be sealed, but no entry is lost. If too few servers are reachable to host a new loglet,
+      start more servers and resume.
+    undo: When the servers are back, move the logs back with the playbook move-log.
   - do: run
     id: repair
     phase: reconstitution
-    title: Copy what can be copied
+    title: Complete the copies on the reachable servers
     when: { finding: SEGMENT_UNDER_REPLICATED }
-    why: >
-      Tails that were settled with few servers are completed on all members that answer. What only silent servers lack is
-      completed when they return.
+    why: >-
+      Segments that were sealed with few servers are completed on all reachable members. The copies on unreachable servers
+      are completed when those servers return.
     command: repair
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
-    ifItFails: Nothing is lost by it. Copies stay fewer until it succeeds.
-    undo: Nothing to undo, it only adds copies.
+    ifItFails: No data is lost. The segments stay under-replicated until the repair succeeds.
+    undo: There is nothing to undo, because this step only adds copies.
   - do: run
     id: verify
     phase: reconstitution
     title: Read everything back
-    why: So that it is known, and not hoped, that every position can be read from the servers that answer.
+    why: This confirms that every position can be read from the reachable servers.
     command: verify
     exits: [0, 3, 4]
-    ifItFails: Nothing was changed. The list says which positions, on which servers.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. The output lists the affected positions and servers.
+    undo: There is nothing to undo, because this step only reads.
 afterwards:
   - when: { finding: SERVER_UNREACHABLE }
-    text: "When the servers return: `vlog-dr guide` fences them if there was a recovery, and completes their copies."
+    text: When the servers return, run `vlog-dr guide`. It fences them if necessary, and completes their copies.
   - when: { finding: SERVER_UNREACHABLE }
-    text: "If they never return: `vlog-dr retire SERVER --destroyed`, so that later verdicts stay provable."
-  - "`vlog-dr place` says which losses the logs survive where they are now."
+    text: If they will never return, run `vlog-dr retire SERVER --destroyed`, so that later recoveries can still be proven.
+  - Run `vlog-dr place` to see which failures the logs can survive on their new servers.

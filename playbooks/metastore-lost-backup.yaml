@@ -1,9 +1,9 @@
 schemaVersion: 1
 id: metastore-lost-backup
 title: The MetaStore is lost, and there are backups of it
-symptom: >
-  The MetaStore answers and its register is empty or unreadable, or it does not answer and its data is gone;
-  reconfigurations fail, appends usually go on.
+symptom: >-
+  A register is empty or unreadable, or the MetaStore is unreachable and its data is lost. Reconfigurations fail, but
+  appends usually continue.
 severity: critical
 drivers: [native]
 minutes: { least: 3, most: 15 }
@@ -12,113 +12,115 @@ appliesWhen:
     - { finding: [METASTORE_LOST, REGISTER_UNREADABLE], backup: some }
     - { finding: METASTORE_UNREACHABLE, metaStoreKind: file, backup: some }
   not: { finding: [FORK, CONTRADICTION] }
-now: >
-  The map of the log is lost, its entries are not: they are on the LogServers. Clients that run go on appending on the
-  chain that they know. The repository holds earlier versions of the map. They are evidence: the newest one may be older
-  than the log, and what it does not know comes from the LogServers.
+now: >-
+  The chains are lost, but the entries are still on the LogServers. Running clients keep appending with their cached chains.
+  The repository holds earlier versions of the chains. The newest snapshot may be out of date, so the rebuild completes it
+  from the LogServers.
 doNot:
   - command: log create LOG
-    because: a second first loglet would be a second log of that name. It is refused; do not look for a way round.
+    because: that would start a second log with the same name. The command refuses; do not work around it.
   - command: restarting clients
-    because: they append on the chain that they have cached. A client that starts now finds no chain.
+    because: running clients keep appending with their cached chain, but a newly started client may find no chain.
   - command: writing a snapshot back into the MetaStore by hand
-    because: >
-      reconfigurations since that snapshot would be undone, and the entries appended since hidden. The rebuild below reads
-      the snapshots by itself and completes them.
+    because: >-
+      that would undo the reconfigurations since the snapshot, and hide the entries appended since then. The rebuild reads
+      the snapshots itself and completes them.
   - command: backups prune, or deleting snapshots
-    because: they are evidence until the recovery is verified.
+    because: they are evidence until the recovery has been verified.
   - command: wiping a LogServer that looks empty
-    because: every old disk is a witness. A new one proves nothing.
+    because: even an empty old disk helps to prove where the log ends. A new disk does not.
 steps:
   - do: run
     id: snapshots
     phase: activation
-    title: Look whether the backups are sound
-    why: >
-      A damaged or forged snapshot must not be taken for evidence. The rebuild leaves broken ones out; this tells you
-      beforehand how much the repository can prove. It reads only.
+    title: Check the backups
+    why: >-
+      A damaged or forged snapshot must not be used as evidence. The rebuild skips such snapshots, and this read-only check
+      shows in advance how many are usable.
     command: backups verify
     exits: [0, 3, 4, 5]
-    ifItFails: Nothing was changed. The rebuild works from the LogServers also where the backups are of no use.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. The rebuild can use the LogServers even if the backups are unusable.
+    undo: There is nothing to undo, because this step only reads.
   - do: manual
     id: reachable
     phase: activation
-    title: Have a MetaStore at the configured address
+    title: Start a MetaStore at the configured address
     when: { finding: METASTORE_UNREACHABLE }
-    why: >
-      A rebuild needs a place to write the map to. If the old data still exists, start the MetaStore with it, and
-      nothing needs to be rebuilt. If it is gone, start an empty one.
+    why: >-
+      The rebuild needs a MetaStore to write the chains to. If the old data still exists, start the MetaStore with it, and
+      no rebuild is needed. Otherwise start an empty one.
     instruction: |
-      With its old data:  start it as always.
-      Its data is gone:   start an empty one, on the machine that has this address:
+      If the old data still exists, start the MetaStore as usual.
+      Otherwise start an empty one on the machine that has this address:
       `vlog-dr serve metastore --dir new-metastore --host ${metastore-host} --port ${metastore-port}`
-      For other machines it needs --tls-cert, --tls-key and --tokens, too: those of the old one.
+      To serve other machines, add the old MetaStore's --tls-cert, --tls-key and --tokens.
     check: { not: { finding: METASTORE_UNREACHABLE } }
-    ifItFails: Nothing was changed. Appends go on.
-    undo: Stop the empty MetaStore again.
+    ifItFails: Nothing was changed. Appends continue.
+    undo: Stop the empty MetaStore.
   - do: run
     id: rebuild
     phase: recovery
-    title: Rebuild the map from the LogServers and the backups
+    title: Rebuild the chains from the LogServers and the backups
     when: { finding: [METASTORE_LOST, REGISTER_UNREADABLE] }
-    why: >
-      Every LogServer that answers is asked what it holds, and the repository is read. The plan says for each log whether the rebuilt map is proven
-      to be the lost one, and if not, whose answer would settle it. Applying it fences the old MetaStore first:
-      whatever it tries from then on is refused. Appends are not interrupted where the last loglet is whole. Logs that cannot
-      be rebuilt as they stand are left out at first: then you are asked about them alone.
+    why: >-
+      The plan is made from the reachable LogServers and the repository. For each log, it says whether the rebuilt chain is
+      proven to be the lost one, and if not, which servers could settle that. Applying it first fences the old MetaStore, so
+      that its later changes are refused. Appends are not interrupted if the last loglet is intact. Logs that cannot be
+      rebuilt yet are left out, and you are asked about them afterwards.
     command: rebuild-metastore --from-loglets --from-backup
     needs: { finding: [METASTORE_LOST, REGISTER_UNREADABLE], not: { finding: [FORK, CONTRADICTION] } }
     consents:
-      accept-loss: >
-        The log goes on with what the servers that answer hold. Entries that only the silent servers hold are given up,
-        also acknowledged ones, and the loss is written into the chain. Bringing one of the named sets of servers back,
-        with its old disk, loses nothing.
-      accept-unproven: >
-        Something could not be shown, and the plan says what. If it is otherwise than assumed, entries may be missing
-        or hidden. Bringing one of the named servers back, with its old disk, settles it.
-      old-metastore-destroyed: >
-        You state that nothing can write to the old MetaStore any more: destroyed, or cut off from the LogServers. If
-        that is not true, two control planes may extend the log, each its own way.
+      accept-loss: >-
+        The log continues with the entries on the reachable servers. Entries that exist only on unreachable servers are
+        given up, even if they were acknowledged, and the loss is recorded in the chain. To lose nothing, bring back one of
+        the listed sets of servers with their old disks instead.
+      accept-unproven: >-
+        Part of the plan could not be proven; the plan says which part. If its assumption is wrong, entries may be missing
+        or hidden. Bringing back one of the named servers with its old disk would settle it.
+      old-metastore-destroyed: >-
+        You confirm that the old MetaStore can no longer accept writes, because it is destroyed or cut off from the
+        LogServers. If that is not true, two control planes may extend the log in different ways.
     verify: { not: { finding: [METASTORE_LOST, REGISTER_UNREADABLE, METASTORE_STALE] } }
-    ifItFails: >
-      Servers may be fenced already: that loses nothing, and appends go on. No register is written before the plan has
-      been checked again behind the fence. Running it again ends the same.
-    undo: >
-      If it was a mistake and the old MetaStore is alive: `rebuild-metastore --from-loglets --from-metastore OLD`
-      installs its chain again under a higher generation.
+    ifItFails: >-
+      Some servers may already be fenced. That loses nothing, and appends continue. No register is written until the plan
+      has been checked again behind the fence. It is safe to run the step again.
+    undo: >-
+      If the old MetaStore turns out to be alive, `rebuild-metastore --from-loglets --from-metastore OLD` installs its
+      chains again under a higher generation.
   - do: run
     id: repair
     phase: reconstitution
-    title: Make the copies whole again
+    title: Restore the number of copies
     when: { finding: SEGMENT_UNDER_REPLICATED }
-    why: A sealed tail that only some servers held has fewer copies than promised. The next lost disk could matter.
+    why: >-
+      A segment that was sealed while some servers were unreachable has too few copies. Losing another disk could lose
+      entries.
     command: repair
     needs: { not: { finding: [METASTORE_LOST, REGISTER_UNREADABLE, FORK, CONTRADICTION] } }
-    ifItFails: Nothing is lost by it. The log works; copies stay fewer until their servers return.
-    undo: Nothing to undo, it only adds copies.
+    ifItFails: No data is lost, and the log works. The segments stay under-replicated until their servers return.
+    undo: There is nothing to undo, because this step only adds copies.
   - do: run
     id: verify
     phase: reconstitution
     title: Read everything back
-    why: >
-      The rebuilt map is held against every copy of every entry. Only then trimming and collecting are allowed again.
+    why: >-
+      The rebuilt chains are compared with every copy of every entry. Trimming and the collection of unused loglets are
+      allowed again only after this check.
     command: verify --apply
     verify: { not: { finding: RECOVERY_NOT_VERIFIED } }
-    ifItFails: >
-      Nothing is deleted while this fails. The list says which positions, on which servers.
-    undo: Nothing to undo, it only reads, and lifts the freeze.
+    ifItFails: Nothing is deleted until the check passes. The output lists the affected positions and servers.
+    undo: There is nothing to undo. This step only reads, and then allows trimming again.
   - do: run
     id: backup
     phase: reconstitution
-    title: Back the new map up
+    title: Back up the new metadata
     when: { finding: [BACKUP_BEHIND, BACKUP_MISSING] }
-    why: The repository holds the old map and not the new one. The next disaster must find the new one.
+    why: The repository has only the metadata from before this recovery. A later recovery will need the new version.
     command: backup
     exits: [0]
-    ifItFails: The log works. The repository proves less until a snapshot is written.
-    undo: Nothing to undo, it only adds snapshots.
+    ifItFails: The log works. Until a snapshot is written, a later recovery can prove less.
+    undo: There is nothing to undo, because this step only adds snapshots.
 afterwards:
   - when: { finding: SERVER_UNREACHABLE }
-    text: "Servers that are silent: `vlog-dr guide` when they return. They must be fenced before anybody uses them."
-  - "If the snapshots were behind: `vlog-dr backup --follow` writes every change of the map as it is made."
+    text: When the unreachable servers return, run `vlog-dr guide`. They must be fenced before they are used.
+  - If the snapshots were out of date, run `vlog-dr backup --follow`. It saves every change of a chain as it happens.

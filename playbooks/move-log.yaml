@@ -1,7 +1,7 @@
 schemaVersion: 1
 id: move-log
 title: Planned - move a log off overloaded servers, and back
-symptom: Servers that hold a log also serve something else, such as the database, and are overloaded or to be maintained.
+symptom: The servers that hold a log need maintenance, or are overloaded by other work such as a database.
 severity: planned
 drivers: [native]
 minutes: { least: 2, most: 480 }
@@ -13,57 +13,57 @@ appliesWhen:
       finding:
         [METASTORE_STALE, FORK, CONTRADICTION, LOGLET_UNSEALABLE, RECOVERY_NOT_VERIFIED, METASTORE_LOST],
     }
-now: >
-  Nothing is wrong with the log. It is moved to other servers by an ordinary reconfiguration: appends pause for a moment, and
-  clients follow by themselves. Entries that are there stay where they are, and stay readable.
+now: >-
+  The log is healthy. An ordinary reconfiguration moves it to other servers: appends pause briefly, and clients follow
+  automatically. Existing entries stay on their servers and remain readable.
 doNot:
   - command: stopping the servers first
-    because: the log would wait until somebody reconfigures it. Move it, then stop them.
+    because: appends would wait until a client reconfigures the log. Move the log first, and then stop the servers.
   - command: retire
-    because: that is for good. Moving is not.
+    because: retiring a server is permanent. Moving a log is not.
 steps:
   - do: ask
     id: log
     phase: activation
     title: Choose the log
-    why: One log is moved at a time. Others stay where they are.
-    question: Which log is to be moved?
+    why: The playbook moves one log at a time. Other logs are not affected.
+    question: Which log do you want to move?
     of: log
   - do: ask
     id: servers
     phase: activation
-    title: Choose the servers that it leaves
-    why: The log goes on on any other servers that its rules allow. Enough must remain; if not, the plan says so.
-    question: Which servers does it leave?
+    title: Choose the servers to avoid
+    why: The log continues on any other servers that its rules allow. If too few remain, the plan says so.
+    question: Which servers should the log leave?
     of: servers
     from: { state: ok }
   - do: run
     id: move
     phase: recovery
     title: Move the log
-    why: >
-      The last loglet ends, and the log goes on in a new one on other servers. From then on appends do not touch the servers
-      that it left. They still serve reads of what they hold.
+    why: >-
+      The last loglet is sealed, and the log continues in a new one on other servers. The old servers receive no more
+      appends, but still serve reads of their entries.
     command: reconfigure ${log} --exclude ${servers}
     needs:
       { metaStore: [ok, degraded], writable: true, not: { finding: [METASTORE_STALE, FORK, CONTRADICTION] } }
     verify: { writable: true, avoids: { servers: "${servers}", logs: "${log}" } }
-    ifItFails: The log goes on where it was, or in its new loglet. No entry is lost by it.
-    undo: Move it back, as the next step does.
+    ifItFails: The log continues in either its old or its new loglet. No entry is lost.
+    undo: The next step moves the log back.
   - do: decide
     id: back
     phase: reconstitution
-    title: When the load is over
-    why: >
-      The log can stay where it is for as long as you like. Come back to this question when the servers are free: stop here
-      (Ctrl-C), and resume the playbook then.
+    title: Decide whether to move the log back
+    why: >-
+      The log can stay on its new servers for as long as you like. To decide later, stop here with Ctrl-C, and resume the
+      playbook when the old servers are free.
     question: Move the log back now?
     options:
       - id: back
         title: Yes, its servers are free again
-        consequence: An ordinary reconfiguration chooses among all servers again.
+        consequence: An ordinary reconfiguration chooses from all servers again.
       - id: stay
-        title: No, it stays where it is
+        title: No, leave it where it is
         consequence: The playbook ends. Any later reconfiguration may choose those servers again.
     recommended: back
   - do: run
@@ -71,12 +71,12 @@ steps:
     phase: reconstitution
     title: Move the log back
     when: { answer: { back: back } }
-    why: The new loglet may use the servers that it left.
+    why: The new loglet may use the original servers again.
     command: reconfigure ${log}
     needs:
       { metaStore: [ok, degraded], writable: true, not: { finding: [METASTORE_STALE, FORK, CONTRADICTION] } }
     verify: { writable: true }
-    ifItFails: The log goes on where it is, or in its new loglet. No entry is lost by it.
+    ifItFails: The log continues in either its current or its new loglet. No entry is lost.
     undo: Run this playbook again.
 afterwards:
-  - "`vlog-dr place` says which losses the log survives where it is now."
+  - Run `vlog-dr place` to see which failures the log can survive on its new servers.

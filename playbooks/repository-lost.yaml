@@ -1,7 +1,7 @@
 schemaVersion: 1
 id: repository-lost
-title: The backup repository is gone, does not answer, or holds damaged snapshots
-symptom: The repository cannot be read, another one is in its place, or the newest snapshot in it is damaged.
+title: The backup repository is lost, unreachable or damaged
+symptom: The repository cannot be read, has been replaced by a different one, or has a damaged newest snapshot.
 severity: critical
 drivers: [native]
 minutes: { least: 2, most: 30 }
@@ -9,127 +9,131 @@ appliesWhen:
   finding: [REPOSITORY_UNREACHABLE, WRONG_REPOSITORY, SNAPSHOT_BROKEN]
   metaStore: [ok, degraded]
   not: { finding: [FORK, CONTRADICTION] }
-now: >
-  Every entry is on the LogServers. Logs that require a snapshot before each change cannot be reconfigured without the
-  repository: after the loss of a server they may take no appends. A disaster at this moment would find less to prove a
-  recovery with.
+now: >-
+  Every entry is still on the LogServers. Logs that require snapshots cannot be reconfigured without the repository, so a
+  server failure may stop their appends. A recovery from another disaster would now have less evidence.
 doNot:
-  - command: making a new, empty repository at the same address by hand
-    because: an empty repository where there was one proves the wrong thing. This playbook makes a new one after the logs were released from the old one.
-  - command: copying an older state of the repository back
-    because: it lacks the latest segments, and a recovery would take its newest snapshot for the end of the log.
+  - command: creating an empty repository at the same address by hand
+    because: >-
+      an empty repository is misleading evidence. This playbook creates a new one after releasing the logs from the old one.
+  - command: restoring an older copy of the repository
+    because: it lacks the latest segments, and a recovery could mistake its newest snapshot for the end of the log.
   - command: deleting the damaged snapshot
-    because: it stays evidence of what happened. A sound one is written beside it.
+    because: it is evidence of what happened. An intact snapshot is written next to it.
 steps:
   - do: decide
     id: fate
     phase: activation
     title: Can the repository come back?
     when: { finding: [REPOSITORY_UNREACHABLE, WRONG_REPOSITORY] }
-    why: >
-      Usually an address, a credential or a mount is wrong, and nothing is lost. `vlog-dr doctor` tells which. Only when its
-      data is gone for good do the logs need a new repository.
-    question: Is the data of the repository gone for good?
+    why: >-
+      Usually an address, a credential or a mount is wrong, and nothing is lost. `vlog-dr doctor` shows which. The logs need
+      a new repository only if the data is permanently lost.
+    question: Is the repository's data permanently lost?
     options:
       - id: back
         title: No, or it is not known - bring it back
-        consequence: Nothing is changed. The playbook waits until the repository answers.
+        consequence: Nothing is changed. The playbook waits until the repository responds.
       - id: gone
-        title: Yes - go on with a new, empty repository
-        consequence: >
-          The logs are released from the old repository, and bound to a new one. No entry is touched. The history of the
-          map and the backed-up entries in the old one are given up.
+        title: Yes - continue with a new, empty repository
+        consequence: >-
+          The logs are released from the old repository and bound to a new one. No entry on the servers is changed. The
+          snapshots and backed-up entries in the old repository are given up.
     recommended: back
   - do: manual
     id: reachable
     phase: activation
     title: Bring the repository back
     when: { answer: { fate: back } }
-    why: The logs can be reconfigured again as soon as it answers.
+    why: The logs can be reconfigured again as soon as the repository responds.
     instruction: |
       vlog-dr doctor
-      Correct what it names: the address, the credentials, the bucket, the mount.
+      Fix the problem that it reports: the address, the credentials, the bucket or the mount.
     check: { not: { finding: [REPOSITORY_UNREACHABLE, WRONG_REPOSITORY] } }
     ifItFails: Nothing was changed.
-    undo: Nothing to undo.
+    undo: There is nothing to undo.
   - do: run
     id: sound
     phase: activation
-    title: See which snapshots are sound
+    title: Check the snapshots
     when: { not: { answer: { fate: gone } } }
-    why: Digests, links and holes of all snapshots are checked, and the newest against the MetaStore.
+    why: >-
+      This checks the digests and links of all snapshots, looks for missing versions, and compares the newest snapshot with
+      the MetaStore.
     command: backups verify
     exits: [0, 3, 4]
     ifItFails: Nothing was changed.
-    undo: Nothing to undo, it only reads.
+    undo: There is nothing to undo, because this step only reads.
   - do: run
     id: release
     phase: recovery
     title: Release the logs from the lost repository
     when: { answer: { fate: gone } }
-    why: >
-      Each log says which repository must list its next segment. Without this step it would wait for the lost one for ever.
+    why: >-
+      Each log names the repository that must record its next segment. Without this step, the log would wait for the lost
+      repository forever.
     command: rebuild-metastore --from-loglets
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
     consents:
-      repository-destroyed: >
-        You state that the lost repository is gone for good. If it ever comes back, it must not be used for a recovery of
-        this cluster: it does not know the segments that are made from now on.
+      repository-destroyed: >-
+        You confirm that the old repository is permanently lost. If it ever reappears, do not use it to recover this
+        cluster, because it lacks all segments created from now on.
     verify: { not: { finding: WRONG_REPOSITORY } }
-    ifItFails: The logs are as they were. Running it again ends the same.
-    undo: "If the old repository is found after all: configure it again, and reconfigure each log."
+    ifItFails: The logs are unchanged. It is safe to run the step again.
+    undo: If the old repository is found after all, configure it again and reconfigure each log.
   - do: decide
     id: place
     phase: recovery
-    title: Have a place for the new repository
+    title: Prepare a location for the new repository
     when: { answer: { fate: gone } }
-    why: >
-      A new bucket has to exist, and its address has to be in the configuration. A directory is made by the next step.
-    question: Does the configuration name the place of the new repository?
+    why: >-
+      A new bucket must already exist, and its address must be in the configuration. A directory is created by the next
+      step.
+    question: Does the configuration name the new repository?
     options:
       - id: ready
         title: Yes
-        consequence: The next step makes the repository there, and writes a snapshot of every log.
+        consequence: The next step creates the repository and writes a snapshot of every log.
       - id: later
         title: Not yet
         consequence: The playbook ends here.
-        stop: >
-          The logs take appends, and can be reconfigured. They have no backup. When the place is there, run `vlog-dr backup`,
-          and `vlog-dr reconfigure LOG` for each log.
+        stop: >-
+          The logs accept appends and can be reconfigured, but they have no backup. When the new location is ready, run
+          `vlog-dr backup`, and then `vlog-dr reconfigure LOG` for each log.
     recommended: ready
   - do: run
     id: backup
     phase: recovery
-    title: Write sound snapshots of all logs
-    why: The newest version of each map is written where it is not there or not sound.
+    title: Write new snapshots of all logs
+    why: The newest version of each chain is written if it is missing or damaged.
     command: backup
-    ifItFails: The log works. The repository proves less until a snapshot is written.
-    undo: Nothing to undo, it only adds snapshots.
+    ifItFails: The log works. Until a snapshot is written, a later recovery can prove less.
+    undo: There is nothing to undo, because this step only adds snapshots.
   - do: run
     id: bind
     phase: recovery
     title: Bind the logs to the new repository
     when: { answer: { fate: gone } }
-    why: >
-      A log names its repository when it goes on in a new segment. From then on the new repository is as binding as the old
-      one was.
+    why: >-
+      A log records its repository when it starts a new segment. From then on it requires the new repository, as it did the
+      old one.
     command: reconfigure ${log}
     each: { of: log }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
     verify: { writable: true, not: { finding: [WRONG_REPOSITORY, REPOSITORY_UNREACHABLE] } }
-    ifItFails: The log takes appends as before, and its snapshots are best-effort. Run the step again later.
-    undo: Nothing to undo.
+    ifItFails: The log accepts appends as before, and its snapshots are best-effort. Run the step again later.
+    undo: There is nothing to undo.
   - do: run
     id: verify
     phase: reconstitution
-    title: Check them all again
-    why: A backup that nobody has read is a hope.
+    title: Check the snapshots again
+    why: This confirms that the new snapshots can be read.
     command: backups verify
     exits: [0, 3, 4]
-    ifItFails: Nothing was changed. What it names is not sound.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. The output lists the damaged snapshots.
+    undo: There is nothing to undo, because this step only reads.
 afterwards:
   - when: { finding: SNAPSHOT_BROKEN }
-    text: "A snapshot is still damaged: reconfigure the log once. The next version is written whole, and becomes the newest."
-  - "Entries were backed up too? `vlog-dr backup --data` writes them to the new repository."
-  - "`vlog-dr backups test-restore` once a month (playbook test-restore)."
+    text: A snapshot is still damaged. Reconfigure its log once, so that an intact snapshot becomes the newest.
+  - If you also back up entries, run `vlog-dr backup --data` to write them to the new repository.
+  - Run `vlog-dr backups test-restore` once a month, or use the playbook test-restore.

@@ -1,9 +1,9 @@
 schemaVersion: 1
 id: restate-awaiting-provisioning
-title: "Restate: all nodes wait to be provisioned, and none remembers"
-symptom: >
-  The nodes were restarted without their metadata. They answer, say that they await provisioning via restatectl provision,
-  and take no calls.
+title: "Restate: all nodes lost their metadata and await provisioning"
+symptom: >-
+  The nodes were restarted without their metadata. They report that they await provisioning via restatectl provision, and
+  accept no calls.
 severity: critical
 drivers: [restate]
 minutes: { least: 5, most: 30 }
@@ -12,17 +12,17 @@ appliesWhen:
   metaStoreKind: restate
   remembered: false
   not: { finding: WRONG_CLUSTER }
-now: >
-  The map of the logs is in no node's memory and in no store. All records are still on the log-servers, and the log-servers
-  answer: the chains can be made again from them, and a backup has the rest. Nothing gets worse by waiting. One
-  command would make it worse, and the nodes' own log proposes it.
+now: >-
+  Neither the metadata store nor any node's memory has the metadata. All records are still on the log-servers, so the chains
+  can be rebuilt from them, and a backup can supply the rest. Waiting does no harm. Do not run the command that the nodes'
+  own log suggests.
 doNot:
   - command: restatectl provision
-    because: >
-      it succeeds, and makes another cluster over your logs: a new fingerprint, and node ids given out anew. Nodes whose id
-      changed die of it; others go on over their old log-stores, and what was acknowledged before is out of reach.
+    because: >-
+      it succeeds, and creates a different cluster on top of your logs, with a new fingerprint and reassigned node ids.
+      Nodes whose id has changed crash, the others write over their old log-stores, and earlier records become unreachable.
   - command: starting with auto-provision = true
-    because: it is the same command, run by the first node that starts.
+    because: the first node that starts would run the same provisioning.
   - command: deleting the data directories for a clean start
     because: they hold every acknowledged record. Without them there is nothing to recover.
 steps:
@@ -30,72 +30,73 @@ steps:
     id: provision
     phase: activation
     title: The nodes ask for `restatectl provision`
-    why: >
-      A node without metadata cannot know that there was a cluster, so it asks for a new one. The log-store in its directory
-      does know: it carries the old node id and the old logs. Provisioned anew, the cluster gives out ids by who joins first,
-      and starts every log at its beginning.
-    question: What is to become of what these nodes hold?
+    why: >-
+      A node without metadata cannot know that a cluster existed, so it asks for a new one. Its log-store still holds the
+      old node id and the old logs. A newly provisioned cluster assigns ids in the order in which nodes join, and starts
+      every log from the beginning.
+    question: Do you want to keep the data on these nodes?
     options:
       - id: recover
-        title: It is to be kept - put the old map back
-        consequence: >
-          The chains are made again from the log-servers (and from a backup), with the same fingerprint and the same node ids.
-          The cluster goes on where it stopped.
+        title: Yes - rebuild the metadata
+        consequence: >-
+          The chains are rebuilt from the log-servers and any backup, with the same fingerprint and node ids. The cluster
+          resumes where it stopped.
       - id: provision
-        title: Run `restatectl provision`, as the nodes say
-        consequence: >
-          Refused here. It cannot be taken back: nodes write new logs over the old ones, and every invocation and all state that
-          was not in a snapshot is out of reach.
-        stop: >
-          Nothing was provisioned, and nothing was changed. If the old logs are really not wanted, stop all nodes, move their
-          data directories away, and provision nodes that start empty: then nothing is written over anything.
+        title: No - run `restatectl provision`, as the nodes suggest
+        consequence: >-
+          The playbook refuses to do this, because it cannot be undone. The nodes would write new logs over the old ones,
+          and all invocations and state that are not in a snapshot would be lost.
+        stop: >-
+          Nothing was provisioned, and nothing was changed. If you really do not want the old logs, stop all nodes, move
+          their data directories away, and provision the empty nodes. That overwrites nothing.
     recommended: recover
   - do: ask
     id: replication
     phase: recovery
     title: How many copies did each record have?
     when: { backup: none, answer: { provision: recover } }
-    why: >
-      No log-server and no marker says it. It is default-replication in the nodes' own configuration (1 where nothing is
-      said). If you are not sure, say the smaller number: too large a number counts records for complete that are not.
-    question: default-replication of the nodes, like 2
+    why: >-
+      The log-servers do not store this number. It is default-replication in the nodes' configuration, or 1 if that is not
+      set. If you are unsure, give the smaller number, because a number that is too large treats incomplete records as
+      complete.
+    question: The default-replication of the nodes, such as 2
     of: text
   - do: run
     id: rebuild
     phase: recovery
-    title: Make the store again from the backup and the log-servers
+    title: Rebuild the metadata store from the backup and the log-servers
     when: { finding: METASTORE_LOST, backup: some, answer: { provision: recover } }
-    why: >
-      The newest backup has nodes, partitions, services and features as they were; the log-servers have every segment that was
-      added since. The store is provisioned with the original nodes configuration, never anew.
+    why: >-
+      The newest backup supplies the nodes, partitions, services and features. The log-servers supply every segment added
+      since then. The store is provisioned with the original nodes configuration, so the cluster keeps its identity.
     command: rebuild-metastore --from-loglets
     needs: { finding: METASTORE_LOST, backup: some, not: { finding: WRONG_CLUSTER } }
     consents: &consents
-      old-metastore-destroyed: >
-        You state that no silent node comes back with its part of the old store. If one does, and others follow, there are two
-        stores, and two clusters write the same logs.
-      accept-unproven: >
-        Something could not be shown, and the plan says what, and what would supply it. If it is otherwise than assumed,
-        records may be missing or hidden, or a service has to be registered again.
-      accept-loss: >
-        Records that only silent log-servers hold are given up, also acknowledged ones. Bringing one of them back with its
-        directory loses nothing.
+      old-metastore-destroyed: >-
+        You confirm that no unreachable node will return with its part of the old metadata store. If enough of them do,
+        there will be two stores, and two clusters will write to the same logs.
+      accept-unproven: >-
+        Part of the plan could not be proven; the plan says which part, and which source would supply it. If its assumption
+        is wrong, records may be missing or hidden, or a service may have to be registered again.
+      accept-loss: >-
+        Records that exist only on unreachable log-servers are given up, even if they were acknowledged. To lose nothing,
+        bring one of those nodes back with its directory instead.
     verify: { not: { finding: METASTORE_LOST }, writable: true }
-    ifItFails: &fails >
-      No record is touched by it, and it never provisions anew. A node whose directory is gone has an id that nobody tells: run
-      the command above by hand with `--node NAME=ID`, as logs and dashboards knew it. Otherwise resume it.
-    undo: &undo >
-      With all nodes stopped, the new replicated-metadata-server directories can be moved away: then they wait as before.
+    ifItFails: &fails >-
+      No record was changed, and no new cluster was provisioned. If a node's directory is lost, its id is unknown; run the
+      command above by hand with `--node NAME=ID`, using the id from your logs or dashboards. Otherwise resume the playbook.
+    undo: &undo >-
+      Stop all nodes and move the new replicated-metadata-server directories away. The nodes then wait for provisioning as
+      before.
   - do: run
     id: rebuild-blind
     phase: recovery
-    title: Make the store again from the log-servers alone
+    title: Rebuild the metadata store from the log-servers alone
     when: { finding: METASTORE_LOST, backup: none, answer: { provision: recover } }
-    why: >
-      The log-servers tell every segment of every log and what of it may have been acknowledged, and the markers in the nodes'
-      directories their ids.
-      What they do not tell is guessed, and the plan names each guess and what would supply it. Services are on no log-server:
-      they are registered again afterwards.
+    why: >-
+      The log-servers report every segment and the records that may have been acknowledged, and the marker files in the
+      nodes' directories give the node ids. The remaining values are guessed, and the plan lists each guess with the source
+      that would supply it. The log-servers do not store services, so you register them again afterwards.
     command: rebuild-metastore --from-loglets --replication ${replication}
     needs: { finding: METASTORE_LOST, backup: none, not: { finding: WRONG_CLUSTER } }
     consents: *consents
@@ -107,36 +108,40 @@ steps:
     phase: recovery
     title: Register the deployments again
     when: { finding: SERVICES_NONE }
-    why: >
-      Which services there are stood in the lost store only. Their state and their invocations did not: those that had not
-      begun go on as soon as the cluster knows where the services run. Those that had begun stay pinned to the deployment that
-      is lost: a new registration has another id, and they hold up their objects until somebody ends them.
+    why: >-
+      Only the lost metadata store had the list of services, but their state and invocations have survived. Invocations that
+      had not started resume once the services are registered. Those that had started stay pinned to the lost deployment,
+      because a new registration gets a new id, and they block their objects until you kill them.
     instruction: |
-      For each deployment, with the address that it had:
+      Register each deployment with its original address:
         restate deployments register --force http://SERVICE:PORT
       The rebuild listed the invocations that are pinned to a lost deployment. Kill each one:
         restate invocations kill INVOCATION
     check: { not: { finding: SERVICES_NONE } }
-    ifItFails: Nothing is lost by waiting. Invocations of services that are not registered stay where they are.
-    undo: Remove the deployment again.
+    ifItFails: Waiting loses nothing. Invocations of unregistered services stay queued.
+    undo: Remove the deployment.
   - do: run
     id: verify
     phase: reconstitution
-    title: Hold the chains against the log-servers
-    why: Every segment's records are looked for on the log-servers, every node must have the new map, every partition a leader.
+    title: Compare the chains with the log-servers
+    why: >-
+      This checks that the log-servers have every segment's records, that every node has the new metadata, and that every
+      partition has a leader.
     command: verify
     exits: [0, 3]
-    ifItFails: Nothing is changed by it. It names the segments and the nodes that do not agree.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. The output names the segments and nodes that disagree.
+    undo: There is nothing to undo, because this step only reads.
   - do: run
     id: backup
     phase: reconstitution
-    title: Back the new map up
+    title: Back up the new metadata
     when: { finding: BACKUP_BEHIND }
-    why: The repository holds the old map and not the new one. The next disaster must find the new one.
+    why: The repository has only the metadata from before this recovery. A later recovery will need the new version.
     command: backup
-    ifItFails: The cluster works. A recovery knows less until a backup is written.
-    undo: Nothing to undo, it only adds a backup.
+    ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
+    undo: There is nothing to undo, because this step only adds a backup.
 afterwards:
   - Find out what deleted the metadata, and why all nodes were restarted at once. Keep auto-provision off.
-  - "Have a backup next time: `vlog-dr backup --follow` keeps services, rules and features too, which no log-server has."
+  - >-
+    Run `vlog-dr backup --follow` from now on. It also saves your services, rules and features, which the log-servers do not
+    store.

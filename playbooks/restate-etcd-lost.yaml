@@ -1,118 +1,116 @@
 schemaVersion: 1
 id: restate-etcd-lost
 title: "Restate: the etcd with the metadata is lost"
-symptom: >
-  The etcd that Restate keeps its metadata in does not answer, or answers and is empty; calls go on, and nothing can be
-  reconfigured.
+symptom: The etcd that holds Restate's metadata is unreachable or empty. Calls continue, but nothing can be reconfigured.
 severity: critical
 drivers: [restate]
 minutes: { least: 3, most: 30 }
 appliesWhen:
   { finding: [METASTORE_LOST, METASTORE_UNREACHABLE], metaStoreKind: etcd, not: { finding: WRONG_CLUSTER } }
-now: >
-  The map of the logs cannot be read or changed. The logs are on the log-servers, untouched. Nodes that run have the map in
-  their memory and go on with calls at full speed. What stops is change: no log can be moved, and a node that restarts now
-  dies of the missing etcd.
+now: >-
+  The metadata cannot be read or changed, but the logs are intact on the log-servers. Running nodes have the metadata in
+  memory and serve calls at full speed. However, no log can be moved, and a node that restarts now crashes because etcd is
+  missing.
 doNot:
-  - command: restarting a node that still runs
-    because: >
-      it does not come up without every address of the etcd, and the map in its memory is gone with it.
+  - command: restarting a running node
+    because: it cannot start unless every etcd address responds, and the metadata in its memory would be lost.
   - command: restatectl logs reconfigure
-    because: it seals first and writes the chain second. Without the store the log is down from then on.
-  - command: restatectl provision, once an empty etcd is there
-    because: >
-      it succeeds, and makes another cluster over your logs: a new fingerprint, and node ids given out anew. Nodes whose id
-      changed die of it; others go on over their old log-stores.
-  - command: restoring an old etcd snapshot and going on
-    because: >
-      nodes keep the newer map in their memory, every write of theirs fails, and the next reconfiguration takes its log down.
+    because: it seals the log before it writes the new chain. Without the metadata store that write fails, and the log stops.
+  - command: restatectl provision, after starting an empty etcd
+    because: >-
+      it succeeds, and creates a different cluster on top of your logs, with a new fingerprint and reassigned node ids.
+      Nodes whose id has changed crash, and the others write over their old log-stores.
+  - command: restoring an old etcd snapshot by hand
+    because: >-
+      the nodes keep their newer metadata in memory, so all their writes fail, and the next reconfiguration stops its log.
 steps:
   - do: decide
     id: members
     phase: activation
     title: Is the etcd's data really gone?
     when: { finding: METASTORE_UNREACHABLE }
-    why: >
-      Members that can be started with their data are no disaster: started, they are the store again, and nothing needs to be
-      rebuilt. This playbook is for when most of their data will never come back, or nobody can wait for it.
+    why: >-
+      If the members can be started with their data, the metadata store works again and nothing needs to be rebuilt. Use
+      this playbook if most of their data is permanently lost, or if you cannot wait for it.
     question: Can most members of the etcd be started again with their data?
     options:
       - id: start-them
         title: Yes, they can be started
-        consequence: You start them, and the playbook waits until the store serves. Nothing is rebuilt.
+        consequence: You start them, and the playbook waits until the metadata store responds. Nothing is rebuilt.
       - id: gone
-        title: No, the data is gone for good
-        consequence: >
-          You start an empty etcd on the same addresses, and the map is put into it from the memory of the nodes. No node is
-          restarted, and calls are not interrupted.
+        title: No, the data is permanently lost
+        consequence: >-
+          You start an empty etcd at the same addresses, and the metadata is copied into it from the nodes' memory. No node
+          is restarted, and calls are not interrupted.
     recommended: gone
   - do: manual
     id: started
     phase: recovery
     title: Start the members with their data
     when: { answer: { members: start-them } }
-    why: With a majority running the store is whole again.
-    instruction: |
-      On each host: start etcd as always, with the data directory that it had.
+    why: The metadata store works again as soon as a majority of its members is running.
+    instruction: On each host, start etcd as usual with its original data directory.
     check: { not: { finding: METASTORE_LOST } }
-    ifItFails: Nothing was changed. Answer this playbook's first question differently.
-    undo: Nothing to undo.
+    ifItFails: Nothing was changed. Run the playbook again, and give a different answer to its first question.
+    undo: There is nothing to undo.
   - do: manual
     id: empty-etcd
     phase: recovery
     title: Start an empty etcd on every address
     when: { finding: METASTORE_UNREACHABLE, answer: { members: gone } }
-    why: >
-      The nodes ask the addresses of their own configuration in turn, and one that does not answer fails them. So an empty etcd
-      must answer on each of them before anything is written.
+    why: >-
+      The nodes try each configured address in turn, and fail if one is unreachable. An empty etcd must therefore respond at
+      every address before anything is written.
     instruction: |
-      On each host: move the old data directory away (keep it), and start etcd with an empty one,
-      with the same client and peer addresses, as a new cluster (--initial-cluster-state new).
-      Do not run restatectl provision, and restart no node.
+      On each host, move the old data directory away and keep it. Start etcd with an empty directory
+      and the same client and peer addresses, as a new cluster (--initial-cluster-state new).
+      Do not run restatectl provision, and do not restart any node.
     check: { not: { finding: METASTORE_UNREACHABLE } }
-    ifItFails: Nothing was changed. Calls go on.
-    undo: Stop the empty etcd again.
+    ifItFails: Nothing was changed. Calls continue.
+    undo: Stop the empty etcd.
   - do: ask
     id: replication
     phase: recovery
     title: How many copies did each record have?
     when: { finding: METASTORE_LOST, remembered: false, backup: none }
-    why: >
-      No node remembers, and there is no backup. It is default-replication in the nodes' own configuration (1 where nothing is
-      said). If you are not sure, say the smaller number: too large a number counts records for complete that are not.
-    question: default-replication of the nodes, like 2
+    why: >-
+      No node has this number in memory, and there is no backup. It is default-replication in the nodes' configuration, or 1
+      if that is not set. If you are unsure, give the smaller number, because a number that is too large treats incomplete
+      records as complete.
+    question: The default-replication of the nodes, such as 2
     of: text
   - do: run
     id: rebuild
     phase: recovery
-    title: Put the map into the etcd again
+    title: Write the metadata to etcd again
     when: { finding: METASTORE_LOST, any: [{ remembered: true }, { backup: some }] }
-    why: >
-      The map is taken from the memory of the nodes that run, completed from the log-servers and the backups, and written in one
-      transaction, the leader epochs too: without those, nodes panic at the next failover. The nodes find it by themselves.
+    why: >-
+      The metadata is read from the memory of the running nodes, completed from the log-servers and the backups, and written
+      to etcd. This includes the leader epochs, without which nodes panic at the next failover. The nodes pick it up
+      automatically.
     command: rebuild-metastore --from-loglets
     needs: { finding: METASTORE_LOST, not: { finding: [METASTORE_UNREACHABLE, WRONG_CLUSTER] } }
     consents: &consents
-      accept-unproven: >
-        Something could not be shown, and the plan says what, and what would supply it. If it is otherwise than assumed,
-        records may be missing or hidden, or a service has to be registered again.
-      accept-loss: >
-        Records that only silent log-servers hold are given up, also acknowledged ones. Bringing one of them back with its
-        directory loses nothing.
+      accept-unproven: >-
+        Part of the plan could not be proven; the plan says which part, and which source would supply it. If its assumption
+        is wrong, records may be missing or hidden, or a service may have to be registered again.
+      accept-loss: >-
+        Records that exist only on unreachable log-servers are given up, even if they were acknowledged. To lose nothing,
+        bring one of those nodes back with its directory instead.
     verify: { not: { finding: METASTORE_LOST }, writable: true }
-    ifItFails: &fails >
-      All registers are written together, or none is. Nodes that run go on with calls meanwhile. What they remembered is in the
-      run's own file. Resume it: it goes on where it stopped.
-    undo: &undo Stop the etcd and start it empty again. Nodes that run keep the map in their memory.
+    ifItFails: &fails >-
+      Running nodes keep serving calls. The metadata from their memory is saved in the run's directory. Resume the playbook
+      to continue from where it stopped.
+    undo: &undo Stop etcd and start it empty again. Running nodes keep the metadata in memory.
   - do: run
     id: rebuild-blind
     phase: recovery
-    title: Make the map again from the log-servers alone
+    title: Rebuild the metadata from the log-servers alone
     when: { finding: METASTORE_LOST, remembered: false, backup: none }
-    why: >
-      The log-servers tell every segment of every log and where it ends, and the markers in the nodes' directories their ids.
-      What they do not tell is guessed, and the plan names each guess. Services are on no log-server: they are registered again
-      afterwards.
+    why: >-
+      The log-servers report every segment and its end, and the marker files in the nodes' directories give the node ids.
+      The remaining values are guessed, and the plan lists each guess. The log-servers do not store services, so you
+      register them again afterwards.
     command: rebuild-metastore --from-loglets --replication ${replication}
     needs:
       { finding: METASTORE_LOST, remembered: false, not: { finding: [METASTORE_UNREACHABLE, WRONG_CLUSTER] } }
@@ -125,33 +123,37 @@ steps:
     phase: recovery
     title: Register the deployments again
     when: { finding: SERVICES_NONE }
-    why: >
-      Which services there are stood in the lost store only. Their state and their invocations did not: they go on as soon as
-      the cluster knows where the services run.
+    why: >-
+      Only the lost metadata store had the list of services, but their state and invocations have survived. They resume once
+      the services are registered.
     instruction: |
-      For each deployment, with the address that it had:
+      Register each deployment with its original address:
         restate deployments register --force http://SERVICE:PORT
     check: { not: { finding: SERVICES_NONE } }
-    ifItFails: Nothing is lost by waiting. Invocations of services that are not registered stay where they are.
-    undo: Remove the deployment again.
+    ifItFails: Waiting loses nothing. Invocations of unregistered services stay queued.
+    undo: Remove the deployment.
   - do: run
     id: verify
     phase: reconstitution
-    title: Hold the chains against the log-servers
-    why: Every segment's records are looked for on the log-servers, every node must have the new map, every partition a leader.
+    title: Compare the chains with the log-servers
+    why: >-
+      This checks that the log-servers have every segment's records, that every node has the new metadata, and that every
+      partition has a leader.
     command: verify
     exits: [0, 3]
-    ifItFails: Nothing is changed by it. It names the segments and the nodes that do not agree.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. The output names the segments and nodes that disagree.
+    undo: There is nothing to undo, because this step only reads.
   - do: run
     id: backup
     phase: reconstitution
-    title: Back the new map up
+    title: Back up the new metadata
     when: { finding: BACKUP_BEHIND }
-    why: The repository holds the old map and not the new one. The next disaster must find the new one.
+    why: The repository has only the metadata from before this recovery. A later recovery will need the new version.
     command: backup
-    ifItFails: The cluster works. A recovery knows less until a backup is written.
-    undo: Nothing to undo, it only adds a backup.
+    ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
+    undo: There is nothing to undo, because this step only adds a backup.
 afterwards:
-  - Delete the old etcd data only when `vlog-dr verify` says that everything is whole.
-  - "Have a backup next time: `vlog-dr backup --follow` keeps services, rules and features too, which no log-server has."
+  - Keep the old etcd data until `vlog-dr verify` reports no problems.
+  - >-
+    Run `vlog-dr backup --follow` from now on. It also saves your services, rules and features, which the log-servers do not
+    store.

@@ -1,8 +1,7 @@
 schemaVersion: 1
 id: restate-fewer-copies
-title: "Restate: after lost nodes, back to the old number of copies"
-symptom: >
-  The cluster goes on without nodes that are gone for good, and what is new has fewer copies than before.
+title: "Restate: restore the number of copies after losing nodes"
+symptom: The cluster is running without some permanently lost nodes, and new records have fewer copies than before.
 severity: warning
 drivers: [restate]
 minutes: { least: 2, most: 60 }
@@ -11,50 +10,53 @@ appliesWhen:
   metaStore: [ok, degraded]
   writable: true
   not: { finding: [LOGLET_UNSEALABLE, WRONG_CLUSTER] }
-now: >
-  Calls are answered, and nothing is missing that was not given up before. The next lost node may take the only copy with it.
+now: >-
+  Calls are answered, and nothing is missing apart from losses that you have already accepted. Losing another node may
+  destroy the only copy of some records.
 doNot:
   - command: restatectl config set --log-replication 2, before partitions have snapshots
-    because: >
-      partitions move to new nodes at once, read their logs from the beginning, and stop for good before the first record that is
-      lost or trimmed.
+    because: >-
+      partitions would move to the new nodes immediately, read their logs from the start, and stop permanently at the first
+      lost or trimmed record.
   - command: starting a new node under the name of a lost one
-    because: Restate takes it for the old one, finds that its records are gone, and stops it.
+    because: Restate would mistake it for the old node, find that its records are missing, and stop it.
 steps:
   - do: decide
     id: nodes
     phase: activation
-    title: New nodes in the place of the lost ones
-    why: Copies need nodes to lie on. A new one joins by itself, and the next step gives it its copies.
+    title: Replace the lost nodes
+    why: The extra copies need new nodes. A new node joins by itself, and the next step gives it its copies.
     question: Have new nodes been started, each with a new name and an empty directory?
     options:
       - id: started
         title: Yes
-        consequence: The copies are made now. Calls go on meanwhile.
+        consequence: The copies are created now. Calls continue in the meantime.
       - id: later
         title: Not yet
-        consequence: Nothing is changed. What is new goes on with fewer copies.
-        stop: Nothing was changed. Start new nodes, with the cluster-name and the metadata settings of the others, then begin again.
+        consequence: Nothing is changed. New records still get fewer copies.
+        stop: >-
+          Nothing was changed. Start new nodes with the same cluster-name and metadata settings as the others, and run this
+          playbook again.
     recommended: started
   - do: run
     id: copies
     phase: reconstitution
-    title: Make the copies
+    title: Create the copies
     when: { finding: SEGMENT_UNDER_REPLICATED }
-    why: >
-      Each partition is put into the snapshot repository first: new nodes begin there, and need none of the records that are gone.
-      Then Restate is told how many copies there are to be, and makes them.
+    why: >-
+      A snapshot of each partition is taken first, so that new nodes can start from it without the lost records. Restate's
+      replication setting is then raised, and Restate creates the copies.
     command: repair
     needs: { metaStore: [ok, degraded], not: { finding: [LOGLET_UNSEALABLE, WRONG_CLUSTER] } }
     verify: { writable: true, not: { finding: SEGMENT_UNDER_REPLICATED } }
-    ifItFails: Nothing is lost by it. The cluster goes on with the copies that it has.
-    undo: Not possible. It adds copies, and trims records that the snapshots have made needless.
+    ifItFails: No data is lost. The cluster continues with its current copies.
+    undo: This cannot be undone. It adds copies, and trims records that the snapshots have made unnecessary.
   - do: run
     id: backup
     phase: reconstitution
-    title: Back the map up
+    title: Back up the metadata
     when: { finding: BACKUP_BEHIND }
-    why: The next disaster must find the new nodes in it.
+    why: A later recovery needs a backup that includes the new nodes.
     command: backup
-    ifItFails: The cluster works. A recovery knows less until a backup is written.
-    undo: Nothing to undo, it only adds a backup.
+    ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
+    undo: There is nothing to undo, because this step only adds a backup.

@@ -1,9 +1,9 @@
 schemaVersion: 1
 id: restate-logserver-lost
-title: "Restate: log-servers are silent, or gone for good"
-symptom: >
-  Restate nodes do not answer. If they are so many that the last loglet of a log cannot be sealed without them, the log takes
-  no records; else calls go on with fewer copies.
+title: "Restate: log-servers are unreachable or permanently lost"
+symptom: >-
+  Some Restate nodes are unreachable. If a log's last loglet cannot be sealed without them, that log accepts no records.
+  Otherwise calls continue with fewer copies.
 severity: critical
 drivers: [restate]
 minutes: { least: 3, most: 60 }
@@ -11,64 +11,62 @@ appliesWhen:
   finding: [LOGLET_UNSEALABLE, SERVER_UNREACHABLE]
   metaStore: [ok, degraded]
   not: { finding: WRONG_CLUSTER }
-now: >
-  Nothing is lost as long as the silent nodes' directories exist: acknowledged records may be on them alone. Waiting loses
-  nothing. Going on without them may lose records, and a node that was declared lost can never come back with its directory.
+now: >-
+  Acknowledged records may exist only on the unreachable nodes, but nothing is lost while their directories exist. Waiting
+  loses nothing. Continuing without the nodes may lose records, and a node that is declared lost can never return with its
+  directory.
 doNot:
   - command: restatectl nodes set-storage-state --storage-state disabled --force
-    because: >
-      it declares records lost that may be the only copies, at once and for good, and says nothing of where. The plan of this
-      playbook says from which record on, for every log, before you consent.
-  - command: restatectl logs reconfigure, again and again
-    because: >
-      each try seals the log-servers that answer and fails at the others: the log is down then, also if a node comes back.
-  - command: deleting a silent node's directory, or starting it with an empty one under its old name
-    because: an empty log-store under an old node id says that there are no records where there were some.
-  - command: a forced seal at a guessed position
-    because: above the true end readers get stuck for good; below it acknowledged records are cut off.
+    because: >-
+      it immediately and permanently gives up what may be the only copies of some records, without reporting which. This
+      playbook shows the first lost record of every log before you consent.
+  - command: retrying restatectl logs reconfigure
+    because: each attempt seals the reachable log-servers and then fails. The log then stays down even if a node returns.
+  - command: deleting an unreachable node's directory, or starting it with an empty one under its old name
+    because: an empty log-store with an old node id wrongly reports that its records never existed.
+  - command: forcing a seal at a guessed position
+    because: a position above the true end blocks readers permanently, and one below it cuts off acknowledged records.
 steps:
   - do: decide
     id: back
     phase: activation
-    title: Wait for them, or go on without
-    why: >
-      A node that returns with its directory brings everything back, and nothing is lost. If the directory is gone, waiting is
-      of no use.
-    question: Can the silent nodes come back with their directories?
+    title: Wait for the nodes, or continue without them
+    why: If a node returns with its directory, nothing is lost. If the directory is gone, waiting does not help.
+    question: Can the unreachable nodes return with their directories?
     options:
       - id: wait
         title: Yes, or perhaps - wait for them
-        consequence: >
-          Nothing is lost and nothing is changed. You start them, or mount their disks elsewhere; the playbook looks until they
-          answer.
+        consequence: >-
+          Nothing is lost or changed. You start the nodes or mount their disks elsewhere, and the playbook waits until they
+          respond.
       - id: gone
-        title: No, they are gone for good - go on without
-        consequence: >
-          Where the logs can be ended without them, nothing is lost. Where they cannot, records that only the lost nodes had are
-          given up: you see from which one on, and type the loss in full, before anything is done.
+        title: No, they are permanently lost - continue without them
+        consequence: >-
+          If the logs can be sealed without those nodes, nothing is lost. Otherwise the records that only they held are
+          given up. You see the first lost record and must type a confirmation before anything is changed.
     recommended: wait
   - do: manual
     id: returned
     phase: recovery
-    title: Start the silent nodes with their directories
+    title: Start the unreachable nodes with their directories
     when: { answer: { back: wait } }
-    why: Their log-stores hold what may be the only copies. Another directory does not.
+    why: Their log-stores may hold the only copies of some records, so an empty directory does not help.
     instruction: |
-      Start restate-server on the silent nodes, with the directory and the name that they had.
-      A dead machine with a whole disk: mount it on another one, and start the node there with the
-      advertised address that it had.
+      Start restate-server on the unreachable nodes, with their original directories and names.
+      If a machine is dead but its disk is intact, mount the disk on another machine,
+      and start the node there with its original advertised address.
     check: { not: { finding: [SERVER_UNREACHABLE, LOGLET_UNSEALABLE] } }
-    ifItFails: Nothing was changed. The logs wait.
-    undo: Nothing to undo.
+    ifItFails: Nothing was changed. The logs are still waiting for the nodes.
+    undo: There is nothing to undo.
   - do: run
     id: give-up
     phase: recovery
-    title: Go on without the lost nodes, with all logs at once
+    title: Continue all logs without the lost nodes
     when: { finding: LOGLET_UNSEALABLE, answer: { back: gone } }
-    why: >
-      All logs hang on the same nodes, so there is one plan for them. The lost nodes are taken out, each log ends where its
-      partition can read no further and goes on in a new segment, and what is new has as many copies as there are nodes left. It
-      has ended when every partition answers a call.
+    why: >-
+      All logs depend on the same nodes, so one plan covers them all. The lost nodes are removed, and each log is ended at
+      the first record that its partition cannot read and continues in a new segment. The number of copies is reduced to fit
+      the remaining nodes. The step is complete when every partition answers a call.
     command: rebuild-metastore --without-silent
     needs:
       {
@@ -77,52 +75,52 @@ steps:
         not: { finding: WRONG_CLUSTER },
       }
     consents:
-      lost: >
-        The node never comes back with its directory. It is out of every log from now on, and what only it had is given up. This
-        cannot be undone.
-      accept-loss: >
-        Records that only the lost nodes had are given up, also acknowledged ones, and what lies behind such a record. The plan
-        says from which one on.
-      accept-unproven: >
-        Something could not be shown, and the plan says what, and what would supply it.
+      lost: >-
+        You confirm that the node will never return with its directory. It is removed from every log, and records that only
+        it held are given up. This cannot be undone.
+      accept-loss: >-
+        Records that only the lost nodes held are given up, even if they were acknowledged, together with all later records
+        in the same log. The plan shows the first lost record.
+      accept-unproven: Part of the plan could not be proven. The plan says which part, and which source would supply it.
     verify: { writable: true, not: { finding: LOGLET_UNSEALABLE } }
-    ifItFails: >
-      Nodes may be declared lost already. No record is deleted by it. Resume it: it goes on where it stopped.
-    undo: It cannot be undone. A node that was declared lost stays out of the logs.
+    ifItFails: >-
+      Some nodes may already be declared lost, but no record was deleted. Resume the playbook to continue from where it
+      stopped.
+    undo: This cannot be undone. A node that was declared lost stays out of the logs.
   - do: manual
     id: replaced
     phase: recovery
-    title: Put nodes in the place of the lost ones
+    title: Replace the lost nodes
     when: { answer: { back: gone }, finding: SERVER_UNREACHABLE }
-    why: >
-      The logs can be ended without the lost nodes, so every acknowledged record has a copy elsewhere. They are to be out of the
-      logs before the next one is lost, and new nodes are to take their place.
+    why: >-
+      The logs can be sealed without the lost nodes, so every acknowledged record has a copy elsewhere. Replace those nodes
+      before another one fails.
     instruction: |
-      Start new nodes: new names, new empty directories, the same cluster-name and metadata settings.
-      Then, with the names of the lost ones that `vlog-dr assess` shows:
+      Start new nodes with new names, empty directories, and the same cluster-name and metadata settings.
+      Then run this command with the names of the lost nodes, which `vlog-dr assess` shows:
         vlog-dr repair --replace NAME --apply
     check: { not: { finding: SERVER_UNREACHABLE } }
-    ifItFails: Nothing is lost by it. Calls go on with fewer copies.
-    undo: It cannot be undone. A node that was disabled stays out of the logs.
+    ifItFails: No data is lost. Calls continue with fewer copies.
+    undo: This cannot be undone. A disabled node stays out of the logs.
   - do: run
     id: verify
     phase: reconstitution
-    title: Hold the chains against the log-servers
-    why: So that it says what is there and what is not, by segment.
+    title: Compare the chains with the log-servers
+    why: The report then lists which records are present and which are missing in each segment.
     command: verify
     exits: [0, 3, 4]
-    ifItFails: Nothing is changed by it. It names the segments and the nodes that do not agree.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. The output names the segments and nodes that disagree.
+    undo: There is nothing to undo, because this step only reads.
   - do: run
     id: backup
     phase: reconstitution
-    title: Back the map up
+    title: Back up the metadata
     when: { finding: BACKUP_BEHIND }
-    why: The repository holds the map with the lost nodes in it. The next disaster must find the new one.
+    why: The metadata in the repository still lists the lost nodes. A later recovery will need the new version.
     command: backup
-    ifItFails: The cluster works. A recovery knows less until a backup is written.
-    undo: Nothing to undo, it only adds a backup.
+    ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
+    undo: There is nothing to undo, because this step only adds a backup.
 afterwards:
-  - Nodes that were declared lost must never start with their old directories. Give their replacements new ones.
-  - "Fewer copies are for now: start new nodes, then `vlog-dr repair --apply` makes the old number again."
-  - If a loss was accepted, tell the owners of the services which logs it concerns, and from when on.
+  - Never start a node that was declared lost with its old directory. Give the replacement nodes empty directories.
+  - To restore the original number of copies, start new nodes and run `vlog-dr repair --apply`.
+  - If you accepted a loss, inform the owners of the services which logs and which period are affected.

@@ -1,9 +1,9 @@
 schemaVersion: 1
 id: restate-metadata-lost
-title: "Restate: the nodes' own metadata store has lost its majority"
-symptom: >
-  The metadata store inside the Restate nodes has no leader and takes no writes, because most of its members lost their
-  directories; at least one node still runs as it did.
+title: "Restate: the built-in metadata store has lost its majority"
+symptom: >-
+  The metadata store inside the Restate nodes has no leader and accepts no writes, because most of its members have lost
+  their directories. At least one node has not been restarted.
 severity: critical
 drivers: [restate]
 minutes: { least: 3, most: 20 }
@@ -12,141 +12,144 @@ appliesWhen:
   metaStoreKind: restate
   remembered: true
   not: { finding: WRONG_CLUSTER }
-now: >
-  The map of the logs (nodes, chains, partitions, services) cannot be read or changed. The logs themselves are on the
-  log-servers, untouched. A node that was not restarted has the whole map in its memory, and nowhere else. Nodes that were
-  restarted wait for the store and take no records, so calls may stand still.
+now: >-
+  The metadata (nodes, chains, partitions and services) cannot be read or changed, but the logs are intact on the
+  log-servers. A node that has not been restarted holds the only complete copy of the metadata in its memory. Restarted
+  nodes wait for the store and accept no records, so calls may be blocked.
 doNot:
-  - command: restarting a node that still runs
-    because: the map is in its memory. After a restart it is gone, and has to be pieced together from the log-servers.
+  - command: restarting a running node
+    because: the metadata is in its memory. After a restart it would have to be reconstructed from the log-servers.
   - command: restatectl provision
-    because: >
-      it succeeds, and makes another cluster over your logs: a new fingerprint, and node ids given out anew. Nodes whose id
-      changed die of it; others go on over their old log-stores.
+    because: >-
+      it succeeds, and creates a different cluster on top of your logs, with a new fingerprint and reassigned node ids.
+      Nodes whose id has changed crash, and the others write over their old log-stores.
   - command: restatectl logs reconfigure
-    because: it seals first and writes the chain second. Without the store the log is down from then on.
+    because: it seals the log before it writes the new chain. Without the metadata store that write fails, and the log stops.
   - command: deleting a node's data directory to make it start
-    because: its log-store holds acknowledged records, and its marker is the only place where a lost node id stands.
+    because: its log-store holds acknowledged records, and its marker file may be the only record of its node id.
 steps:
   - do: decide
     id: members
     phase: activation
     title: Are the directories really gone?
-    why: >
-      Nodes that are only stopped are no disaster: started with their directories they are the store again, and nothing needs
-      to be rebuilt. This playbook is for when most of the replicated-metadata-server directories will never come back.
+    why: >-
+      If the nodes are only stopped, start them with their directories, and nothing needs to be rebuilt. Use this playbook
+      if most of the replicated-metadata-server directories are permanently lost.
     question: Can most of the store's members be started again with their directories?
     options:
       - id: start-them
         title: Yes, they can be started
-        consequence: You start them, and the playbook waits until the store serves. Nothing is rebuilt.
+        consequence: You start them, and the playbook waits until the metadata store responds. Nothing is rebuilt.
       - id: gone
-        title: No, most of them are gone for good
-        consequence: >
-          The store is made again from what the nodes remember, with the same fingerprint and the same node ids. Nodes that
-          still run are stopped one after the other, after what they remember is kept.
+        title: No, most of them are permanently lost
+        consequence: >-
+          The store is rebuilt from the nodes' memory, with the same fingerprint and node ids. The metadata is saved first,
+          and then the running nodes are stopped one at a time.
     recommended: gone
   - do: manual
     id: started
     phase: recovery
     title: Start the members with their directories
     when: { answer: { members: start-them } }
-    why: With a majority running the store is whole again.
+    why: The metadata store works again as soon as a majority of its members is running.
     instruction: |
-      On each host: start restate-server as always, with the directory that it had.
-      Do not restart a node that runs.
+      On each host, start restate-server as usual with its original directory.
+      Do not restart a running node.
     check: { not: { finding: METASTORE_LOST } }
-    ifItFails: Nothing was changed. Answer this playbook's first question differently.
-    undo: Nothing to undo.
+    ifItFails: Nothing was changed. Run the playbook again, and give a different answer to its first question.
+    undo: There is nothing to undo.
   - do: decide
     id: logs
     phase: recovery
     title: Are their log-stores gone, too?
     when: { finding: LOGLET_UNSEALABLE, answer: { members: gone } }
-    why: >
-      So many log-servers are silent that the logs cannot go on without them. Where a node comes back with its log-store, nothing
-      is lost, also if its part of the metadata store is gone.
-    question: Can the silent nodes be started again with their log-stores?
+    why: >-
+      So many log-servers are unreachable that the logs cannot continue without them. If a node returns with its log-store,
+      nothing is lost, even if its part of the metadata store is gone.
+    question: Can the unreachable nodes be started again with their log-stores?
     options:
       - id: return
-        title: Yes, or perhaps - the store first
-        consequence: The store is made again. Logs take records when enough of the silent nodes are back.
+        title: Yes, or perhaps - rebuild the metadata store first
+        consequence: The store is rebuilt. The logs accept records again when enough of the unreachable nodes have returned.
       - id: gone
-        title: No, their disks are gone for good - go on with the nodes that are left
-        consequence: >
-          The store is made again, and every log goes on without the lost nodes. You see from which record on each loses what only
-          they had, and type the loss in full, before anything is done.
+        title: No, their disks are permanently lost - continue with the remaining nodes
+        consequence: >-
+          The store is rebuilt, and every log continues without the lost nodes. You see the first lost record of each log
+          and must type a confirmation before anything is changed.
     recommended: return
   - do: run
     id: go-on
     phase: recovery
-    title: Make the store again, and go on without the lost nodes
+    title: Rebuild the metadata store, and continue without the lost nodes
     when: { finding: METASTORE_LOST, answer: { logs: gone } }
-    why: >
-      One plan for the store and all logs, from the memory and the log-stores of the nodes that are left. It has ended when every
-      partition answers a call.
+    why: >-
+      One plan covers the store and all logs, using the memory and log-stores of the remaining nodes. The step is complete
+      when every partition answers a call.
     command: rebuild-metastore --without-silent
     needs: { finding: METASTORE_LOST, remembered: true, not: { finding: WRONG_CLUSTER } }
     consents:
-      lost: >
-        The node never comes back with its directory. It is out of every log from now on, and what only it had is given up. This
-        cannot be undone.
-      accept-loss: >
-        Records that only the lost nodes had are given up, also acknowledged ones, and what lies behind such a record. The plan
-        says from which one on.
-      accept-unproven: >
-        Something could not be shown, and the plan says what, and what would supply it.
-      old-metastore-destroyed: >
-        You state that no silent node comes back with its part of the old store.
+      lost: >-
+        You confirm that the node will never return with its directory. It is removed from every log, and records that only
+        it held are given up. This cannot be undone.
+      accept-loss: >-
+        Records that only the lost nodes held are given up, even if they were acknowledged, together with all later records
+        in the same log. The plan shows the first lost record.
+      accept-unproven: Part of the plan could not be proven. The plan says which part, and which source would supply it.
+      old-metastore-destroyed: You confirm that no unreachable node will return with its part of the old metadata store.
     verify: { not: { finding: METASTORE_LOST }, writable: true }
-    ifItFails: >
-      No record is deleted by it. What the nodes remembered is in the run's own file. Resume it: it goes on where it stopped.
-    undo: It cannot be undone. A node that was declared lost stays out of the logs.
+    ifItFails: >-
+      No record was deleted. The metadata from the nodes' memory is saved in the run's directory. Resume the playbook to
+      continue from where it stopped.
+    undo: This cannot be undone. A node that was declared lost stays out of the logs.
   - do: run
     id: rebuild
     phase: recovery
-    title: Make the store again from what the nodes remember
+    title: Rebuild the metadata store from the nodes' memory
     when: { finding: METASTORE_LOST, answer: { members: gone }, not: { answer: { logs: gone } } }
-    why: >
-      The map is taken from the memory of the nodes that run, completed from the log-servers and the backups, and kept in a
-      file. Survivors' parts of the old store are set aside, a new store is provisioned with the original nodes
-      configuration, and all registers are written into it, the leader epochs too: without those, nodes panic later.
+    why: >-
+      The metadata is read from the running nodes, completed from the log-servers and the backups, and saved to a file. The
+      survivors' parts of the old store are moved aside, and a new store is provisioned with the original nodes
+      configuration. All registers are then written to it, including the leader epochs, without which nodes would panic
+      later.
     command: rebuild-metastore --from-loglets
     needs: { finding: METASTORE_LOST, remembered: true, not: { finding: WRONG_CLUSTER } }
     consents:
-      old-metastore-destroyed: >
-        You state that no silent node comes back with its part of the old store. If one does, and others follow, there are two
-        stores, and two clusters write the same logs.
-      accept-unproven: >
-        Something could not be shown, and the plan says what, and what would supply it. If it is otherwise than assumed,
-        records may be missing or hidden, or a service has to be registered again.
-      accept-loss: >
-        Records that only silent log-servers hold are given up, also acknowledged ones. Bringing one of them back with its
-        directory loses nothing.
+      old-metastore-destroyed: >-
+        You confirm that no unreachable node will return with its part of the old metadata store. If enough of them do,
+        there will be two stores, and two clusters will write to the same logs.
+      accept-unproven: >-
+        Part of the plan could not be proven; the plan says which part, and which source would supply it. If its assumption
+        is wrong, records may be missing or hidden, or a service may have to be registered again.
+      accept-loss: >-
+        Records that exist only on unreachable log-servers are given up, even if they were acknowledged. To lose nothing,
+        bring one of those nodes back with its directory instead.
     verify: { not: { finding: METASTORE_LOST }, writable: true }
-    ifItFails: >
-      No record is touched by it. What the nodes remembered is in the run's own file, and survivors' parts of the store lie
-      beside their old place, as `.old`. Resume it: it goes on where it stopped.
-    undo: >
-      With all nodes stopped, the `.old` directories can be put back: then the store is as lost as it was.
+    ifItFails: >-
+      No record was changed. The metadata from the nodes' memory is saved in the run's directory, and the survivors' parts
+      of the old store are kept with the suffix `.old`. Resume the playbook to continue from where it stopped.
+    undo: Stop all nodes and move the `.old` directories back. The store is then in the same broken state as before.
   - do: run
     id: verify
     phase: reconstitution
-    title: Hold the chains against the log-servers
-    why: Every segment's records are looked for on the log-servers, every node must have the new map, every partition a leader.
+    title: Compare the chains with the log-servers
+    why: >-
+      This checks that the log-servers have every segment's records, that every node has the new metadata, and that every
+      partition has a leader.
     command: verify
     exits: [0, 3]
-    ifItFails: Nothing is changed by it. It names the segments and the nodes that do not agree.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. The output names the segments and nodes that disagree.
+    undo: There is nothing to undo, because this step only reads.
   - do: run
     id: backup
     phase: reconstitution
-    title: Back the new map up
+    title: Back up the new metadata
     when: { finding: BACKUP_BEHIND }
-    why: The repository holds the old map and not the new one. The next disaster must find the new one.
+    why: The repository has only the metadata from before this recovery. A later recovery will need the new version.
     command: backup
-    ifItFails: The cluster works. A recovery knows less until a backup is written.
-    undo: Nothing to undo, it only adds a backup.
+    ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
+    undo: There is nothing to undo, because this step only adds a backup.
 afterwards:
-  - "A node that was silent meanwhile must not start with its old replicated-metadata-server directory: move it away first."
-  - "Have a backup next time: `vlog-dr backup --follow` keeps services, rules and features too, which no log-server has."
+  - Before you start a node that was unreachable during the recovery, move its old replicated-metadata-server directory away.
+  - >-
+    Run `vlog-dr backup --follow` from now on. It also saves your services, rules and features, which the log-servers do not
+    store.

@@ -1,7 +1,7 @@
 schemaVersion: 1
 id: segment-lost
 title: All servers of a loglet are lost
-symptom: Positions of a log are on no server that answers; reads of them fail, appends may go on.
+symptom: No reachable server has some positions of a log. Reads of those positions fail, but appends may continue.
 severity: critical
 drivers: [native]
 minutes: { least: 5, most: 120 }
@@ -9,53 +9,55 @@ appliesWhen:
   finding: [SEGMENT_UNREADABLE, SEGMENT_LOST]
   metaStore: [ok, degraded]
   not: { finding: [LOGLET_UNSEALABLE, FORK, CONTRADICTION] }
-now: >
-  The named positions cannot be read from any server that answers. All others can. The map of the log is whole, so readers
-  are told what is missing instead of being given a shorter log.
+now: >-
+  The listed positions cannot be read from any reachable server, but all others can. The chain is intact, so readers get an
+  error that names the missing positions, and never a shorter log.
 doNot:
-  - command: wiping or re-formatting the silent servers
-    because: they may hold the only copies. As long as one old disk exists, the positions are unreadable, not lost.
+  - command: wiping or reformatting the unreachable servers
+    because: they may hold the only copies. As long as one old disk exists, the positions can be recovered.
   - command: log trim past the gap, to make the error go away
-    because: it gives up for good what a returning server could still bring back.
+    because: it permanently deletes entries that a returning server could still supply.
   - command: retire, while a disk may still be found
-    because: it writes down that the disk will never count again.
+    because: it permanently excludes that disk from the cluster.
 steps:
   - do: run
     id: extent
     phase: activation
-    title: See what exactly is missing
-    why: Every copy that answers is read. The list says which positions are on nobody, and which servers may have them.
+    title: Find out exactly what is missing
+    why: Every reachable copy is read. The output lists the missing positions and the servers that may have them.
     command: verify
     exits: [0, 3, 4]
     ifItFails: Nothing was changed.
-    undo: Nothing to undo, it only reads.
+    undo: There is nothing to undo, because this step only reads.
   - do: decide
     id: disks
     phase: activation
     title: Do the old disks still exist?
     when: { finding: SEGMENT_UNREADABLE }
-    why: >
-      Unreachable is not lost. One old disk of the loglet is enough to read every position that it held. Only when all of them
-      are destroyed is the data gone, unless the log's data was backed up.
+    why: >-
+      One old disk of the loglet is enough to read every position that it held. The entries are lost only if all those disks
+      are destroyed and the entries were not backed up.
     question: Can one of the named servers come back with its old disk?
     options:
       - id: bring-back
         title: Yes, or perhaps - bring it back
-        consequence: Nothing is lost. The playbook looks until the positions can be read again.
+        consequence: Nothing is lost. The playbook waits until the positions can be read again.
       - id: restore
         title: No, or it would take too long - read the positions from the repository
-        consequence: >
-          What was backed up with `backup --data` is read from the repository from then on, every byte checked. The plan says
-          what it holds, and which positions stay missing. An old disk that returns later still counts.
+        consequence: >-
+          Entries that were saved with `backup --data` are checked, and are read from the repository from then on. The plan
+          shows which positions the backup has and which stay missing. An old disk that returns later is still used.
         recommendedWhen: { entriesBackedUp: true }
       - id: destroyed
         title: No, every one of those disks is destroyed
-        consequence: >
-          You name the servers, and they are retired: their disks never count again, and the positions are lost for good. You
-          will be asked to type each loss in full.
+        consequence: >-
+          You name the servers, and they are retired. Their disks can never be used again, and the positions are permanently
+          lost. You must type a confirmation of each loss.
       - id: later
         title: It is not known yet
-        consequence: Nothing is changed. Appends are moved off the silent servers by playbook logservers-lost where needed.
+        consequence: >-
+          Nothing is changed. If appends are blocked, the playbook logservers-lost moves the log off the unreachable
+          servers.
         stop: >
           The positions stay unreadable until an old disk returns. Nothing was given up. Keep every disk, and run the guide
           again when one is there.
@@ -65,25 +67,25 @@ steps:
     phase: recovery
     title: Bring one of the servers back with its old disk
     when: { answer: { disks: bring-back } }
-    why: What it holds can be read again as soon as it answers.
+    why: Its entries can be read again as soon as it responds.
     instruction: |
-      Start the servers with the data directories that they had.
-      A dead machine with a whole disk: mount the disk on another machine, start the LogServer there
-      on its data directory, and correct the address in the configuration.
+      Start the servers with their original data directories.
+      If a machine is dead but its disk is intact, mount the disk on another machine,
+      start the LogServer there, and update its address in the configuration.
     check: { not: { finding: SEGMENT_UNREADABLE } }
-    ifItFails: Nothing was changed. The positions stay unreadable, and not given up.
-    undo: Nothing to undo.
+    ifItFails: Nothing was changed. The positions are still unreadable, but have not been given up.
+    undo: There is nothing to undo.
   - do: run
     id: fence
     phase: recovery
-    title: Bring what returned under the current generation
+    title: Fence the servers that returned
     when: { finding: SERVER_STALE }
-    why: It may have slept through a recovery. Fenced, it refuses an old control plane.
+    why: They may have missed a recovery. Once fenced, they refuse the old control plane.
     command: fence
     needs: { finding: SERVER_STALE }
     verify: { not: { finding: SERVER_STALE } }
-    ifItFails: Servers that were fenced stay fenced. The others are as they were.
-    undo: It cannot be undone, and need not be. No entry is touched.
+    ifItFails: Servers that were already fenced stay fenced. The others are unchanged.
+    undo: This cannot be undone, but it is harmless. No entry is changed.
   - do: run
     id: restore
     phase: recovery
@@ -92,79 +94,83 @@ steps:
       any:
         - { answer: { disks: restore } }
         - { finding: SEGMENT_LOST, entriesBackedUp: true }
-    why: >
-      The repository holds entries of the log. What it has of the lost segments becomes part of the log again, in place; nothing is
-      copied to servers.
+    why: >-
+      The backed-up entries of the lost segments become part of the log again. They are read directly from the repository,
+      and are not copied to the servers.
     command: restore ${log}
     each: { of: log, finding: [SEGMENT_UNREADABLE, SEGMENT_LOST] }
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
     consents:
-      accept-loss: >
-        The positions that the plan lists are neither on a server that answers nor in the repository. They are written down as
-        lost. A silent server that returns with its old disk would still serve them.
-    ifItFails: Nothing was given up. The positions are read as before.
-    undo: It need not be undone. Copies that return are used again, and the repository only serves what they lack.
+      accept-loss: >-
+        The positions that the plan lists are neither on a reachable server nor in the repository, and are recorded as lost.
+        A server that returns with its old disk would still serve them.
+    ifItFails: Nothing was given up, and reads behave as before.
+    undo: >-
+      There is no need to undo this. Copies that return are used again, and the repository serves only the entries that they
+      lack.
   - do: ask
     id: destroyed-servers
     phase: recovery
     title: Name the servers whose disks are destroyed
     when: { answer: { disks: destroyed } }
-    why: >
-      Each named server is taken out of service for good, and the chain records that its disks will never count again. Name
-      only those of which you know it.
-    question: Which servers are destroyed, with every disk they had?
+    why: >-
+      Each named server is retired permanently, and the chain records that its disks can never be used again. Name a server
+      only if you are certain.
+    question: Which servers have had all their disks destroyed?
     of: servers
     from: { state: unreachable }
   - do: run
     id: go-on
     phase: recovery
-    title: Move the logs off them
+    title: Move the logs off those servers
     when: { answer: { disks: destroyed }, not: { avoids: { servers: "${destroyed-servers}" } } }
-    why: A server that is still named by the last loglet of a log cannot be retired.
+    why: A server cannot be retired while it is a member of a log's last loglet.
     command: reconfigure ${log} --exclude ${destroyed-servers}
     each: { of: log }
     needs: { metaStore: [ok, degraded], not: { finding: [LOGLET_UNSEALABLE, FORK, CONTRADICTION] } }
     verify: { writable: true, avoids: { servers: "${destroyed-servers}" } }
-    ifItFails: The old loglet may be sealed. No entry is lost by it. Running it again finishes what was begun.
-    undo: It cannot be undone, and need not be. The log goes on where the old loglet ended.
+    ifItFails: The old loglet may already be sealed, but no entry is lost. Run the step again to finish the reconfiguration.
+    undo: This cannot be undone, but it is harmless. The log continues from the end of the old loglet.
   - do: run
     id: retire
     phase: recovery
     title: Record that their disks are gone
     when: { answer: { disks: destroyed } }
-    why: From then on nobody waits for them, and later recoveries can be proven without them.
+    why: After this, no command waits for those servers, and later recoveries can be proven without them.
     command: retire ${server}
     each: { of: server, answer: destroyed-servers }
     needs: { metaStore: [ok, degraded], not: { finding: [LOGLET_UNSEALABLE, FORK, CONTRADICTION] } }
     consents:
-      destroyed: >
-        You state that every disk the server ever had is destroyed. If one turns up later, it is refused.
-      accept-loss: >
-        The positions that the plan lists are on no other server: with this server they are lost for good.
-    ifItFails: Servers retired before stay retired. The chain records what was done.
-    undo: It cannot be undone.
+      destroyed: You confirm that every disk that the server ever had is destroyed. If one turns up later, it is refused.
+      accept-loss: The positions that the plan lists are on no other server. Retiring this server loses them permanently.
+    ifItFails: Servers that were already retired stay retired. The chain records which ones they are.
+    undo: This cannot be undone.
   - do: run
     id: repair
     phase: reconstitution
-    title: Make the copies whole again
+    title: Restore the number of copies
     when: { finding: SEGMENT_UNDER_REPLICATED }
-    why: What only one server brought back should not stay on one server.
+    why: Entries that only one server brought back need more copies.
     command: repair
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
-    ifItFails: Nothing is lost by it. Copies stay fewer until it succeeds.
-    undo: Nothing to undo, it only adds copies.
+    ifItFails: No data is lost. The segments stay under-replicated until the repair succeeds.
+    undo: There is nothing to undo, because this step only adds copies.
   - do: run
     id: verify
     phase: reconstitution
     title: Read everything back
-    why: So that the report says what is there and what is not, by position.
+    why: The report then lists exactly which positions are present and which are missing.
     command: verify
     exits: [0, 3, 4]
-    ifItFails: Nothing was changed. The list says which positions, on which servers.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. The output lists the affected positions and servers.
+    undo: There is nothing to undo, because this step only reads.
 afterwards:
-  - "Once neither a backup nor an old disk can bring the entries back: `vlog-dr verify --apply --accept-loss LOG`. The log says then that you go on without them. After a recovery, trim and collection stay frozen until that."
+  - >-
+    If neither a backup nor an old disk can bring the entries back, run `vlog-dr verify --apply --accept-loss LOG` to record
+    the loss. After a recovery, trimming stays disabled until you do.
   - when: { finding: [SEGMENT_LOST, LOSS_RECORDED] }
-    text: Tell the owners of the data which positions are missing. Readers are told by the log itself.
-  - "A backup of log data (`restore`), or an old disk found later, can still bring positions back as long as they were not retired."
-  - "`backup --data`, run regularly, keeps the entries of every log in the repository: the next lost segment costs no more than what came after it."
+    text: Inform the owners of the data which positions are missing. Readers also get an error for those positions.
+  - >-
+    A backup of the entries (`restore`), or an old disk whose server has not been retired, can still bring the positions
+    back later.
+  - Run `backup --data` regularly. If another segment is lost, you then lose only the entries appended since the last backup.

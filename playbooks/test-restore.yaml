@@ -1,48 +1,50 @@
 schemaVersion: 1
 id: test-restore
-title: Planned - the test-restore of the month
-symptom: Nothing is wrong, and it is time to know whether the backups could be restored.
+title: Planned - the monthly test restore
+symptom: Nothing is wrong, and you want to confirm that the backups can be restored.
 severity: planned
 drivers: [native]
 minutes: { least: 1, most: 30 }
 appliesWhen: { backup: some, metaStore: [ok, degraded] }
-now: >
-  Nothing of the cluster is changed. The newest snapshots are read, restored into a MetaStore that is thrown away, and held
-  against what lives.
+now: >-
+  The cluster is not changed. The newest snapshots are restored into a temporary MetaStore, and compared with the live
+  cluster.
 doNot:
-  - command: restoring into the MetaStore that is in use, to see whether it works
-    because: a register older than the log hides its newest entries. The throw-away one is for that.
-  - command: counting backups instead
-    because: snapshots that nobody has restored are a hope.
+  - command: testing a restore on the live MetaStore
+    because: an old register hides the log's newest entries. Use the temporary MetaStore instead.
+  - command: only checking that backups exist
+    because: only a restore shows that a snapshot is usable.
 steps:
   - do: run
     id: sound
     phase: activation
     title: Check every snapshot
-    why: Digests, links and holes of all snapshots, and the newest against the MetaStore.
+    why: >-
+      This checks the digests and links of all snapshots, looks for missing versions, and compares the newest snapshot with
+      the MetaStore.
     command: backups verify
     exits: [0, 3]
-    ifItFails: Nothing was changed. What it names is not sound; playbook repository-lost.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. The output lists the damaged snapshots. Continue with the playbook repository-lost.
+    undo: There is nothing to undo, because this step only reads.
   - do: run
     id: restore
     phase: recovery
-    title: Restore the newest ones where nothing lives
-    why: >
-      Each is written into a throw-away MetaStore, read back, and held against the register and the LogServers. The time that
-      it takes is part of how long a recovery would take.
+    title: Restore the newest snapshots into a temporary MetaStore
+    why: >-
+      Each snapshot is restored, read back, and compared with the live register and the LogServers. A real recovery would
+      take at least as long as this step.
     command: backups test-restore
     exits: [0, 3]
-    ifItFails: Nothing was changed. The backups could not be restored as they are; playbook repository-lost.
-    undo: Nothing to undo, the throw-away MetaStore is deleted.
+    ifItFails: Nothing was changed. The backups could not be restored. Continue with the playbook repository-lost.
+    undo: There is nothing to undo. The temporary MetaStore is deleted.
   - do: run
     id: read
     phase: reconstitution
-    title: Read the log's own copies too
-    why: Backups hold the map. The entries are on the LogServers, and only a read notices a bad disk.
+    title: Read the entries on the LogServers
+    why: Snapshots contain only the chains. The entries are on the LogServers, and a bad disk is only found by reading it.
     command: verify
     exits: [0, 3]
-    ifItFails: Nothing was changed. The list says which positions, on which servers.
-    undo: Nothing to undo, it only reads.
+    ifItFails: Nothing was changed. The output lists the affected positions and servers.
+    undo: There is nothing to undo, because this step only reads.
 afterwards:
-  - "Keep the report (`vlog-dr playbook report ID`): it is the proof of this month."
+  - Keep the report (`vlog-dr playbook report ID`) as the record of this month's test.

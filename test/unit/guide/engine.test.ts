@@ -89,8 +89,8 @@ it('a file that is waited for is named with its directory, also in the line that
 it('in the end nobody is sent after what was never lost', () => {
   const playbook = shipped.find(({ id }) => id === 'metastore-lost') as Playbook;
   const told = (codes: readonly string[]) => afterwardsNow(playbook, seen(codes)).join(' ');
-  expect(told([])).not.toContain('silent');
-  expect(told(['SERVER_UNREACHABLE'])).toContain('silent');
+  expect(told([])).not.toContain('unreachable');
+  expect(told(['SERVER_UNREACHABLE'])).toContain('unreachable');
 });
 
 describe('the backup after a recovery', () => {
@@ -149,7 +149,7 @@ describe('a walk with plans only', () => {
     const moved = shipped.find(({ id }) => id === 'move-log') as Playbook;
     const cluster = new ScriptedHands(seen([]));
     await walked({ playbook: moved, hands: cluster.hands(), events: [] }, { dryRun: true });
-    expect(cluster.said).toContain('it would ask: Which servers does it leave?');
+    expect(cluster.said).toContain('it would ask: Which servers should the log leave?');
     expect(cluster.said).toMatch(/not planned now, .*The\s+answer to servers\./);
     const brain = shipped.find(({ id }) => id === 'split-brain') as Playbook;
     const forked = new ScriptedHands(seen(['FORK']));
