@@ -1,3 +1,4 @@
+import type { Durability } from '../../src/core/durability.ts';
 import type { Profile } from './profiles.ts';
 import { CALM } from './sim/network.ts';
 
@@ -128,6 +129,29 @@ export const AIMED: Readonly<Record<string, Profile>> = {
       strike: { moment: rng.pick(['installed', 'installed', 'stored'] as const), count: rng.between(1, 5) },
       trims: 0,
     }),
+  },
+  rollback: {
+    about:
+      'an old copy of the register is restored while the servers of the newer loglets are down; the log goes on, and the MetaStore is lost',
+    servers: [5, 8],
+    logs: 1,
+    segments: [1, 3],
+    appends: [2, 5],
+    weather: CALM,
+    budget: {},
+    snapshots: ['off'],
+    disasters: ['lost'],
+    aim: (_, rng) => {
+      const nodesetSize = rng.between(2, 3);
+      const durability = rng.pick<Durability>([
+        { kind: 'all' },
+        { kind: 'all' },
+        { kind: 'majority' },
+        { kind: 'count', copies: 2 },
+      ]);
+      const rules = [{ durability, minNodesetSize: rng.between(2, nodesetSize), minZones: 0 }];
+      return { rollback: true, nodesetSize, policies: [durability], rules, trims: 0, caches: false };
+    },
   },
   advice: {
     about: 'the operator types what `assess` proposes, and nothing else, until nothing is proposed',

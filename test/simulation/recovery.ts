@@ -39,6 +39,8 @@ export interface RecoveryWish {
   /** Where a log is forked: one side is kept, and the other one goes into a file. */
   readonly choosesSides?: boolean;
   readonly repositoryDestroyed?: boolean;
+  /** The plan is made and not applied. */
+  readonly planOnly?: boolean;
   readonly killAt?: { readonly call: number; readonly lastHappens: boolean };
   /** The run that was killed, to be resumed. */
   readonly resume?: Started;
@@ -102,7 +104,7 @@ async function attempt(
     const started = wish.resume ?? (await plan(world, process, wish));
     recovery.plan = started.plan;
     box.started = started;
-    if (started.plan.logs.some((log) => log.decision === 'refuse')) return;
+    if (wish.planOnly || started.plan.logs.some((log) => log.decision === 'refuse')) return;
     if (started.plan.logs.every((log) => log.decision !== 'install')) return;
     const journal = createJournal({
       runId: process.random.ulid(),

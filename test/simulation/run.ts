@@ -4,6 +4,7 @@ import { type Aftermath, disasterStrikes } from './disaster.ts';
 import { startFaults } from './faults.ts';
 import { finish } from './finish.ts';
 import type { Recovery } from './recovery.ts';
+import { liveThroughRollback } from './rollback.ts';
 import { type Scenario, scenarioOf } from './scenario.ts';
 import { Stuck } from './sim/scheduler.ts';
 import { World } from './sim/world.ts';
@@ -88,6 +89,7 @@ async function live(world: World): Promise<RunRecord> {
   const plane: Plane = { metaStore: 'metastore', stopped: false };
   const caches: Caches = new Map();
   startFaults(world, 400 + scenario.reconfigurations * 150);
+  if (scenario.rollback) return liveThroughRollback(world, plane);
   const working = work(world, plane, scenario, caches, 'w');
   if (scenario.strike !== undefined) await Promise.race([working, moment(world, scenario.strike)]);
   else if (!scenario.busy) await working;

@@ -97,6 +97,8 @@ export interface Scenario {
   readonly advised: boolean;
   /** The repository is destroyed at the disaster; an empty one can be made at its address. */
   readonly repositoryGone: boolean;
+  /** Before the disaster, an old copy of the register is restored, and the log goes on from it (`rollback.ts`). */
+  readonly rollback: boolean;
 }
 
 /** The scenario of a seed. `off` names what is left out: a failing run is made small by leaving things out. */
@@ -173,6 +175,7 @@ export function scenarioOf(
     lifeAfter: true,
     advised: false,
     repositoryGone: false,
+    rollback: false,
     chores: rng.between(0, profile.changes?.chores ?? 0),
   };
   return without({ ...scenario, ...profile.aim?.(scenario, rng) }, off);

@@ -147,7 +147,10 @@ export const descriptorSchema = z.strictObject({
   chainDigest: digestSchema,
   /** Stores taken out of service for good when it was provisioned. */
   retired: retiredStoresSchema,
-  /** Every store that answered when it was provisioned: proof that these stores are as old as the loglet. */
+  /**
+   * Stores that are at least as old as the loglet, and that held no sibling of it or of its ancestors when it was provisioned. Releases up to
+   * 3c403f12 listed every store that answered.
+   */
   stores: storesSchema,
   /** Milliseconds since 1970, by the clock of whoever provisioned it. For people only; nothing is decided by it. */
   createdAt: z.number().int().min(0),

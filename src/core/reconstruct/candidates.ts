@@ -180,7 +180,9 @@ export function storesByServer(
   return stores;
 }
 
-const storesOfAnyLog = once((servers: readonly ObservedServer[]) => storesByServer(installedOn(servers)));
+export const storesOfAnyLog = once((servers: readonly ObservedServer[]) =>
+  storesByServer(installedOn(servers)),
+);
 
 function* installedOn(servers: readonly ObservedServer[]) {
   for (const { answer } of servers) {

@@ -1,9 +1,10 @@
-import { ascending, least } from '../compare.ts';
+import { ascending, largest, least } from '../compare.ts';
 import type { Interval } from '../evidence.ts';
 import type { Position } from '../ids.ts';
 import type { Branching } from './branch.ts';
 import { respondersSeal } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
+import type { HiddenSibling } from './hiddenSiblings.ts';
 import { joined, type MissingInterval, type SegmentVerdict } from './segments.ts';
 import type { TrimFinding } from './trim.ts';
 
@@ -22,6 +23,7 @@ interface LossInput {
   readonly end: EndOfChain | undefined;
   readonly trim: TrimFinding;
   readonly forks: Branching['forks'];
+  readonly hiddenSibling?: HiddenSibling | undefined;
 }
 
 /** What becomes of the positions from the trim point on. Everything acknowledged is in one of the lists. */
@@ -64,10 +66,11 @@ function isLost(gap: MissingInterval): boolean {
 }
 
 /** From here on, loglets that are not in this chain may hold acknowledged entries: unseen ones, or a fork's other side. */
-function firstDoubt({ end, trim, forks }: LossInput): Position | undefined {
+function firstDoubt({ end, trim, forks, hiddenSibling }: LossInput): Position | undefined {
   if (end === undefined) return trim.trimPoint;
   const { last, proof } = end;
   const doubts = forks.flat().map((facts) => facts.start);
+  if (hiddenSibling !== undefined) doubts.push(largest(hiddenSibling.of.start, trim.trimPoint));
   if (last.state === 'unsealable') doubts.push(last.tailAcceptingLoss);
   // Enough answer to go on with, not enough to know all: commit quorums of such a policy need not meet.
   if (last.state === 'active' && !respondersSeal(end.tip)) doubts.push(highestTail(end));

@@ -8,6 +8,7 @@ import type { Branching } from './branch.ts';
 import { hostsOfOtherSide, setsThatWouldDecide, type Witnesses } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
 import type { LogletFacts, MergedFacts } from './facts.ts';
+import type { HiddenSibling } from './hiddenSiblings.ts';
 import type { SegmentVerdict } from './segments.ts';
 import type { TrimFinding } from './trim.ts';
 
@@ -50,6 +51,7 @@ interface ProblemInput {
   readonly trim: TrimFinding;
   readonly witnesses: Witnesses;
   readonly forked: readonly LogId[];
+  readonly hiddenSibling: HiddenSibling | undefined;
 }
 
 export function verdictOf(problems: readonly LogProblem[]): Verdict {
@@ -85,9 +87,9 @@ function forkProblems({ branching, path }: ProblemInput): LogProblem[] {
 }
 
 /** Every proof assumes one register that never went back. The logs share a MetaStore, so a fork in one puts all in doubt. */
-function hiddenForkProblems({ logId, forked, witnesses }: ProblemInput): LogProblem[] {
+function hiddenForkProblems({ logId, forked, witnesses, hiddenSibling }: ProblemInput): LogProblem[] {
   const hosts = forked.length === 0 || forked.includes(logId) ? [] : hostsOfOtherSide(witnesses);
-  if (hosts.length === 0) return [];
+  if (hosts.length === 0) return hiddenSibling === undefined ? [] : [hiddenSiblingProblem(hiddenSibling)];
   return [
     {
       kind: 'fork may be hidden',
@@ -96,6 +98,15 @@ function hiddenForkProblems({ logId, forked, witnesses }: ProblemInput): LogProb
       wouldSettle: hosts.map((host) => [host]),
     },
   ];
+}
+
+function hiddenSiblingProblem({ of, unchecked }: HiddenSibling): LogProblem {
+  return {
+    kind: 'fork may be hidden',
+    weighs: 'unproven',
+    message: `Nothing shows that ${listed(unchecked)} ${unchecked.length === 1 ? 'was' : 'were'} reachable when segment ${of.index} was created, or at any reconfiguration since. If that segment was built on an older copy of the MetaStore, another segment ${of.index} may exist there, with acknowledged entries that this chain lacks.`,
+    wouldSettle: unchecked.map((server) => [server]),
+  };
 }
 
 function forkText(sides: readonly LogletFacts[]): string {

@@ -10,6 +10,7 @@ import { liveCopies, liveMembers, storesByServer } from './candidates.ts';
 import type { Consent } from './consent.ts';
 import { type EndOfChain, endOfChain } from './end.ts';
 import { type LogletFacts, type MergedFacts, mergeFacts, successorTerms } from './facts.ts';
+import { findHiddenSibling } from './hiddenSiblings.ts';
 import { type Loss, lossFrom, lossOf } from './loss.ts';
 import { chainsOf, copiesOf, inOrder, once } from './order.ts';
 import { findProblems, type LogProblem, type Verdict, verdictOf } from './problems.ts';
@@ -77,6 +78,9 @@ export function reconstructLog(
   const trim = trimOf(logId, { servers, chains }, { path, retired: new Set(retired) });
   const segments = judgeAll(path, end, trim, { servers, retired });
   const chain = end && chainOf({ observation, logId, path, end, trim, retired, chains, consent });
+  // A fork that is visible is reported as such, and is never proven.
+  const isForked = branching.forks.length + branching.decided.length > 0;
+  const hiddenSibling = isForked ? undefined : findHiddenSibling({ ...witnesses, path, repository, retired });
   const problems = findProblems({
     logId,
     merged,
@@ -87,6 +91,7 @@ export function reconstructLog(
     trim,
     witnesses,
     forked,
+    hiddenSibling,
   });
   return {
     logId,
@@ -99,7 +104,7 @@ export function reconstructLog(
     rejected: merged.rejected,
     trimPoint: trim.trimPoint,
     trim,
-    loss: lossOf({ segments, end, trim, forks: branching.forks }),
+    loss: lossOf({ segments, end, trim, forks: branching.forks, hiddenSibling }),
     versionSeen: versionSeen(copies, chains),
     retired,
     ...(chain && { chain }),

@@ -22,7 +22,7 @@ export async function extendLog(
   const ctx = logContext(uncached, chain.logId, into);
   await ctx.view.learn(chain);
   try {
-    const extended = await reconfigure(ctx, { suspect: sealed });
+    const extended = await reconfigure(ctx, { suspect: sealed, isEndDecided: true });
     return { chain: extended.chain, writable: true };
   } catch (error) {
     if (!(error instanceof DrError) || !PLACE_MISSING.has(error.code)) throw error;

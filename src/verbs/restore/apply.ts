@@ -98,7 +98,10 @@ async function mustStillBeLost(
 }
 
 async function goOn({ cluster, plan }: RestoreInput, { logletId, end }: RestoredSegment) {
-  const { chain } = await reconfigure(logContext(cluster, plan.logId), { suspect: logletId });
+  const { chain } = await reconfigure(logContext(cluster, plan.logId), {
+    suspect: logletId,
+    isEndDecided: true,
+  });
   const ended = chain.segments.find((segment) => segment.logletId === logletId);
   if (ended?.end !== end)
     throw outOfDate(plan, `loglet ${logletId} was ended at ${ended?.end ?? 'another place'}`);

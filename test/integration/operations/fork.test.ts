@@ -170,12 +170,10 @@ describe('a second log has forked too, and only the copy knows of one side', () 
     const chain = await cluster.client({ logId: SECOND }).create({ clusterId: CLUSTER_ID, servers });
     await copy.compareAndSet(SECOND, undefined, chain);
     hidden = [...first, ...spare.slice(0, 3)].sort();
-    await extended(copy, others, { on: spare.slice(0, 3), text: 'hidden', log: SECOND });
-    await extended(cluster.metaStore, hidden, {
-      on: [...others, ...spare.slice(3)],
-      text: 'seen',
-      log: SECOND,
-    });
+    // The visible side comes first and checks the spare servers, so only the fork of the first log puts it in doubt.
+    const seen = [...others, ...spare.slice(3)];
+    await extended(cluster.metaStore, first, { on: seen, text: 'seen', log: SECOND });
+    await extended(copy, seen, { on: spare.slice(0, 3), text: 'hidden', log: SECOND });
   });
 
   it('it is not proven while the servers of that side are silent', async () => {

@@ -11,6 +11,7 @@ import { onceInTheLog } from './onceInTheLog.ts';
 import { oneEntryAtAPosition } from './oneEntryAtAPosition.ts';
 import { oneLivingControlPlane } from './oneLivingControlPlane.ts';
 import { pointsAreConsistent } from './pointsAreConsistent.ts';
+import { provenHidesNoSide } from './provenHidesNoSide.ts';
 import { provenIsTheOnlyOne } from './provenIsTheOnlyOne.ts';
 import { servedStaysServed } from './servedStaysServed.ts';
 import { snapshotComesFirst } from './snapshotComesFirst.ts';
@@ -43,6 +44,10 @@ const CHECKERS: readonly Checker[] = [
   contradictionIsReal,
 ];
 
+/** The others assume that one position never gets two entries without consent. A restored register breaks that before any recovery runs. */
+const AFTER_ROLLBACK: readonly Checker[] = [provenHidesNoSide, installedIsStored, deniedIsNotThere];
+
 export function checkAll(run: RunRecord): Violation[] {
-  return [...run.world.oracle.violations, ...CHECKERS.flatMap((check) => [...check(run)])];
+  const checkers = run.world.scenario.rollback ? AFTER_ROLLBACK : CHECKERS;
+  return [...run.world.oracle.violations, ...checkers.flatMap((check) => [...check(run)])];
 }

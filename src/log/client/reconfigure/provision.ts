@@ -26,9 +26,7 @@ export interface SuccessorWish {
   readonly retire?: readonly StoreId[];
 }
 
-type Chosen = Extract<NodesetChoice, { choice: 'nodeset' }> & {
-  readonly stores: Descriptor['stores'];
-};
+type Chosen = Extract<NodesetChoice, { choice: 'nodeset' }>;
 
 /** What is true of a log when its reconfiguration stops between the seal and the installation. */
 export const SEALED = 'The log is sealed and takes no appends until it is reconfigured; no entry is lost.';
@@ -51,7 +49,7 @@ export function chooseSuccessor(
     ...(wish.servers && { servers: wish.servers }),
     turn: turnOf(ctx.logId, lastSegment(chain).index + 1),
   });
-  if (choice.choice === 'nodeset') return { ...choice, stores: live.stores };
+  if (choice.choice === 'nodeset') return choice;
   throw new DrError('E_NO_ADMISSIBLE_NODESET', {
     message: `No successor of loglet ${lastSegment(chain).logletId} can be made: ${choice.problems.join(' ')}${inBrackets(live.complaints)} ${truth}`,
     context: { candidates: live.candidates.map((one) => one.serverId) },
@@ -66,12 +64,12 @@ export async function provisionSuccessor(
   ctx: LogContext,
   chain: Chain,
   start: Position,
-  { wish, first }: { wish: SuccessorWish; first: Chosen },
+  { wish, first, stores }: { wish: SuccessorWish; first: Chosen; stores: Descriptor['stores'] },
 ): Promise<Descriptor> {
   const failed = new Set<ServerId>(wish.exclude);
   let chosen = first;
   for (;;) {
-    const descriptor = describe(ctx, chain, start, { chosen, wish });
+    const descriptor = describe(ctx, chain, start, { chosen, wish, stores });
     const replies = await provision(ctx.logServers, chain.generation, descriptor);
     const holding = agreed(replies);
     if (holding.size === descriptor.nodeset.length) return descriptor;
@@ -89,7 +87,7 @@ function describe(
   ctx: LogContext,
   chain: Chain,
   start: Position,
-  { chosen, wish }: { chosen: Chosen; wish: SuccessorWish },
+  { chosen, wish, stores }: { chosen: Chosen; wish: SuccessorWish; stores: Descriptor['stores'] },
 ): Descriptor {
   return successorDescriptor(chain, start, {
     logletId: logletId(ctx.random.ulid()),
@@ -99,7 +97,7 @@ function describe(
     nextRules: ctx.policy.nextRules,
     snapshots: ctx.policy.snapshots,
     sequencer: chosen.sequencer,
-    stores: chosen.stores,
+    stores,
     createdAt: ctx.clock.now(),
     retired: [...new Set([...chain.retired, ...(wish.retire ?? [])])],
   });

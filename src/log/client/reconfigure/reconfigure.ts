@@ -3,11 +3,13 @@ import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import type { LogContext } from '../context.ts';
+import { logletOf } from '../loglets/loglets.ts';
 import { dropOrphan } from '../trim.ts';
 import { completeLast, completeOwn } from './activate.ts';
 import { install } from './install.ts';
 import { chooseSuccessor, provisionSuccessor, type SuccessorWish } from './provision.ts';
 import { prove, type Sealed, sealLast } from './seal.ts';
+import { checkSiblings } from './siblings.ts';
 
 /**
  * A reconfiguration (protocol §3): the last loglet is ended and a new one takes appends. Any client may start it, or
@@ -23,6 +25,8 @@ import { prove, type Sealed, sealLast } from './seal.ts';
 export interface ReconfigureRequest extends SuccessorWish {
   /** Only if this loglet is still the last one: whoever suspects a loglet does not want to end its successor. */
   readonly suspect?: LogletId;
+  /** The caller is a recovery that has just ended the last loglet, with a proof or with the operator's consent. */
+  readonly isEndDecided?: boolean;
 }
 
 export interface Reconfigured {
@@ -41,14 +45,25 @@ export async function reconfigure(ctx: LogContext, request: ReconfigureRequest):
     const chain = await ctx.view.fromRegister();
     if (request.suspect !== undefined && lastSegment(chain).logletId !== request.suspect)
       return superseded(ctx, chain);
-    const live = await prove(ctx, chain);
+    const [live, last] = await Promise.all([
+      prove(ctx, chain),
+      logletOf(lastSegment(chain), ctx.logServers).states(),
+    ]);
     const first = chooseSuccessor(ctx, chain, live, { wish: request, truth: 'Nothing was changed.' });
-    const sealed = await sealLast(ctx, chain);
+    const isEndDecided = request.isEndDecided === true;
+    const [sealed, { stores, successor }] = await Promise.all([
+      sealLast(ctx, chain),
+      checkSiblings(ctx, { chain, reachable: live.stores, lastCopies: last.copies, isEndDecided }),
+    ]);
     if (sealed.sealed === 'closed') {
       await mustKnow(ctx, chain, sealed.successor);
       continue;
     }
-    const descriptor = await provisionSuccessor(ctx, chain, sealed.tail, { wish: request, first });
+    if (successor !== undefined) {
+      await mustKnow(ctx, chain, successor);
+      continue;
+    }
+    const descriptor = await provisionSuccessor(ctx, chain, sealed.tail, { wish: request, first, stores });
     const result = await installAndComplete(ctx, { chain, descriptor, sealed });
     if (result !== 'again') return result;
   }
@@ -96,13 +111,13 @@ async function superseded(ctx: LogContext, chain: Chain): Promise<Reconfigured> 
   return { outcome: 'superseded', chain };
 }
 
-/** A close record certifies that its successor was installed: a register without it is an old one. */
+/** A close record or an activation mark proves that the successor was installed, so a register that lacks it is outdated. */
 async function mustKnow(ctx: LogContext, chain: Chain, successor: LogletId): Promise<void> {
   const again = await ctx.view.fromRegister();
   if (again.version !== chain.version) return;
   if (again.segments.some((segment) => segment.logletId === successor)) return;
   throw new DrError('E_STALE_REGISTER', {
-    message: `Loglet ${lastSegment(chain).logletId} was closed in favour of ${successor}, and version ${again.version} of the register does not have it: the register is older than the log. Nothing was changed but a seal that was there before.`,
+    message: `Loglet ${lastSegment(chain).logletId} was succeeded by ${successor}, and version ${again.version} of the register does not have it: the register is older than the log. Nothing was changed but a seal that was there before.`,
     context: { logletId: lastSegment(chain).logletId, successor, registerVersion: again.version },
   });
 }

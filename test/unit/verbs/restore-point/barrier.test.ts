@@ -30,8 +30,7 @@ class Scene {
   }
 
   #slow<T extends object>(port: T, most: number): T {
-    return around(port, async (name, call) => {
-      if (name === 'inventory' || name === 'history' || this.isOver) return call();
+    const delayed = async (name: string, call: () => unknown): Promise<unknown> => {
       await this.#wait(most);
       // A sequencer that was not told of its loglet's end answers as if nothing had happened.
       if ((name === 'seal' || name === 'close') && this.world.random.below(2) === 0)
@@ -39,7 +38,10 @@ class Scene {
       const result = await call();
       await this.#wait(most);
       return result;
-    });
+    };
+    return around(port, (name, call) =>
+      name === 'inventory' || name === 'history' || this.isOver ? call() : delayed(name, call),
+    );
   }
 
   client(log: LogId): VirtualLog {
