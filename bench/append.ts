@@ -86,7 +86,10 @@ function line(what: string, { ours, peer }: { ours: Measured; peer?: Measured },
   if (peer === undefined) return { what, ours };
   const ratio = ours.median / peer.median;
   return {
-    ...{ what, ours, peer: { name: 'etcd', measured: peer }, ratio },
+    what,
+    ours,
+    peer: { name: 'etcd', measured: peer },
+    ratio,
     ...(goal !== undefined && { goal: { says: `≥ ${goal} ×`, met: ratio >= goal } }),
   };
 }
@@ -97,7 +100,10 @@ function p99Line(what: string, { ours, peer }: { ours: Measured; peer?: Measured
   if (peer === undefined) return { what: `${what} p99`, ours: p99(ours) };
   const ratio = ours.p99 / peer.p99;
   return {
-    ...{ what: `${what} p99`, ours: p99(ours), peer: { name: 'etcd', measured: p99(peer) }, ratio },
+    what: `${what} p99`,
+    ours: p99(ours),
+    peer: { name: 'etcd', measured: p99(peer) },
+    ratio,
     ...(isGoal && { goal: { says: '≤ 1 ×', met: ratio <= 1 } }),
   };
 }

@@ -130,7 +130,10 @@ async function compared(setting: Setting, { mebibytes }: Stage, works: Work[], b
   const ratio = ours.median / bare.median;
   const lines: Line[] = [
     {
-      ...{ what, ours, peer: { name: bareName, measured: bare }, ratio },
+      what,
+      ours,
+      peer: { name: bareName, measured: bare },
+      ratio,
       goal: { says: `≥ ${GOAL} ×`, met: ratio >= GOAL },
     },
   ];

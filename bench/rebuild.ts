@@ -68,7 +68,10 @@ async function linesOf(
   const ratio = ours.median / limit.median;
   return [
     {
-      ...{ what, ours, peer: { name: 'five raw downloads', measured: limit }, ratio },
+      what,
+      ours,
+      peer: { name: 'five raw downloads', measured: limit },
+      ratio,
       ...(segments >= 10_000 && { goal: { says: `≤ ${GOAL} ×`, met: ratio <= GOAL } }),
     },
     ...(etcd === undefined

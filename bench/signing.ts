@@ -3,14 +3,14 @@ import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { logId } from '../src/core/ids.ts';
+import { backupData } from '../src/engines/native/backupData.ts';
+import { verifyData } from '../src/engines/native/verifyBackups.ts';
 import { LogArchive } from '../src/repository/data/LogArchive.ts';
 import { openFileRepository } from '../src/repository/file.ts';
 import type { Repository } from '../src/repository/Repository.ts';
 import { PrivateKey } from '../src/repository/signed/key.ts';
 import { SignedRepository } from '../src/repository/signed/SignedRepository.ts';
 import { Snapshots } from '../src/repository/snapshots/Snapshots.ts';
-import { backupData } from '../src/verbs/backup/data.ts';
-import { verifyData } from '../src/verbs/backups/verify.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, LOG } from './harness/cluster.ts';
 import { interleaved, type Work } from './harness/measure.ts';
@@ -83,7 +83,10 @@ async function compared(
   if (withKeys === undefined || without === undefined) throw new Error('nothing was measured');
   const ratio = withKeys.median / without.median;
   return {
-    ...{ what, ours: withKeys, peer: { name: 'unsigned', measured: without }, ratio },
+    what,
+    ours: withKeys,
+    peer: { name: 'unsigned', measured: without },
+    ratio,
     goal: { says: `≤ ${MOST} ×`, met: ratio <= MOST },
   };
 }

@@ -30,7 +30,10 @@ export const startup: Benchmark = {
           const ratio = ours.median / measured.median;
           const isGoal = name === 'node -e 0';
           return {
-            ...{ what, ours, peer: { name, measured }, ratio },
+            what,
+            ours,
+            peer: { name, measured },
+            ratio,
             ...(isGoal && { goal: { says: `≤ ${GOAL} ×`, met: ratio <= GOAL } }),
           };
         });

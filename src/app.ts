@@ -2,9 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { App, Typed } from './cli/app.ts';
+import type { Typed } from './cli/app.ts';
 import { credentialsIn, loadAnyConfig, loadConfig, present } from './cli/configFile.ts';
-import { runsDirectory } from './cli/runs/directory.ts';
 import { createOutput, lineReporter, spinnerReporter } from './cli/terminal/output.ts';
 import { type Asker, createPrompter, plainAsker } from './cli/terminal/prompter.ts';
 import { isCi, type ProcessIo, terminalOf, wantsMotion } from './cli/terminal/terminal.ts';
@@ -14,6 +13,7 @@ import { COMMAND_TABLE } from './commands.ts';
 import type { AnyConfig, Config, RestateConfig } from './engines/config/config.ts';
 import { nativeOnly } from './engines/config/parse.ts';
 import { connect, openMetaStoreAt, openRepositoryAt } from './engines/native/connect.ts';
+import { runsDirectory } from './plans/runs/directory.ts';
 import {
   openLogServerAt,
   ping,
@@ -25,6 +25,7 @@ import {
 import { createNewFile, replaceFileAt } from './system/files.ts';
 import { startWatchdog, systemClock, systemRandom } from './system/machine.ts';
 import type { Reporter } from './system/ports.ts';
+import type { App } from './verbs/app.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 

@@ -2,16 +2,19 @@ import { type CommandSpec, type CommandTable, PLAN_OPTIONS } from './cli/app.ts'
 import { withEarlierCommands } from './compat/commands.ts';
 import { guide } from './guide/options.ts';
 import { drill, sandbox } from './lab/options.ts';
+import { admit } from './verbs/admit/options.ts';
+import type { App } from './verbs/app.ts';
 import { assess } from './verbs/assess/options.ts';
 import { backup } from './verbs/backup/options.ts';
+import { backups } from './verbs/backups/options.ts';
 import { fence } from './verbs/fence/options.ts';
 import { forceNewCluster } from './verbs/force-new-cluster/options.ts';
-import { members } from './verbs/members/options.ts';
 import { rebuildMetastore } from './verbs/rebuild-metastore/options.ts';
 import { reconfigure } from './verbs/reconfigure/options.ts';
 import { repair } from './verbs/repair/options.ts';
 import { restore } from './verbs/restore/options.ts';
 import { restorePoint } from './verbs/restore-point/options.ts';
+import { retire } from './verbs/retire/options.ts';
 import { seal } from './verbs/seal/options.ts';
 import { verify } from './verbs/verify/options.ts';
 
@@ -64,7 +67,7 @@ const OUT = ['--out <FILE>', 'where the private key goes; beside the configurati
 const ENCRYPTION = ['--encryption', 'the key that backups are encrypted for, an identity of `age`'] as const;
 
 /** In the order of `--help`. A verb that mends a cluster has its options in its own folder; those of the small commands stand here. */
-const COMMANDS: readonly CommandSpec[] = [
+const COMMANDS: readonly CommandSpec<App>[] = [
   ...assess,
   {
     path: 'init',
@@ -83,12 +86,12 @@ const COMMANDS: readonly CommandSpec[] = [
       ['--repo-region <REGION>', 'its region'],
       ['--out <FILE>', 'file to write (default: vlog-dr.yaml); never overwritten'],
     ],
-    load: async () => (await import('./verbs/init/init.ts')).initCommand,
+    load: async () => (await import('./verbs/init/command.ts')).initCommand,
   },
   {
     path: 'doctor',
     summary: 'check configuration, reachability, credentials, clocks and versions',
-    load: async () => (await import('./verbs/doctor/doctor.ts')).doctorCommand,
+    load: async () => (await import('./verbs/doctor/command.ts')).doctorCommand,
   },
   {
     path: 'serve logserver',
@@ -117,6 +120,7 @@ const COMMANDS: readonly CommandSpec[] = [
     load: async () => (await import('./verbs/serve/command.ts')).serveMetaStoreCommand,
   },
   ...backup,
+  ...backups,
   ...restorePoint,
   {
     path: 'keys create',
@@ -161,13 +165,13 @@ const COMMANDS: readonly CommandSpec[] = [
       ],
       ['--grow-to <N>', 'what if: a MetaStore of so many members, spread over the zones there are'],
     ],
-    load: async () => (await import('./verbs/place/place.ts')).placeCommand,
+    load: async () => (await import('./verbs/place/command.ts')).placeCommand,
   },
   {
     path: 'log create',
     args: '<LOG>',
     summary: 'make a new log',
-    load: async () => (await import('./verbs/log/commands.ts')).logCreateCommand,
+    load: async () => (await import('./verbs/log/command.ts')).logCreateCommand,
   },
   {
     path: 'log append',
@@ -175,7 +179,7 @@ const COMMANDS: readonly CommandSpec[] = [
     summary: 'append the lines of stdin, one entry each',
     options: [['--exported', 'the lines are what `log export` has written: append the entries in them']],
     endsItself: true,
-    load: async () => (await import('./verbs/log/commands.ts')).logAppendCommand,
+    load: async () => (await import('./verbs/log/command.ts')).logAppendCommand,
   },
   {
     path: 'log read',
@@ -187,7 +191,7 @@ const COMMANDS: readonly CommandSpec[] = [
       ['--limit <N>', 'at most so many entries (with --json 10000 unless told)'],
       ['--positions', 'print each position and a tab before its entry'],
     ],
-    load: async () => (await import('./verbs/log/commands.ts')).logReadCommand,
+    load: async () => (await import('./verbs/log/command.ts')).logReadCommand,
   },
   {
     path: 'log export',
@@ -202,20 +206,20 @@ const COMMANDS: readonly CommandSpec[] = [
         'read data directories of stopped LogServers instead of asking the servers',
       ],
     ],
-    load: async () => (await import('./verbs/log/commands.ts')).logExportCommand,
+    load: async () => (await import('./verbs/log/command.ts')).logExportCommand,
   },
   {
     path: 'log dismiss',
     args: '<LOG>',
     summary: 'state that entries which a recovery left out of the log were dealt with; deletes nothing',
     options: [['--loglet <ID>', 'of this loglet only, as `assess` names it'], ...PLAN_OPTIONS],
-    load: async () => (await import('./verbs/log/commands.ts')).logDismissCommand,
+    load: async () => (await import('./verbs/log/command.ts')).logDismissCommand,
   },
   {
     path: 'log tail',
     args: '<LOG>',
     summary: 'print the position that the next entry will get',
-    load: async () => (await import('./verbs/log/commands.ts')).logTailCommand,
+    load: async () => (await import('./verbs/log/command.ts')).logTailCommand,
   },
   {
     path: 'log trim',
@@ -225,38 +229,39 @@ const COMMANDS: readonly CommandSpec[] = [
       ['--to <POSITION>', 'the first position to keep'],
       ['--apply', 'do it'],
     ],
-    load: async () => (await import('./verbs/log/commands.ts')).logTrimCommand,
+    load: async () => (await import('./verbs/log/command.ts')).logTrimCommand,
   },
   ...rebuildMetastore,
   ...forceNewCluster,
   ...seal,
   ...reconfigure,
   ...fence,
-  ...members,
+  ...admit,
+  ...retire,
   ...repair,
   ...restore,
   {
     path: 'apply',
     args: '<FILE>',
     summary: 'carry out a plan that was kept with --plan-out',
-    load: async () => (await import('./verbs/runs/commands.ts')).applyCommand,
+    load: async () => (await import('./verbs/runs/command.ts')).applyCommand,
   },
   {
     path: 'runs list',
     summary: 'what was applied to this cluster from this machine',
-    load: async () => (await import('./verbs/runs/commands.ts')).runsListCommand,
+    load: async () => (await import('./verbs/runs/command.ts')).runsListCommand,
   },
   {
     path: 'runs show',
     args: '<ID>',
     summary: 'who applied what, what became of each step, and the plan',
-    load: async () => (await import('./verbs/runs/commands.ts')).runsShowCommand,
+    load: async () => (await import('./verbs/runs/command.ts')).runsShowCommand,
   },
   {
     path: 'runs resume',
     args: '<ID>',
     summary: 'go on with a run that was killed or stopped',
-    load: async () => (await import('./verbs/runs/commands.ts')).runsResumeCommand,
+    load: async () => (await import('./verbs/runs/command.ts')).runsResumeCommand,
   },
   ...sandbox,
   ...guide,
@@ -276,7 +281,7 @@ const COMMANDS: readonly CommandSpec[] = [
   },
 ];
 
-export const COMMAND_TABLE: CommandTable = {
+export const COMMAND_TABLE: CommandTable<App> = {
   commands: withEarlierCommands(COMMANDS),
   groups: GROUPS,
   start: startText(),

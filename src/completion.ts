@@ -1,12 +1,13 @@
-import type { App, Command, CommandSpec, CommandTable } from './cli/app.ts';
+import type { Command, CommandSpec, CommandTable } from './cli/app.ts';
 import { type Options, usageError } from './cli/options.ts';
 import { exitCodesText, GLOBAL_OPTIONS } from './cli/program.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { logId } from './core/ids.ts';
+import { idOf } from './engines/backups.ts';
 import { ENVIRONMENT } from './engines/config/config.ts';
 import { loadPlaybooks } from './guide/library.ts';
 import { SCENARIOS } from './lab/drill/scenarios.ts';
-import { idOf } from './verbs/backup/deps.ts';
+import type { App } from './verbs/app.ts';
 
 interface Completions {
   /** Words that may follow `vlog-dr`, and those that may follow a group. */
@@ -21,7 +22,7 @@ interface Completions {
 const SHELLS: Readonly<Record<string, (completions: Completions) => string>> = { bash, zsh, fish };
 
 /** `completion bash|zsh|fish`, `completion man`, and `completion names KIND`, which the scripts ask. */
-export const completionCommand: Command = async (app, [what = '', kind = ''], options) => {
+export const completionCommand: Command<App> = async (app, [what = '', kind = ''], options) => {
   await app.out.bytes(await textOf());
   return EXIT.done;
 

@@ -5,6 +5,7 @@ import type { ProcessIo } from './cli/terminal/terminal.ts';
 import { typedIn } from './cli/typed.ts';
 import { COMMAND_TABLE } from './commands.ts';
 import { ERROR_CATALOGUE, EXIT, type ExitCode } from './core/errorCatalogue.ts';
+import type { App } from './verbs/app.ts';
 
 /** One command line from start to end; every error ends here. Loads nothing that the command does not use. */
 export async function main(argv: readonly string[], io: ProcessIo): Promise<ExitCode> {
@@ -22,7 +23,7 @@ export async function main(argv: readonly string[], io: ProcessIo): Promise<Exit
 }
 
 async function run(
-  invocation: Invocation,
+  invocation: Invocation<App>,
   { argv, version }: { readonly argv: readonly string[]; readonly version: string },
   io: ProcessIo,
 ): Promise<ExitCode> {

@@ -4,6 +4,8 @@ import { usageError } from './cli/options.ts';
 import { withEarlierSchemas } from './compat/schemas.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { configJsonSchema } from './engines/config/schema.ts';
+import { backupsVerifyResultSchema } from './engines/native/verifyBackups.ts';
+import { logTailSchema } from './engines/restate/tails.ts';
 import {
   guideSchema,
   playbookAnswersSchema,
@@ -24,6 +26,9 @@ import {
   sandboxStrandSchema,
   sandboxVerbSchema,
 } from './lab/sandbox/results.ts';
+import { plannedResult } from './plans/plan.ts';
+import { admitResultSchema } from './verbs/admit/plan.ts';
+import type { App } from './verbs/app.ts';
 import { assessmentSchema } from './verbs/assess/result.ts';
 import { followEventSchema } from './verbs/backup/follow/status.ts';
 import {
@@ -32,8 +37,8 @@ import {
   backupsListResultSchema,
   backupsPruneResultSchema,
   backupsShowResultSchema,
-  backupsVerifyResultSchema,
 } from './verbs/backup/results.ts';
+import { pointTestedSchema } from './verbs/backups/testPoint.ts';
 import { testRestoreResultSchema } from './verbs/backups/testRestore.ts';
 import { doctorResultSchema, initResultSchema } from './verbs/doctor/clocks.ts';
 import { fenceResultSchema } from './verbs/fence/plan.ts';
@@ -51,21 +56,18 @@ import {
   logTailResultSchema,
   logTrimResultSchema,
 } from './verbs/log/results.ts';
-import { admitResultSchema } from './verbs/members/admitPlan.ts';
-import { retireResultSchema } from './verbs/members/retirePlan.ts';
 import { placeResultSchema } from './verbs/place/members.ts';
-import { plannedResult } from './verbs/plan.ts';
+import { rebuildResultSchema } from './verbs/rebuild-metastore/native/schema.ts';
 import {
   applicationResultSchema,
   registersPlanSchema,
   restateLogResultSchema,
 } from './verbs/rebuild-metastore/restate/schema.ts';
-import { rebuildResultSchema } from './verbs/rebuild-metastore/schema.ts';
 import { reconfigureResultSchema } from './verbs/reconfigure/plan.ts';
-import { repairResultSchema } from './verbs/repair/actions.ts';
-import { restateRepairResultSchema } from './verbs/repair/restatePlan.ts';
-import { restoreResultSchema } from './verbs/restore/plan.ts';
-import { restorePointResultSchema } from './verbs/restore-point/native/plan.ts';
+import { repairResultSchema } from './verbs/repair/native/schema.ts';
+import { restateRepairResultSchema } from './verbs/repair/restate/plan.ts';
+import { restoreResultSchema } from './verbs/restore/log/plan.ts';
+import { restorePointResultSchema } from './verbs/restore/native/plan.ts';
 import {
   pointCreatedSchema,
   pointReleasedSchema,
@@ -73,11 +75,11 @@ import {
   pointsListSchema,
   pointsVerifiedSchema,
 } from './verbs/restore-point/results.ts';
-import { pointTestedSchema } from './verbs/restore-point/testRestore.ts';
-import { runResultSchema, runsResultSchema } from './verbs/runs/commands.ts';
-import { sealResultSchema } from './verbs/seal/plan.ts';
-import { endLogPlanSchema, endLogResultSchema } from './verbs/seal/restatePlan.ts';
-import { severalLogsResultDocumentSchema } from './verbs/severalLogs/plan.ts';
+import { retireResultSchema } from './verbs/retire/plan.ts';
+import { runResultSchema, runsResultSchema } from './verbs/runs/command.ts';
+import { severalLogsResultDocumentSchema } from './verbs/runs/savedPlans.ts';
+import { sealResultSchema } from './verbs/seal/native/plan.ts';
+import { endLogPlanSchema } from './verbs/seal/restate/plan.ts';
 import { verificationSchema } from './verbs/verify/result.ts';
 
 /** `rebuild-metastore` and `force-new-cluster` of a Restate cluster. */
@@ -92,7 +94,7 @@ const registersResultSchema = plannedResult(registersPlanSchema.shape, {
 
 /** `seal` and `reconfigure` of a Restate cluster. */
 const endLogResultDocumentSchema = plannedResult(endLogPlanSchema.shape, {
-  result: endLogResultSchema,
+  result: logTailSchema,
 });
 
 const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
@@ -194,7 +196,7 @@ function jsonSchemaOf(name: string): object | undefined {
 /** Of the configuration, too: editors complete from it. */
 const CONFIG = 'config';
 
-export const schemaCommand: Command = async (app, words) => {
+export const schemaCommand: Command<App> = async (app, words) => {
   const name = words.length === 0 ? undefined : words.join('-');
   const names = [...Object.keys(RESULT_SCHEMAS), CONFIG].sort();
   if (name === undefined) {

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { request } from 'undici';
-import type { App, LogServerLaunch, MetaStoreLaunch, RunningServer, ServingLaunch } from './cli/app.ts';
+import type { LogServerLaunch, MetaStoreLaunch, RunningServer, ServingLaunch } from './cli/app.ts';
 import { DrError } from './core/errors.ts';
 import { clusterId, serverId } from './core/ids.ts';
 import type { CredentialFiles } from './engines/config/config.ts';
@@ -19,6 +19,7 @@ import { makeDirectory } from './system/durableFile.ts';
 import { createFile, filesNow, orDiskError } from './system/files.ts';
 import { systemClock, systemRandom } from './system/machine.ts';
 import type { Metric, Reporter } from './system/ports.ts';
+import type { App } from './verbs/app.ts';
 
 interface Around {
   readonly reporter: Reporter;
@@ -41,7 +42,9 @@ export async function serveLogServer(
   const { dataDir, location, format } = launch;
   const server = await startLogServer({
     ...serving,
-    ...{ dataDir, location, format },
+    dataDir,
+    location,
+    format,
     serverId: serverId(launch.serverId),
     clusterId: clusterId(launch.clusterId),
     connect: (id) => peers?.connect(id),
@@ -101,7 +104,10 @@ function servingOf(
     reporter.warn(failure instanceof Error ? (failure.stack ?? failure.message) : String(failure));
   const access = tokensFile && filesNow([tokensFile], () => parseAccess(readSecret(tokensFile)), report);
   return {
-    ...{ host, port, clock: systemClock, report },
+    host,
+    port,
+    clock: systemClock,
+    report,
     audit: log,
     ...(socket !== undefined && { socket }),
     ...(tls !== undefined && { tls: tlsOf(tls, report) }),

@@ -14,6 +14,7 @@ const ROOMS = [
   'log',
   'engines',
   'cli',
+  'plans',
   'verbs',
   'guide',
   'lab',
@@ -28,13 +29,23 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/log/client': [],
   'src/log/wire': ['zod'],
   'src/engines/native': ['zod', 'node:path'],
+  'src/plans/severalLogs': ['zod'],
   'src/verbs': ['zod'],
   'src/guide': ['zod', 'yaml'],
 };
 
 /** A plan is a function of what was observed: all that it reaches lies here. */
 const PURE = [
-  ...['src/core/', 'src/verbs/', 'src/engines/restate/format/', 'src/cli/runs/journal.ts', 'src/cli/text.ts'],
+  ...[
+    'src/core/',
+    'src/verbs/',
+    'src/engines/restate/format/',
+    'src/plans/runs/journal.ts',
+    'src/cli/text.ts',
+    'src/plans/plan.ts',
+    'src/plans/text.ts',
+    'src/plans/steps.ts',
+  ],
   ...['src/repository/snapshots/format.ts', 'src/repository/data/format.ts'],
   ...['src/repository/registerSet.ts', 'src/repository/snapshots/restorePoint.ts'],
   'src/engines/MetaStoreAdmin.ts',
@@ -106,6 +117,22 @@ test('where it is quiet, no package touches the machine', () => {
 
 test('no files import each other in a circle, types included', () => {
   expect(circles()).toEqual([]);
+});
+
+test('no two verbs import each other, directly or through others', () => {
+  const verbOf = (file: string) => /^src\/verbs\/([^/]+)\//.exec(file)?.[1];
+  const calls = new Map<string, Set<string>>();
+  for (const [file, targets] of imports) {
+    const verb = verbOf(file);
+    if (verb === undefined) continue;
+    const others = targets.flatMap((target) => verbOf(target) ?? []).filter((other) => other !== verb);
+    calls.set(verb, new Set([...(calls.get(verb) ?? []), ...others]));
+  }
+  expect(calls.size).toBeGreaterThan(10);
+  // A set's iterator also visits what is added on the way, so this computes the transitive closure.
+  for (const reached of calls.values())
+    for (const verb of reached) for (const next of calls.get(verb) ?? []) reached.add(next);
+  expect([...calls].filter(([verb, reached]) => reached.has(verb)).map(([verb]) => verb)).toEqual([]);
 });
 
 test('a plan is pure: nothing that it reaches does anything', () => {

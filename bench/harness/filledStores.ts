@@ -168,9 +168,16 @@ class Filling {
     const end = start + 1n;
     const payload = Buffer.from(`entry ${start}`);
     const open: LogletRecord = {
-      ...{ logletId: id, logId: log, descriptorDigest: descriptorDigest(descriptor), copy },
-      ...{ start, firstHeld: start, localTail: end, sealed: false },
-      ...{ activatedAt: chainVersion, knownCommitted: end },
+      logletId: id,
+      logId: log,
+      descriptorDigest: descriptorDigest(descriptor),
+      copy,
+      start,
+      firstHeld: start,
+      localTail: end,
+      sealed: false,
+      activatedAt: chainVersion,
+      knownCommitted: end,
     };
     const ended: Partial<LogletRecord> = successor === undefined ? {} : closedBy(successor, end);
     this.#writes.push(

@@ -67,7 +67,10 @@ export function perSecond(measured: Measured, amount: number, unit: string): Mea
   const { median, min, max, p99, samples } = measured;
   return {
     unit: `${unit}/s`,
-    ...{ median: rate(median), min: rate(max), max: rate(min), p99: rate(p99) },
+    median: rate(median),
+    min: rate(max),
+    max: rate(min),
+    p99: rate(p99),
     samples: samples.map(rate),
   };
 }

@@ -2,7 +2,7 @@ import type { ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
 import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../engines/config/config.ts';
-import type { AnyConnection, Connection, RestateConnection } from '../engines/connection.ts';
+import type { AnyConnection, Connection } from '../engines/connection.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/MetaStoreAdmin.ts';
 import type { RegisterKeep, RestateCluster } from '../engines/restate/Cluster.ts';
 import type { InventoryItem, LogServer, StoppedServer } from '../log/LogServer.ts';
@@ -10,7 +10,6 @@ import type { MetaStore } from '../log/MetaStore.ts';
 import type { Repository } from '../repository/Repository.ts';
 import type { Clock, ClockReading, Metric, Prompter, Random, Reporter } from '../system/ports.ts';
 import { type Options, usageError } from './options.ts';
-import type { RunStore } from './runs/store.ts';
 
 /** Flags that every command takes. */
 interface GlobalFlags {
@@ -86,8 +85,8 @@ export interface Typed {
   readonly sandbox?: string;
 }
 
-/** What a command is given; built in `main`, so that commands import no driver. */
-export interface App {
+/** The terminal and the process. Every command gets these; `main` builds them, so that commands import no driver. */
+export interface Cli {
   readonly flags: GlobalFlags;
   readonly out: Output;
   readonly reporter: Reporter;
@@ -99,48 +98,43 @@ export interface App {
   readonly clock: Clock;
   readonly random: Random;
   readonly version: string;
-  /** For commands that list or run others. */
-  readonly commandTable: CommandTable;
   /** Aborted on the first interrupt. */
   readonly signal: AbortSignal;
   readonly stdin: { readonly isTerminal: boolean; readonly chunks: AsyncIterable<Uint8Array> };
+  /** Done when the command ends, however it ends; last registered first. */
+  defer(cleanUp: () => Promise<void>): void;
+}
+
+/** Files on this machine. */
+export interface Files {
+  exists(path: string): Promise<boolean>;
+  /** Throws `E_DISK` unless a file could be made in this directory now. */
+  proveWritable(directory: string): Promise<void>;
+  absolute(path: string): string;
+  /** The file itself, or the files of a directory. */
+  filesAt(path: string): Promise<string[]>;
+  readText(file: string): Promise<string>;
+  /** Creates the file; never overwrites one. */
+  writeNewText(file: string, text: string | AsyncIterable<string>): Promise<void>;
+  /** Writes a file that belongs to the caller alone, and makes its directory; over what was there. */
+  writeLines(file: string, lines: AsyncIterable<string>): Promise<void>;
+}
+
+/** The configured cluster. */
+export interface Clusters {
   /** Throws `E_USAGE` for a Restate cluster. */
   config(): Promise<Config>;
   anyConfig(): Promise<AnyConfig>;
   /** `create`: the command makes things, so a repository that nobody has used yet is given an identity. */
   connect(request?: { readonly create: boolean }): Promise<Connection>;
-  /** As `connect`, with this file whatever the command line says: for clusters that the tool made itself. */
-  connectTo(configFile: string, request?: { readonly create: boolean }): Promise<Connection>;
   /** For commands that work on every engine. */
   connectAny(request?: { readonly create: boolean }): Promise<AnyConnection>;
-  connectRestateTo(configFile: string, request?: { readonly create: boolean }): Promise<RestateConnection>;
-  /** A Restate cluster by one address alone, before there is a configuration. */
-  openRestate(address: string): Promise<RestateCluster>;
-  runs(config: AnyConfig): RunStore;
-  /** Runs of playbooks: beside those of commands, which they hold the lock of while they apply. */
-  playbookRuns(config: AnyConfig): RunStore;
-  /** The directory of the playbooks that come with the program. */
-  readonly shippedPlaybooks: string;
-  /**
-   * The app of a command that is run within this one. `cleanUp` undoes what it opened; also done when this one ends. `alone`: on a
-   * cluster that the tool made itself, which nothing in the environment is about.
-   */
-  within(
-    values: Readonly<Record<string, unknown>>,
-    difference: Partial<App>,
-    request?: { readonly alone?: boolean },
-  ): Promise<{ readonly app: App; cleanUp(): Promise<void> }>;
-  exists(path: string): Promise<boolean>;
+}
+
+/** Stores that are opened directly, as evidence or to be rebuilt. */
+export interface Stores {
   /** Where a run keeps registers of Restate. */
   registerKeep(config: RestateConfig): RegisterKeep;
-  /** A LogServer by its address alone, before there is a configuration. */
-  openLogServer(url: string): Promise<LogServer>;
-  /** A repository by its address alone, before there is a configuration. Never makes one. */
-  openRepository(request: RepositoryConfig): Promise<Repository>;
-  /** How far the clocks of all that the configuration names are ahead of ours; those that say nothing are left out. */
-  clocks(config: Config): Promise<readonly ClockReading[]>;
-  /** Throws `E_DISK` unless a file could be made in this directory now. */
-  proveWritable(directory: string): Promise<void>;
   /** Another MetaStore than the configured one: an address, or a directory. */
   openMetaStore(url: string, config: Config): Promise<MetaStore>;
   /** The members of the configured MetaStore as processes with data directories. */
@@ -151,35 +145,41 @@ export interface App {
   inventoryOf(dataDir: string): AsyncIterable<InventoryItem>;
   /** The same directory, for its entries too; closed when the command ends. */
   openDataDir(dataDir: string): Promise<StoppedServer>;
-  absolute(path: string): string;
-  /** The file itself, or the files of a directory. */
-  filesAt(path: string): Promise<string[]>;
-  readText(file: string): Promise<string>;
-  /** Creates the file; never overwrites one. */
-  writeNewText(file: string, text: string | AsyncIterable<string>): Promise<void>;
-  /** Writes a file that belongs to the caller alone, and makes its directory; over what was there. */
-  writeLines(file: string, lines: AsyncIterable<string>): Promise<void>;
+}
+
+/** Services that are reached by their address alone. */
+export interface Endpoints {
+  /** A Restate cluster by one address alone, before there is a configuration. */
+  openRestate(address: string): Promise<RestateCluster>;
+  /** A LogServer by its address alone, before there is a configuration. */
+  openLogServer(url: string): Promise<LogServer>;
+  /** A repository by its address alone, before there is a configuration. Never makes one. */
+  openRepository(request: RepositoryConfig): Promise<Repository>;
+  /** How far the clocks of all that the configuration names are ahead of ours; those that say nothing are left out. */
+  clocks(config: Config): Promise<readonly ClockReading[]>;
+  /** Asks an address for nothing but to be asked, or posts a message to it; throws when it was not taken. */
+  ping(url: string, told?: { readonly message: object; readonly signal: AbortSignal }): Promise<void>;
+}
+
+/** Servers and helper processes that this process starts. */
+export interface Servers {
   serveLogServer(launch: LogServerLaunch): Promise<RunningServer>;
   serveMetaStore(launch: MetaStoreLaunch): Promise<RunningServer>;
   /** For Prometheus. `metrics` is asked at each scrape. */
   serveMetrics(launch: MetricsLaunch): Promise<RunningServer>;
-  /** Asks an address for nothing but to be asked, or posts a message to it; throws when it was not taken. */
-  ping(url: string, told?: { readonly message: object; readonly signal: AbortSignal }): Promise<void>;
   /** An empty MetaStore of this machine, deleted when the command ends. */
   openThrowAwayMetaStore(config: Config): Promise<MetaStore>;
   /** An empty LogServer of this machine, not admitted yet; deleted when the command ends. */
   openThrowAwayLogServer(clusterId: ClusterId): Promise<LogServer>;
   /** Another process, with this command, that acts should this one die. What it answers ends it; `undefined`: it did not start. */
   startWatchdog(command: readonly string[]): Promise<(() => void) | undefined>;
-  /** Done when the command ends, however it ends; last registered first. */
-  defer(cleanUp: () => Promise<void>): void;
 }
 
-/** What a command does, once its line is parsed. */
-export type Command = (app: App, args: readonly string[], options: Options) => Promise<ExitCode>;
+/** What a command does once its line is parsed. `A` is the part of the application that it needs. */
+export type Command<A> = (app: A, args: readonly string[], options: Options) => Promise<ExitCode>;
 
 /** One command: what `--help` needs to know, and where the rest is. Nothing here loads what a command uses. */
-export interface CommandSpec {
+export interface CommandSpec<A = never> {
   /** As typed: `backups list`. */
   readonly path: string;
   /** As commander writes them: `<LOG>`, `[ID]`, `<ID...>`. */
@@ -193,7 +193,7 @@ export interface CommandSpec {
   readonly hidden?: true;
   /** It ends by itself when interrupted, in its own order: main only tells it. */
   readonly endsItself?: true;
-  readonly load: () => Promise<Command>;
+  readonly load: () => Promise<Command<A>>;
 }
 
 /** Of every command that plans before it acts. */
@@ -203,9 +203,9 @@ export const PLAN_OPTIONS: NonNullable<CommandSpec['options']> = [
 ];
 
 /** Every command there is. Commands that list or run others are given it: none imports another by way of it. */
-export interface CommandTable {
+export interface CommandTable<A = never> {
   /** In the order of `--help`. */
-  readonly commands: readonly CommandSpec[];
+  readonly commands: readonly CommandSpec<A>[];
   /** Titles of the commands that only group others. */
   readonly groups: Readonly<Record<string, string>>;
   /** What the program says without arguments. */
@@ -213,7 +213,7 @@ export interface CommandTable {
 }
 
 /** For commands that end themselves, in work that may be left where it is: the next run goes on from there. */
-export async function orInterrupted<T>({ signal }: Pick<App, 'signal'>, work: Promise<T>): Promise<T> {
+export async function orInterrupted<T>({ signal }: Pick<Cli, 'signal'>, work: Promise<T>): Promise<T> {
   let interrupt = () => {};
   const interrupted = new Promise<never>((_, reject) => {
     interrupt = () => reject(signal.reason);
@@ -233,7 +233,7 @@ export async function orInterrupted<T>({ signal }: Pick<App, 'signal'>, work: Pr
  * unproven verdict: those have flags of their own, and are part of the plan.
  */
 export async function confirmApply(
-  app: App,
+  app: Cli,
   { name }: { readonly name: string },
   what: string,
 ): Promise<'typed' | 'yes'> {
@@ -248,7 +248,7 @@ export async function confirmApply(
 
 /** An option, or the answer of the person who left it out. */
 export async function optionOrAnswer(
-  app: App,
+  app: Cli,
   options: Options,
   { name, message }: { readonly name: string; readonly message: string },
 ): Promise<string> {

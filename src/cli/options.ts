@@ -1,5 +1,7 @@
+import { parseDurability } from '../core/durability.ts';
 import { DrError } from '../core/errors.ts';
 import { type LogId, logId, type ServerId, serverId } from '../core/ids.ts';
+import type { Replication } from '../core/restate/values.ts';
 
 const UNITS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
@@ -113,4 +115,13 @@ export function usageError(message: string): DrError {
 /** `reconfigureEvery` → `--reconfigure-every`. */
 export function flagOf(name: string): string {
   return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+}
+
+/** `{node: 2}`, or `2` for short. */
+export function replicationIn(options: Options): Replication | undefined {
+  const text = options.text('replication');
+  if (text === undefined) return undefined;
+  const parsed = parseDurability(/^\d+$/.test(text) ? `{node: ${text}}` : text);
+  if (parsed?.kind === 'scopes') return parsed.copies;
+  throw usageError(`--replication takes copies by scope, like "{node: 2}", not ${JSON.stringify(text)}.`);
 }

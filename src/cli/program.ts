@@ -1,7 +1,7 @@
 import { Command, CommanderError, Option, type OutputConfiguration } from 'commander';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
-import type { App, CommandSpec, CommandTable } from './app.ts';
+import type { CommandSpec, CommandTable } from './app.ts';
 import { flagOf, Options, usageError } from './options.ts';
 
 /** Flags of every command, before or after its name. */
@@ -20,8 +20,8 @@ export const GLOBAL_OPTIONS: readonly (readonly [flags: string, text: string])[]
   ['--verbose', 'causes and stacks of errors'],
 ];
 
-export interface Invocation {
-  readonly spec: CommandSpec;
+export interface Invocation<A> {
+  readonly spec: CommandSpec<A>;
   readonly args: readonly string[];
   readonly options: Options;
   /** Everything, the global flags included, as commander read it. */
@@ -29,17 +29,17 @@ export interface Invocation {
 }
 
 /** Texts that commander itself prints (help, version), and the command to run, if one was asked for. */
-interface ParsedCommandLine {
+interface ParsedCommandLine<A> {
   readonly printed: string;
-  readonly invocation?: Invocation;
+  readonly invocation?: Invocation<A>;
 }
 
 /** Throws `E_USAGE` for a command line that makes no sense. Runs nothing. */
-export function parseCommandLine(
-  table: CommandTable,
+export function parseCommandLine<A>(
+  table: CommandTable<A>,
   argv: readonly string[],
   about: { readonly version: string; readonly columns: number },
-): ParsedCommandLine {
+): ParsedCommandLine<A> {
   // No shell passes one on, and no path or URL may hold one.
   if (argv.some((word) => word.includes('\0') || /\p{Surrogate}/u.test(word)))
     throw new DrError('E_USAGE', {
@@ -48,7 +48,7 @@ export function parseCommandLine(
   if (argv.length === 0) return { printed: table.start };
   let printed = '';
   let complaint = '';
-  let invocation: Invocation | undefined;
+  let invocation: Invocation<A> | undefined;
   const output = {
     writeOut: (text: string) => {
       printed += text;
@@ -71,16 +71,16 @@ export function parseCommandLine(
   return invocation === undefined ? { printed } : { printed, invocation };
 }
 
-export async function runInvocation(app: App, { spec, args, options }: Invocation): Promise<ExitCode> {
+export async function runInvocation<A>(app: A, { spec, args, options }: Invocation<A>): Promise<ExitCode> {
   const command = await spec.load();
   return await command(app, args, options);
 }
 
-function buildProgram(
-  table: CommandTable,
+function buildProgram<A>(
+  table: CommandTable<A>,
   version: string,
   output: OutputConfiguration,
-  found: (invocation: Invocation) => void,
+  found: (invocation: Invocation<A>) => void,
 ): Command {
   const program = new Command('vlog-dr')
     .description('disaster recovery for logs built on Virtual Consensus')
@@ -100,7 +100,7 @@ function buildProgram(
   return program;
 }
 
-function declare(parent: Command, spec: CommandSpec, found: (invocation: Invocation) => void): void {
+function declare<A>(parent: Command, spec: CommandSpec<A>, found: (invocation: Invocation<A>) => void): void {
   const name = spec.path.split(' ').at(-1) ?? spec.path;
   const command = parent.command(spec.args === undefined ? name : `${name} ${spec.args}`, {
     hidden: spec.hidden === true,

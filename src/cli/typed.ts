@@ -1,5 +1,5 @@
 import { shellText } from '../core/commandLine.ts';
-import type { App, Typed } from './app.ts';
+import type { Cli, Typed } from './app.ts';
 import { GLOBAL_OPTIONS } from './program.ts';
 
 /** Flags by which a cluster is chosen, and where what was begun on it is written down. */
@@ -64,7 +64,7 @@ export function pasteable(text: string, { cluster, playbooks, sandbox }: Omit<Ty
   });
 }
 
-type Voices = Pick<App, 'out' | 'reporter' | 'prompter'>;
+type Voices = Pick<Cli, 'out' | 'reporter' | 'prompter'>;
 
 /** A plan does not know how it was asked for; whoever reads it pastes the next command. */
 function asTyped(text: string, { line }: Typed): string {

@@ -1,4 +1,4 @@
-import type { App } from '../cli/app.ts';
+import type { App } from '../verbs/app.ts';
 import type { FollowEvent } from '../verbs/backup/follow/status.ts';
 import type { BackupResult, BackupsListResult } from '../verbs/backup/results.ts';
 import { ignoreFlags } from './ignoredFlags.ts';

@@ -1,5 +1,6 @@
-import type { App, Command, CommandSpec } from '../cli/app.ts';
+import type { Command, CommandSpec } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
+import type { App } from '../verbs/app.ts';
 import { OFFER_LOST } from './formats/playbooks.ts';
 import type { Wrapper } from './wrapper.ts';
 
@@ -86,7 +87,7 @@ const EXTENSIONS: Readonly<Record<string, Extension>> = {
   verify: { isNeeded: isJson, load: async () => (await import('./restate/verify.ts')).withVerifyFields },
 };
 
-const HIDDEN_COMMANDS: readonly CommandSpec[] = [
+const HIDDEN_COMMANDS: readonly CommandSpec<App>[] = [
   {
     path: 'playbook approve',
     args: '<FILE>',
@@ -111,15 +112,15 @@ const HIDDEN_COMMANDS: readonly CommandSpec[] = [
   },
 ];
 
-export function withEarlierCommands(commands: readonly CommandSpec[]): CommandSpec[] {
+export function withEarlierCommands(commands: readonly CommandSpec<App>[]): CommandSpec<App>[] {
   return [...commands.map(extend), ...HIDDEN_COMMANDS];
 }
 
-function extend(spec: CommandSpec): CommandSpec {
+function extend(spec: CommandSpec<App>): CommandSpec<App> {
   const extension = EXTENSIONS[spec.path];
   if (extension === undefined) return spec;
   const { hiddenOptions = [], isNeeded, load } = extension;
-  const command: Command = async (app, args, options) => {
+  const command: Command<App> = async (app, args, options) => {
     const current = await spec.load();
     return await (isNeeded(app, options) ? (await load())(current) : current)(app, args, options);
   };

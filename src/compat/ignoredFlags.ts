@@ -1,6 +1,6 @@
-import type { App } from '../cli/app.ts';
 import { flagOf, type Options } from '../cli/options.ts';
 import { openSandbox } from '../lab/sandbox/layout.ts';
+import type { App } from '../verbs/app.ts';
 import type { Wrapper } from './wrapper.ts';
 
 /** Flags that dda11f9d accepted and ignored. They are still ignored, now with a warning. */

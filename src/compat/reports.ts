@@ -1,10 +1,10 @@
-import type { App } from '../cli/app.ts';
-import { stepsOf } from '../cli/runs/store.ts';
 import { durationText, momentText } from '../cli/text.ts';
 import { pasteable } from '../cli/typed.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
 import { fenced, list, report, section, table } from '../guide/report.ts';
-import { describeRunPlan } from '../verbs/runs/commands.ts';
+import { stepsOf } from '../plans/runs/store.ts';
+import type { App } from '../verbs/app.ts';
+import { describeRunPlan } from '../verbs/runs/command.ts';
 import { renderPage } from './html.ts';
 import { capture, type Wrapper } from './wrapper.ts';
 

@@ -1,8 +1,14 @@
 import { z } from 'zod';
-import { logIdSchema, logletIdSchema, positionSchema, serverIdSchema } from '../core/codec/common.ts';
+import {
+  intervalSchema,
+  logIdSchema,
+  logletIdSchema,
+  positionSchema,
+  serverIdSchema,
+} from '../core/codec/common.ts';
+import { registersBackupSchema } from '../engines/restate/backup.ts';
 import { drillResultSchema } from '../lab/drill/result.ts';
-import { backupsListResultSchema, registersBackupSchema } from '../verbs/backup/results.ts';
-import { intervalSchema } from '../verbs/rebuild-metastore/schema.ts';
+import { backupsListResultSchema } from '../verbs/backup/results.ts';
 
 /** Describes what the wrappers in this folder add to `--json`, so that `vlog-dr schema` still matches the output. */
 

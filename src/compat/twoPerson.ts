@@ -1,7 +1,8 @@
 import { type Command, confirmApply } from '../cli/app.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
-import { decodePlanFile } from '../verbs/planFile.ts';
-import { describeSavedPlan } from '../verbs/runs/commands.ts';
+import type { App } from '../verbs/app.ts';
+import { describeSavedPlan } from '../verbs/runs/command.ts';
+import { decodePlanFile } from '../verbs/runs/savedPlans.ts';
 import { approvalCode } from './formats/approval.ts';
 import type { Wrapper } from './wrapper.ts';
 
@@ -14,7 +15,7 @@ export const withTwoPersonNotice: Wrapper = (current) => (app, args, options) =>
 };
 
 /** `playbook approve FILE` shows a plan to a second person and prints the code that approves it. It changes nothing. */
-export const approveCommand: Command = async (app, [file = '']) => {
+export const approveCommand: Command<App> = async (app, [file = '']) => {
   app.reporter.warn(`\`playbook approve\` is deprecated: ${REPLACEMENT}.`);
   const saved = decodePlanFile(file, await app.readText(file));
   const { planId, kind, cluster } = saved.plan;

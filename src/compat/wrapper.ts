@@ -1,9 +1,10 @@
-import type { App, Command } from '../cli/app.ts';
+import type { Command } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
+import type { App } from '../verbs/app.ts';
 
 /** Adds the behaviour of an earlier release around the current command. */
-export type Wrapper = (current: Command) => Command;
+export type Wrapper = (current: Command<App>) => Command<App>;
 
 /** Returns an app that passes every `--json` document through `change` before it is printed. */
 export function mapDocuments(app: App, change: (document: object) => object): App {
@@ -27,7 +28,7 @@ export interface Captured<Document> {
 
 /** Runs a command and returns its result instead of printing it. */
 export async function capture<Document extends object>(
-  command: Command,
+  command: Command<App>,
   app: App,
   args: readonly string[],
   options: Options,

@@ -29,7 +29,9 @@ export function tailAnswer(
 ): TailAnswer {
   const { localTail, tailAtSeal, knownCommitted, close } = state;
   return {
-    ...{ serverId, localTail, knownCommitted },
+    serverId,
+    localTail,
+    knownCommitted,
     ...(tailAtSeal !== undefined && { tailAtSeal }),
     ...(close !== undefined && { closedAt: close.end }),
   };

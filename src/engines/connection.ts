@@ -7,6 +7,7 @@ import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
 import type { Config, RestateConfig } from './config/config.ts';
 import type { Cluster } from './native/cluster.ts';
 import type { NodeHands, RestateCluster } from './restate/Cluster.ts';
+import type { RestateParts } from './restate/observe.ts';
 
 /** A configured cluster, with a driver for each of its parts. Nothing has been asked of it yet. */
 export interface Connection {
@@ -59,4 +60,15 @@ export function openLog(
     append: { mayReconfigure: options.mayReconfigure ?? true },
     ...(options.cached === false ? {} : { chainCache }),
   });
+}
+
+export function restateParts({ config, cluster, hands, backups }: RestateConnection): RestateParts {
+  const { name, fingerprint } = config.cluster;
+  return {
+    name,
+    cluster,
+    hands,
+    ...(fingerprint !== undefined && { fingerprint }),
+    ...(backups !== undefined && { backups }),
+  };
 }

@@ -1,5 +1,5 @@
 import { DrError } from '../core/errors.ts';
-import type { AnyPlan } from '../verbs/planFile.ts';
+import type { AnyPlan } from '../verbs/runs/savedPlans.ts';
 import { findPlanUnderApproval, requireApproval } from './approval.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned } from './context.ts';

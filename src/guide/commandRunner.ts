@@ -1,15 +1,15 @@
-import type { App } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
 import { type Invocation, parseCommandLine, runInvocation } from '../cli/program.ts';
 import { shellText } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
+import { underReview } from '../plans/flow.ts';
 import type { Prompter, Reporter } from '../system/ports.ts';
+import type { App } from '../verbs/app.ts';
 import { assessAny } from '../verbs/assess/command.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
-import { decodePlanFile } from '../verbs/planFile.ts';
-import { runOf, underReview } from '../verbs/planFlow.ts';
-import { describeSavedPlan } from '../verbs/runs/commands.ts';
+import { describeSavedPlan } from '../verbs/runs/command.ts';
+import { decodePlanFile, runOf } from '../verbs/runs/savedPlans.ts';
 import type { Hands, Outcome, Planned } from './context.ts';
 import { playbookCommands } from './library.ts';
 import { Pages } from './pages.ts';
@@ -44,7 +44,7 @@ export function createHands(app: App, options: Options, onResult?: (document: ob
     const value = options.text(name);
     return value === undefined ? [] : [flag, value];
   });
-  const invocationOf = (command: readonly string[], flags: readonly string[] = chosen): Invocation => {
+  const invocationOf = (command: readonly string[], flags: readonly string[] = chosen): Invocation<App> => {
     const { invocation } = parseCommandLine(app.commandTable, [...command, ...flags], {
       version: app.version,
       columns: 80,
@@ -138,7 +138,7 @@ function outcomeOf({ exit, text, document }: Ran): Outcome {
 }
 
 /** With connections of its own: what a recovery changed must not be seen through an old one. */
-async function look(app: App, { values }: Invocation): Promise<Assessment> {
+async function look(app: App, { values }: Invocation<App>): Promise<Assessment> {
   const inner = await app.within(values, {});
   try {
     return await assessAny(await inner.app.connectAny());

@@ -1,7 +1,8 @@
 import type { Command } from '../cli/app.ts';
 import { toJson } from '../core/codec/common.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
-import { listOf } from '../verbs/words.ts';
+import { listOf } from '../plans/text.ts';
+import type { App } from '../verbs/app.ts';
 import { answersOf, answersYaml } from './ask.ts';
 import { createHands } from './commandRunner.ts';
 import { configuredDriver, findPlaybook, loadPlaybooks, playbookCommands, yamlFiles } from './library.ts';
@@ -14,7 +15,7 @@ import { goOnWithPlaybook, startPlaybook } from './start.ts';
 import { playbookText } from './words.ts';
 
 /** `playbook answers ID`: what was answered in a run, for `playbook run --answers FILE`. */
-export const playbookAnswersCommand: Command = async (app, [runId = '']) => {
+export const playbookAnswersCommand: Command<App> = async (app, [runId = '']) => {
   const { planJson, records } = await app.playbookRuns(await app.anyConfig()).show(runId);
   const { playbook } = keptRun(runId, planJson);
   const { events } = new Progress(playbook, eventsIn(records));
@@ -23,7 +24,7 @@ export const playbookAnswersCommand: Command = async (app, [runId = '']) => {
 };
 
 /** `playbook lint FILE|DIR…`: everything that is wrong, at once. */
-export const playbookLintCommand: Command = async (app, places) => {
+export const playbookLintCommand: Command<App> = async (app, places) => {
   const found: string[] = [];
   for (const place of places) found.push(...(await yamlFiles(app, app.absolute(place))));
   const files: LintedFile[] = [];
@@ -57,7 +58,7 @@ export const playbookLintCommand: Command = async (app, places) => {
   return ok && files.length > 0 ? EXIT.done : EXIT.usage;
 };
 
-export const playbookListCommand: Command = async (app, _, options) => {
+export const playbookListCommand: Command<App> = async (app, _, options) => {
   const known = await loadPlaybooks(app, options);
   const playbooks = known.map(({ playbook, file, isShipped }) => {
     const { id, title, severity, symptom, drivers, minutes } = playbook;
@@ -82,7 +83,7 @@ export const playbookListCommand: Command = async (app, _, options) => {
 };
 
 /** `playbook report ID`: who was asked what, what was done, what each command said, what is left. */
-export const playbookReportCommand: Command = async (app, [runId = '']) => {
+export const playbookReportCommand: Command<App> = async (app, [runId = '']) => {
   const store = app.playbookRuns(await app.anyConfig());
   const { head, records, summary, planJson } = await store.show(runId);
   const { playbook } = keptRun(runId, planJson);
@@ -98,13 +99,13 @@ export const playbookReportCommand: Command = async (app, [runId = '']) => {
 };
 
 /** `playbook resume ID`: goes on at the same step, with the playbook and the answers that it was begun with. */
-export const playbookResumeCommand: Command = async (app, [runId = ''], options) => {
+export const playbookResumeCommand: Command<App> = async (app, [runId = ''], options) => {
   const playbooks = (await loadPlaybooks(app, options)).map((one) => one.playbook);
   return goOnWithPlaybook(app, options, { hands: createHands(app, options), playbooks, runId });
 };
 
 /** `playbook run ID`: leads through one, step by step. Refused where what is seen is not what it is for. */
-export const playbookRunCommand: Command = async (app, [id = ''], options) => {
+export const playbookRunCommand: Command<App> = async (app, [id = ''], options) => {
   const known = await loadPlaybooks(app, options);
   const { playbook } = findPlaybook(known, id);
   const playbooks = known.map((one) => one.playbook);
@@ -112,7 +113,7 @@ export const playbookRunCommand: Command = async (app, [id = ''], options) => {
 };
 
 /** `playbook show ID`: all of it, to be read before it is needed. */
-export const playbookShowCommand: Command = async (app, [id = ''], options) => {
+export const playbookShowCommand: Command<App> = async (app, [id = ''], options) => {
   const { playbook, file, isShipped } = findPlaybook(await loadPlaybooks(app, options), id);
   app.out.result({ playbook, file, shipped: isShipped }, () => playbookText(playbook));
   return EXIT.done;

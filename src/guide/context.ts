@@ -1,6 +1,6 @@
 import type { Prompter } from '../system/ports.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
-import type { AnyPlan } from '../verbs/planFile.ts';
+import type { AnyPlan } from '../verbs/runs/savedPlans.ts';
 import { type Facts, type FoundFile, filesIn, filled } from './conditions.ts';
 import type { Condition, Playbook } from './format.ts';
 import type { AnswersFile, PlaybookEvent, Progress } from './progress.ts';

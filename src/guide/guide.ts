@@ -1,14 +1,15 @@
-import type { App, Command } from '../cli/app.ts';
+import type { Command } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
 import { momentText } from '../cli/text.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import { causesOf } from '../core/findings/causes.ts';
 import type { AnyConfig } from '../engines/config/config.ts';
+import { listOf } from '../plans/text.ts';
 import type { Choice } from '../system/ports.ts';
+import type { App } from '../verbs/app.ts';
 import { exitOf } from '../verbs/assess/command.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
-import { listOf } from '../verbs/words.ts';
 import { comesBefore, fitting, reasonsFor } from './choose.ts';
 import { type CliHands, createHands } from './commandRunner.ts';
 import { firstWords } from './firstWords.ts';
@@ -29,7 +30,7 @@ interface Guide {
  * `guide`: looks, says in one sentence what is wrong and what still works, asks at most three questions, and leads
  * through the playbook that fits. Without a person it only says what it would propose.
  */
-export const guideCommand: Command = async (app, _, options): Promise<ExitCode> => {
+export const guideCommand: Command<App> = async (app, _, options): Promise<ExitCode> => {
   const playbooks = (await loadPlaybooks(app, options)).map((one) => one.playbook);
   const guide: Guide = { app, options, hands: createHands(app, options), playbooks };
   const stage = app.reporter.stage('looking at the cluster');

@@ -1,8 +1,9 @@
-import type { App, CommandSpec, CommandTable } from '../cli/app.ts';
+import type { CommandSpec, CommandTable } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
 import { GLOBAL_OPTIONS, parseCommandLine } from '../cli/program.ts';
 import { DrError } from '../core/errors.ts';
 import type { AnyConfig } from '../engines/config/config.ts';
+import type { App } from '../verbs/app.ts';
 import type { Playbook } from './format.ts';
 import { badFile, type Commands, parsePlaybook } from './parse.ts';
 
@@ -89,7 +90,7 @@ const NOT_GIVEN = [
 ];
 
 /** Asks commander itself, so that a playbook takes exactly what the command line takes. */
-export function playbookCommands(table: CommandTable): Commands {
+export function playbookCommands(table: CommandTable<App>): Commands {
   const takes: Commands['takes'] = (command, flag) => {
     const { options = [], hiddenOptions = [] } = specOf(table, command) ?? {};
     return [...options, ...hiddenOptions].some(([flags]) => flags.split(' ')[0] === flag);
@@ -112,14 +113,14 @@ export function playbookCommands(table: CommandTable): Commands {
 }
 
 /** The command of a command line: the longest path that it begins with. */
-function specOf({ commands }: CommandTable, command: readonly string[]): CommandSpec | undefined {
+function specOf({ commands }: CommandTable<App>, command: readonly string[]): CommandSpec<App> | undefined {
   const [first = '', second = ''] = command;
   return (
     commands.find(({ path }) => path === `${first} ${second}`) ?? commands.find(({ path }) => path === first)
   );
 }
 
-function notUnderstood(table: CommandTable, command: readonly string[]): string | undefined {
+function notUnderstood(table: CommandTable<App>, command: readonly string[]): string | undefined {
   try {
     const { invocation } = parseCommandLine(table, command, { version: '', columns: 80 });
     return invocation === undefined ? 'a command to run' : undefined;

@@ -1,4 +1,5 @@
 import type { CommandSpec } from '../cli/app.ts';
+import type { App } from '../verbs/app.ts';
 
 const OWN_PLAYBOOKS = [
   '--playbooks <DIR>',
@@ -6,7 +7,7 @@ const OWN_PLAYBOOKS = [
   'repeat',
 ] as const;
 
-export const guide: readonly CommandSpec[] = [
+export const guide: readonly CommandSpec<App>[] = [
   {
     path: 'guide',
     summary: 'says what is wrong and what still works, and leads through the recovery that fits',

@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import type { JournalRecord } from '../cli/runs/journal.ts';
 import type { Frozen } from '../core/codec/common.ts';
+import type { JournalRecord } from '../plans/runs/journal.ts';
 import { type Playbook, playbookSchema } from './format.ts';
 
 const answerValue = z.union([z.string(), z.array(z.string())]);

@@ -1,6 +1,6 @@
-import type { JournalRecord, RunHead, RunSummary } from '../cli/runs/journal.ts';
 import { durationText, momentText } from '../cli/text.ts';
 import { shellText } from '../core/commandLine.ts';
+import type { JournalRecord, RunHead, RunSummary } from '../plans/runs/journal.ts';
 import type { Playbook } from './format.ts';
 import { type PlaybookEvent, type Told, toldIn } from './progress.ts';
 

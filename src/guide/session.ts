@@ -1,11 +1,11 @@
-import type { App } from '../cli/app.ts';
-import type { JournalRecord } from '../cli/runs/journal.ts';
-import type { OpenRun } from '../cli/runs/store.ts';
 import { upgradePlaybook } from '../compat/formats/playbooks.ts';
 import { decodeJson } from '../core/codec/chain.ts';
 import { toJson } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
 import { clusterIdIn } from '../engines/config/config.ts';
+import type { JournalRecord } from '../plans/runs/journal.ts';
+import type { OpenRun } from '../plans/runs/store.ts';
+import type { App } from '../verbs/app.ts';
 import { applyPlanned } from './applyPlanned.ts';
 import { askFor, decide } from './ask.ts';
 import { unmet } from './conditions.ts';

@@ -1,6 +1,6 @@
-import type { App } from '../cli/app.ts';
 import { type Options, usageError } from '../cli/options.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
+import type { App } from '../verbs/app.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import { answerKey } from './ask.ts';
 import { mustFit } from './choose.ts';

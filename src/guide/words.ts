@@ -1,6 +1,6 @@
 import { folded } from '../cli/text.ts';
 import { causesOf } from '../core/findings/causes.ts';
-import { listOf } from '../verbs/words.ts';
+import { listOf } from '../plans/text.ts';
 import type { DecideStep, Playbook, Step } from './format.ts';
 import type { PlaybookRunResult } from './results.ts';
 

@@ -1,6 +1,7 @@
 import type { CommandSpec } from '../cli/app.ts';
+import type { App } from '../verbs/app.ts';
 
-export const drill: readonly CommandSpec[] = [
+export const drill: readonly CommandSpec<App>[] = [
   {
     path: 'drill list',
     summary: 'the disasters that can be tried',
@@ -28,7 +29,7 @@ export const drill: readonly CommandSpec[] = [
 ];
 
 /** A verb that does one thing to some processes of a sandbox. */
-function onMembers(verb: 'kill' | 'pause' | 'resume' | 'start' | 'wipe', summary: string): CommandSpec {
+function onMembers(verb: 'kill' | 'pause' | 'resume' | 'start' | 'wipe', summary: string): CommandSpec<App> {
   return {
     path: `sandbox ${verb}`,
     args: '[ID...]',
@@ -41,7 +42,7 @@ function onMembers(verb: 'kill' | 'pause' | 'resume' | 'start' | 'wipe', summary
   };
 }
 
-export const sandbox: readonly CommandSpec[] = [
+export const sandbox: readonly CommandSpec<App>[] = [
   {
     path: 'sandbox up',
     summary: 'start a cluster of real processes on this machine, in the background',

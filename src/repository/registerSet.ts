@@ -70,7 +70,11 @@ export function decodeRegisterSet(bytes: Uint8Array): Decoded<RegisterSetDocumen
   return {
     ok: true,
     value: {
-      ...{ engine, source, set, takenAt, writtenBy },
+      engine,
+      source,
+      set,
+      takenAt,
+      writtenBy,
       cluster: { name: cluster.name, fingerprint: BigInt(cluster.fingerprint) },
     },
   };

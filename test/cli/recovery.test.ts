@@ -1,8 +1,8 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { runsDirectory } from '../../src/cli/runs/directory.ts';
 import type { Config } from '../../src/engines/config/config.ts';
+import { runsDirectory } from '../../src/plans/runs/directory.ts';
 import { systemClock, systemRandom } from '../../src/system/machine.ts';
 import { CliSandbox } from '../support/cli.ts';
 import { runMain, validated } from '../support/inProcess.ts';
@@ -124,7 +124,10 @@ describe('rebuild-metastore and apply', () => {
     await sandbox.must(0, 'sandbox', 'lose-metastore');
     await json(0, 'rebuild-metastore', '--apply', '--yes');
     const other = await runsDirectory({
-      ...{ stateDir: sandbox.file('state'), of: 'commands', clock: systemClock, random: systemRandom() },
+      stateDir: sandbox.file('state'),
+      of: 'commands',
+      clock: systemClock,
+      random: systemRandom(),
       config: { driver: 'native', cluster: { name: 'sandbox', id: 'any' } } as Config,
     }).open({ command: 'repair', cluster: { id: 'any', name: 'sandbox' } }, '{}');
     await sandbox.must(0, 'sandbox', 'start', 's1');

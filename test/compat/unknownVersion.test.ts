@@ -1,11 +1,11 @@
 import { appendFile, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { encodeLine } from '../../src/cli/runs/store.ts';
 import { digestOf, sha256 } from '../../src/core/canonical.ts';
 import { Descriptors } from '../../src/core/codec/descriptor.ts';
 import { dataFile, openDatabases } from '../../src/log/server/lmdb/open.ts';
 import { encodeRecord } from '../../src/log/server/lmdb/records.ts';
+import { encodeLine } from '../../src/plans/runs/store.ts';
 import { openFixture, startFixture } from './support/fixtures.ts';
 
 /** Intact data from a newer version is reported as that. It must never look like damage or a lost disk. */

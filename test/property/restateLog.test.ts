@@ -93,7 +93,11 @@ function rebuild(history: History, bits: number, options: { withRecords: boolean
     .slice(0, options.knows)
     .map(
       ([index, base]): Segment => ({
-        ...{ kind: 'replicated', index, base, logletId: logletIdOf(LOG, index), ...otherwise },
+        kind: 'replicated',
+        index,
+        base,
+        logletId: logletIdOf(LOG, index),
+        ...otherwise,
         sequencer: { id: 1, generation: 1 },
       }),
     );
@@ -116,17 +120,19 @@ function isTold({ answers, tail, completedBeyond }: SealedLoglet): boolean {
 
 /** Of three copies one node was sealed and is silent: the others hold a record of loglet 0 that came no further, and nothing of 1. */
 const UNSEEN_SUCCESSOR: History = {
-  ...{ size: 3, copies: { node: 3 }, lastIsOpen: false },
+  size: 3,
+  copies: { node: 3 },
+  lastIsOpen: false,
   loglets: [2n, 1n].map((others) => ({
-    ...{ system: writeSystem({ node: 3 }, []), tail: 1n, completedBeyond: false },
+    system: writeSystem({ node: 3 }, []),
+    tail: 1n,
+    completedBeyond: false,
     answers: [1n, others, others].map((localTail, place) => ({
-      ...{
-        serverId: serverId(`N${place + 1}`),
-        localTail,
-        knownTail: 1n,
-        trimPoint: 0n,
-        sealed: place === 0,
-      },
+      serverId: serverId(`N${place + 1}`),
+      localTail,
+      knownTail: 1n,
+      trimPoint: 0n,
+      sealed: place === 0,
     })),
   })),
 };

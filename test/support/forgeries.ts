@@ -91,7 +91,10 @@ async function writeRest(
   const generation = { generation: chain.generation, version: chain.version };
   await new RestorePoints(repository).write({
     ...({ schemaVersion: 1, kind: 'restore-point', engine: 'native' } as const),
-    ...{ id: `01J${String(at).padStart(23, '0')}`, at, pauseMs: 1, writtenBy: says },
+    id: `01J${String(at).padStart(23, '0')}`,
+    at,
+    pauseMs: 1,
+    writtenBy: says,
     cluster: { name: 'test', id: CLUSTER_ID },
     logs: [{ logId: LOG, end: object.to, from: 0n, chain: generation, segments: [] }],
   });
@@ -125,12 +128,20 @@ export async function whatIsBelieved(world: TestCluster, repository: Repository)
   const points = new RestorePoints(repository);
   const sets = new SetBackups({ repository, clock: world.clock, writtenBy: 'a test' });
   const logs = plan.logs.map(({ logId, verdict, decision, endProof, trimPoint, segments, version }) => ({
-    ...{ logId, verdict, decision, endProof, trimPoint, version },
+    logId,
+    verdict,
+    decision,
+    endProof,
+    trimPoint,
+    version,
     segments: segments.map(({ logletId, start }) => ({ logletId, start })),
   }));
   return toJson(
     {
-      ...{ logs, number: plan.generation.number, entries, manifests },
+      logs,
+      number: plan.generation.number,
+      entries,
+      manifests,
       repositoryId: await snapshots.repositoryId(),
       config: await snapshots.loadConfig(),
       documents: (await collect(snapshots.documents(LOG))).map(({ ref }) => ref),

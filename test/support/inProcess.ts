@@ -20,7 +20,9 @@ export async function runMain(
   stdin.end(options.stdin ?? '');
   const printed = Promise.all([text(stdout), text(stderr)]);
   const code = await main(args, {
-    ...{ stdin, stdout, stderr },
+    stdin,
+    stdout,
+    stderr,
     env: options.env ?? {},
     cwd: options.cwd ?? process.cwd(),
     signal: options.signal ?? new AbortController().signal,

@@ -1,5 +1,5 @@
-import { type Journal, type JournalRecord, memoryJournal } from '../../src/cli/runs/journal.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
+import { type Journal, type JournalRecord, memoryJournal } from '../../src/plans/runs/journal.ts';
 import { seenThrough, type TestCluster } from './cluster.ts';
 import { Killed, Life } from './faults.ts';
 import { operationsOn } from './recovery.ts';

@@ -1,13 +1,13 @@
-import { memoryJournal } from '../../src/cli/runs/journal.ts';
 import { recoveryId } from '../../src/core/ids.ts';
 import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../src/engines/native/observe.ts';
 import type { MetaStore } from '../../src/log/MetaStore.ts';
+import { memoryJournal } from '../../src/plans/runs/journal.ts';
 import { Snapshots } from '../../src/repository/snapshots/Snapshots.ts';
-import { applyRebuild } from '../../src/verbs/rebuild-metastore/apply.ts';
-import { planRebuild } from '../../src/verbs/rebuild-metastore/plan.ts';
-import type { RebuildPlan } from '../../src/verbs/rebuild-metastore/schema.ts';
+import { applyRebuild } from '../../src/verbs/rebuild-metastore/native/apply.ts';
+import { planRebuild } from '../../src/verbs/rebuild-metastore/native/plan.ts';
+import type { RebuildPlan } from '../../src/verbs/rebuild-metastore/native/schema.ts';
 import { CLUSTER_ID, type TestCluster } from './cluster.ts';
 import { MemoryMetaStore } from './memory/metaStore.ts';
 

@@ -68,7 +68,9 @@ export function liveAndSeal(given: {
     for (let position = tail; position < lostTail; position += 1n)
       put(quorums[roll(quorums.length)] ?? [], position);
   return {
-    ...{ system, tail, completedBeyond },
+    system,
+    tail,
+    completedBeyond,
     answers: system.members.map((id) => ({
       serverId: id,
       localTail: tailOf(id),

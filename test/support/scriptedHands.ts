@@ -7,7 +7,7 @@ import { type PlaybookEvent, Progress } from '../../src/guide/progress.ts';
 import { type Ended, walk } from '../../src/guide/session.ts';
 import type { GuidedReply } from '../../src/system/ports.ts';
 import type { Assessment } from '../../src/verbs/assess/result.ts';
-import type { AnyPlan } from '../../src/verbs/planFile.ts';
+import type { AnyPlan } from '../../src/verbs/runs/savedPlans.ts';
 
 /** One log on three servers, and these findings. */
 export function seen(
@@ -16,7 +16,11 @@ export function seen(
 ): Assessment {
   const servers = ['s1', 's2', 's3'];
   const found = findings.map((code) => ({
-    ...{ severity: 'critical' as const, code, message: `${code}.`, playbook: null, next: null },
+    severity: 'critical' as const,
+    code,
+    message: `${code}.`,
+    playbook: null,
+    next: null,
     logId: logId('1'),
   }));
   const backup = { lastVersion: null, behind: null, ageSeconds: null };
@@ -28,21 +32,43 @@ export function seen(
     logServers: servers.map((id) => ({ id, state: 'ok', location: 'r/z/1', generation: null })),
     logs: [
       {
-        ...{ logId: logId('1'), chainFrom: 'register', version: 1, trimPoint: 0n, backup, data: null },
-        ...{ tail: 9n, tailKind: 'acknowledged', tailIfSealed: null, sequencer: 's1' },
-        ...{ writable: true, taking: 'appends', unsealableAfterLossOf: { servers: [], zones: [] } },
+        logId: logId('1'),
+        chainFrom: 'register',
+        version: 1,
+        trimPoint: 0n,
+        backup,
+        data: null,
+        tail: 9n,
+        tailKind: 'acknowledged',
+        tailIfSealed: null,
+        sequencer: 's1',
+        writable: true,
+        taking: 'appends',
+        unsealableAfterLossOf: { servers: [], zones: [] },
         loss: { lost: [], possiblyLost: [], unknownOutcomeResolved: [] },
         ifMetaStoreLost: { verdict: 'proven', problems: [], wouldSettle: [] },
         segments: [
           {
-            ...{ index: 0, logletId: '0', start: 0n, end: null, state: 'active', durability: 'majority' },
-            ...{ nodeset: servers, responders: servers, sealable: true, lossesUntilUnsealable: 2 },
-            ...{ underReplicated: false, missing: [] },
+            index: 0,
+            logletId: '0',
+            start: 0n,
+            end: null,
+            state: 'active',
+            durability: 'majority',
+            nodeset: servers,
+            responders: servers,
+            sealable: true,
+            lossesUntilUnsealable: 2,
+            underReplicated: false,
+            missing: [],
           },
         ],
       },
     ],
-    ...{ backup, findings: found, causes: causesOf(found), next: null },
+    backup,
+    findings: found,
+    causes: causesOf(found),
+    next: null,
   };
 }
 
@@ -73,7 +99,9 @@ export class ScriptedHands {
       prompter: {
         interactive: person !== undefined,
         guided: async ({ message }) => person?.(message) ?? { kind: 'stop' },
-        ...{ typed: refuse, text: refuse, confirm: refuse },
+        typed: refuse,
+        text: refuse,
+        confirm: refuse,
       },
       read: async () => {},
       say: (text) => {

@@ -1,14 +1,15 @@
-import type { App, Command } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
 import { durationText, momentText } from '../../cli/text.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { list, report, section, table } from '../../guide/report.ts';
+import type { App } from '../../verbs/app.ts';
 import { renderPage } from '../html.ts';
 import { type CheckedRecord, checkRecords } from './records.ts';
 import { computeSpread } from './spread.ts';
 
 /** `drill verify-records DIR` exits with 4 if a record was changed or removed. */
-export const verifyRecordsCommand: Command = async (app, [directory = '']) => {
+export const verifyRecordsCommand: Command<App> = async (app, [directory = '']) => {
   app.reporter.warn('`drill verify-records` is deprecated: keep the records in version control instead.');
   const records = (await readRecords(app, directory)).map(({ record, problems, hasManifest }) => ({
     record,
@@ -31,7 +32,7 @@ export const verifyRecordsCommand: Command = async (app, [directory = '']) => {
 const COLUMNS = ['scenario', 'when', 'outcome', 'verdict', 'RTO', 'lost', 'seed', 'version'];
 
 /** `drill trend DIR` exits with 3 if a drill failed or a record was changed. Changed records are left out of the figures. */
-export const trendCommand: Command = async (app, [directory = ''], options) => {
+export const trendCommand: Command<App> = async (app, [directory = ''], options) => {
   app.reporter.warn('`drill trend` is deprecated: the figures are in the result.json of each record.');
   const records = await readRecords(app, directory);
   const scenarios = groupByScenario(records);

@@ -1,10 +1,10 @@
 import type { Options } from '../../cli/options.ts';
 import { serverIdOf } from '../../core/restate/values.ts';
+import { restateParts } from '../../engines/connection.ts';
 import { rebuildMetastoreCommand } from '../../verbs/rebuild-metastore/command.ts';
 import type { RegistersPlan, RestateLogPlan } from '../../verbs/rebuild-metastore/restate/schema.ts';
-import { restateParts } from '../../verbs/restate.ts';
-import { lookAtEnd } from '../../verbs/seal/restate.ts';
-import type { EndLogSituation } from '../../verbs/seal/restatePlan.ts';
+import { lookAtEnd } from '../../verbs/seal/restate/observe.ts';
+import type { EndLogSituation } from '../../verbs/seal/restate/plan.ts';
 import { ignoreFlags } from '../ignoredFlags.ts';
 import { mapDocuments, type Wrapper } from '../wrapper.ts';
 

@@ -3,10 +3,10 @@ import type { RegisterSet } from '../../core/registerSet.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { logletName } from '../../core/restate/loglets.ts';
 import { type ClusterNode, EPOCH_PREFIX, lastReplicated, type Segment } from '../../core/restate/values.ts';
+import { readRegisters } from '../../engines/restate/backup.ts';
 import type { RestateCluster } from '../../engines/restate/Cluster.ts';
 import { decodeSet } from '../../engines/restate/look.ts';
 import { Lanes } from '../../system/lanes.ts';
-import { readRegisters } from '../../verbs/backup/sets.ts';
 import type { Verification, VerifyProblem } from '../../verbs/verify/result.ts';
 import { capture, type Wrapper } from '../wrapper.ts';
 

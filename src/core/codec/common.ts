@@ -168,3 +168,6 @@ export function firstProblem({ issues: [issue] }: z.ZodError, whole = 'It'): str
 export function crc32c(bytes: Uint8Array): number {
   return castagnoli(bytes) >>> 0;
 }
+
+/** A plan as a file: what will be done, on what evidence, and what is proven of it. */
+export const intervalSchema = z.strictObject({ from: positionSchema, to: positionSchema.exactOptional() });

@@ -88,7 +88,13 @@ export function redundancyOf(
     const short = Math.max(0, wanted - kept.length - newCopies.length);
     return {
       ...ended,
-      ...{ from, live, completions, newCopies, lost: lost ?? [], laterCopies, short },
+      from,
+      live,
+      completions,
+      newCopies,
+      lost: lost ?? [],
+      laterCopies,
+      short,
       ...(record && { record }),
     };
   });

@@ -84,7 +84,10 @@ export function judgeSegment(
   const { lost = [] } = facts;
   const missing = (span: Span, accepted: boolean): MissingInterval => ({
     ...span,
-    ...{ logletId: facts.logletId, wouldReturn: silent, whole: isLost, accepted },
+    logletId: facts.logletId,
+    wouldReturn: silent,
+    whole: isLost,
+    accepted,
   });
   return {
     index: facts.index,

@@ -204,7 +204,9 @@ function chainsOf(
   const content = {
     kind: 'chains' as const,
     ...(base !== undefined && { base }),
-    ...{ chains, replication, made: new Set(before.map(({ logId }) => logId)) },
+    chains,
+    replication,
+    made: new Set(before.map(({ logId }) => logId)),
   };
   return asMade(evidence, { key: CHAINS, content, from: 'what the nodes that are left can read' });
 }
@@ -245,7 +247,9 @@ function epochOf(survivors: Survivors, partitionId: number, holders: readonly nu
     versionAbove(Math.max(0, ...versions, ...live.map(({ currentVersion }) => currentVersion)), guessed);
   const version = aboveAll(seen.map((one) => one.version));
   const epoch: PartitionEpoch = {
-    ...{ partitionId, version, replication },
+    partitionId,
+    version,
+    replication,
     epoch: epochAbove(shown, guessed),
     replicaSet: holders.length > 0 ? holders : listWorkers(survivors),
     currentVersion: aboveAll(seen.map((one) => one.currentVersion)),

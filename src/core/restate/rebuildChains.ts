@@ -69,15 +69,13 @@ function rebuildLogs(
     .flatMap((logId) => {
       const segments = chains?.logs.get(logId);
       const log = rebuildLog({
-        ...{
-          logId,
-          answers: answers.get(logId) ?? new Map(),
-          nodes,
-          answering,
-          living,
-          sequencers,
-          otherwise: shape,
-        },
+        logId,
+        answers: answers.get(logId) ?? new Map(),
+        nodes,
+        answering,
+        living,
+        sequencers,
+        otherwise: shape,
         ...(segments !== undefined && {
           chain: { segments: withoutHold(segments), from: copy?.set.name ?? 'a register' },
         }),

@@ -131,7 +131,9 @@ class Walk {
     const sequencer = told ?? this.#guessedSequencer();
     const segment: Segment = { kind: 'replicated', index, base, logletId, sequencer, ...otherwise };
     this.#segments.push({
-      ...{ segment, from: 'loglets' as const, look },
+      segment,
+      from: 'loglets' as const,
+      look,
       ...(end !== undefined && { end }),
       ...(told === undefined && { isSequencerGuessed: true as const }),
     });

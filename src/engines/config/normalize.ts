@@ -52,7 +52,8 @@ export function normalize(
   const { cluster, logServers, tolerate, minZones = 0 } = input;
   const nodesetSize = input.nodesetSize ?? Math.min(DEFAULTS.nodesetSize, logServers.length);
   return {
-    ...{ file: around.file, driver: 'native' },
+    file: around.file,
+    driver: 'native',
     cluster: { name: cluster.name, id: clusterId(cluster.id) },
     metaStore: metaStoreOf(input, overrides.metaStore, around, problems),
     logServers: logServers.map(({ id, url, location }) => ({ id: serverId(id), url: bare(url), location })),
@@ -64,7 +65,9 @@ export function normalize(
     minZones,
     ...(tolerate && { tolerate: { region: 0, zone: 0, server: 0, ...tolerate } }),
     timeouts: {
-      ...{ appendMs: DEFAULTS.appendMs, suspectMs: DEFAULTS.suspectMs, ...input.timeouts },
+      appendMs: DEFAULTS.appendMs,
+      suspectMs: DEFAULTS.suspectMs,
+      ...input.timeouts,
       requestMs: requestMsOf(input.timeouts?.requestMs, overrides.requestTimeoutMs, problems),
     },
     ...placesOf(input, overrides, around),

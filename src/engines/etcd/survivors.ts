@@ -66,7 +66,10 @@ export async function readCopy<Registers extends Closable, Held extends object>(
     ]);
     const unchecked = check === 'sound' ? [] : ['It carries no digest: nothing shows that it is whole.'];
     return {
-      ...{ engine: 'etcd' as const, revision, sound: problems.length === 0, otherKeys: all - ours },
+      engine: 'etcd' as const,
+      revision,
+      sound: problems.length === 0,
+      otherKeys: all - ours,
       problems: [...unchecked, ...problems],
       ...held,
     };

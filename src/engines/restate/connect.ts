@@ -27,7 +27,13 @@ export async function connectRestate(
   const backups = repository && new SetBackups({ repository, clock, writtenBy });
   const connection: RestateConnection = {
     engine: 'restate',
-    ...{ config, cluster, hands: handsFor(config, around), prompter, clock, random, reporter },
+    config,
+    cluster,
+    hands: handsFor(config, around),
+    prompter,
+    clock,
+    random,
+    reporter,
     ...(backups === undefined ? {} : { backups }),
     ...(partitionSnapshots === undefined ? {} : { partitionSnapshots }),
   };

@@ -1,6 +1,7 @@
 import type { Decoded } from '../../core/codec/chain.ts';
 import { largest } from '../../core/compare.ts';
 import { isPortError } from '../../core/errors.ts';
+import type { ServerId } from '../../core/ids.ts';
 import type { RegisterSet, RegisterValue } from '../../core/registerSet.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { nextToAsk } from '../../core/restate/loglets.ts';
@@ -39,7 +40,10 @@ export function decodeSet(
     return read(key, (bytes) => decodeEpoch(partitionId, bytes)) ?? [];
   });
   const set: FoundSet = {
-    ...{ source, name, epochs, registers: sound },
+    source,
+    name,
+    epochs,
+    registers: sound,
     ...(nodes !== undefined && { nodes }),
     ...(chains !== undefined && { chains }),
     ...(table !== undefined && { table }),
@@ -158,4 +162,22 @@ async function forEachServer(
       }
     }),
   );
+}
+
+/** Those whose log-server answers for these loglets: a node may answer, and its log-server not. */
+export async function thoseWhoTell(
+  cluster: RestateCluster,
+  nodes: readonly { readonly id: ServerId; readonly address: string }[],
+  loglets: readonly bigint[],
+): Promise<ServerId[]> {
+  const asked = nodes.map(async ({ id, address }) => {
+    try {
+      await cluster.copies(address, loglets);
+      return [id];
+    } catch (error) {
+      if (!isPortError(error)) throw error;
+      return [];
+    }
+  });
+  return (await Promise.all(asked)).flat();
 }

@@ -9,6 +9,7 @@ import { EPOCH_PREFIX, type Replication } from '../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../log/MetaStore.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 import type { SetBackups } from '../../repository/registerSets.ts';
+import type { Clock } from '../../system/ports.ts';
 import type { EtcdRemains } from '../survivors.ts';
 import type { NodeHands, NodePlace, RestateCluster } from './Cluster.ts';
 import { decodeSet, observeLoglets } from './look.ts';
@@ -97,7 +98,11 @@ export async function observeRestate(
   });
   const defaultFeatures = sets.some((set) => set.nodes) ? undefined : await cluster.defaultFeatures();
   const found: SetEvidence = {
-    ...{ configured, sets, markers: marked, looks, stored },
+    configured,
+    sets,
+    markers: marked,
+    looks,
+    stored,
     ...(partitions !== undefined && { partitions }),
     ...(replicas !== undefined && { replicas }),
     ...(sequencers !== undefined && { sequencers }),
@@ -116,7 +121,11 @@ export async function observeRestate(
     (failure) => `Surviving records could not be read: ${failure}.`,
   );
   return {
-    ...{ evidence, nodes, store, places: hands.places, hands: hands.hands },
+    evidence,
+    nodes,
+    store,
+    places: hands.places,
+    hands: hands.hands,
     damaged: [...backups.problems, ...all.flatMap(({ damaged }) => damaged), ...unread],
     usesUnsigned: backups.found.length > 0 && parts.backups?.repository.signed === undefined,
   };
@@ -331,4 +340,10 @@ function logServersIn(nodes: readonly NodeEvidence[]): string[] {
 function logletsIn(sets: readonly FoundSet[]): bigint[] {
   const segments = sets.flatMap(({ chains }) => [...(chains?.logs.values() ?? [])].flat());
   return segments.flatMap((segment) => (segment.kind === 'replicated' ? [segment.logletId] : []));
+}
+
+/** What an operation that waits for the cluster works on. */
+export interface RestateContext {
+  readonly parts: RestateParts;
+  readonly clock: Clock;
 }

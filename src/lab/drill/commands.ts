@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { App, Command } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { durationText, momentText } from '../../cli/text.ts';
 import { toJson } from '../../core/codec/common.ts';
@@ -11,6 +11,7 @@ import { logId } from '../../core/ids.ts';
 import { toldIn } from '../../guide/progress.ts';
 import { fenced, list, playbookSections, report } from '../../guide/report.ts';
 import { createNewFile, orDiskError } from '../../system/files.ts';
+import type { App } from '../../verbs/app.ts';
 import { etcdProgram } from '../sandbox/etcd.ts';
 import { openSandbox } from '../sandbox/layout.ts';
 import { stopSandbox } from '../sandbox/verbs.ts';
@@ -29,7 +30,7 @@ import { type ShadowResult, shadow, shadowText } from './shadow.ts';
 import { PROVEN, type Told } from './truth.ts';
 
 /** `drill run SCENARIO`: exit 0 only if nothing was lost but what was said and accepted, and the verdicts were right. */
-export const drillRunCommand: Command = async (app, [name = ''], options) => {
+export const drillRunCommand: Command<App> = async (app, [name = ''], options) => {
   const scenario = findScenario(name);
   const seed = options.count('seed') ?? app.random.below(1_000_000);
   const request = { seed, keep: options.flag('keep'), ...requestOf(scenario, options) };
@@ -125,12 +126,15 @@ function rpoText({ rpoEntries, rpoSeconds, ackedEntries }: DrillResult): string 
   return `${rpoEntries} of ${ackedEntries} acknowledged entries lost${age}`;
 }
 
-export const drillListCommand: Command = async (app) => {
+export const drillListCommand: Command<App> = async (app) => {
   const scenarios = await Promise.all(
     SCENARIOS.map(async (scenario) => {
       const { name, title, about, playbook, cluster } = scenario;
       return {
-        ...{ name, title, about, playbook },
+        name,
+        title,
+        about,
+        playbook,
         metaStores: [...cluster.metaStores],
         missing: await missingFor(scenario),
       };
@@ -152,7 +156,7 @@ export const drillListCommand: Command = async (app) => {
  * `drill shadow`: what a rebuild of this cluster would make now, without touching it. Exit 0: the same, proven;
  * 3: it would not be proven, or it moved; 4: something else than the MetaStore has.
  */
-export const drillShadowCommand: Command = async (app) => {
+export const drillShadowCommand: Command<App> = async (app) => {
   const { cluster, config } = await app.connect();
   const stage = app.reporter.stage('rebuilding beside production, read-only');
   const result = await shadow(cluster, () => app.openThrowAwayMetaStore(config));

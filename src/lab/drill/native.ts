@@ -66,7 +66,10 @@ async function startCluster(stage: DrillStage, shape: ClusterShape): Promise<Sce
     const status = await upSandbox(
       { ...app, reporter: silentReporter },
       {
-        ...{ dir: request.dir, servers, zones, logs: 1 },
+        dir: request.dir,
+        servers,
+        zones,
+        logs: 1,
         metaStore: request.metaStore === 'etcd' ? 'etcd' : 'file',
         ...(repository !== undefined && { repository }),
         policy: { durability, nodesetSize, minNodesetSize, minZones, snapshots },

@@ -1,7 +1,7 @@
-import type { JournalRecord } from '../../cli/runs/journal.ts';
 import type { Playbook } from '../../guide/format.ts';
 import { playbookEventSchema } from '../../guide/progress.ts';
-import type { AnyPlan } from '../../verbs/planFile.ts';
+import type { JournalRecord } from '../../plans/runs/journal.ts';
+import type { AnyPlan } from '../../verbs/runs/savedPlans.ts';
 import { detect, findOperator, recover } from './recovery.ts';
 import type { DrillResult } from './result.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';

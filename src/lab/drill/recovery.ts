@@ -1,7 +1,5 @@
 import { join } from 'node:path';
-import type { App } from '../../cli/app.ts';
 import { Options } from '../../cli/options.ts';
-import type { JournalRecord } from '../../cli/runs/journal.ts';
 import { createPrompter } from '../../cli/terminal/prompter.ts';
 import { createHands } from '../../guide/commandRunner.ts';
 import { unmet } from '../../guide/conditions.ts';
@@ -9,9 +7,11 @@ import type { Hands } from '../../guide/context.ts';
 import { findPlaybook, loadPlaybooks } from '../../guide/library.ts';
 import type { AnswersFile } from '../../guide/progress.ts';
 import { beginPlaybook } from '../../guide/session.ts';
+import type { JournalRecord } from '../../plans/runs/journal.ts';
 import { silentReporter } from '../../system/ports.ts';
+import type { App } from '../../verbs/app.ts';
 import type { Assessment } from '../../verbs/assess/result.ts';
-import { type AnyPlan, decodePlanFile } from '../../verbs/planFile.ts';
+import { type AnyPlan, decodePlanFile } from '../../verbs/runs/savedPlans.ts';
 import { paths } from '../sandbox/layout.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';
 

@@ -1,8 +1,8 @@
-import type { App } from '../../cli/app.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import type { RestateCluster } from '../../engines/restate/Cluster.ts';
 import { silentReporter } from '../../system/ports.ts';
+import type { App } from '../../verbs/app.ts';
 import { applicationResultSchema } from '../../verbs/rebuild-metastore/restate/schema.ts';
 import { openSandbox, paths } from '../sandbox/layout.ts';
 import { checkBank, describeCheck } from '../sandbox/restate/bank/check.ts';

@@ -1,9 +1,9 @@
-import type { App } from '../../cli/app.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { RestateCluster } from '../../engines/restate/Cluster.ts';
 import type { CliHands } from '../../guide/commandRunner.ts';
 import type { Playbook } from '../../guide/format.ts';
+import type { App } from '../../verbs/app.ts';
 import type { SandboxAccess } from '../sandbox/members.ts';
 import type { Bank } from '../sandbox/restate/bank/client.ts';
 import type { Volumes } from '../sandbox/restate/lostDisks.ts';

@@ -7,9 +7,9 @@ import { type LogId, recoveryId } from '../../core/ids.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
-import { planRebuild } from '../../verbs/rebuild-metastore/plan.ts';
-import type { LogPlan, RebuildPlan } from '../../verbs/rebuild-metastore/schema.ts';
-import { names } from '../../verbs/words.ts';
+import { names } from '../../plans/text.ts';
+import { planRebuild } from '../../verbs/rebuild-metastore/native/plan.ts';
+import type { LogPlan, RebuildPlan } from '../../verbs/rebuild-metastore/native/schema.ts';
 
 /**
  * As if the MetaStore were lost at this moment, with no backup: the chains are rebuilt from the LogServers alone into

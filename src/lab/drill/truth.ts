@@ -1,7 +1,7 @@
 import { assertNever } from '../../core/errors.ts';
 import { type Interval, isWithin } from '../../core/evidence.ts';
 import type { LogId, Position } from '../../core/ids.ts';
-import type { AnyPlan } from '../../verbs/planFile.ts';
+import type { AnyPlan } from '../../verbs/runs/savedPlans.ts';
 import type { DrillResult } from './result.ts';
 
 /** What the plans of a recovery said of the data; `proven` where nothing had to be accepted. */
@@ -175,8 +175,11 @@ export function judge(words: Words, { lost, acked }: ReadBack): Told {
         ]),
   ];
   return {
-    ...{ problems, ok: problems.length === 0 },
-    ...{ ackedEntries: acked.length, rpoEntries: lost.length, lostEntries: lost.length },
+    problems,
+    ok: problems.length === 0,
+    ackedEntries: acked.length,
+    rpoEntries: lost.length,
+    lostEntries: lost.length,
     lost: rangesOf(lost),
     rpoSeconds: Math.max(0, Math.round((disasterAt - oldest) / 100) / 10),
   };

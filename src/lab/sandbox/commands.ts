@@ -1,11 +1,12 @@
 import { relative } from 'node:path';
-import type { App, Command, Output } from '../../cli/app.ts';
+import type { Command, Output } from '../../cli/app.ts';
 import { flagOf, logIdOf, type Options, usageError } from '../../cli/options.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { logsText } from '../../core/logNames.ts';
 import { openLog } from '../../engines/connection.ts';
+import type { App } from '../../verbs/app.ts';
 import { copyMetaStore, corruptEntries, restoreCopy, serveCopy, strandLog } from './disasters.ts';
 import { openSandbox, paths, requireMember, type Sandbox, serversOfZone } from './layout.ts';
 import { runLoad } from './load.ts';
@@ -29,7 +30,7 @@ export const pause = toMembers(pauseMembers);
 export const resume = toMembers(resumeMembers);
 export const wipe = toMembers(wipeMembers);
 
-function toMembers(act: typeof killMembers): Command {
+function toMembers(act: typeof killMembers): Command<App> {
   return async (app, ids, options) => {
     const sandbox = await openSandbox(options.required('dir'));
     return told(app, await act(sandbox, membersIn(sandbox, ids, options), app.clock));
@@ -37,18 +38,18 @@ function toMembers(act: typeof killMembers): Command {
 }
 
 /** `sandbox start ID…`, or `--zone Z` */
-export const start: Command = async (app, ids, options) => {
+export const start: Command<App> = async (app, ids, options) => {
   const access = await startableSandbox(app, options.required('dir'));
   return told(app, await startMembers(access, membersIn(access.sandbox, ids, options)));
 };
 
 /** `sandbox replace ID NEW` */
-export const replace: Command = async (app, [lost = '', id = ''], options) => {
+export const replace: Command<App> = async (app, [lost = '', id = ''], options) => {
   const { replaceNode } = await import('./restate/lostDisks.ts');
   return told(app, await replaceNode(app, options.required('dir'), [lost, id]));
 };
 
-export const down: Command = async (app, _, options) => {
+export const down: Command<App> = async (app, _, options) => {
   const sandbox = await openSandbox(options.required('dir'));
   return told(app, await stopSandbox(sandbox, { clock: app.clock, deleteData: options.flag('delete') }));
 };
@@ -71,7 +72,7 @@ function told(app: App, result: VerbResult): ExitCode {
   return EXIT.done;
 }
 
-export const status: Command = async (app, _, options) => {
+export const status: Command<App> = async (app, _, options) => {
   const found = await sandboxStatus(await openSandbox(options.required('dir')));
   app.out.result(found, () => sandboxText(app.out, found));
   return EXIT.done;
@@ -96,7 +97,7 @@ function sandboxText(out: Output, found: SandboxStatus): string {
   ].join('\n');
 }
 
-export const corrupt: Command = async (app, [server = ''], options) => {
+export const corrupt: Command<App> = async (app, [server = ''], options) => {
   const access = await accessSandbox(app, options.required('dir'));
   if (requireMember(access.sandbox, server) !== 'logServer') throw usageError(`${server} is no LogServer.`);
   const logId = logIdOf(options.text('log') ?? '1');
@@ -111,7 +112,7 @@ export const corrupt: Command = async (app, [server = ''], options) => {
   return EXIT.done;
 };
 
-export const strand: Command = async (app, _, options) => {
+export const strand: Command<App> = async (app, _, options) => {
   const { connection, sandbox } = await accessSandbox(app, options.required('dir'));
   const logId = logIdOf(options.text('log') ?? '1');
   const result = await strandLog(connection, logId);
@@ -123,7 +124,7 @@ export const strand: Command = async (app, _, options) => {
   return EXIT.done;
 };
 
-export const copy: Command = async (app, _, options) => {
+export const copy: Command<App> = async (app, _, options) => {
   const access = await accessSandbox(app, options.required('dir'));
   const copied = await copyMetaStore(access);
   const result = options.flag('serve') ? await serveCopy(access) : copied;
@@ -136,7 +137,7 @@ export const copy: Command = async (app, _, options) => {
 };
 
 /** `sandbox lose-metastore`: emptied, or as old as the copy of it is. */
-export const lose: Command = async (app, _, options) => {
+export const lose: Command<App> = async (app, _, options) => {
   const dir = options.required('dir');
   if (options.flag('restoreCopy')) return restored(app, await accessSandbox(app, dir));
   const access = await startableSandbox(app, dir);
@@ -169,7 +170,7 @@ async function restored(app: App, access: SandboxAccess): Promise<ExitCode> {
 }
 
 /** `sandbox up --dir DIR` */
-export const sandboxUpCommand: Command = async (app, _, options) => {
+export const sandboxUpCommand: Command<App> = async (app, _, options) => {
   const isRestate = options.oneOf('driver', ['native', 'restate']) === 'restate';
   const status = await (isRestate ? upRestate(app, options) : upSandbox(app, requestOf(options)));
   app.out.result(status, () => sandboxText(app.out, status));
@@ -201,7 +202,10 @@ async function upRestate(app: App, options: Options): Promise<SandboxStatus> {
   return await upRestateSandbox(app, {
     dir: options.required('dir'),
     madeWith: madeWith(options),
-    ...{ nodes, metaStore, metadataNodes, partitions: options.count('logs', 1) ?? 2 },
+    nodes,
+    metaStore,
+    metadataNodes,
+    partitions: options.count('logs', 1) ?? 2,
     ...(repository === undefined ? {} : { repository }),
   });
 }
@@ -241,7 +245,7 @@ function requestOf(options: Options): UpRequest {
 }
 
 /** `sandbox load`: appends, and remembers what was acknowledged. Ends in order when it is interrupted. */
-export const sandboxLoadCommand: Command = async (app, _, options) => {
+export const sandboxLoadCommand: Command<App> = async (app, _, options) => {
   const opened = await openSandbox(options.required('dir'));
   if (opened.state.restate !== undefined) {
     const { loadRestate } = await import('./restate/loadCommand.ts');

@@ -1,10 +1,10 @@
-import type { App } from '../../cli/app.ts';
 import { isPortError } from '../../core/errors.ts';
 import { type ServerId, serverId } from '../../core/ids.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { LogServer } from '../../log/LogServer.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import { exists } from '../../system/durableFile.ts';
+import type { App } from '../../verbs/app.ts';
 import { startEtcdMember } from './etcd.ts';
 import { metaStoreDataOf, openSandbox, paths, requireMember, type Startable } from './layout.ts';
 import { startProcess } from './processes.ts';
@@ -69,7 +69,11 @@ export async function accessSandbox(
   const connection = await app.connectTo(paths.config(sandbox.dir), request);
   const { logServers, metaStore } = connection.cluster;
   const found: SandboxAccess & { readonly connection: Connection } = {
-    ...{ sandbox, connection, logServers, metaStore, clock: app.clock },
+    sandbox,
+    connection,
+    logServers,
+    metaStore,
+    clock: app.clock,
     start: (id) =>
       requireMember(sandbox, id) === 'logServer'
         ? startLogServerMember(found, id)

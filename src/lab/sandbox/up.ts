@@ -1,7 +1,6 @@
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { stringify } from 'yaml';
-import type { App } from '../../cli/app.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { zoneOf } from '../../core/durability.ts';
 import { DrError } from '../../core/errors.ts';
@@ -12,6 +11,7 @@ import { exists, makeDirectory } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';
 import { Lanes } from '../../system/lanes.ts';
 import { freePorts } from '../../system/network.ts';
+import type { App } from '../../verbs/app.ts';
 import { etcdProgram } from './etcd.ts';
 import { memberIds, openSandbox, paths, type Sandbox, saveSandbox, urlOf } from './layout.ts';
 import { accessSandbox, type SandboxAccess, startableSandbox } from './members.ts';

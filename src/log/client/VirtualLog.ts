@@ -47,7 +47,10 @@ export class VirtualLog {
       reporter,
       patience: { ...DEFAULT_PATIENCE, ...patience },
       view: new ChainView({
-        ...{ logId, metaStore, cache, reporter },
+        logId,
+        metaStore,
+        cache,
+        reporter,
         follow: (chain) => followed(logServers, chain),
         mustBeUnknown: () =>
           mustBeOnNoServer(logServers.values(), { logId, ...(clusterId && { clusterId }) }),

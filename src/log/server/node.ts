@@ -94,7 +94,8 @@ export class LogServerNode implements LogServer {
 
   async retire(...[generation, storeId, pledged]: Parameters<LogServer['retire']>) {
     const answer = await this.#submit('retire', {
-      ...{ generation, storeId },
+      generation,
+      storeId,
       ...(pledged !== undefined && { pledged }),
     });
     if (answer.ok) this.sequencers.stopAll({ code: 'retired' }, 'the server was retired');

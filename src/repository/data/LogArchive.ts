@@ -134,7 +134,11 @@ export class LogArchive {
       schemaVersion: 1 as const,
       kind: 'data' as const,
       clusterId: this.clusterId,
-      ...{ logId, logletId, index, start, end },
+      logId,
+      logletId,
+      index,
+      start,
+      end,
       spans: held.spans.map(({ from, to }) => ({ from, to })),
       objects: held.objects.map(({ from, to, sizeBytes, sha256 }) => ({ from, to, sizeBytes, sha256 })),
     });

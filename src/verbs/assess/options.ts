@@ -1,6 +1,7 @@
 import type { CommandSpec } from '../../cli/app.ts';
+import type { App } from '../app.ts';
 
-export const assess: readonly CommandSpec[] = [
+export const assess: readonly CommandSpec<App>[] = [
   {
     path: 'assess',
     summary: 'a read-only look at everything: what is wrong, what would be lost now, what to do',

@@ -1,6 +1,6 @@
-import type { AlarmMessage } from '../webhook.ts';
 import type { Assessment } from './result.ts';
-import { assessTexts } from './words.ts';
+import { assessTexts } from './text.ts';
+import type { AlarmMessage } from './webhook.ts';
 
 /** What somebody who watches has seen: the last look, how fast logs grew up to it, and what came and went. */
 export interface Watched {

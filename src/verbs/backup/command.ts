@@ -1,20 +1,30 @@
-import { type App, type Command, type Output, orInterrupted } from '../../cli/app.ts';
+import {
+  type Cli,
+  type Clusters,
+  type Command,
+  type Endpoints,
+  type Files,
+  type Output,
+  orInterrupted,
+  type Servers,
+} from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { type Chain, type RegisterState, registerState } from '../../core/chain.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { type LogId, logId } from '../../core/ids.ts';
+import { type BackupDeps, backupDeps, dataDeps, setBackupDeps } from '../../engines/backups.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
+import type { LogDataBackup } from '../../engines/native/backupData.ts';
+import { backupData } from '../../engines/native/backupData.ts';
 import { mustBeCurrent } from '../../engines/native/currentRegister.ts';
 import { ownRepository, requirementOf } from '../../engines/native/ownRepository.ts';
+import { byLogs, listOf, ranges, someOf } from '../../plans/text.ts';
 import { describeRef } from '../../repository/snapshots/read.ts';
 import { Lanes } from '../../system/lanes.ts';
-import { byLogs, listOf, ranges, someOf } from '../words.ts';
-import { backupData } from './data.ts';
-import { type BackupDeps, backupDeps, dataDeps, setBackupDeps } from './deps.ts';
 import { follow } from './follow/command.ts';
-import type { BackupResult, LogDataBackup } from './results.ts';
-import { backupSet } from './sets.ts';
+import { backupSet } from './restate.ts';
+import type { BackupResult } from './results.ts';
 import { keepBeside, PastVersions, versionsInHistory } from './versions.ts';
 
 /** A bucket answers each question late, and many at once. */
@@ -27,7 +37,11 @@ const OF_FOLLOW = [
 ];
 
 /** `backup`: a snapshot of every chain, now, and of the configuration; `--data`: of entries too. `--follow`: see `follow`. */
-export const backupCommand: Command = async (app, _, options) => {
+export const backupCommand: Command<Cli & Files & Clusters & Endpoints & Servers> = async (
+  app,
+  _,
+  options,
+) => {
   const isFollow = options.flag('follow');
   if (!isFollow && OF_FOLLOW.some((name) => options.text(name) !== undefined))
     throw usageError('Checks, metrics, heartbeats, webhooks and regular restore points belong to --follow.');
@@ -52,7 +66,11 @@ export const backupCommand: Command = async (app, _, options) => {
 };
 
 /** Of a Restate cluster: all registers together. */
-async function backupRegisters(app: App, connection: RestateConnection, options: Options): Promise<ExitCode> {
+async function backupRegisters(
+  app: Cli & Files & Clusters & Endpoints & Servers,
+  connection: RestateConnection,
+  options: Options,
+): Promise<ExitCode> {
   if (options.texts('log').length > 0)
     throw usageError('Restate keeps the chains of all logs in one register: leave --log out.');
   const stage = app.reporter.stage('backing up the registers');
@@ -69,7 +87,11 @@ async function backupRegisters(app: App, connection: RestateConnection, options:
   return result.ok ? EXIT.done : EXIT.attention;
 }
 
-async function backupChains(app: App, connection: Connection, options: Options): Promise<BackupResult> {
+async function backupChains(
+  app: Cli & Files & Clusters & Endpoints & Servers,
+  connection: Connection,
+  options: Options,
+): Promise<BackupResult> {
   const logs = options.texts('log').map(logId);
   const stage = app.reporter.stage('backing up the chains');
   // An old register that is backed up as the newest one hides what came after it from the next recovery.

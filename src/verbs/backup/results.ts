@@ -1,5 +1,7 @@
 import { z } from 'zod';
 import { generationSchema, positionSchema } from '../../core/codec/common.ts';
+import { logDataBackupSchema } from '../../engines/native/backupData.ts';
+import { registersBackupSchema } from '../../engines/restate/backup.ts';
 
 /** Results of `backup` and `backups …`, as printed. An `id` names one snapshot: `<log>:<generation>-<recovery>:<version>`. */
 const snapshot = {
@@ -8,40 +10,6 @@ const snapshot = {
   generation: generationSchema,
   version: z.number(),
 };
-
-/** What a backup of a log's entries came to. */
-const logDataBackupSchema = z.object({
-  logId: z.string(),
-  /** `partly`: no server gives what is `missing`. `refused`: nothing of this log was written, and `problem` says why. */
-  outcome: z.enum(['done', 'partly', 'refused']),
-  /** Held without a hole from here, up to `upTo`. */
-  from: positionSchema,
-  upTo: positionSchema.nullable(),
-  /** Up to where entries were known to be determined: the end of what a backup may hold. */
-  determined: positionSchema.nullable(),
-  segments: z.number(),
-  /** Segments of which a manifest says that they are whole. */
-  whole: z.number(),
-  /** By this run. */
-  sentObjects: z.number(),
-  sentBytes: z.number(),
-  missing: z.array(z.object({ from: positionSchema, to: positionSchema })),
-  problem: z.object({ code: z.string(), message: z.string() }).exactOptional(),
-});
-
-/** All registers of a Restate cluster: they are only good together, so a backup holds every one. */
-export const registersBackupSchema = z.object({
-  id: z.string(),
-  cluster: z.object({ name: z.string(), fingerprint: z.string() }),
-  outcome: z.enum(['written', 'there']),
-  /** `caches`: what nodes remember. The registers that none of them keeps are missing. */
-  source: z.enum(['store', 'caches']),
-  /** Why not from the store. */
-  because: z.string().exactOptional(),
-  takenAt: z.number(),
-  /** By Restate's own names. */
-  versions: z.record(z.string(), z.number()),
-});
 
 export const backupResultSchema = z.object({
   ok: z.boolean(),
@@ -131,47 +99,6 @@ export const backupsDiffResultSchema = z.object({
   changes: z.array(chainChangeSchema),
 });
 
-const historyProblemSchema = z.object({
-  kind: z.enum([
-    'damaged',
-    'linkBroken',
-    'hole',
-    'pastFence',
-    'openingMissing',
-    'rewritten',
-    'differs',
-    'data',
-  ]),
-  id: z.string(),
-  message: z.string(),
-});
-
-/** What `backups verify --data` read of the entries of a log. */
-const dataVerdictSchema = z.object({
-  manifests: z.number(),
-  objects: z.number(),
-  bytes: z.number(),
-});
-
-export const backupsVerifyResultSchema = z.object({
-  ok: z.boolean(),
-  repository: z.string(),
-  logs: z.array(
-    z.object({
-      logId: z.string(),
-      snapshots: z.number(),
-      /** Versions that nobody had any more when they were to be written. */
-      gaps: z.number(),
-      newest: z.string().nullable(),
-      /** How the newest snapshot stands to the register; `unknown` when the MetaStore does not answer. */
-      register: z.enum(['same', 'behind', 'lost', 'backwards', 'differs', 'unknown']),
-      problems: z.array(historyProblemSchema),
-      /** With `--data`. */
-      data: dataVerdictSchema.exactOptional(),
-    }),
-  ),
-});
-
 export const backupsPruneResultSchema = z.object({
   applied: z.boolean(),
   repository: z.string(),
@@ -189,13 +116,9 @@ export const backupsPruneResultSchema = z.object({
   ),
 });
 
-export type LogDataBackup = z.output<typeof logDataBackupSchema>;
-export type RegistersBackup = z.output<typeof registersBackupSchema>;
 export type BackupResult = z.output<typeof backupResultSchema>;
 export type BackupsListResult = z.output<typeof backupsListResultSchema>;
 export type BackupsShowResult = z.output<typeof backupsShowResultSchema>;
 export type BackupsDiffResult = z.output<typeof backupsDiffResultSchema>;
-export type BackupsVerifyResult = z.output<typeof backupsVerifyResultSchema>;
 export type BackupsPruneResult = z.output<typeof backupsPruneResultSchema>;
 export type ChainChange = z.output<typeof chainChangeSchema>;
-export type HistoryProblem = z.output<typeof historyProblemSchema>;

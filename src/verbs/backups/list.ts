@@ -1,4 +1,4 @@
-import type { Command } from '../../cli/app.ts';
+import type { Cli, Clusters, Command } from '../../cli/app.ts';
 import { momentText } from '../../cli/text.ts';
 import { canonicalJson } from '../../core/canonical.ts';
 import type { Chain, Segment } from '../../core/chain.ts';
@@ -7,19 +7,19 @@ import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { describeGeneration, sameGeneration } from '../../core/generation.ts';
 import { type LogId, logId } from '../../core/ids.ts';
+import { type BackupDeps, backupDeps, findSnapshot, idOf, setBackupDeps } from '../../engines/backups.ts';
+import { versionsText } from '../../plans/text.ts';
 import type { Found } from '../../repository/snapshots/read.ts';
-import { type BackupDeps, backupDeps, findSnapshot, idOf, setBackupDeps } from '../backup/deps.ts';
+import { listSets } from '../backup/restate.ts';
 import type {
   BackupsDiffResult,
   BackupsListResult,
   BackupsShowResult,
   ChainChange,
 } from '../backup/results.ts';
-import { listSets } from '../backup/sets.ts';
-import { versionsText } from '../words.ts';
 
 /** `backups list`: every snapshot that the repository holds of this cluster. */
-export const backupsListCommand: Command = async (app, _, options) => {
+export const backupsListCommand: Command<Cli & Clusters> = async (app, _, options) => {
   const logs = options.texts('log').map(logId);
   const connection = await app.connectAny();
   const isRestate = connection.engine === 'restate';
@@ -47,14 +47,14 @@ export const backupsListCommand: Command = async (app, _, options) => {
 };
 
 /** `backups show ID`: one snapshot as it is stored, its digest checked. */
-export const backupsShowCommand: Command = async (app, [id = '']) => {
+export const backupsShowCommand: Command<Cli & Clusters> = async (app, [id = '']) => {
   const result = await showBackup(backupDeps(await app.connect()), id);
   app.out.result(result, () => JSON.stringify(result.document, undefined, 2));
   return EXIT.done;
 };
 
 /** `backups diff FROM TO`: what changed in the chain between two snapshots. */
-export const backupsDiffCommand: Command = async (app, [from = '', to = '']) => {
+export const backupsDiffCommand: Command<Cli & Clusters> = async (app, [from = '', to = '']) => {
   const result = await diffBackups(backupDeps(await app.connect()), { from, to });
   app.out.result(result, () =>
     result.changes.length === 0

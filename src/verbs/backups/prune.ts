@@ -1,19 +1,19 @@
-import { type Command, confirmApply } from '../../cli/app.ts';
+import { type Cli, type Clusters, type Command, confirmApply } from '../../cli/app.ts';
 import type { Chain } from '../../core/chain.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
+import { type BackupDeps, backupDeps, dataDeps, idOf } from '../../engines/backups.ts';
+import { neededByPoints } from '../../engines/restorePoints.ts';
 import type { NamedData } from '../../repository/data/format.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
 import type { SnapshotRef } from '../../repository/snapshots/format.ts';
-import { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
-import { type BackupDeps, backupDeps, dataDeps, idOf } from '../backup/deps.ts';
 import type { BackupsPruneResult } from '../backup/results.ts';
 
 const DAY_MS = 86_400_000;
 
 /** `backups prune`: deletes old snapshots, never the newest of a log. Without `--confirm` it only says which. */
-export const backupsPruneCommand: Command = async (app, _, options) => {
+export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, options) => {
   const connection = await app.connect();
   const deps = backupDeps(connection);
   const days = options.count('olderThan');
@@ -94,23 +94,6 @@ export async function planPruneBackups(
     logs.push({ ...log, ...(data && { data }) });
   }
   return { repository: snapshots.repository.url, logs };
-}
-
-/** Of each log, the first position that a restore point needs; `undefined` when one is damaged: what it needs is not known. */
-export async function neededByPoints({
-  repository,
-  clusterId,
-}: LogArchive): Promise<ReadonlyMap<LogId, Position> | undefined> {
-  const points = new RestorePoints(repository);
-  const needed = new Map<LogId, Position>();
-  for (const ref of await points.list(clusterId)) {
-    const item = await points.read(ref);
-    if (!('point' in item)) return undefined;
-    if (item.point.engine !== 'native') continue;
-    for (const { logId, from } of item.point.logs)
-      if (from < (needed.get(logId) ?? from + 1n)) needed.set(logId, from);
-  }
-  return needed;
 }
 
 async function planLog(snapshots: BackupDeps['snapshots'], logId: LogId, retention: Retention) {

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { App, Command } from '../../cli/app.ts';
+import type { Cli, Clusters, Command, Servers } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
 import { type Chain, chainDigest, registerState, type Segment, versionsBehind } from '../../core/chain.ts';
 import { generationSchema } from '../../core/codec/common.ts';
@@ -8,22 +8,22 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
+import { type BackupDeps, backupDeps, findSnapshot, idOf } from '../../engines/backups.ts';
+import { REPORTED } from '../../engines/native/verifyBackups.ts';
+import { mustBeNative, pointsOf } from '../../engines/restorePoints.ts';
 import { askStates } from '../../log/client/loglets/loglet.ts';
 import type { LogServer } from '../../log/LogServer.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import type { SnapshotDocument } from '../../repository/snapshots/format.ts';
 import { describeRef, type SnapshotItem } from '../../repository/snapshots/read.ts';
 import type { Clock } from '../../system/ports.ts';
-import { type BackupDeps, backupDeps, findSnapshot, idOf } from '../backup/deps.ts';
-import { mustBeNative, pointsOf } from '../restore-point/create.ts';
-import { pointTestedText, testRestorePoint, throwAwayCluster } from '../restore-point/testRestore.ts';
-import { REPORTED } from './verify.ts';
+import { pointTestedText, testRestorePoint, throwAwayCluster } from './testPoint.ts';
 
 /**
  * `backups test-restore [ID…]`: the newest snapshots, or chosen ones, restored where nothing lives. Exit 0: they are
  * what lives; 3: behind, or nobody can tell; 4: what lives says otherwise. `--point POINT`: all entries of a restore point.
  */
-export const backupsTestRestoreCommand: Command = async (app, ids, options) => {
+export const backupsTestRestoreCommand: Command<Cli & Clusters & Servers> = async (app, ids, options) => {
   const connection = await app.connect();
   const point = options.text('point');
   if (point !== undefined) {
@@ -48,7 +48,7 @@ const EXITS: Readonly<Record<TestRestoreResult['verdict'], ExitCode>> = {
   mismatch: EXIT.refused,
 };
 
-function textOf(app: App, { logs, durationMs, repository }: TestRestoreResult): string {
+function textOf(app: Cli & Clusters & Servers, { logs, durationMs, repository }: TestRestoreResult): string {
   if (logs.length === 0)
     return `${repository} holds no snapshot of this cluster: there is nothing to restore.`;
   const rows = logs.map((log) => [

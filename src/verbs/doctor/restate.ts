@@ -3,12 +3,12 @@ import { isPortError } from '../../core/errors.ts';
 import { fillingFound } from '../../core/findings/checks/metaStore.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { NODES, SCHEMA } from '../../core/restate/values.ts';
+import type { ExpectedOwner } from '../../engines/restate/backup.ts';
 import type { NodeHands, RestateCluster } from '../../engines/restate/Cluster.ts';
 import { mustTakeChains } from '../../engines/restate/extend.ts';
 import { decodeNodes } from '../../engines/restate/format/decode.ts';
 import { storeKindOf } from '../../engines/restate/observe.ts';
 import type { SetBackups } from '../../repository/registerSets.ts';
-import type { ExpectedOwner } from '../backup/sets.ts';
 import type { DoctorCheck } from './clocks.ts';
 
 interface RestateDoctorRequest {

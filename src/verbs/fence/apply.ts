@@ -1,15 +1,12 @@
-import { type App, type Command, confirmApply } from '../../cli/app.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
-import { NO_EVIDENCE } from '../../core/evidence.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
-import type { Connection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe.ts';
 import { agreed, askAll, describeReplies } from '../../log/client/askAll.ts';
 import { sealOn } from '../../log/client/loglets/loglet.ts';
-import { type Applying, finishPlan, hasWork, type PlanKind, refuseByDecision, runPlan } from '../planFlow.ts';
+import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import { type FencePlan, fencedText, fenceText, planFence, serversStepSchema } from './plan.ts';
 
 interface FenceResult {
@@ -74,55 +71,4 @@ function exitOf(plan: FencePlan): ExitCode {
   const isOpen = plan.servers.some((server) => server.state === 'silent' || server.state === 'other cluster');
   const holdsMore = plan.quarantine.some((loglet) => loglet.entries !== undefined);
   return isOpen || holdsMore || plan.decision === 'refuse' ? EXIT.attention : EXIT.done;
-}
-
-/** `fence`: servers that returned after a recovery come under its generation before anybody can use them. */
-export const fenceCommand: Command = async (app, _, options) => {
-  const connection = await app.connect();
-  if (!options.flag('watch')) {
-    const plan = await planNow(connection);
-    return finishPlan(app, connection, { plan, kind: fenceKind }, options);
-  }
-  if (options.flag('apply'))
-    await confirmApply(app, connection.config.cluster, 'Every server that returns will be fenced.');
-  return watch(app, connection, {
-    everyMs: (options.count('every', 1) ?? 5) * 1_000,
-    apply: options.flag('apply'),
-  });
-};
-
-async function planNow({ cluster }: Connection): Promise<FencePlan> {
-  return planFence({ observation: await observe(cluster), clusterName: cluster.name });
-}
-
-/** Until it is interrupted; says something only when something is new. */
-async function watch(
-  app: App,
-  connection: Connection,
-  { everyMs, apply }: { everyMs: number; apply: boolean },
-): Promise<ExitCode> {
-  let said = '';
-  let trouble = '';
-  while (!app.signal.aborted) {
-    const plan = await planNow(connection);
-    if (plan.planId !== said) {
-      said = plan.planId;
-      app.out.line({ ...plan, applied: false }, fenceKind.text(plan, app.out));
-    }
-    if (apply && hasWork(plan))
-      try {
-        const { document, text } = await runPlan(app, connection, { plan, evidence: NO_EVIDENCE }, fenceKind);
-        app.out.line(document, text);
-        trouble = '';
-      } catch (error) {
-        // Another command may hold the lock just now. A watch that ended would leave this server, and all that follow, unfenced.
-        if (!(error instanceof DrError)) throw error;
-        if (error.message !== trouble)
-          app.reporter.warn(`Not fenced yet: ${error.message} The watch goes on and tries again.`);
-        trouble = error.message;
-      }
-    // An abort ends the pause; the loop then ends by itself.
-    await app.clock.sleep(everyMs, app.signal).catch(() => undefined);
-  }
-  return EXIT.interrupted;
 }

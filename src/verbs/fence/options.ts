@@ -1,6 +1,7 @@
 import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
+import type { App } from '../app.ts';
 
-export const fence: readonly CommandSpec[] = [
+export const fence: readonly CommandSpec<App>[] = [
   {
     path: 'fence',
     summary: 'bring servers that returned under the current generation',
@@ -10,6 +11,6 @@ export const fence: readonly CommandSpec[] = [
       ...PLAN_OPTIONS,
     ],
     endsItself: true,
-    load: async () => (await import('./apply.ts')).fenceCommand,
+    load: async () => (await import('./command.ts')).fenceCommand,
   },
 ];

@@ -19,8 +19,8 @@ import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
 import { generationsSeen, storesNamed, storesRetired } from '../../core/membership.ts';
 import { exportCommand } from '../../core/reconstruct/holdings.ts';
-import { actionsIn, planHead, plannedResult, withPlanId } from '../plan.ts';
-import { endingText, interval, listOf, names, titleOf } from '../words.ts';
+import { actionsIn, planHead, plannedResult, withPlanId } from '../../plans/plan.ts';
+import { endingText, interval, listOf, names, titleOf } from '../../plans/text.ts';
 
 /** `fence`: brings servers that returned under the current generation, and sets aside what they alone know. */
 export const fencePlanSchema = z.strictObject({

@@ -1,4 +1,3 @@
-import type { Journal } from '../../cli/runs/journal.ts';
 import { type ChainIdentity, identityOf } from '../../core/chain.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
@@ -8,18 +7,19 @@ import type { MemberLook, MemberPlace, MetaStoreAdmin, StartedMember } from '../
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
-import { fatalText } from '../place/words.ts';
-import { type Applied, type PlanKind, refuseByDecision } from '../planFlow.ts';
+import { type Applied, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import type { Journal } from '../../plans/runs/journal.ts';
+import { endingText, names, titleOf } from '../../plans/text.ts';
+import { fatalText } from '../place/text.ts';
+import { makeMetaStore, membersThatServe, STEPS } from '../rebuild-metastore/etcd/apply.ts';
 import {
   applyRebuild,
   exitOfRebuild,
   proveRegisters,
   refuseUnlessApplicable,
-} from '../rebuild-metastore/apply.ts';
-import type { LogResult } from '../rebuild-metastore/schema.ts';
-import { rebuildText, resultLines } from '../rebuild-metastore/words.ts';
-import { endingText, names, titleOf } from '../words.ts';
-import { makeMetaStore, STEPS } from './newMetaStore.ts';
+} from '../rebuild-metastore/native/apply.ts';
+import type { LogResult } from '../rebuild-metastore/native/schema.ts';
+import { rebuildText, resultLines } from '../rebuild-metastore/native/text.ts';
 import { type ForceNewClusterPlan, logResultsSchema, survivorChainsSchema } from './schema.ts';
 
 /**
@@ -111,30 +111,6 @@ async function verifyMembers(
   }
   for (const stranger of strangers) cluster.reporter.warn(stranger);
   return members;
-}
-
-/** Throws `E_UNREACHABLE` when one of them does not serve the new cluster. `strangers`: sentences on who else answers. */
-export async function membersThatServe(
-  admin: Pick<MetaStoreAdmin, 'look'>,
-  expected: { readonly serving: readonly MemberPlace[]; readonly clusterId: string },
-): Promise<{ readonly members: readonly MemberLook[]; readonly strangers: readonly string[] }> {
-  const names = new Set(expected.serving.map(({ name }) => name));
-  const looks = await admin.look();
-  const members = looks.filter(({ name }) => names.has(name));
-  const ill = members.filter((one) => one.state !== 'serves' || one.clusterId !== expected.clusterId);
-  if (ill.length > 0)
-    throw new DrError('E_UNREACHABLE', {
-      message: `${ill.map(({ name, detail }) => `${name}: ${detail ?? 'of another cluster'}`).join('; ')}. The new cluster holds the registers, and these members do not serve them.`,
-      hint: 'Look at what they say, and resume the run: nothing is done twice.',
-    });
-  const others = looks.filter((one) => one.state !== 'silent' && !names.has(one.name));
-  return {
-    members,
-    strangers: others.map(
-      ({ name, clientUrl }) =>
-        `${name} at ${clientUrl} still answers, and is not of the new cluster: stop it.`,
-    ),
-  };
 }
 
 interface ForceNewClusterApply {

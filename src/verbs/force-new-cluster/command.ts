@@ -1,4 +1,4 @@
-import type { App, Command } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
@@ -7,16 +7,17 @@ import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { MetaStoreAdmin, SurvivorPlace } from '../../engines/MetaStoreAdmin.ts';
 import { type EtcdRemains, lookAtEtcd } from '../../engines/survivors.ts';
-import { checkOf, evidenceFrom, openEvidence } from '../evidence.ts';
-import { finishPlan } from '../planFlow.ts';
+import { checkOf, evidenceFrom, openEvidence } from '../../plans/evidence.ts';
+import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { consentFrom } from '../rebuild-metastore/command.ts';
 import { rebuildRegisters } from '../rebuild-metastore/restate/command.ts';
+import { newEtcdOf } from '../rebuild-metastore/restate/etcdPlan.ts';
 import { forceNewClusterKind } from './apply.ts';
-import { lookAtRemains, type Remains } from './look.ts';
-import { newEtcdOf, planForceNewCluster } from './plan.ts';
+import { lookAtRemains, type Remains } from './observe.ts';
+import { planForceNewCluster } from './plan.ts';
 
 /** `force-new-cluster`: a MetaStore again after its majority was lost, from a survivor and the loglets. */
-export const forceNewClusterCommand: Command = async (app, _, options): Promise<ExitCode> => {
+export const forceNewClusterCommand: Command<PlanApp> = async (app, _, options): Promise<ExitCode> => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return forceRestate(app, connection, options);
   const { cluster, config } = connection;
@@ -46,7 +47,11 @@ export const forceNewClusterCommand: Command = async (app, _, options): Promise<
  * Restate's metadata store. An etcd is made anew of a survivor's copy, on loopback, then grown to its members. Of the built-in one
  * the survivors' parts are kept aside, a new store is provisioned, and the nodes join it.
  */
-async function forceRestate(app: App, connection: RestateConnection, options: Options): Promise<ExitCode> {
+async function forceRestate(
+  app: PlanApp,
+  connection: RestateConnection,
+  options: Options,
+): Promise<ExitCode> {
   const command = 'force-new-cluster';
   const admin = await app.openRegisterStoreAdmin(connection.config);
   if (admin === undefined) {
@@ -66,12 +71,13 @@ async function forceRestate(app: App, connection: RestateConnection, options: Op
   const token = `${connection.config.cluster.name}-${app.random.ulid()}`;
   const newEtcd = newEtcdOf(remains, { growTo, token });
   return await rebuildRegisters(app, connection, options, {
-    ...{ command, remains },
+    command,
+    remains,
     ...(newEtcd !== undefined && { newEtcd }),
   });
 }
 
-function survivorsIn(app: App, options: Options): SurvivorPlace[] {
+function survivorsIn(app: PlanApp, options: Options): SurvivorPlace[] {
   const named = (origin: SurvivorPlace['origin'], option: string) =>
     options.texts(option).map((path): SurvivorPlace => ({ origin, name: app.absolute(path) }));
   return [...named('data directory', 'dataDir'), ...named('snapshot', 'snapshot')];

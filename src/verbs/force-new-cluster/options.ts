@@ -1,6 +1,7 @@
 import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
+import type { App } from '../app.ts';
 
-export const forceNewCluster: readonly CommandSpec[] = [
+export const forceNewCluster: readonly CommandSpec<App>[] = [
   {
     path: 'force-new-cluster',
     summary:

@@ -1,30 +1,26 @@
 import { identityOf } from '../../core/chain.ts';
 import type { RecoveryId } from '../../core/ids.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
-import { chooseMembers, type Tolerance, toleratedQuorumLoss } from '../../core/placement/tolerance.ts';
+import { type Tolerance, toleratedQuorumLoss } from '../../core/placement/tolerance.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
-import {
-  type MemberLook,
-  type MemberPlace,
-  memberPlaceSchema,
-  type SurvivorPlace,
-} from '../../engines/MetaStoreAdmin.ts';
-import type { EtcdRemains, FoundSet, FoundSurvivor } from '../../engines/survivors.ts';
+import type { FoundSurvivor } from '../../engines/survivors.ts';
+import { actionsIn, type PlanAction, withPlanId } from '../../plans/plan.ts';
+import { listOf } from '../../plans/text.ts';
 import { type PlacedMember, placementOf } from '../place/members.ts';
-import { actionsIn, type PlanAction, withPlanId } from '../plan.ts';
-import { planRebuild } from '../rebuild-metastore/plan.ts';
-import type { NewEtcd, SetSurvivor } from '../rebuild-metastore/restate/schema.ts';
-import type { RebuildPlan } from '../rebuild-metastore/schema.ts';
-import { listOf } from '../words.ts';
-import type { Remains } from './look.ts';
+import { STEPS, stepsThatMake } from '../rebuild-metastore/etcd/apply.ts';
 import {
+  describeMember,
   mayServeElsewhere,
   OLD_METASTORE_DESTROYED,
+  type Places,
+  placedMember,
+  placesOf,
   problemsOfMaking,
-  STEPS,
-  stepsThatMake,
-} from './newMetaStore.ts';
-import type { ForceNewClusterPlan, PlannedMember, PlannedSurvivor } from './schema.ts';
+} from '../rebuild-metastore/etcd/plan.ts';
+import { planRebuild } from '../rebuild-metastore/native/plan.ts';
+import type { RebuildPlan } from '../rebuild-metastore/native/schema.ts';
+import type { Remains } from './observe.ts';
+import type { ForceNewClusterPlan, PlannedSurvivor } from './schema.ts';
 
 interface ForceNewClusterInput {
   readonly cluster: { readonly id: ForceNewClusterPlan['cluster']['id']; readonly name: string };
@@ -212,123 +208,4 @@ function assumptionsOf({ rebuild, start, members }: Omit<Body, 'first'>): string
           `Members that do not answer (${silent.map(({ name }) => name).join(', ')}) are gone, and do not only answer elsewhere: a majority that lives is no disaster.`,
         ];
   return [...rebuild.assumptions, ...gone, ...cutOff];
-}
-
-/** Who is there, what the new cluster is made from, and how many members there shall be. */
-interface Standing {
-  readonly engine: ForceNewClusterPlan['engine'];
-  readonly members: readonly MemberLook[];
-  readonly serving: readonly MemberLook[];
-  readonly chosen: SurvivorPlace | undefined;
-  readonly growTo: number;
-}
-
-type Places = Pick<ForceNewClusterPlan, 'serving' | 'additions'> &
-  Partial<Pick<ForceNewClusterPlan, 'first' | 'servingClusterId'>>;
-
-/** The chosen survivor's own place is where the new cluster begins; the others follow in the configuration's order. */
-function placesOf(
-  { members, serving, chosen, engine, growTo }: Standing,
-  start: ForceNewClusterPlan['start'],
-): Places {
-  if (engine === 'file') return { serving: [], additions: [] };
-  const places = members.map(placeOf);
-  if (start === 'running') {
-    const peers = new Set(serving.flatMap((one) => one.peers));
-    const strangers = places.filter(({ peerUrl }) => !peers.has(peerUrl));
-    const clusterId = serving[0]?.clusterId;
-    const members = places.filter(({ peerUrl }) => peers.has(peerUrl));
-    return {
-      serving: serving.map(placeOf),
-      ...(clusterId !== undefined && { servingClusterId: clusterId }),
-      additions: additionsTo(members, strangers, Math.max(0, growTo - peers.size)),
-    };
-  }
-  const own = chosen?.origin === 'member' ? places.find(({ name }) => name === chosen.name) : undefined;
-  const byData = places.find(({ dataDir }) => dataDir !== undefined && dataDir === chosen?.name);
-  const first = own ?? byData ?? places[0];
-  if (first === undefined) throw new Error('an etcd without a member');
-  const others = places.filter((one) => one !== first);
-  return { first, serving: [], additions: additionsTo([first], others, growTo - 1) };
-}
-
-/** Spread over regions and zones; where these say nothing, in the order of the configuration. */
-function additionsTo(
-  members: readonly MemberPlace[],
-  candidates: readonly MemberPlace[],
-  count: number,
-): MemberPlace[] {
-  const placed = new Map([...members, ...candidates].map((place) => [place.name, place]));
-  const byName = (places: readonly MemberPlace[]) => places.map(placedMember);
-  const chosen = chooseMembers(byName(candidates), members.length + count, byName(members));
-  return chosen.slice(members.length).flatMap(({ id }) => placed.get(id) ?? []);
-}
-
-function placedMember({ name: id, location }: MemberPlace): PlacedMember {
-  return { id, exists: true, ...(location !== undefined && { location }) };
-}
-
-function placeOf({ name, clientUrl, peerUrl, dataDir, location, tls }: MemberLook): MemberPlace {
-  return memberPlaceSchema.parse({
-    name,
-    clientUrl,
-    peerUrl,
-    ...(dataDir !== undefined && { dataDir }),
-    ...(location !== undefined && { location }),
-    ...(tls !== undefined && { tls }),
-  });
-}
-
-function describeMember(member: MemberLook, serving: readonly MemberLook[]): PlannedMember {
-  const { state, clusterId, memberId, revision, detail, ended } = member;
-  const current = serving[0]?.clusterId;
-  return {
-    ...placeOf(member),
-    state,
-    old: current !== undefined && clusterId !== undefined && clusterId !== current,
-    ...(clusterId !== undefined && { clusterId }),
-    ...(memberId !== undefined && { memberId }),
-    ...(revision !== undefined && { revision }),
-    ...(ended !== undefined && { ended }),
-    ...(detail !== undefined && { detail }),
-  };
-}
-
-/** How an etcd with a majority is made of what is left of one. `undefined`: it has one, and all its members. */
-export function newEtcdOf(
-  remains: EtcdRemains,
-  { growTo, token }: { readonly growTo: number; readonly token: string },
-): NewEtcd | undefined {
-  const { members, serving, survivors, chosen } = remains;
-  const start = serving.length > 0 ? 'running' : chosen === undefined ? 'empty' : 'survivor';
-  const places = placesOf({ engine: 'etcd', members, serving, chosen, growTo }, start);
-  if (start === 'running' && places.additions.length === 0) return undefined;
-  return {
-    ...{ start, token, growTo },
-    members: members.map((member) => describeMember(member, serving)),
-    survivors: survivors.map((one) => describeSet(one, one === chosen)),
-    ...places,
-  };
-}
-
-function describeSet({ origin, name, contents, problem }: FoundSet, chosen: boolean): SetSurvivor {
-  const said = problem === undefined ? [] : [problem.endsWith('.') ? problem : `${problem}.`];
-  return {
-    ...{ origin, name, chosen },
-    ...(contents !== undefined && { engine: contents.engine }),
-    ...(contents?.revision !== undefined && { revision: contents.revision }),
-    otherKeys: contents?.otherKeys ?? 0,
-    registers: Object.fromEntries(
-      [...(contents?.registers ?? [])].map(([key, { version }]) => [key, version]),
-    ),
-    problems: [...said, ...(contents?.problems ?? [])],
-  };
-}
-
-/** What the plan rests on, printed with it. */
-export function etcdAssumptionsOf({ start }: NewEtcd): string[] {
-  if (start === 'running') return [];
-  return [
-    'Members of the old etcd cluster that return are stopped: they cannot join the new one, but nodes would ask them too.',
-  ];
 }

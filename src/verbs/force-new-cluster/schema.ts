@@ -2,35 +2,10 @@ import { z } from 'zod';
 import { type Frozen, logIdSchema, versionSchema } from '../../core/codec/common.ts';
 import { chainIdentitySchema, chainSchema } from '../../core/codec/shapes.ts';
 import { memberPlaceSchema, startedMemberSchema } from '../../engines/MetaStoreAdmin.ts';
+import { planHead, plannedResult } from '../../plans/plan.ts';
 import { memberPlacementSchema } from '../place/members.ts';
-import { planHead, plannedResult } from '../plan.ts';
-import { logResultSchema, planSchema, rebuildResultSchema } from '../rebuild-metastore/schema.ts';
-
-export const plannedMemberSchema = z.strictObject({
-  ...memberPlaceSchema.shape,
-  state: z.enum(['serves', 'alone', 'silent']),
-  /** Of a member of another cluster than the one that serves: it came back, and is not listened to. */
-  old: z.boolean(),
-  /** Silent because its process has ended, as this machine sees. */
-  ended: z.literal(true).exactOptional(),
-  clusterId: z.string().exactOptional(),
-  memberId: z.string().exactOptional(),
-  revision: z.string().exactOptional(),
-  detail: z.string().exactOptional(),
-});
-
-/** What survived of a MetaStore, whatever its registers hold. */
-export const survivorShape = {
-  origin: z.enum(['member', 'data directory', 'snapshot']),
-  name: z.string(),
-  /** Absent: nothing of it can be used, and `problems` say why. */
-  engine: z.enum(['etcd', 'file']).exactOptional(),
-  revision: z.string().exactOptional(),
-  /** Keys of others in the same etcd: nothing but the chosen survivor knows them. */
-  otherKeys: z.number().int().min(0),
-  chosen: z.boolean(),
-  problems: z.array(z.string()),
-};
+import { plannedMemberSchema, survivorShape } from '../rebuild-metastore/etcd/schema.ts';
+import { logResultSchema, planSchema, rebuildResultSchema } from '../rebuild-metastore/native/schema.ts';
 
 const survivorSchema = z.strictObject({
   ...survivorShape,
@@ -67,7 +42,6 @@ export const forceNewClusterPlanSchema = z.strictObject({
 });
 
 export type ForceNewClusterPlan = Frozen<z.infer<typeof forceNewClusterPlanSchema>>;
-export type PlannedMember = ForceNewClusterPlan['members'][number];
 export type PlannedSurvivor = ForceNewClusterPlan['survivors'][number];
 
 /** Results of steps, as a journal keeps them. */
@@ -75,12 +49,6 @@ export const survivorChainsSchema = z.array(
   z.strictObject({ source: z.literal('metastore'), name: z.string(), chain: chainSchema }),
 );
 export const logResultsSchema = z.array(logResultSchema);
-export const isolatedSchema = z.object({
-  value: z.unknown().optional(),
-  clusterId: z.string(),
-  savedAs: z.string(),
-});
-
 export const forceNewClusterResultSchema = plannedResult(forceNewClusterPlanSchema.shape, {
   results: rebuildResultSchema.shape.results,
   /** Every member as it answered at the end. */

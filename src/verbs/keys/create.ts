@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { App, Command } from '../../cli/app.ts';
+import type { Cli, Clusters, Command, Files } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
@@ -14,7 +14,7 @@ export const keyMadeSchema = z.object({
 });
 
 /** `keys create`: the first key of a cluster. Changes nothing but the new file: the configuration says who is trusted. */
-export const keysCreateCommand: Command = async (app, _, options) => {
+export const keysCreateCommand: Command<Cli & Files & Clusters> = async (app, _, options) => {
   if (options.flag('encryption')) return createIdentity(app, options);
   const config = await app.anyConfig();
   if (config.repository?.keys !== undefined)
@@ -36,7 +36,7 @@ export const keysCreateCommand: Command = async (app, _, options) => {
 };
 
 /** `keys rotate`: the next key. Every reader must trust it before anybody signs with it. */
-export const keysRotateCommand: Command = async (app, _, options) => {
+export const keysRotateCommand: Command<Cli & Files & Clusters> = async (app, _, options) => {
   if (options.flag('encryption')) return rotateIdentity(app, options);
   const config = await app.anyConfig();
   const trusted = config.repository?.keys?.trusted;
@@ -58,7 +58,7 @@ export const keysRotateCommand: Command = async (app, _, options) => {
   return EXIT.done;
 };
 
-async function createIdentity(app: App, options: Options): Promise<ExitCode> {
+async function createIdentity(app: Cli & Files & Clusters, options: Options): Promise<ExitCode> {
   const config = await app.anyConfig();
   const keys = config.repository?.keys;
   if (keys === undefined)
@@ -83,7 +83,7 @@ async function createIdentity(app: App, options: Options): Promise<ExitCode> {
 }
 
 /** An identity file holds several, so that what was written before stays readable. */
-async function rotateIdentity(app: App, options: Options): Promise<ExitCode> {
+async function rotateIdentity(app: Cli & Files & Clusters, options: Options): Promise<ExitCode> {
   const config = await app.anyConfig();
   const { identity, recipients } = config.repository?.keys ?? {};
   if (identity === undefined || recipients === undefined)
@@ -109,14 +109,14 @@ interface Made {
   readonly configured: string;
 }
 
-async function makeKey(app: App, config: AnyConfig, options: Options): Promise<Made> {
+async function makeKey(app: Cli & Files & Clusters, config: AnyConfig, options: Options): Promise<Made> {
   const { key, pem } = PrivateKey.generate();
   const id = key.text.slice('ed25519:'.length, 'ed25519:'.length + 8);
   return { key: key.text, ...(await writeSecret(app, config, options, [`repository-key-${id}.pem`, pem])) };
 }
 
 /** The same file as `age-keygen` writes. */
-async function makeIdentity(app: App, config: AnyConfig, options: Options): Promise<Made> {
+async function makeIdentity(app: Cli & Files & Clusters, config: AnyConfig, options: Options): Promise<Made> {
   const { identity, recipient } = await (await import('../../repository/signed/age.ts')).newIdentity();
   const name = `repository-identity-${recipient.slice('age1'.length, 'age1'.length + 8)}.txt`;
   const text = `# public key: ${recipient}\n${identity}\n`;
@@ -125,7 +125,7 @@ async function makeIdentity(app: App, config: AnyConfig, options: Options): Prom
 
 /** Beside the configuration, unless it is said where. */
 async function writeSecret(
-  app: App,
+  app: Cli & Files & Clusters,
   config: AnyConfig,
   options: Options,
   [name, text]: readonly [name: string, text: string],

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { type Command, confirmApply } from '../../cli/app.ts';
+import { type Cli, type Clusters, type Command, confirmApply, type Endpoints } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { momentText } from '../../cli/text.ts';
 import { sha256 } from '../../core/canonical.ts';
@@ -35,7 +35,11 @@ const UNSIGNED = 'unsigned';
  * `keys revoke`: what a key signed until now stays good, object by object, because a key that stays trusted signs a list of them. What
  * is signed with the old one later is believed by nobody who does not trust it any more, whatever date it bears.
  */
-export const keysRevokeCommand: Command = async (app, [revoked = ''], options) => {
+export const keysRevokeCommand: Command<Cli & Clusters & Endpoints> = async (
+  app,
+  [revoked = ''],
+  options,
+) => {
   const signers = await openSigners(app);
   mustBeRevocable(signers, revoked);
   const { objects, unused } = await whatStays(signers, revoked, storedBefore(options));
@@ -45,7 +49,10 @@ export const keysRevokeCommand: Command = async (app, [revoked = ''], options) =
     const { cluster } = await app.anyConfig();
     await confirmApply(app, cluster, `${kept} objects stay believed without ${nameOf(revoked)}.`);
     await keepObjects(signers, {
-      ...{ revoked, objects, writtenAt: app.clock.now(), writtenBy: `vlog-dr ${app.version}` },
+      revoked,
+      objects,
+      writtenAt: app.clock.now(),
+      writtenBy: `vlog-dr ${app.version}`,
     });
   }
   const result: KeysRevoked = { repository: signers.raw.url, revoked, kept, unused, applied };

@@ -1,12 +1,12 @@
 import { z } from 'zod';
-import type { App, Command } from '../../cli/app.ts';
+import type { Cli, Clusters, Command, Endpoints } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import type { AnyConfig, RepositoryConfig } from '../../engines/config/config.ts';
 import { decryptedRepository, readKeys } from '../../engines/signing.ts';
+import { listOf } from '../../plans/text.ts';
 import type { Repository } from '../../repository/Repository.ts';
 import { type RepositoryKeys, SignedRepository } from '../../repository/signed/SignedRepository.ts';
-import { listOf } from '../words.ts';
 
 export const unusedSchema = z.object({ name: z.string(), problem: z.string() });
 
@@ -42,7 +42,7 @@ export interface Signers {
   readonly places: readonly string[];
 }
 
-export async function openSigners(app: App): Promise<Signers> {
+export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Signers> {
   const config = await app.anyConfig();
   if (config.repository === undefined) throw usageError('The configuration names no repository.');
   const { keys: configured, ...unsigned } = config.repository satisfies RepositoryConfig;
@@ -67,7 +67,7 @@ async function placesOf(config: AnyConfig, raw: Repository): Promise<string[]> {
 }
 
 /** `keys list`: who signed what is there. By names alone: `backups verify` reads the contents. */
-export const keysListCommand: Command = async (app) => {
+export const keysListCommand: Command<Cli & Clusters & Endpoints> = async (app) => {
   const signers = await openSigners(app);
   const result = await listKeys(signers);
   app.out.result(result, () => textOf(app.out.table, result));

@@ -1,4 +1,3 @@
-import type { Journal } from '../../cli/runs/journal.ts';
 import type { Chain } from '../../core/chain.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import type { LogId, LogletId } from '../../core/ids.ts';
@@ -8,10 +7,10 @@ import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
 import { type Cluster, registerOf } from '../../engines/native/cluster.ts';
 import { changeChain } from '../../engines/native/currentRegister.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { actionsIn, withPlanId } from '../plan.ts';
-import { type PlanKind, refuseByDecision } from '../planFlow.ts';
-import { holdingText } from '../rebuild-metastore/words.ts';
-import { endingText, titleOf } from '../words.ts';
+import { type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import { actionsIn, withPlanId } from '../../plans/plan.ts';
+import type { Journal } from '../../plans/runs/journal.ts';
+import { endingText, holdingText, titleOf } from '../../plans/text.ts';
 import type { DismissPlan } from './results.ts';
 
 interface DismissRequest {

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/common.ts';
 import { holdingSchema } from '../../core/reconstruct/holdings.ts';
-import { planHead, plannedResult } from '../plan.ts';
+import { planHead, plannedResult } from '../../plans/plan.ts';
 
 /** `log dismiss`: states that the entries of loglets beside the chain were dealt with. */
 export const dismissPlanSchema = z.strictObject({

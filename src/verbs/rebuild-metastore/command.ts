@@ -1,4 +1,4 @@
-import type { App, Command } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import { acceptedLogs, logIdOf, type Options, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
@@ -7,15 +7,15 @@ import { type LogId, type LogletId, logletId, recoveryId } from '../../core/ids.
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { checkOf, evidenceFrom, openEvidence } from '../evidence.ts';
-import { finishPlan } from '../planFlow.ts';
-import { rebuildKind } from './apply.ts';
-import { planRebuild } from './plan.ts';
+import { checkOf, evidenceFrom, openEvidence } from '../../plans/evidence.ts';
+import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { rebuildKind } from './native/apply.ts';
+import { planRebuild } from './native/plan.ts';
+import type { RebuildPlan } from './native/schema.ts';
 import { rebuildRegisters } from './restate/command.ts';
-import type { RebuildPlan } from './schema.ts';
 
 /** `rebuild-metastore`: the registers of a cluster, from whatever is left that knows of them (protocol §5). */
-export const rebuildMetastoreCommand: Command = async (app, _, options): Promise<ExitCode> => {
+export const rebuildMetastoreCommand: Command<PlanApp> = async (app, _, options): Promise<ExitCode> => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate')
     return rebuildRegisters(app, connection, options, { command: 'rebuild-metastore' });
@@ -111,7 +111,7 @@ function mustKnowSomething(observation: Observation): void {
 }
 
 /** A rebuild that cannot be written would seal the log and leave it so: then it is only planned. */
-function mustReadRegisters(app: App, observation: Observation, options: Options): void {
+function mustReadRegisters(app: PlanApp, observation: Observation, options: Options): void {
   if (observation.registerReadable) return;
   const message = 'The MetaStore that is to be filled does not answer.';
   if (options.flag('apply'))

@@ -1,6 +1,7 @@
 import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
+import type { App } from '../app.ts';
 
-export const rebuildMetastore: readonly CommandSpec[] = [
+export const rebuildMetastore: readonly CommandSpec<App>[] = [
   {
     path: 'rebuild-metastore',
     summary: 'rebuild lost chains from the loglets, and from whatever else is left that knows of them',

@@ -5,13 +5,15 @@ import { DrError } from '../../core/errors.ts';
 import { type Cluster, logContext, registerOf } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
-import { type Applying, type PlanKind, refuseByDecision } from '../planFlow.ts';
-import { rulesFor } from './look.ts';
+import { type Applying, refuseByDecision } from '../../plans/flow.ts';
+import type { LogVerb } from '../../plans/severalLogs/flow.ts';
+import { rulesFor } from './observe.ts';
 import {
   type ReconfiguredStep,
   type ReconfigurePlan,
   reconfiguredStepSchema,
   reconfiguredText,
+  reconfigureSummary,
   reconfigureText,
 } from './plan.ts';
 
@@ -78,7 +80,10 @@ export function isAsWished(
   );
 }
 
-export const reconfigureKind: PlanKind<ReconfigurePlan> = {
+export const reconfigureKind: LogVerb<ReconfigurePlan> = {
+  command: 'reconfigure',
+  summary: reconfigureSummary,
+  applyOne: async (input) => (await applyReconfigure(input)).asWished,
   text: reconfigureText,
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, plan.last.sealable ? 'E_NO_ADMISSIBLE_NODESET' : 'E_UNSEALABLE'),

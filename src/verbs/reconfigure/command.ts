@@ -1,24 +1,26 @@
 import type { Command } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import type { Segment } from '../../core/chain.ts';
 import { type Durability, describeDurability, parseDurability } from '../../core/durability.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
 import type { Config } from '../../engines/config/config.ts';
+import type { PlanApp } from '../../plans/flow.ts';
+import { mustNameLogs, planForLogs } from '../../plans/severalLogs/flow.ts';
 import { endLog } from '../seal/command.ts';
-import { mustNameLogs, planForLogs } from '../severalLogs/command.ts';
-import { reconfigureKind } from './apply.ts';
-import { lookAtReconfigure, type Wish } from './look.ts';
+import { isAsWished, reconfigureKind } from './apply.ts';
+import { lookAtReconfigure, type Wish } from './observe.ts';
 import { planReconfigure } from './plan.ts';
 
 /** `reconfigure LOG`: ends the last loglet and goes on in a new one, on given or chosen servers. */
-export const reconfigureCommand: Command = async (app, names, options) => {
+export const reconfigureCommand: Command<PlanApp> = async (app, names, options) => {
   const wish = wishOf(options);
   mustNameLogs(names, options);
   const connection = await app.connectAny();
   if (connection.engine === 'restate')
     return endLog(app, connection, { logs: names, command: 'reconfigure' }, options);
   mustBeTolerable(wish, connection.config);
-  const request = { names, command: 'reconfigure', kind: reconfigureKind, wish } as const;
+  const request = { names, kind: reconfigureKind, isAsRequested: (last: Segment) => isAsWished(last, wish) };
   return planForLogs(app, connection, request, options, async (cluster, log) => {
     const situation = await lookAtReconfigure(cluster, log, wish);
     return planReconfigure({ cluster: { id: cluster.clusterId, name: cluster.name }, situation, wish });

@@ -1,6 +1,7 @@
 import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
+import type { App } from '../app.ts';
 
-export const reconfigure: readonly CommandSpec[] = [
+export const reconfigure: readonly CommandSpec<App>[] = [
   {
     path: 'reconfigure',
     args: '[LOG...]',

@@ -10,12 +10,18 @@ import {
   serverIdSchema,
   versionSchema,
 } from '../../core/codec/common.ts';
-import { type Durability, describeDurability, sameDurability } from '../../core/durability.ts';
+import {
+  type Durability,
+  describeDurability,
+  type NodesetMember,
+  sameDurability,
+} from '../../core/durability.ts';
 import type { ClusterId, ServerId } from '../../core/ids.ts';
+import { byName } from '../../core/logNames.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
-import { actionsIn, type PlanAction, planHead, plannedResult, withPlanId } from '../plan.ts';
-import { eitherOf, endingText, listOf, names, nodesetText, titleOf } from '../words.ts';
-import type { ReconfigureLook } from './look.ts';
+import { actionsIn, type PlanAction, planHead, plannedResult, withPlanId } from '../../plans/plan.ts';
+import { eitherOf, endingText, listOf, names, nodesetText, settleText, titleOf } from '../../plans/text.ts';
+import type { ReconfigureLook } from './observe.ts';
 
 const placementSchema = z.strictObject({ nodeset: nodesetSchema, durability: durabilitySchema });
 
@@ -168,4 +174,18 @@ export function reconfiguredText(
     'ATTENTION: another client was quicker, and its loglet is not what was asked for.',
     'Next: the same command again.',
   ].join('\n');
+}
+
+/** The same servers are the same line, in whatever order they were chosen. */
+function inOrder(nodeset: readonly NodesetMember[]): NodesetMember[] {
+  return [...nodeset].sort((a, b) => byName(a.serverId, b.serverId));
+}
+
+/** One line for a plan of several logs. It names no loglet, so that logs with the same plan share the line. */
+export function reconfigureSummary({ decision, successor, last, problems }: ReconfigurePlan): string {
+  if (decision === 'apply' && successor !== undefined)
+    return `a new last loglet on ${nodesetText(inOrder(successor.nodeset), successor.durability)}.`;
+  return last.sealable
+    ? `LEFT AS IT IS. ${problems.join(' ').replaceAll(`loglet ${last.logletId}`, 'its last loglet')}`
+    : `LEFT AS IT IS: nobody who answers knows where it ends.${settleText(last.wouldSettle)}`;
 }

@@ -1,6 +1,7 @@
 import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
+import type { App } from '../app.ts';
 
-export const repair: readonly CommandSpec[] = [
+export const repair: readonly CommandSpec<App>[] = [
   {
     path: 'repair',
     summary: 'give what was written all its copies again, from the copies that are whole',
@@ -13,6 +14,6 @@ export const repair: readonly CommandSpec[] = [
       ['--bandwidth <MIB>', 'copy no more than so many MiB a second'],
       ...PLAN_OPTIONS,
     ],
-    load: async () => (await import('./apply.ts')).repairCommand,
+    load: async () => (await import('./command.ts')).repairCommand,
   },
 ];

@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import { durationText, momentText } from '../../cli/text.ts';
 import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
+import { listOf, pointTitle } from '../../plans/text.ts';
 import { pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
-import { listOf } from '../words.ts';
 
 const named = { id: pointIdSchema, name: pointNameSchema.exactOptional(), at: z.number() };
 
@@ -56,11 +56,6 @@ export const pointsVerifiedSchema = z.object({
   ),
 });
 type PointsVerified = z.infer<typeof pointsVerifiedSchema>;
-
-/** `before-upgrade (01KB…)`, or the id alone. */
-export function pointTitle({ id, name }: { readonly id: string; readonly name?: string }): string {
-  return name === undefined ? id : `${name} (${id})`;
-}
 
 export function pointCreatedText(point: PointCreated): string {
   const { at, logs, pauseMs, repository, tries, warnings } = point;

@@ -1,23 +1,23 @@
-import type { App, Command } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import { logIdOf, type Options, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { logId } from '../../core/ids.ts';
+import { dataDeps } from '../../engines/backups.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
-import { dataDeps } from '../backup/deps.ts';
-import { finishPlan } from '../planFlow.ts';
-import { restateParts } from '../restate.ts';
-import { mustBeNative, pointsOf, restatePoint } from '../restore-point/create.ts';
-import { restorePointKind } from '../restore-point/native/apply.ts';
-import { lookAtPoint } from '../restore-point/native/look.ts';
-import { planRestorePoint } from '../restore-point/native/plan.ts';
-import { restoreRegistersKind } from '../restore-point/restate/apply.ts';
-import { lookForRestore } from '../restore-point/restate/look.ts';
-import { planRestore } from '../restore-point/restate/plan.ts';
-import { restoreKind } from './apply.ts';
-import { restorePlanOf } from './look.ts';
+import { restateParts } from '../../engines/connection.ts';
+import { mustBeNative, pointsOf, restatePoint } from '../../engines/restorePoints.ts';
+import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { restoreKind } from './log/apply.ts';
+import { restorePlanOf } from './log/observe.ts';
+import { restorePointKind } from './native/apply.ts';
+import { lookAtPoint } from './native/observe.ts';
+import { planRestorePoint } from './native/plan.ts';
+import { restoreRegistersKind } from './restate/apply.ts';
+import { lookForRestore } from './restate/observe.ts';
+import { planRestore } from './restate/plan.ts';
 
 /** `restore LOG`: segments that no server gives are read from the repository from now on. `--to`: see `restoreToPoint`. */
-export const restoreCommand: Command = async (app, [name], options) => {
+export const restoreCommand: Command<PlanApp> = async (app, [name], options) => {
   const point = options.text('to');
   if ((point === undefined) === (name === undefined))
     throw usageError('Name a log, or give --to POINT to restore a whole cluster.');
@@ -36,7 +36,7 @@ export const restoreCommand: Command = async (app, [name], options) => {
 
 /** `restore --to POINT`: the logs of a lost cluster into this one, which is empty. */
 async function restoreToPoint(
-  app: App,
+  app: PlanApp,
   connection: Connection,
   wanted: string,
   options: Options,
@@ -49,7 +49,7 @@ async function restoreToPoint(
 
 /** The same for a Restate cluster: all nodes from copies of their volumes, to one moment. */
 async function restoreRestateToPoint(
-  app: App,
+  app: PlanApp,
   connection: RestateConnection,
   wanted: string,
   options: Options,

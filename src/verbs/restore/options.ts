@@ -1,6 +1,7 @@
 import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
+import type { App } from '../app.ts';
 
-export const restore: readonly CommandSpec[] = [
+export const restore: readonly CommandSpec<App>[] = [
   {
     path: 'restore',
     args: '[LOG]',

@@ -1,26 +1,27 @@
-import type { App, Command } from '../../cli/app.ts';
-import { acceptedLogs, type Options, theOnly, usageError } from '../../cli/options.ts';
+import type { Command } from '../../cli/app.ts';
+import { acceptedLogs, type Options, replicationIn, theOnly, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { logletId } from '../../core/ids.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import { finishPlan } from '../planFlow.ts';
-import { replicationIn, restateParts } from '../restate.ts';
-import { mustNameLogs, planForLogs } from '../severalLogs/command.ts';
-import { sealKind } from './apply.ts';
-import { lookAtSeal } from './look.ts';
-import { planSeal } from './plan.ts';
-import { endLogKind, lookAtEnd } from './restate.ts';
-import { type EndLogPlan, planEndLog } from './restatePlan.ts';
+import { restateParts } from '../../engines/connection.ts';
+import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { mustNameLogs, planForLogs } from '../../plans/severalLogs/flow.ts';
+import { sealKind } from './native/apply.ts';
+import { lookAtSeal } from './native/observe.ts';
+import { planSeal } from './native/plan.ts';
+import { endLogKind } from './restate/apply.ts';
+import { lookAtEnd } from './restate/observe.ts';
+import { type EndLogPlan, planEndLog } from './restate/plan.ts';
 
 /** `seal LOG`: ends appends to the last loglet, or to another one, with the servers that survive. */
-export const sealCommand: Command = async (app, names, options) => {
+export const sealCommand: Command<PlanApp> = async (app, names, options) => {
   mustNameLogs(names, options);
   const connection = await app.connectAny();
   if (connection.engine === 'restate')
     return endLog(app, connection, { logs: names, command: 'seal' }, options);
   const loglet = options.text('loglet');
   if (loglet !== undefined && new Set(names).size !== 1) throw usageError('--loglet is of one log.');
-  const request = { names, command: 'seal', kind: sealKind } as const;
+  const request = { names, kind: sealKind };
   return planForLogs(app, connection, request, options, async (cluster, logId, logs) =>
     planSeal({
       cluster: { id: cluster.clusterId, name: cluster.name },
@@ -38,7 +39,7 @@ export const sealCommand: Command = async (app, names, options) => {
 
 /** `seal LOG` and `reconfigure LOG` of a Restate cluster. */
 export async function endLog(
-  app: App,
+  app: PlanApp,
   connection: RestateConnection,
   { logs, command }: { readonly logs: readonly string[]; readonly command: EndLogPlan['command'] },
   options: Options,
@@ -50,7 +51,9 @@ export async function endLog(
   const servers = options.texts('servers').flatMap((text) => text.split(','));
   const situation = await lookAtEnd(restateParts(connection), Number(log));
   const plan = planEndLog({
-    ...{ command, situation, cluster: { name: connection.config.cluster.name } },
+    command,
+    situation,
+    cluster: { name: connection.config.cluster.name },
     wish: {
       ...(replication !== undefined && { replication }),
       ...(servers.length > 0 && { servers }),

@@ -1,6 +1,7 @@
 import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
+import type { App } from '../app.ts';
 
-export const seal: readonly CommandSpec[] = [
+export const seal: readonly CommandSpec<App>[] = [
   {
     path: 'seal',
     args: '[LOG...]',

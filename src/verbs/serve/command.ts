@@ -1,8 +1,8 @@
-import type { App, Command, RunningServer, ServingLaunch } from '../../cli/app.ts';
+import type { Cli, Command, RunningServer, Servers, ServingLaunch } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 
-export const serveLogServerCommand: Command = async (app, _, options) => {
+export const serveLogServerCommand: Command<Cli & Servers> = async (app, _, options) => {
   const peersFile = options.text('peers');
   const server = await app.serveLogServer({
     dataDir: options.required('dataDir'),
@@ -17,7 +17,7 @@ export const serveLogServerCommand: Command = async (app, _, options) => {
   return EXIT.done;
 };
 
-export const serveMetaStoreCommand: Command = async (app, _, options) => {
+export const serveMetaStoreCommand: Command<Cli & Servers> = async (app, _, options) => {
   const clusterId = options.text('clusterId');
   const server = await app.serveMetaStore({
     dir: options.required('dir'),
@@ -52,7 +52,7 @@ function tlsOf(options: Options): Pick<ServingLaunch, 'tls'> {
 }
 
 /** Says where the server listens, waits for the first interrupt, and stops it in order. */
-async function untilStopped(app: App, kind: string, server: RunningServer): Promise<void> {
+async function untilStopped(app: Cli & Servers, kind: string, server: RunningServer): Promise<void> {
   const facts = Object.entries(server.facts).map(([name, value]) => `${name} ${value}`);
   app.out.line(
     { kind, url: server.url, ...server.facts },

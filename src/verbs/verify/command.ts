@@ -1,4 +1,4 @@
-import type { App, Command } from '../../cli/app.ts';
+import type { Cli, Clusters, Command, Files } from '../../cli/app.ts';
 import { acceptedLogs, type Options, usageError } from '../../cli/options.ts';
 import { type Span, union } from '../../core/archive.ts';
 import type { Segment } from '../../core/chain.ts';
@@ -9,17 +9,16 @@ import { findingsOf, isUsable } from '../../core/findings/findings.ts';
 import { type LogSituation, type Situation, situationOf } from '../../core/findings/situation.ts';
 import { describeGeneration, type Generation } from '../../core/generation.ts';
 import { type LogId, logId } from '../../core/ids.ts';
-import { openLog, type RestateConnection } from '../../engines/connection.ts';
+import { openLog, type RestateConnection, restateParts } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
+import { lookAt } from '../../engines/native/clusterState.ts';
 import { changeChain } from '../../engines/native/currentRegister.ts';
 import { releaseLog } from '../../engines/native/finish.ts';
+import { verifyBackups } from '../../engines/native/verifyBackups.ts';
 import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';
 import { Lanes } from '../../system/lanes.ts';
 import type { Reporter } from '../../system/ports.ts';
-import { lookAt } from '../assess/command.ts';
-import { reportFinding } from '../assess/report.ts';
-import { verifyBackups } from '../backups/verify.ts';
-import { restateParts } from '../restate.ts';
+import { reportFinding } from '../assess/native/report.ts';
 import { type AckedVerdict, type LostEntry, parseAcked, verifyAcked } from './acked.ts';
 import { type LogCheck, verifyLog } from './log.ts';
 import { type RestateVerifyRequest, verifyRestate } from './restate.ts';
@@ -36,14 +35,14 @@ import {
  * `verify`: everything, from every copy. `verify --acked FILE`: what was acknowledged to a load, as a client reads it.
  * Exit 0: whole; 3: at risk; 4: lost; 5: no server answers.
  */
-export const verifyCommand: Command = async (app, _, options) => {
+export const verifyCommand: Command<Cli & Files & Clusters> = async (app, _, options) => {
   const file = options.text('acked');
   if (file === undefined) return verifyAll(app, options);
   if (options.flag('apply')) throw usageError('--apply is for all of the cluster, without --acked.');
   return verifyFile(app, file);
 };
 
-async function verifyAll(app: App, options: Options): Promise<ExitCode> {
+async function verifyAll(app: Cli & Files & Clusters, options: Options): Promise<ExitCode> {
   const release = options.flag('apply');
   const losses = options.texts('acceptLoss');
   if (losses.length > 0 && !release) throw usageError('--accept-loss needs --apply.');
@@ -68,7 +67,7 @@ const VERDICT_EXIT: Readonly<Record<Verification['verdict'], ExitCode>> = {
   unreachable: EXIT.unreachable,
 };
 
-async function verifyFile(app: App, file: string): Promise<ExitCode> {
+async function verifyFile(app: Cli & Files & Clusters, file: string): Promise<ExitCode> {
   const byLog = parseAcked(await app.readText(file), file);
   const connection = await app.connect();
   const verdicts: AckedVerdict[] = [];
@@ -81,7 +80,7 @@ async function verifyFile(app: App, file: string): Promise<ExitCode> {
   return printVerdict(app, verdicts);
 }
 
-function printVerdict(app: App, verdicts: readonly AckedVerdict[]): ExitCode {
+function printVerdict(app: Cli & Files & Clusters, verdicts: readonly AckedVerdict[]): ExitCode {
   const lost = verdicts.flatMap((verdict) => verdict.lost);
   const checked = verdicts.reduce((sum, verdict) => sum + verdict.checked, 0);
   const trimmed = verdicts.reduce((sum, verdict) => sum + verdict.trimmed, 0);
@@ -97,7 +96,7 @@ function sound(checked: number, trimmed: number): string {
   return `All ${checked} acknowledged entries are there.${given}`;
 }
 
-function losses(app: App, checked: number, lost: readonly LostEntry[]): string {
+function losses(app: Cli & Files & Clusters, checked: number, lost: readonly LostEntry[]): string {
   const rows = lost.slice(0, 100).map((one) => [one.logId, String(one.position), one.problem, one.detail]);
   const more =
     lost.length > rows.length ? `\n… and ${lost.length - rows.length} more (--json lists all)` : '';

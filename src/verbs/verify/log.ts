@@ -9,10 +9,10 @@ import { liveCopies, liveMembers } from '../../core/reconstruct/candidates.ts';
 import type { LogletFacts } from '../../core/reconstruct/facts.ts';
 import { givenTail } from '../../core/reconstruct/segments.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
+import { type Compared, type CopySpan, common, compareCopies } from '../../engines/native/compareCopies.ts';
+import { ranges } from '../../plans/text.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
-import { lowerBound } from '../assess/report.ts';
-import { ranges } from '../words.ts';
-import { type Compared, type CopySpan, common, compareCopies } from './compare.ts';
+import { lowerBound } from '../assess/native/report.ts';
 import type { VerifyProblem } from './result.ts';
 
 export interface LogCheck {

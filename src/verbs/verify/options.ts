@@ -1,6 +1,7 @@
 import type { CommandSpec } from '../../cli/app.ts';
+import type { App } from '../app.ts';
 
-export const verify: readonly CommandSpec[] = [
+export const verify: readonly CommandSpec<App>[] = [
   {
     path: 'verify',
     summary: 'read everything back: copies against each other, chain against loglets, backups against chain',

@@ -12,15 +12,15 @@ import {
   type Segment,
   serverIdOf,
 } from '../../core/restate/values.ts';
+import { readRegisters } from '../../engines/restate/backup.ts';
 import type { RestateCluster } from '../../engines/restate/Cluster.ts';
 import { extendLike } from '../../engines/restate/extend.ts';
 import { decodeSet } from '../../engines/restate/look.ts';
 import type { RestateParts } from '../../engines/restate/observe.ts';
 import { Lanes } from '../../system/lanes.ts';
 import type { Clock } from '../../system/ports.ts';
-import { assessRestate } from '../assess/restate.ts';
+import { assessRestate } from '../assess/restate/assess.ts';
 import type { Assessment } from '../assess/result.ts';
-import { readRegisters } from '../backup/sets.ts';
 import { heaviestFirst, problemsIn, type Verification, type VerifyProblem, verdictOf } from './result.ts';
 
 export interface RestateVerifyRequest {
@@ -61,12 +61,20 @@ export async function verifyRestate({ parts, clock, probe }: RestateVerifyReques
   const { id, name, engine } = assessment.cluster;
   return {
     ok: verdict === 'ok',
-    ...{ verdict, cluster: { id, name, engine }, problems, released: [], accepted: [] },
+    verdict,
+    cluster: { id, name, engine },
+    problems,
+    released: [],
+    accepted: [],
     checked: {
-      ...{ logs: logs.length, segments: checks.length },
+      logs: logs.length,
+      segments: checks.length,
       copies: checks.reduce((sum, { copies }) => sum + copies, 0),
       positions: checks.reduce((sum, { positions }) => sum + Number(positions), 0),
-      ...{ entries: 0, bytes: 0, descriptors: 0, snapshots: 0 },
+      entries: 0,
+      bytes: 0,
+      descriptors: 0,
+      snapshots: 0,
     },
   };
 }
@@ -125,17 +133,27 @@ function problemsOf({ missing, thin, silent }: RecordCheck, logletId: string): V
   const problems: VerifyProblem[] = [];
   if (missing.length > 0 && silent.length > 0)
     problems.push({
-      ...{ ...about, weighs: 'risk', kind: 'unreachable', servers: silent, positions: missing },
+      ...about,
+      weighs: 'risk',
+      kind: 'unreachable',
+      servers: silent,
+      positions: missing,
       message: `Records of loglet ${logletId} are on no node that answers. Do not delete the data of ${listed(silent)}: they may be there.`,
     });
   else if (missing.length > 0)
     problems.push({
-      ...{ ...about, weighs: 'loss', kind: 'lost', positions: missing },
+      ...about,
+      weighs: 'loss',
+      kind: 'lost',
+      positions: missing,
       message: `Records of loglet ${logletId} are on no node.`,
     });
   if (thin.length > 0)
     problems.push({
-      ...{ ...about, weighs: 'risk', kind: 'too few copies', positions: thin },
+      ...about,
+      weighs: 'risk',
+      kind: 'too few copies',
+      positions: thin,
       message: `Records of loglet ${logletId} are on fewer nodes than they should be${silent.length > 0 ? `, of those that say what they hold: ${listed(silent)} did not` : ''}.`,
     });
   return problems;

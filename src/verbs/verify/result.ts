@@ -4,8 +4,8 @@ import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/commo
 import { causesOf, findingSchema } from '../../core/findings/causes.ts';
 import type { FindingCode } from '../../core/findings/finding.ts';
 import { capital, logsText } from '../../core/logNames.ts';
+import { intervals, listOf, SEVERITY_WORD } from '../../plans/text.ts';
 import type { ReportedFinding } from '../assess/result.ts';
-import { intervals, listOf, SEVERITY_WORD } from '../words.ts';
 
 const problemSchema = z.object({
   /** `loss`: entries are gone, or two different ones stand at one position. `risk`: nothing is lost yet. */

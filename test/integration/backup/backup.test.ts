@@ -7,6 +7,8 @@ import type { z } from 'zod';
 import { type Chain, chainDigest, identityOf } from '../../../src/core/chain.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
 import { logId, recoveryId } from '../../../src/core/ids.ts';
+import type { BackupDeps } from '../../../src/engines/backups.ts';
+import { verifyBackups } from '../../../src/engines/native/verifyBackups.ts';
 import { openFileMetaStore } from '../../../src/log/metastore/file.ts';
 import { openFileRepository } from '../../../src/repository/file.ts';
 import type { Repository } from '../../../src/repository/Repository.ts';
@@ -14,11 +16,9 @@ import { documentKey, withDigest } from '../../../src/repository/snapshots/forma
 import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import { backupNow } from '../../../src/verbs/backup/command.ts';
-import type { BackupDeps } from '../../../src/verbs/backup/deps.ts';
 import * as results from '../../../src/verbs/backup/results.ts';
 import { diffBackups, listBackups, showBackup } from '../../../src/verbs/backups/list.ts';
 import { applyPrune, describePrune, planPruneBackups } from '../../../src/verbs/backups/prune.ts';
-import { verifyBackups } from '../../../src/verbs/backups/verify.ts';
 import { aChain, CLUSTER, chainVersions, extended } from '../../support/chains.ts';
 import { fixedParts } from '../../support/snapshots.ts';
 

@@ -172,7 +172,9 @@ export async function inventoryOf(server: Place): Promise<{ storeId: string; log
     if (item.item !== 'loglet') continue;
     const { descriptor, localTail, sealed, close } = item.state;
     loglets.push({
-      ...{ logletId: descriptor.logletId, localTail: BigInt(localTail), sealed },
+      logletId: descriptor.logletId,
+      localTail: BigInt(localTail),
+      sealed,
       ...(close === undefined ? {} : { closedAt: BigInt(close.end) }),
     });
   }

@@ -73,8 +73,12 @@ export class World {
       await Promise.all(targets.map(async ([id, url]) => [id, await Link.to(url)] as const)),
     );
     const world = new World({
-      ...{ sandbox, links, s3, clusterId: status.clusterId },
-      ...{ servers: status.logServers, members: status.metaStore.members },
+      sandbox,
+      links,
+      s3,
+      clusterId: status.clusterId,
+      servers: status.logServers,
+      members: status.metaStore.members,
     });
     await world.#shrinkDisk();
     await world.#writeConfigs();

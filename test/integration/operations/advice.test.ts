@@ -17,16 +17,22 @@ const isEtcd = process.env.TEST_METASTORE === 'etcd';
 const CLUSTERS: readonly (Omit<Cluster, 'isEtcd'> & { readonly flags: readonly string[] })[] = [
   { logs: 1, zones: 1, repository: undefined, flags: ['--durability', 'majority'] },
   {
-    ...{ logs: 3, zones: 1, repository: 'required' },
+    logs: 3,
+    zones: 1,
+    repository: 'required',
     flags: ['--repo', 'file:///REPO', '--repo-mode', 'required'],
   },
   {
-    ...{ logs: 2, zones: 3, repository: 'best-effort' },
+    logs: 2,
+    zones: 3,
+    repository: 'best-effort',
     flags: ['--repo', 'file:///REPO', '--repo-mode', 'best-effort', '--zones', '3'],
   },
   { logs: 2, zones: 1, repository: undefined, flags: [] },
   {
-    ...{ logs: 2, zones: 1, repository: 'required' },
+    logs: 2,
+    zones: 1,
+    repository: 'required',
     flags: ['--repo', 'file:///REPO', '--repo-mode', 'required', '--min-nodeset-size', '2'],
   },
 ];

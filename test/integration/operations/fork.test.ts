@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { memoryJournal } from '../../../src/cli/runs/journal.ts';
 import type { Chain } from '../../../src/core/chain.ts';
 import { exportedPayload } from '../../../src/core/codec/exportedEntry.ts';
 import { DrError } from '../../../src/core/errors.ts';
@@ -7,12 +6,13 @@ import { type LogId, type LogletId, logId, recoveryId, type ServerId } from '../
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
-import { assess } from '../../../src/verbs/assess/command.ts';
+import type { WriteLines } from '../../../src/plans/flow.ts';
+import { memoryJournal } from '../../../src/plans/runs/journal.ts';
+import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { applyDismiss, planDismiss } from '../../../src/verbs/log/dismissal.ts';
-import { applyRebuild } from '../../../src/verbs/rebuild-metastore/apply.ts';
-import { planRebuild } from '../../../src/verbs/rebuild-metastore/plan.ts';
-import type { WriteLines } from '../../../src/verbs/rebuild-metastore/restoreLog.ts';
-import { rebuildText } from '../../../src/verbs/rebuild-metastore/words.ts';
+import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
+import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/plan.ts';
+import { rebuildText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';

@@ -3,19 +3,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
-import { memoryJournal } from '../../../src/cli/runs/journal.ts';
 import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import { type Cluster, newLogIn } from '../../../src/engines/native/cluster.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
 import type { LogServer } from '../../../src/log/LogServer.ts';
+import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { openFileRepository } from '../../../src/repository/file.ts';
 import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
+import { applyAdmit } from '../../../src/verbs/admit/apply.ts';
+import { lookAtAdmit } from '../../../src/verbs/admit/observe.ts';
+import { planAdmit } from '../../../src/verbs/admit/plan.ts';
 import { planFence } from '../../../src/verbs/fence/plan.ts';
-import { applyAdmit, lookAtAdmit } from '../../../src/verbs/members/admit.ts';
-import { planAdmit } from '../../../src/verbs/members/admitPlan.ts';
-import { applyRetire, lookAtRetire } from '../../../src/verbs/members/retire.ts';
-import { planRetire, type RetireConsent, type RetirePlan } from '../../../src/verbs/members/retirePlan.ts';
+import { applyRetire } from '../../../src/verbs/retire/apply.ts';
+import { lookAtRetire } from '../../../src/verbs/retire/observe.ts';
+import { planRetire, type RetireConsent, type RetirePlan } from '../../../src/verbs/retire/plan.ts';
 import { Rng } from '../../simulation/sim/rng.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, type World } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
@@ -153,7 +155,8 @@ describe('a new store joins', () => {
     for (const id of ['s1', 's2', 's3', 's4', 's5']) wiped(cluster, id);
     const ops = operationsOn(cluster);
     expect(await admitPlan(ops, 's1')).toMatchObject({
-      ...{ decision: 'apply', generation: FIRST_GENERATION },
+      decision: 'apply',
+      generation: FIRST_GENERATION,
       assumptions: [expect.stringMatching(/^This cluster was never used/)],
     });
     cluster.server('s4').kill();

@@ -3,7 +3,7 @@ import { lastSegment } from '../../../src/core/chain.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { applyReconfigure } from '../../../src/verbs/reconfigure/apply.ts';
-import { lookAtReconfigure, type Wish } from '../../../src/verbs/reconfigure/look.ts';
+import { lookAtReconfigure, type Wish } from '../../../src/verbs/reconfigure/observe.ts';
 import { planReconfigure, type ReconfigurePlan } from '../../../src/verbs/reconfigure/plan.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { aJournal, killedEverywhere } from '../../support/journals.ts';

@@ -3,7 +3,7 @@ import { identityOf } from '../../../src/core/chain.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
 import type { LogServer } from '../../../src/log/LogServer.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
-import { assess } from '../../../src/verbs/assess/command.ts';
+import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { verify } from '../../../src/verbs/verify/command.ts';
 import { verificationSchema, verifyText } from '../../../src/verbs/verify/result.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts, type World } from '../../support/cluster.ts';

@@ -72,7 +72,9 @@ it('everything is gone but the repository: other servers get all logs of one mom
   await gossip.more(LOGS.length * 2);
   await gossip.stop();
   expect(await lost.json(0, 'backups', 'test-restore', '--point', 'safe')).toMatchObject({
-    ...{ ok: true, problems: [], point: { name: 'safe' } },
+    ok: true,
+    problems: [],
+    point: { name: 'safe' },
     logs: point.logs,
   });
   expect((await lost.must(0, 'doctor')).stdout).toMatch(

@@ -215,7 +215,9 @@ async function snapshotPartitions(sandbox: RestateSandbox): Promise<readonly (re
   const made = await Promise.all(
     sandbox.state.logs.map(async (logId) => {
       const { min_applied_lsn } = await client.ask<{ min_applied_lsn: string }>(sandbox.address('n1'), {
-        ...{ method, request: { partition_id: Number(logId) }, changes: true },
+        method,
+        request: { partition_id: Number(logId) },
+        changes: true,
       });
       return [Number(logId), BigInt(min_applied_lsn)] as const;
     }),

@@ -46,7 +46,8 @@ describe('a client that starts with an old chain while the MetaStore is down', (
     }
     const late = () =>
       cluster.client({
-        ...{ metaStore: down(cluster), chainCache: new FileChainCache(dir) },
+        metaStore: down(cluster),
+        chainCache: new FileChainCache(dir),
         patience: { appendTimeoutMs: 5_000 },
       });
     const chain = await cluster.metaStore.get(LOG);

@@ -146,7 +146,10 @@ describe('the client of a MetaStore server', () => {
 describe('the client of etcd', () => {
   const base64 = (text: string | Buffer) => Buffer.from(text).toString('base64');
   const kv = (key: string, value: string | Buffer) => ({
-    ...{ key: base64(key), value: base64(value), mod_revision: '7', version: '1' },
+    key: base64(key),
+    value: base64(value),
+    mod_revision: '7',
+    version: '1',
   });
 
   test('takes no damaged value for a register', async () => {

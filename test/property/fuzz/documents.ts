@@ -1,7 +1,5 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { memoryJournal } from '../../../src/cli/runs/journal.ts';
-import { decodeJournal, encodeLine } from '../../../src/cli/runs/store.ts';
 import { COMMAND_TABLE } from '../../../src/commands.ts';
 import { sha256 } from '../../../src/core/canonical.ts';
 import {
@@ -16,6 +14,7 @@ import { DrError, isPortError, PortError } from '../../../src/core/errors.ts';
 import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { serverId } from '../../../src/core/ids.ts';
 import { parseConfigText } from '../../../src/engines/config/parse.ts';
+import { lookAt } from '../../../src/engines/native/clusterState.ts';
 import { readInventory } from '../../../src/engines/native/inventories.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
 import { playbookCommands } from '../../../src/guide/library.ts';
@@ -31,6 +30,9 @@ import {
 import { parseAccess } from '../../../src/log/serving/access.ts';
 import { decodeFrame, encodeFrame } from '../../../src/log/wire/frames.ts';
 import { inventoryItemSchema } from '../../../src/log/wire/logServer.ts';
+import { encodePlanFile } from '../../../src/plans/file.ts';
+import { memoryJournal } from '../../../src/plans/runs/journal.ts';
+import { decodeJournal, encodeLine } from '../../../src/plans/runs/store.ts';
 import {
   claimSchema,
   decodeLogDocument,
@@ -39,15 +41,14 @@ import {
   savedConfigSchema,
 } from '../../../src/repository/snapshots/format.ts';
 import { saveConfig } from '../../../src/repository/snapshots/identity.ts';
-import { lookAt } from '../../../src/verbs/assess/command.ts';
+import { lookAtAdmit } from '../../../src/verbs/admit/observe.ts';
+import { planAdmit } from '../../../src/verbs/admit/plan.ts';
 import { planFence } from '../../../src/verbs/fence/plan.ts';
-import { lookAtAdmit } from '../../../src/verbs/members/admit.ts';
-import { planAdmit } from '../../../src/verbs/members/admitPlan.ts';
-import { lookAtRetire } from '../../../src/verbs/members/retire.ts';
-import { planRetire } from '../../../src/verbs/members/retirePlan.ts';
-import { type AnyPlan, decodePlanFile, encodePlanFile } from '../../../src/verbs/planFile.ts';
-import { applyRebuild } from '../../../src/verbs/rebuild-metastore/apply.ts';
-import { planRepair } from '../../../src/verbs/repair/plan.ts';
+import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
+import { planRepair } from '../../../src/verbs/repair/native/plan.ts';
+import { lookAtRetire } from '../../../src/verbs/retire/observe.ts';
+import { planRetire } from '../../../src/verbs/retire/plan.ts';
+import { type AnyPlan, decodePlanFile } from '../../../src/verbs/runs/savedPlans.ts';
 import { parseAcked } from '../../../src/verbs/verify/acked.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';

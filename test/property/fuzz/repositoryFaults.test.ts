@@ -3,7 +3,7 @@ import { DrError, PortError, type PortFailure } from '../../../src/core/errors.t
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import type { Repository } from '../../../src/repository/Repository.ts';
 import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
-import { assess } from '../../../src/verbs/assess/command.ts';
+import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';

@@ -19,7 +19,7 @@ import type { LogServer } from '../../../src/log/LogServer.ts';
 import type { ChainCache } from '../../../src/log/MetaStore.ts';
 import { ensureRepositoryIdentity } from '../../../src/repository/snapshots/identity.ts';
 import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
-import type { RebuildPlan } from '../../../src/verbs/rebuild-metastore/schema.ts';
+import type { RebuildPlan } from '../../../src/verbs/rebuild-metastore/native/schema.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';

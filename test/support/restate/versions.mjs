@@ -21,7 +21,9 @@ const DISASTERS = {
   'two of three nodes lose their metadata': { on: 'builtin', lose: ['--keep', '1'], flags: [] },
   'all nodes lose it, with a backup': { on: 'builtin', lose: [], flags: [] },
   'all nodes lose it, without one': {
-    ...{ on: 'builtin', lose: [], isBlind: true },
+    on: 'builtin',
+    lose: [],
+    isBlind: true,
     flags: ['--no-backup', '--replication', '{node: 2}'],
   },
   'the etcd is emptied': { on: 'etcd', lose: [], flags: [] },

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { createJournal, memoryJournal } from '../../../src/cli/runs/journal.ts';
+import { createJournal, memoryJournal } from '../../../src/plans/runs/journal.ts';
 
 const clock = { now: () => 7, sleep: async () => {} };
 const asPosition = (stored: unknown) => BigInt(stored as string);

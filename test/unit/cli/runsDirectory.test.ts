@@ -4,9 +4,9 @@ import { appendFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { runsDirectory } from '../../../src/cli/runs/directory.ts';
-import { encodeLine, type OpenRun } from '../../../src/cli/runs/store.ts';
 import type { Config } from '../../../src/engines/config/config.ts';
+import { runsDirectory } from '../../../src/plans/runs/directory.ts';
+import { encodeLine, type OpenRun } from '../../../src/plans/runs/store.ts';
 import { systemClock, systemRandom } from '../../../src/system/machine.ts';
 import { identifyProcess, isAlive } from '../../../src/system/processes.ts';
 

@@ -71,8 +71,15 @@ describe('a copy of a loglet, as a server sends it', () => {
   if (sequencer === undefined) throw new Error('no sequencer');
   const id = logletId('01JD0000000000000000000NXT');
   const descriptor = successorDescriptor(chain, 5n, {
-    ...{ logletId: id, kind: 'native', nodeset, durability, sequencer, stores: [], createdAt: 0 },
-    ...{ nextRules: chain.nextRules, snapshots: chain.snapshots },
+    logletId: id,
+    kind: 'native',
+    nodeset,
+    durability,
+    sequencer,
+    stores: [],
+    createdAt: 0,
+    nextRules: chain.nextRules,
+    snapshots: chain.snapshots,
   });
   const bytes = Buffer.from(canonicalJson(descriptor));
   const descriptorDigest = sha256(bytes);

@@ -1,14 +1,15 @@
 import { expect, it } from 'vitest';
 import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
+import { encodePlanFile } from '../../../src/plans/file.ts';
+import { planAdmit } from '../../../src/verbs/admit/plan.ts';
 import { planFence } from '../../../src/verbs/fence/plan.ts';
-import { planAdmit } from '../../../src/verbs/members/admitPlan.ts';
-import { planRetire } from '../../../src/verbs/members/retirePlan.ts';
-import { decodePlanFile, encodePlanFile } from '../../../src/verbs/planFile.ts';
-import { lookAtReconfigure } from '../../../src/verbs/reconfigure/look.ts';
+import { lookAtReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { planReconfigure } from '../../../src/verbs/reconfigure/plan.ts';
-import { lookAtSeal } from '../../../src/verbs/seal/look.ts';
-import { planSeal } from '../../../src/verbs/seal/plan.ts';
+import { planRetire } from '../../../src/verbs/retire/plan.ts';
+import { decodePlanFile } from '../../../src/verbs/runs/savedPlans.ts';
+import { lookAtSeal } from '../../../src/verbs/seal/native/observe.ts';
+import { planSeal } from '../../../src/verbs/seal/native/plan.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn, planned } from '../../support/recovery.ts';
 

@@ -40,7 +40,10 @@ describe('open copies, asked one after the other while entries are appended', ()
 
   it('contradict nobody: what the last one knows has reached the others since', () => {
     expect(tailOf(open('a', 97n, 95n), open('b', 98n, 96n), open('c', 100n, 100n))).toEqual({
-      ...{ kind: 'tail', tail: 100n, committed: 100n, repairable: true },
+      kind: 'tail',
+      tail: 100n,
+      committed: 100n,
+      repairable: true,
     });
   });
 
@@ -58,7 +61,8 @@ describe('a close record, whose successor was left out since', () => {
   const all = { ...loglet, durability: { kind: 'all' } } as const;
   const closed = (name: string, localTail: bigint, closedAt: bigint) => ({
     ...sealed(name, localTail),
-    ...{ knownCommitted: closedAt, closedAt },
+    knownCommitted: closedAt,
+    closedAt,
   });
 
   it('tells a final end, which a copy that was not repaired yet does not lower', () => {

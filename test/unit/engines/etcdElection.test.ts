@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { EtcdAdmin } from '../../../src/engines/etcd/etcdAdmin.ts';
 import type { Gateway } from '../../../src/engines/etcd/options.ts';
-import { mayServeElsewhere } from '../../../src/verbs/force-new-cluster/newMetaStore.ts';
+import { mayServeElsewhere } from '../../../src/verbs/rebuild-metastore/etcd/plan.ts';
 
 const MEMBERS = [1, 2, 3].map((place) => ({
   name: `m${place}`,

@@ -29,7 +29,10 @@ it('a client that connected while the repository was away binds loglets to it on
   });
   const warnings: string[] = [];
   const { connection, disconnect } = await connect(nativeOnly(parseConfigText(text, 'vlog-dr.yaml')), {
-    ...{ clock: realClock, random: new SeededRandom(), version: '0', create: false },
+    clock: realClock,
+    random: new SeededRandom(),
+    version: '0',
+    create: false,
     reporter: { ...silentReporter, warn: (message) => warnings.push(message) },
     prompter: createPrompter({ interactive: false, asker: () => Promise.reject(new Error('asked')) }),
   });

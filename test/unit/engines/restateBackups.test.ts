@@ -18,7 +18,9 @@ async function observed(damaged: 'none' | 'newest') {
   const { ref } = await backups.write(OWNER, registersOfThree(), 'caches');
   if (damaged === 'newest') await repository.put(ref.key, new Uint8Array([1, 2, 3]));
   const parts = {
-    ...{ name: 'lab', fingerprint: FINGERPRINT, backups },
+    name: 'lab',
+    fingerprint: FINGERPRINT,
+    backups,
     cluster: standingCluster({ held: { 1: [exists(1n, 9n)] }, tail: 10n, store: 'lost' }),
     hands: { hands: 'operator', places: [] } as unknown as NodeHands,
   };

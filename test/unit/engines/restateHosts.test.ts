@@ -5,7 +5,9 @@ import { exists, standingCluster } from '../../support/restate/standingCluster.t
 
 test('run on the host of one node, where all have the same `base-dir`: that directory is of no other node', async () => {
   const places = ['n1', 'n2', 'n3'].map((name) => ({
-    ...{ name, address: `http://${name}/`, dataDir: '/var/lib/restate' },
+    name,
+    address: `http://${name}/`,
+    dataDir: '/var/lib/restate',
   }));
   const hands = { hands: 'operator', places, marker: async () => ({ nodeId: 2, nodeName: 'n2' }) };
   const cluster = standingCluster({ held: { 1: [exists(1n, 9n)] }, tail: 10n });

@@ -102,7 +102,9 @@ test('what is typed takes the directory out of its place, twice as once, and fai
 
 test('a node that nobody has stopped is not taken for one that is', async () => {
   const hands = new OperatorRestateHands([PLACE], {
-    ...{ processControl: { kind: 'docker' }, reporter: silentReporter, probe: async () => true },
+    processControl: { kind: 'docker' },
+    reporter: silentReporter,
+    probe: async () => true,
     clock: new VirtualClock(),
   });
   await expect(hands.stop(PLACE)).rejects.toThrow('still listens');

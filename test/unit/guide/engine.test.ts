@@ -35,7 +35,8 @@ it('logs that can be rebuilt are, before anybody is asked to give something up f
   const cluster = new ScriptedHands(seen(['METASTORE_LOST']));
   const consent = { acceptLoss: [], acceptUnproven: [], oldMetaStoreDestroyed: false };
   const rebuild = (decision: string) => ({
-    ...{ kind: 'rebuild-metastore', consent },
+    kind: 'rebuild-metastore',
+    consent,
     logs: [{ logId: '2', verdict: 'unproven', decision, needs: ['--accept-loss 2'] }],
   });
   cluster.plans.push(rebuild('left out'), rebuild('refuse'));

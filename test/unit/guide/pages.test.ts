@@ -11,7 +11,9 @@ function terminal(isKnown = true) {
   const write = (text: string) => screens.at(-1)?.push(...text.split('\n'));
   const key = () => screens.push([]);
   const reporter: Reporter = {
-    ...{ text: write, note: write, warn: write },
+    text: write,
+    note: write,
+    warn: write,
     stage: (title) => {
       write(title);
       return { update: () => {}, done: () => {}, failed: () => {} };

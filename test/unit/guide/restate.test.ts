@@ -34,7 +34,9 @@ function assessment({
       ...server,
       state: place < joined ? ('ok' as const) : ('waiting' as const),
       node: {
-        ...{ id: `N${place + 1}`, address: `http://${server.id}:5122`, storage: 'read-write' },
+        id: `N${place + 1}`,
+        address: `http://${server.id}:5122`,
+        storage: 'read-write',
         remembers: place < joined ? { bifrost_config: 3 } : {},
       },
     })),

@@ -14,7 +14,10 @@ test('members are paused, resumed, killed and stopped, each one that very proces
   const sandbox: Sandbox = {
     dir,
     state: {
-      ...{ schemaVersion: 1, name: 'sandbox', clusterId: '0b5f3e0e-6d3e-4a8e-9f5c-2d3f0a1b2c3d', logs: [] },
+      schemaVersion: 1,
+      name: 'sandbox',
+      clusterId: '0b5f3e0e-6d3e-4a8e-9f5c-2d3f0a1b2c3d',
+      logs: [],
       logServers: ['s1', 's2'].map((id) => ({ id, ...place })),
       metaStore: { kind: 'file', members: [{ id: 'm1', port: 1 }] },
     },

@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest';
-import { memoryJournal } from '../../../src/cli/runs/journal.ts';
 import { identityOf } from '../../../src/core/chain.ts';
 import { situationOf } from '../../../src/core/findings/situation.ts';
-import { assess, lookAt } from '../../../src/verbs/assess/command.ts';
-import { findHeld, heldLines, type Written } from '../../../src/verbs/log/held.ts';
-import { applyRepair } from '../../../src/verbs/repair/apply.ts';
-import { planRepair } from '../../../src/verbs/repair/plan.ts';
+import { lookAt } from '../../../src/engines/native/clusterState.ts';
+import { findHeld, heldLines, type Written } from '../../../src/engines/native/heldEntries.ts';
+import { memoryJournal } from '../../../src/plans/runs/journal.ts';
+import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { applyRepair } from '../../../src/verbs/repair/native/apply.ts';
+import { planRepair } from '../../../src/verbs/repair/native/plan.ts';
 import { laterGeneration } from '../../contract/logServerWorld.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import { type Chain, lastSegment } from '../../../src/core/chain.ts';
 import { logId, type ServerId } from '../../../src/core/ids.ts';
-import { assess } from '../../../src/verbs/assess/command.ts';
-import { lookAtRetire } from '../../../src/verbs/members/retire.ts';
-import { planRetire } from '../../../src/verbs/members/retirePlan.ts';
-import { proveRegisters } from '../../../src/verbs/rebuild-metastore/apply.ts';
+import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { proveRegisters } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
+import { lookAtRetire } from '../../../src/verbs/retire/observe.ts';
+import { planRetire } from '../../../src/verbs/retire/plan.ts';
 import { CLUSTER_ID, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
@@ -21,7 +21,8 @@ it('a damaged register is written again by a rebuild, and holds up no other log'
   const ops = operationsOn(cluster);
   const { findings } = await assess(ops);
   expect(findings[0]).toMatchObject({
-    ...{ code: 'REGISTER_UNREADABLE', logId: '1' },
+    code: 'REGISTER_UNREADABLE',
+    logId: '1',
     next: 'vlog-dr rebuild-metastore --from-loglets',
   });
 

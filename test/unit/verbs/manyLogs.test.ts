@@ -1,15 +1,16 @@
 import { expect, it, vi } from 'vitest';
-import { memoryJournal } from '../../../src/cli/runs/journal.ts';
 import { type LogId, logId, serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import { assess } from '../../../src/verbs/assess/command.ts';
-import { assessText } from '../../../src/verbs/assess/words.ts';
-import { proveRegisters } from '../../../src/verbs/rebuild-metastore/apply.ts';
-import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/words.ts';
-import { lookAtReconfigure } from '../../../src/verbs/reconfigure/look.ts';
+import { memoryJournal } from '../../../src/plans/runs/journal.ts';
+import { applySeveral, logsThatNeed, planEach } from '../../../src/plans/severalLogs/flow.ts';
+import { planSeveral, severalDoneText, severalLogsText } from '../../../src/plans/severalLogs/plan.ts';
+import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { assessText } from '../../../src/verbs/assess/text.ts';
+import { proveRegisters } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
+import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
+import { isAsWished, reconfigureKind } from '../../../src/verbs/reconfigure/apply.ts';
+import { lookAtReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { planReconfigure } from '../../../src/verbs/reconfigure/plan.ts';
-import { applySeveral, logsThatNeed, planEach } from '../../../src/verbs/severalLogs/command.ts';
-import { planSeveral, severalDoneText, severalLogsText } from '../../../src/verbs/severalLogs/plan.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
@@ -58,7 +59,7 @@ it('one dead server: what is found, planned and done fits on two screens, and on
 
   const logs = await logsThatNeed(ops, 'reconfigure');
   const plan = await planFor(ops, logs);
-  expect(severalLogsText(plan)).toMatchInlineSnapshot(`
+  expect(severalLogsText(plan, reconfigureKind.summary, false)).toMatchInlineSnapshot(`
     "Plan 6686d51efe02 for test: reconfigure 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …)
     30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): a new last loglet on s3,s4,s5 (all).
 
@@ -68,7 +69,7 @@ it('one dead server: what is found, planned and done fits on two screens, and on
     Next: the same command with --apply"
   `);
   const { journal } = memoryJournal({ runId: 'run', clock: cluster.clock });
-  const results = await applySeveral({ cluster: ops, plan, journal });
+  const results = await applySeveral(reconfigureKind, { cluster: ops, plan, journal });
   expect(severalDoneText(plan, results)).toMatchInlineSnapshot(`
     "Done: 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …) reconfigured.
     Next: \`vlog-dr assess\`"
@@ -76,7 +77,9 @@ it('one dead server: what is found, planned and done fits on two screens, and on
   expect(journal.report().map(({ step }) => step)).toContain(`log ${LOGS - 1}: reconfigure`);
   expect((await assess(ops)).logs.every((log) => log.writable)).toBe(true);
   expect(await logsThatNeed(ops, 'reconfigure')).toEqual([]);
-  expect(await logsThatNeed(ops, 'reconfigure', { exclude: [serverId('s3')] })).toHaveLength(LOGS);
+  expect(
+    await logsThatNeed(ops, 'reconfigure', (last) => isAsWished(last, { exclude: [serverId('s3')] })),
+  ).toHaveLength(LOGS);
 });
 
 it('a lost MetaStore: one write proves that it takes others, and each chain is kept on this machine once', async () => {
@@ -111,7 +114,7 @@ it('a log that somebody else was quicker with fails alone', async () => {
   const plan = await planFor(ops, [logId('1'), logId('2'), logId('3')]);
   await cluster.client({ logId: logId('2') }).reconfigure();
   const { journal } = memoryJournal({ runId: 'run', clock: cluster.clock });
-  const results = await applySeveral({ cluster: ops, plan, journal });
+  const results = await applySeveral(reconfigureKind, { cluster: ops, plan, journal });
   expect(results.map(({ outcome, code }) => code ?? outcome)).toEqual(['done', 'E_PLAN_OUT_OF_DATE', 'done']);
 });
 
@@ -146,7 +149,7 @@ it('a log for which no plan can be made: it is left as it is, and the others are
   const plan = planSeveral({ cluster: clusterOfPlan(ops), command: 'reconfigure', ...planned });
   expect(plan.decision).toBe('apply');
   expect(plan.logs.map((part) => part.logId)).toEqual(['1', '3']);
-  expect(severalLogsText(plan)).toContain('Log 2: LEFT AS IT IS.');
+  expect(severalLogsText(plan, reconfigureKind.summary, false)).toContain('Log 2: LEFT AS IT IS.');
   // What is said of every log is said as of one.
   const alone = planEach([logId('2')], (log) => partFor(ops, log));
   await expect(alone).rejects.toMatchObject({ code: 'E_STALE_REGISTER' });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { lastSegment } from '../../../src/core/chain.ts';
 import { firstWords } from '../../../src/guide/firstWords.ts';
-import { assess } from '../../../src/verbs/assess/command.ts';
+import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import type { Durability } from '../../../src/core/durability.ts';
 import type { ServerId } from '../../../src/core/ids.ts';
-import { assess } from '../../../src/verbs/assess/command.ts';
-import { lookAtReconfigure } from '../../../src/verbs/reconfigure/look.ts';
+import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { lookAtReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 

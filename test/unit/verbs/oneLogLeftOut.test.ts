@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { Chain } from '../../../src/core/chain.ts';
 import { logId, type ServerId } from '../../../src/core/ids.ts';
-import { assess } from '../../../src/verbs/assess/command.ts';
-import { rebuildKind } from '../../../src/verbs/rebuild-metastore/apply.ts';
-import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/words.ts';
+import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { rebuildKind } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
+import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { CLUSTER_ID, payloads, TestCluster, texts, type World } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 

@@ -4,9 +4,9 @@ import { FIRST_GENERATION, type Generation } from '../../../src/core/generation.
 import { recoveryId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { currentRegister } from '../../../src/engines/native/currentRegister.ts';
-import { assess } from '../../../src/verbs/assess/command.ts';
-import { lookAtReconfigure } from '../../../src/verbs/reconfigure/look.ts';
-import { lookAtSeal } from '../../../src/verbs/seal/look.ts';
+import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { lookAtReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
+import { lookAtSeal } from '../../../src/verbs/seal/native/observe.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
@@ -44,7 +44,9 @@ describe('a register that a later recovery locked out', () => {
     await expect(lookAtReconfigure(ops, LOG, {})).rejects.toMatchObject({ code: 'E_STALE_GENERATION' });
     const { findings } = await assess(ops);
     expect(findings[0]).toMatchObject({
-      ...{ code: 'METASTORE_STALE', severity: 'critical', logId: '1' },
+      code: 'METASTORE_STALE',
+      severity: 'critical',
+      logId: '1',
       next: 'vlog-dr rebuild-metastore --from-loglets',
     });
     expect(await rebuild(ops)).toMatchObject([{ verdict: 'proven', writable: true }]);

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { clusterId, logId, serverId } from '../../../src/core/ids.ts';
+import { lookAtChains } from '../../../src/verbs/place/command.ts';
 import { type PlaceReport, placementOf } from '../../../src/verbs/place/members.ts';
-import { lookAtChains } from '../../../src/verbs/place/place.ts';
-import { placeText } from '../../../src/verbs/place/words.ts';
+import { placeText } from '../../../src/verbs/place/text.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { operationsOn } from '../../support/recovery.ts';
@@ -13,14 +13,23 @@ const losses = [{ level: 'zone', names: ['eu/a'] }] as const;
 /** Every log on one of three nodesets, each of which a tolerated loss takes. */
 function report(count: number): PlaceReport {
   const logs = Array.from({ length: count }, (_, place) => ({
-    ...{ logId: logId(String(place + 1)), chainFrom: 'register' as const, segmentsAtRisk: [] },
-    ...{ logletId: null, durability: 'all', sequencer: null, outcome: null },
+    logId: logId(String(place + 1)),
+    chainFrom: 'register' as const,
+    segmentsAtRisk: [],
+    logletId: null,
+    durability: 'all',
+    sequencer: null,
+    outcome: null,
     nodeset: [{ serverId: serverId(`s${(place % 3) + 1}`), location: 'eu/a' }],
-    ...{ fatalForData: fatal, fatalForAppends: fatal },
+    fatalForData: fatal,
+    fatalForAppends: fatal,
   }));
   return {
     cluster: { id: clusterId('c'), name: 'prod' },
-    ...{ asked: [], tolerate: { region: 0, zone: 1, server: 0 }, newLoglet: null, problems: [] },
+    asked: [],
+    tolerate: { region: 0, zone: 1, server: 0 },
+    newLoglet: null,
+    problems: [],
     metaStore: { kind: 'etcd', members: [], fatal, quorum: null },
     logs,
     notSurvived: logs.map((log) => ({ of: `log ${log.logId}`, what: 'data', losses, tolerated: true })),

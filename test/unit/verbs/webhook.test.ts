@@ -3,10 +3,10 @@ import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, expect, test } from 'vitest';
-import type { App } from '../../../src/cli/app.ts';
 import { Options } from '../../../src/cli/options.ts';
 import { ping } from '../../../src/serve.ts';
-import { openWebhook } from '../../../src/verbs/webhook.ts';
+import type { App } from '../../../src/verbs/app.ts';
+import { openWebhook } from '../../../src/verbs/assess/webhook.ts';
 
 const cleanUps: (() => void)[] = [];
 afterEach(() => {
@@ -61,8 +61,13 @@ test('an address that fails gets each alarm in order, and nobody waits for it', 
   await end();
   expect(told.map(({ code }) => code)).toEqual(['A', 'B', 'A']);
   expect(told[2]).toEqual({
-    ...{ schemaVersion: 1, cluster: 'orders', event: 'cleared', code: 'A', logId: '3' },
-    ...{ text: 'orders: resolved: A is gone.', at: 7 },
+    schemaVersion: 1,
+    cluster: 'orders',
+    event: 'cleared',
+    code: 'A',
+    logId: '3',
+    text: 'orders: resolved: A is gone.',
+    at: 7,
   });
   expect(said).toEqual([]);
 });

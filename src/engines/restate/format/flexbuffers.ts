@@ -33,17 +33,24 @@ interface Place {
 }
 
 const TYPE = {
-  ...{ null: 0, int: 1, uint: 2, float: 3, key: 4, string: 5, indirectInt: 6, indirectUint: 7 },
-  ...{
-    indirectFloat: 8,
-    map: 9,
-    vector: 10,
-    firstTyped: 11,
-    stringsOfOld: 15,
-    firstFixed: 16,
-    lastFixed: 24,
-  },
-  ...{ blob: 25, bool: 26, bools: 36 },
+  null: 0,
+  int: 1,
+  uint: 2,
+  float: 3,
+  key: 4,
+  string: 5,
+  indirectInt: 6,
+  indirectUint: 7,
+  indirectFloat: 8,
+  map: 9,
+  vector: 10,
+  firstTyped: 11,
+  stringsOfOld: 15,
+  firstFixed: 16,
+  lastFixed: 24,
+  blob: 25,
+  bool: 26,
+  bools: 36,
 } as const;
 
 /** Stands where it is, and not elsewhere. */

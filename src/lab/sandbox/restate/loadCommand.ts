@@ -1,6 +1,5 @@
 import { readFile } from 'node:fs/promises';
 import type { z } from 'zod';
-import type { App } from '../../../cli/app.ts';
 import { type Options, usageError } from '../../../cli/options.ts';
 import { decodeJson } from '../../../core/codec/chain.ts';
 import { shellText } from '../../../core/commandLine.ts';
@@ -8,6 +7,7 @@ import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import { exists } from '../../../system/durableFile.ts';
 import { replaceFile } from '../../../system/files.ts';
+import type { App } from '../../../verbs/app.ts';
 import { paths, type Sandbox, urlOf } from '../layout.ts';
 import { countersSchema } from '../results.ts';
 import { checkBank, describeCheck } from './bank/check.ts';

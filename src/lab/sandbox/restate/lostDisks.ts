@@ -1,12 +1,12 @@
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
-import type { App } from '../../../cli/app.ts';
 import { usageError } from '../../../cli/options.ts';
 import { METADATA_DIRECTORY } from '../../../engines/restate/local.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { freePorts } from '../../../system/network.ts';
 import type { Clock } from '../../../system/ports.ts';
+import type { App } from '../../../verbs/app.ts';
 import {
   memberIds,
   openSandbox,

@@ -25,7 +25,8 @@ export function restateSandbox(sandbox: Sandbox, clock: Clock): Startable {
         ? [process.execPath, SERVICE, String(port)]
         : [await serverProgram(), '-c', nodeConfigPath(sandbox.dir, id), '--no-logo'];
     await startProcess({ sandbox, clock }, id, {
-      ...{ args, program: { path, env: process.env } },
+      args,
+      program: { path, env: process.env },
       // One that waits for its metadata store does no more than listen.
       ready: () => probeAddress(urlOf(port ?? 0)),
     });

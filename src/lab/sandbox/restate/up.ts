@@ -1,7 +1,6 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { request as httpRequest } from 'undici';
-import type { App } from '../../../cli/app.ts';
 import { DrError, isPortError, messageOf } from '../../../core/errors.ts';
 import { lastReplicated, NODES } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
@@ -9,6 +8,7 @@ import { RestateClient } from '../../../engines/restate/client.ts';
 import { decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { freePorts } from '../../../system/network.ts';
+import type { App } from '../../../verbs/app.ts';
 import { paths, type Sandbox, urlOf } from '../layout.ts';
 import type { SandboxState, SandboxStatus } from '../results.ts';
 import { designMetaStore, ETCD_MEMBERS, type MadeWith, makeSandbox } from '../up.ts';

@@ -1,6 +1,6 @@
 import { durationText, momentText } from '../../../cli/text.ts';
 import { serviceOf } from '../../../core/findings/service.ts';
-import { intervals, names, versionsText } from '../../words.ts';
+import { intervals, names, versionsText } from '../../../plans/text.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
 import { chainFigure } from './chain.ts';
 import { html, inline, Markup } from './markup.ts';

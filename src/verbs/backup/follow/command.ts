@@ -1,21 +1,22 @@
-import type { App } from '../../../cli/app.ts';
+import type { Cli, Clusters, Endpoints, Files, Servers } from '../../../cli/app.ts';
 import { type Options, usageError } from '../../../cli/options.ts';
 import { durationText } from '../../../cli/text.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf } from '../../../core/errors.ts';
 import { describeGeneration } from '../../../core/generation.ts';
+import { backupDeps, setBackupDeps } from '../../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../../engines/connection.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { ownRepository, requirementsOf } from '../../../engines/native/ownRepository.ts';
+import { ownKeyOf, pointsOf } from '../../../engines/restorePoints.ts';
+import { versionsText } from '../../../plans/text.ts';
 import type { RepositoryGuarantees } from '../../../repository/Repository.ts';
-import { createPoint, ownKeyOf, pointsOf } from '../../restore-point/create.ts';
-import { PointKeeper } from '../../restore-point/keeper.ts';
-import { openWebhook } from '../../webhook.ts';
-import { versionsText } from '../../words.ts';
-import { backupDeps, setBackupDeps } from '../deps.ts';
+import { openWebhook } from '../../assess/webhook.ts';
+import { createPoint } from '../../restore-point/create.ts';
 import { type BackupFollower, Follower } from './follow.ts';
 import type { Alarms } from './log.ts';
 import { metricsOf } from './metrics.ts';
+import { PointKeeper } from './points.ts';
 import { SetFollower } from './restate.ts';
 import { backOff, FOLLOW_DEFAULTS, type FollowDeps, type FollowEvent } from './status.ts';
 
@@ -23,7 +24,11 @@ import { backOff, FOLLOW_DEFAULTS, type FollowDeps, type FollowEvent } from './s
  * `backup --follow`: every version of every log, until it is told to stop; then it ends after the snapshot in hand.
  * Exit 0: everything is backed up; 3: something is not.
  */
-export async function follow(app: App, connection: AnyConnection, options: Options): Promise<ExitCode> {
+export async function follow(
+  app: Cli & Files & Clusters & Endpoints & Servers,
+  connection: AnyConnection,
+  options: Options,
+): Promise<ExitCode> {
   if (options.texts('log').length > 0) throw usageError('--follow follows every log; leave --log out.');
   const webhook = await openWebhook(app, options);
   const tell = (event: FollowEvent) => {
@@ -60,7 +65,7 @@ interface Asked {
 }
 
 async function beginNative(
-  app: App,
+  app: Cli & Files & Clusters & Endpoints & Servers,
   connection: Connection,
   { options, tell }: Asked,
 ): Promise<Begun | undefined> {
@@ -74,7 +79,7 @@ async function beginNative(
 }
 
 async function beginRestate(
-  { signal }: App,
+  { signal }: Cli & Files & Clusters & Endpoints & Servers,
   connection: RestateConnection,
   { options, tell }: Asked,
 ): Promise<Begun | undefined> {
@@ -91,7 +96,7 @@ const POINTS = { keep: 100, keepMs: 86_400_000 } as const;
 
 /** `--restore-points`: one moment of the whole cluster at intervals, beside every version of the chains. */
 function keeperOf(
-  app: App,
+  app: Cli & Files & Clusters & Endpoints & Servers,
   connection: AnyConnection,
   { options, tell, alarms }: Asked & { readonly alarms: Alarms },
 ): PointKeeper | undefined {
@@ -105,7 +110,11 @@ function keeperOf(
   const key = ownKeyOf(connection);
   return new PointKeeper(
     {
-      ...{ points: pointsOf(connection), clock: app.clock, reporter: app.reporter, alarms, tell },
+      points: pointsOf(connection),
+      clock: app.clock,
+      reporter: app.reporter,
+      alarms,
+      tell,
       ...(key !== undefined && { cluster: key }),
       make: () => createPoint(app, connection),
     },
@@ -123,7 +132,11 @@ function optionsOf(options: Options): FollowDeps['options'] {
   };
 }
 
-async function serveMetrics(app: App, options: Options, follower: BackupFollower): Promise<string | null> {
+async function serveMetrics(
+  app: Cli & Files & Clusters & Endpoints & Servers,
+  options: Options,
+  follower: BackupFollower,
+): Promise<string | null> {
   const port = options.count('metricsPort');
   if (port === undefined) return null;
   const server = await app.serveMetrics({
@@ -137,7 +150,11 @@ async function serveMetrics(app: App, options: Options, follower: BackupFollower
 }
 
 /** A dead man's switch, told only when everything is backed up. One that does not answer is said once, and stops nothing. */
-function heartbeat(app: App, url: string | undefined, follower: BackupFollower): () => Promise<void> {
+function heartbeat(
+  app: Cli & Files & Clusters & Endpoints & Servers,
+  url: string | undefined,
+  follower: BackupFollower,
+): () => Promise<void> {
   let isSilent = false;
   return async () => {
     if (url === undefined || !follower.status().isBackedUp) return;

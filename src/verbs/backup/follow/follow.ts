@@ -3,7 +3,7 @@ import type { Room } from '../../../core/logletState.ts';
 import type { MetaStoreHealth } from '../../../log/MetaStore.ts';
 import type { Repository, RepositoryGuarantees } from '../../../repository/Repository.ts';
 import { Lanes } from '../../../system/lanes.ts';
-import { assess } from '../../assess/command.ts';
+import { assess } from '../../assess/native/assess.ts';
 import { Alarms, LogFollower } from './log.ts';
 import {
   type Alarm,

@@ -1,6 +1,6 @@
 import { listSetMetrics } from '../../../compat/formats/metrics.ts';
+import { listOf } from '../../../plans/text.ts';
 import type { Metric } from '../../../system/ports.ts';
-import { listOf } from '../../words.ts';
 import type { FollowStatus, RegistersStatus } from './follow.ts';
 import { ALARM_KINDS, type LogStatus } from './status.ts';
 

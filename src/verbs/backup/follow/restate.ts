@@ -1,8 +1,8 @@
 import { DrError, isPortError } from '../../../core/errors.ts';
+import { keepSet, type SetBackupDeps, type TakenSet, takeSet } from '../../../engines/restate/backup.ts';
 import type { MetaStoreHealth } from '../../../log/MetaStore.ts';
 import type { RepositoryGuarantees } from '../../../repository/Repository.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { keepSet, type SetBackupDeps, type TakenSet, takeSet } from '../sets.ts';
 import type { BackupFollower, FollowStatus } from './follow.ts';
 import { Alarms } from './log.ts';
 import { type AlarmKind, type FollowEvent, rest } from './status.ts';
@@ -35,7 +35,9 @@ export class SetFollower implements BackupFollower {
 
   status(): FollowStatus {
     return {
-      ...{ logs: [], alarms: this.alarms.all(), metaStore: this.#metaStore },
+      logs: [],
+      alarms: this.alarms.all(),
+      metaStore: this.#metaStore,
       isBackedUp: this.#standsNothingBut('repositoryUnsafe'),
       registers: {
         versions: this.#versions,

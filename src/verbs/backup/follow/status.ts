@@ -3,10 +3,10 @@ import { type Frozen, generationSchema } from '../../../core/codec/common.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
+import { registersBackupSchema } from '../../../engines/restate/backup.ts';
 import type { SnapshotDocument } from '../../../repository/snapshots/format.ts';
 import type { Snapshots } from '../../../repository/snapshots/Snapshots.ts';
 import type { Clock, Random } from '../../../system/ports.ts';
-import { registersBackupSchema } from '../results.ts';
 
 /** What the follower knows of one log. */
 export interface LogStatus {

@@ -1,5 +1,5 @@
-import { STEPS as ETCD_STEPS, stepsThatMake } from '../../force-new-cluster/newMetaStore.ts';
-import { actionsIn, type PlanAction } from '../../plan.ts';
+import { actionsIn, type PlanAction } from '../../../plans/plan.ts';
+import { STEPS as ETCD_STEPS, stepsThatMake } from '../etcd/apply.ts';
 import type { RegistersPlan } from './schema.ts';
 
 type Body = Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions'>;

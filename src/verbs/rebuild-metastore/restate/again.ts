@@ -1,4 +1,3 @@
-import type { Journal } from '../../../cli/runs/journal.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
@@ -6,10 +5,11 @@ import type { RegisterStoreAdmin, SurvivorPlace } from '../../../engines/MetaSto
 import type { RegisterKeep } from '../../../engines/restate/Cluster.ts';
 import { observeRestate, type RestateExtra, type RestateParts } from '../../../engines/restate/observe.ts';
 import { lookAtEtcd } from '../../../engines/survivors.ts';
+import type { Journal } from '../../../plans/runs/journal.ts';
+import { listOf } from '../../../plans/text.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { newEtcdOf } from '../../force-new-cluster/plan.ts';
-import { listOf } from '../../words.ts';
 import type { RegistersConsent } from './consent.ts';
+import { newEtcdOf } from './etcdPlan.ts';
 import { planRegisters } from './plan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
@@ -28,7 +28,10 @@ export async function lookAgainAndKeep(
   const { command, stated } = plan;
   const newEtcd = remains && planned && newEtcdOf(remains, planned);
   const again = planRegisters({
-    ...{ command, observation, stated, consent: consentOf(plan) },
+    command,
+    observation,
+    stated,
+    consent: consentOf(plan),
     ...(newEtcd !== undefined && { newEtcd }),
     isInspection: extra.isInspection === true,
   });

@@ -7,7 +7,7 @@ import {
   type PendingCall,
   readStatuses,
 } from '../../../engines/restate/invocations.ts';
-import { insist } from '../../restate.ts';
+import { insist } from '../../../system/retry.ts';
 import { checksInvocations, hasFillers, STEPS } from './actions.ts';
 import type { KeptInput } from './again.ts';
 import {

@@ -6,26 +6,28 @@ import { sameSequencers, sequencersToCorrect, withSequencers } from '../../../co
 import { CHAINS, type Chains, EPOCH_PREFIX, NODES, serverIdOf } from '../../../core/restate/values.ts';
 import { decodeChains } from '../../../engines/restate/format/decode.ts';
 import { patchChains } from '../../../engines/restate/format/encode.ts';
+import { thoseWhoTell } from '../../../engines/restate/look.ts';
+import { missingStepSchema, restartNode } from '../../../engines/restate/nodeControl.ts';
 import { observeRestate } from '../../../engines/restate/observe.ts';
-import { thoseWhoTell } from '../../restate.ts';
+import { freezeElections } from '../../../engines/restate/patch.ts';
+import { TAIL_MS } from '../../../engines/restate/tails.ts';
 import { nodesToFlush, STEPS } from './actions.ts';
 import { consentOf, type KeptInput, lookAgainAndKeep, type RegistersApplyInput } from './again.ts';
 import { checkApplication } from './application.ts';
+import { awaitJoined, findTails, replaceAll } from './fill.ts';
 import { inspectAndPlanAgain } from './inspect.ts';
-import { checkFeatures, disableLostNodes, freezeElections } from './patch.ts';
+import { checkFeatures, disableLostNodes } from './patch.ts';
 import { planRegisters } from './plan.ts';
 import {
   type ApplicationResult,
   type FeatureCheck,
   featuresStepSchema,
   keptStepSchema,
-  missingStepSchema,
   type RegistersPlan,
   type RestateLogResult,
   sequencersStepSchema,
   tailsStepSchema,
 } from './schema.ts';
-import { awaitJoined, findTails, replaceAll, restartNode, TAIL_MS } from './steps.ts';
 import { writeRegisters } from './write.ts';
 
 /**
@@ -159,7 +161,10 @@ async function raiseEpochs(input: KeptInput, unverified: readonly number[]): Pro
   const observation = { ...observed, evidence: { ...observed.evidence, unverified } };
   const consent = consentOf(written);
   const { plan, values } = planRegisters({
-    ...{ command: 'rebuild-metastore', observation, consent, stated: written.stated },
+    command: 'rebuild-metastore',
+    observation,
+    consent,
+    stated: written.stated,
   });
   const registers = plan.registers.filter(({ key }) => key.startsWith(EPOCH_PREFIX));
   await replaceAll(parts.cluster.registers, { registers }, values);

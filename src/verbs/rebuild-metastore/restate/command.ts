@@ -1,15 +1,13 @@
-import type { App } from '../../../cli/app.ts';
 import { type Options, usageError } from '../../../cli/options.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import type { RestateConnection } from '../../../engines/connection.ts';
+import { restateParts } from '../../../engines/connection.ts';
 import { observeRestate } from '../../../engines/restate/observe.ts';
 import type { EtcdRemains } from '../../../engines/survivors.ts';
-import { applyToNewEtcd } from '../../force-new-cluster/restateApply.ts';
-import { finishPlan, type PlanKind, refuseByDecision } from '../../planFlow.ts';
-import { registersConsent, restateEvidence, restateExtra, restateParts, statedIn } from '../../restate.ts';
+import { finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import {
   byLogs,
   endingText,
@@ -19,15 +17,17 @@ import {
   names,
   notJoined,
   titleOf,
-} from '../../words.ts';
+} from '../../../plans/text.ts';
 import { describeApplication, describeLoss, needsAttention } from './applicationText.ts';
 import { applyRegisters, type RegistersApplied } from './apply.ts';
+import { applyToNewEtcd } from './newEtcd.ts';
 import { planRegisters } from './plan.ts';
+import { registersConsent, restateEvidence, restateExtra, statedIn } from './request.ts';
 import type { NewEtcd, RegistersPlan, RestateLogPlan } from './schema.ts';
 
 /** `rebuild-metastore` and `force-new-cluster`: all registers of a Restate cluster, from whatever is left that knows of them. */
 export async function rebuildRegisters(
-  app: App,
+  app: PlanApp,
   connection: RestateConnection,
   options: Options,
   {
@@ -57,7 +57,10 @@ export async function rebuildRegisters(
       hint: 'Start nodes, or check the addresses. Nodes that still run hold the registers in their memory: do not restart those.',
     });
   const { plan } = planRegisters({
-    ...{ command, observation, stated, consent: registersConsent(options) },
+    command,
+    observation,
+    stated,
+    consent: registersConsent(options),
     ...(newEtcd !== undefined && { newEtcd }),
   });
   return finishPlan(app, connection, { plan, evidence, kind: registersKind }, options);

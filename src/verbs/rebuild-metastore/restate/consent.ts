@@ -7,8 +7,8 @@ import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, serverIdOf } from '../../../core/restate/values.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { RestateObservation } from '../../../engines/restate/observe.ts';
-import { mayServeElsewhere } from '../../force-new-cluster/newMetaStore.ts';
-import { listOf } from '../../words.ts';
+import { listOf } from '../../../plans/text.ts';
+import { mayServeElsewhere } from '../etcd/plan.ts';
 import type { NewEtcd, PlannedRegister, RestateLogPlan } from './schema.ts';
 
 export interface RegistersConsent {

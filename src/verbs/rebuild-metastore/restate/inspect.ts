@@ -1,13 +1,14 @@
-import type { Journal } from '../../../cli/runs/journal.ts';
 import { largest } from '../../../core/compare.ts';
 import type { ReplicaLook } from '../../../core/restate/evidence.ts';
 import type { Chains } from '../../../core/restate/values.ts';
 import { decodeSet, observeLoglets } from '../../../engines/restate/look.ts';
+import { placeOf } from '../../../engines/restate/nodeControl.ts';
+import { holdLogs, rereadEpochs } from '../../../engines/restate/patch.ts';
+import type { Journal } from '../../../plans/runs/journal.ts';
 import { INSPECTION_PREFIX, nodesToStopTogether, STEPS } from './actions.ts';
 import { type KeptInput, type KeptPlan, lookAgainAndKeep } from './again.ts';
-import { holdLogs } from './patch.ts';
+import { awaitJoined } from './fill.ts';
 import { keptStepSchema } from './schema.ts';
-import { awaitJoined, placeOf, rereadEpochs } from './steps.ts';
 import { writeRegisters } from './write.ts';
 
 /**

@@ -7,7 +7,7 @@ import { CHAINS, PARTITIONS, type PartitionTable, serverIdOf } from '../../../co
 import { encodeFiller, encodeProbe, encodeProbeRemoval } from '../../../engines/restate/format/commands.ts';
 import { listProbes, readStatuses } from '../../../engines/restate/invocations.ts';
 import { decodeSet } from '../../../engines/restate/look.ts';
-import { insist } from '../../restate.ts';
+import { insist } from '../../../system/retry.ts';
 import type { KeptInput } from './again.ts';
 import type { MessageCheck } from './schema.ts';
 

@@ -10,12 +10,12 @@ import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, serverIdOf } from '../../../core/restate/values.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe.ts';
-import { problemsOfMaking } from '../../force-new-cluster/newMetaStore.ts';
-import { etcdAssumptionsOf } from '../../force-new-cluster/plan.ts';
-import { withPlanId } from '../../plan.ts';
-import { listOf, unsignedAssumption } from '../../words.ts';
+import { withPlanId } from '../../../plans/plan.ts';
+import { listOf, unsignedAssumption } from '../../../plans/text.ts';
+import { problemsOfMaking } from '../etcd/plan.ts';
 import { listActions } from './actions.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
+import { etcdAssumptionsOf } from './etcdPlan.ts';
 import type { NewEtcd, PlannedRegister, RegistersPlan } from './schema.ts';
 
 interface RegistersPlanInput {
@@ -69,7 +69,8 @@ export function planRegisters(input: RegistersPlanInput): PlannedSet {
     unknowns: rebuilt.unknowns,
     stated: planned(stated),
     ...(newEtcd !== undefined && { newEtcd }),
-    ...{ needs, given },
+    needs,
+    given,
   };
   const decision = decide(body);
   const problems = [
@@ -123,7 +124,10 @@ function plannedRegister(
   // What the store holds under this version is the same value, however it is written: an engine re-encodes.
   const isThere = before?.version === version;
   return {
-    ...{ key, from, version, digest },
+    key,
+    from,
+    version,
+    digest,
     action: isThere ? 'keep' : 'write',
     before: before?.version ?? null,
   };

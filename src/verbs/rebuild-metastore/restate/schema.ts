@@ -2,29 +2,17 @@ import { z } from 'zod';
 import {
   digestSchema,
   type Frozen,
+  intervalSchema,
   logIdSchema,
   positionSchema,
   serverIdSchema,
 } from '../../../core/codec/common.ts';
 import { STORE_KINDS } from '../../../core/restate/evidence.ts';
 import { memberPlaceSchema } from '../../../engines/MetaStoreAdmin.ts';
-import { plannedMemberSchema, survivorShape } from '../../force-new-cluster/schema.ts';
-import { planHead } from '../../plan.ts';
-import { intervalSchema } from '../schema.ts';
-
-/** A Restate cluster: its own fingerprint as its id, where that is known. */
-export const restateHead = {
-  ...planHead,
-  cluster: z.strictObject({ id: z.string().regex(/^(\d{1,20}|unknown)$/), name: z.string() }),
-};
+import { replicationSchema, restateHead } from '../../../plans/plan.ts';
+import { plannedMemberSchema, survivorShape } from '../etcd/schema.ts';
 
 const version = z.number().int().min(0).max(0xffff_ffff);
-export const replicationSchema = z.strictObject({
-  node: z.number().int().min(1).exactOptional(),
-  zone: z.number().int().min(1).exactOptional(),
-  region: z.number().int().min(1).exactOptional(),
-});
-
 const segmentSchema = z.strictObject({
   index: z.number().int().min(0),
   /** As the engine prints it: `1_0`. */
@@ -237,5 +225,4 @@ export const messagesStepSchema = z.array(messageCheckSchema);
 export const keptStepSchema = z.strictObject({ plan: registersPlanSchema, keptAs: z.string() });
 /** The version of the chains with the right ones. */
 export const sequencersStepSchema = z.number().int().nullable();
-export const missingStepSchema = z.array(z.string());
 export const tailsStepSchema = z.array(restateLogResultSchema);

@@ -1,10 +1,11 @@
 import { DrError } from '../../../core/errors.ts';
 import type { NodePlace } from '../../../engines/restate/Cluster.ts';
+import { placeOf } from '../../../engines/restate/nodeControl.ts';
 import { hasFillers, STEPS } from './actions.ts';
 import { type KeptInput, lookAgainAndKeep, type RegistersApplyInput } from './again.ts';
+import { awaitWaiting, fillStore, mustAnswerEverywhere, replaceEpochsOfNodes } from './fill.ts';
 import { storeFillers } from './messages.ts';
 import { keptStepSchema } from './schema.ts';
-import { awaitWaiting, fillStore, mustAnswerEverywhere, placeOf, replaceEpochsOfNodes } from './steps.ts';
 
 interface WriteInput extends KeptInput {
   /** The key of a register that the caller writes later. */

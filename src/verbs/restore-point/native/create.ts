@@ -5,6 +5,7 @@ import type { Observation } from '../../../core/evidence.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { type Cut, cutOf, type LookAfter, successorsOf } from '../../../core/restorePoint.ts';
+import { backupData } from '../../../engines/native/backupData.ts';
 import { type Cluster, logContext, registerOf } from '../../../engines/native/cluster.ts';
 import { mustBeCurrent } from '../../../engines/native/currentRegister.ts';
 import { observe } from '../../../engines/native/observe.ts';
@@ -18,8 +19,7 @@ import { type SegmentRef, segmentKey } from '../../../repository/data/format.ts'
 import type { LogArchive } from '../../../repository/data/LogArchive.ts';
 import type { NativePoint } from '../../../repository/snapshots/restorePoint.ts';
 import type { NewPoint, RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
-import { backupData } from '../../backup/data.ts';
-import { inLanes, registersOf } from './look.ts';
+import { inLanes, registersOf } from '../../restore/native/observe.ts';
 
 interface PointDeps {
   readonly cluster: Cluster;
@@ -79,8 +79,14 @@ export async function createNativePoint(deps: PointDeps, name?: string): Promise
     logs.push({ logId, end, from: held.from, chain: { generation, version }, segments: held.segments });
   }
   const point = await points.write<NewPoint<NativePoint>>({
-    ...{ schemaVersion: 1, kind: 'restore-point', engine: 'native' },
-    ...{ id: cluster.random.ulid(), at, pauseMs, writtenBy, logs },
+    schemaVersion: 1,
+    kind: 'restore-point',
+    engine: 'native',
+    id: cluster.random.ulid(),
+    at,
+    pauseMs,
+    writtenBy,
+    logs,
     ...(name !== undefined && { name }),
     cluster: { id: cluster.clusterId, name: cluster.name },
   });

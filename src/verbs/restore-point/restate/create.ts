@@ -1,17 +1,17 @@
 import { DrError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
+import { type ExpectedOwner, keepSet, takeSet } from '../../../engines/restate/backup.ts';
+import { type BarrierDeps, standStill } from '../../../engines/restate/barrier.ts';
 import { decodeSet } from '../../../engines/restate/look.ts';
+import { newestOf } from '../../../engines/restate/partitionSnapshots.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import type { SetBackups } from '../../../repository/registerSets.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
 import type { RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
-import { type ExpectedOwner, keepSet, takeSet } from '../../backup/sets.ts';
+import type { UnwrittenPoint } from '../../restore/restate/copies.ts';
 import type { PointCreated } from '../results.ts';
-import { type BarrierDeps, standStill } from './barrier.ts';
-import type { UnwrittenPoint } from './copies.ts';
 import { checkSettings, findMissingRecords, missingRecordsError } from './restorable.ts';
-import { newestOf } from './snapshots.ts';
 
 interface CreateRequest {
   readonly points: RestorePoints;

@@ -4,7 +4,7 @@ import type { NodeSettings } from '../../../core/restate/evidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { serverIdOf } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
-import { askForCopies, lackingText, setOf, type UnwrittenPoint } from './copies.ts';
+import { askForCopies, lackingText, setOf, type UnwrittenPoint } from '../../restore/restate/copies.ts';
 
 /**
  * A restore discards the partitions' state, because it is later than the point, and rebuilds it from a snapshot and the log. So a point

@@ -19,7 +19,12 @@ function planned(world: World, replace: Ids = []) {
     redundancyOf(situation, log, new Set(replace.map(serverId))),
   );
   return segments.map(({ facts, from, end, record, lost, short, ...plan }) => ({
-    ...{ loglet: facts.logletId, from, end, record, lost, short },
+    loglet: facts.logletId,
+    from,
+    end,
+    record,
+    lost,
+    short,
     completions: plan.completions.map(({ copy, ...lacks }) => ({ on: copy.serverId, ...lacks })),
     newCopies: namesOf(plan.newCopies),
     laterCopies: namesOf(plan.laterCopies),

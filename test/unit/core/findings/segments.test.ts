@@ -3,7 +3,7 @@ import { spanAt } from '../../../../src/core/archive.ts';
 import { acceptingLosses } from '../../../../src/core/findings/checks/segments.ts';
 import { situationOf } from '../../../../src/core/findings/situation.ts';
 import { logId, logletId, serverId } from '../../../../src/core/ids.ts';
-import { planRepair } from '../../../../src/verbs/repair/plan.ts';
+import { planRepair } from '../../../../src/verbs/repair/native/plan.ts';
 import { CLUSTER, generation, healthyWorld, type World } from '../../../support/evidence.ts';
 import { found, foundAs, look, saidAs, wrong } from './look.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { FIRST_GENERATION } from '../../../../src/core/generation.ts';
-import { trustedTrim } from '../../../../src/verbs/rebuild-metastore/consent.ts';
+import { trustedTrim } from '../../../../src/verbs/rebuild-metastore/native/consent.ts';
 import { healthyWorld, ids, kinds, LOG, type World } from '../../../support/evidence.ts';
 
 /** A below 10, B below 20, C active with entries to 30. */

@@ -24,7 +24,10 @@ const chains = { version: 9, logs: new Map([[0, chain]]) };
 /** A copy of one loglet that holds these offsets; `to` exclusive. */
 function held(index: number, ...ranges: readonly [from: bigint, to: bigint][]): StoredLoglet {
   return {
-    ...{ logletId: logletIdOf(0, index), knownGlobalTail: 1n, sealed: true, trimPoint: 0n },
+    logletId: logletIdOf(0, index),
+    knownGlobalTail: 1n,
+    sealed: true,
+    trimPoint: 0n,
     localTail: ranges.at(-1)?.[1] ?? 1n,
     held: ranges.map(([from, to]) => ({ from, to })),
   };

@@ -7,14 +7,12 @@ import { node, REPLICATION } from '../../../support/restate/evidence.ts';
 
 const NODES = [node(1), node(2), node(3)];
 const register = (epoch: bigint, version: number): PartitionEpoch => ({
-  ...{
-    partitionId: 0,
-    version,
-    epoch,
-    replicaSet: [1, 2],
-    currentVersion: version,
-    replication: REPLICATION,
-  },
+  partitionId: 0,
+  version,
+  epoch,
+  replicaSet: [1, 2],
+  currentVersion: version,
+  replication: REPLICATION,
 });
 const rebuilt = (given: Partial<EpochEvidence>) =>
   rebuildEpoch({ partitionId: 0, nodes: NODES, guessed: guessedVersion(undefined), ...given });
@@ -103,7 +101,10 @@ describe('disaster after disaster', () => {
 
 describe('a leader whose records are passed over', () => {
   const look = {
-    ...{ partitionId: 0, leader: { id: 1, generation: 3 }, leaderEpoch: 1_000_001n, currentVersion: 7 },
+    partitionId: 0,
+    leader: { id: 1, generation: 3 },
+    leaderEpoch: 1_000_001n,
+    currentVersion: 7,
     currentReplicaSet: [1, 2],
   };
 

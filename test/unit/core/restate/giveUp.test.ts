@@ -19,7 +19,11 @@ const held = (index: number, told: string, ...ranges: readonly [bigint, bigint][
   held: ranges.map(([from, to]) => ({ from, to })),
 });
 const applied = (appliedLsn: bigint, id = 1): ReplicaLook => ({
-  ...{ partitionId: 0, node: { id, generation: 1 }, leads: false, replay: 'active', appliedLsn },
+  partitionId: 0,
+  node: { id, generation: 1 },
+  leads: false,
+  replay: 'active',
+  appliedLsn,
 });
 
 /** Segments at LSN 1 and 11. */

@@ -151,9 +151,7 @@ describe('loglets that no register tells of', () => {
   });
 
   test('have the copies of a log that is open, where no setting tells', () => {
-    const sets = [
-      backupOf([FIRST, seal(0, 11n)], [{ ...segment(1, 0, 1n), ...{ replication: { node: 3 } } }]),
-    ];
+    const sets = [backupOf([FIRST, seal(0, 11n)], [{ ...segment(1, 0, 1n), replication: { node: 3 } }])];
     const stored = everywhere({ 0: ['sealed 11/11', 'open 5/5'] });
     const { logs, problems } = rebuildChains(evidence({ sets, stored }), THREE);
     expect(logs[0]?.segments[1]?.segment).toMatchObject({ index: 1, replication: { node: 3 } });

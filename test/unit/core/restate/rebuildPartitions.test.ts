@@ -26,7 +26,11 @@ describe('the leadership of a partition', () => {
     { partitionId: 0, leader, leaderEpoch: 3n, currentVersion: 2, currentReplicaSet: [1, 2] },
   ];
   const replica = (id: number, shows: Partial<ReplicaLook>): ReplicaLook => ({
-    ...{ partitionId: 0, node: { id, generation: 1 }, leads: false, replay: 'active', appliedLsn: 7n },
+    partitionId: 0,
+    node: { id, generation: 1 },
+    leads: false,
+    replay: 'active',
+    appliedLsn: 7n,
     ...shows,
   });
   const leadership = (given: Partial<SetEvidence>) => rebuilt(given).register('pp_epoch_0');

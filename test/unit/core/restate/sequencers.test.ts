@@ -30,7 +30,8 @@ const chains: Chains = {
 };
 const all = new Set([logletIdOf(0, 0), logletIdOf(0, 1), logletIdOf(1, 0)]);
 const says = (nodeId: number, logletId: bigint, sequencer?: NodeIncarnation): SequencerLook => ({
-  ...{ logletId, nodeId },
+  logletId,
+  nodeId,
   ...(sequencer !== undefined && { sequencer }),
 });
 const WRITER = { id: 3, generation: 2 };

@@ -115,8 +115,14 @@ describe('registers that are made', () => {
     features: ['controlled-idempotent-sharding'],
     nodes: [
       {
-        ...{ id: 1, name: 'n1', generation: 4, address: 'http://127.0.0.1:5122/', location: 'eu.a' },
-        ...{ roles: ['log-server'], storageState: 'read-write', metadataState: 'member' },
+        id: 1,
+        name: 'n1',
+        generation: 4,
+        address: 'http://127.0.0.1:5122/',
+        location: 'eu.a',
+        roles: ['log-server'],
+        storageState: 'read-write',
+        metadataState: 'member',
       },
     ],
   };
@@ -128,8 +134,13 @@ describe('registers that are made', () => {
         0,
         [
           {
-            ...{ kind: 'replicated', index: 0, base: 1n, logletId: 0n, nodeset: [1, 2, 3] },
-            ...{ sequencer: { id: 1, generation: 2 }, replication: { node: 2 } },
+            kind: 'replicated',
+            index: 0,
+            base: 1n,
+            logletId: 0n,
+            nodeset: [1, 2, 3],
+            sequencer: { id: 1, generation: 2 },
+            replication: { node: 2 },
           },
           { kind: 'sealed', index: 0, base: 48_879n, permanent: true },
         ],
@@ -147,8 +158,13 @@ describe('registers that are made', () => {
     };
     expect(decodePartitionTable(encodePartitionTable(table))).toEqual({ ok: true, value: table });
     const epoch = {
-      ...{ version: 3, partitionId: 0, epoch: 7n, leader: { id: 2, generation: 1 } },
-      ...{ currentVersion: 1, replicaSet: [1, 2], replication: { node: 2 } },
+      version: 3,
+      partitionId: 0,
+      epoch: 7n,
+      leader: { id: 2, generation: 1 },
+      currentVersion: 1,
+      replicaSet: [1, 2],
+      replication: { node: 2 },
     };
     expect(decodeEpoch(0, encodeEpoch(epoch, 1n))).toEqual({ ok: true, value: epoch });
   });

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
+import { backupData } from '../../../../src/engines/native/backupData.ts';
+import { verifyBackups } from '../../../../src/engines/native/verifyBackups.ts';
 import { LogArchive } from '../../../../src/repository/data/LogArchive.ts';
 import { Snapshots } from '../../../../src/repository/snapshots/Snapshots.ts';
 import { backupNow } from '../../../../src/verbs/backup/command.ts';
-import { backupData } from '../../../../src/verbs/backup/data.ts';
 import { applyPrune, planPruneBackups } from '../../../../src/verbs/backups/prune.ts';
-import { verifyBackups } from '../../../../src/verbs/backups/verify.ts';
 import { LOG, payloads, TestCluster } from '../../../support/cluster.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 import { collect } from '../../../support/snapshots.ts';

@@ -1,19 +1,19 @@
 import { expect, test } from 'vitest';
-import { memoryJournal } from '../../../../src/cli/runs/journal.ts';
 import { canonicalJson } from '../../../../src/core/canonical.ts';
 import type { Chain } from '../../../../src/core/chain.ts';
 import { crc32c } from '../../../../src/core/codec/common.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { serverId } from '../../../../src/core/ids.ts';
+import { backupData } from '../../../../src/engines/native/backupData.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
+import { verifyData } from '../../../../src/engines/native/verifyBackups.ts';
+import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { objectKey } from '../../../../src/repository/data/format.ts';
 import { LogArchive } from '../../../../src/repository/data/LogArchive.ts';
 import type { Repository } from '../../../../src/repository/Repository.ts';
-import { assess } from '../../../../src/verbs/assess/command.ts';
-import { backupData } from '../../../../src/verbs/backup/data.ts';
-import { verifyData } from '../../../../src/verbs/backups/verify.ts';
-import { applyRestore } from '../../../../src/verbs/restore/apply.ts';
-import { restorePlanOf } from '../../../../src/verbs/restore/look.ts';
+import { assess } from '../../../../src/verbs/assess/native/assess.ts';
+import { applyRestore } from '../../../../src/verbs/restore/log/apply.ts';
+import { restorePlanOf } from '../../../../src/verbs/restore/log/observe.ts';
 import { verify } from '../../../../src/verbs/verify/command.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, texts } from '../../../support/cluster.ts';
 import { around, Killed, Life } from '../../../support/faults.ts';
@@ -330,7 +330,9 @@ test('a second object that holds other entries for the same positions is not cho
     if (logletId === undefined) throw new Error('no segment');
     const payload = Buffer.from('forged');
     const forged = Array.from({ length: Number(to - from) }, (_, place) => ({
-      ...{ position: from + BigInt(place), payload, crc: crc32c(payload) },
+      position: from + BigInt(place),
+      payload,
+      crc: crc32c(payload),
     }));
     await scene.deps.archive.putObject(LOG, logletId, forged);
     kill(scene, 's1', 's2', 's3');

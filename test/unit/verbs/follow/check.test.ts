@@ -6,13 +6,13 @@ import { Snapshots } from '../../../../src/repository/snapshots/Snapshots.ts';
 import { Follower } from '../../../../src/verbs/backup/follow/follow.ts';
 import { Alarms, LogFollower } from '../../../../src/verbs/backup/follow/log.ts';
 import { metricsOf } from '../../../../src/verbs/backup/follow/metrics.ts';
+import { PointKeeper } from '../../../../src/verbs/backup/follow/points.ts';
 import {
   type Alarm,
   FOLLOW_DEFAULTS,
   type FollowDeps,
   newLogStatus,
 } from '../../../../src/verbs/backup/follow/status.ts';
-import { PointKeeper } from '../../../../src/verbs/restore-point/keeper.ts';
 import { MemoryChainCache } from '../../../support/chainCache.ts';
 import { aChain, chainVersions } from '../../../support/chains.ts';
 import { LOG, TestCluster } from '../../../support/cluster.ts';

@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest';
-import { memoryJournal } from '../../../../src/cli/runs/journal.ts';
 import { lastSegment } from '../../../../src/core/chain.ts';
 import { serverId } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
-import { assess, lookAt } from '../../../../src/verbs/assess/command.ts';
-import { applyRepair } from '../../../../src/verbs/repair/apply.ts';
-import { planRepair } from '../../../../src/verbs/repair/plan.ts';
+import { lookAt } from '../../../../src/engines/native/clusterState.ts';
+import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
+import { assess } from '../../../../src/verbs/assess/native/assess.ts';
+import { applyRepair } from '../../../../src/verbs/repair/native/apply.ts';
+import { planRepair } from '../../../../src/verbs/repair/native/plan.ts';
 import { payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { operationsOn } from '../../../support/recovery.ts';

@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { memoryJournal } from '../../../../src/cli/runs/journal.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { findOwner, formatInvocationId } from '../../../../src/core/restate/invocationId.ts';
 import { equalRanges } from '../../../../src/core/restate/provisioning.ts';
@@ -8,6 +7,7 @@ import { PARTITIONS } from '../../../../src/core/restate/values.ts';
 import { PROBE_SERVICE } from '../../../../src/engines/restate/format/commands.ts';
 import { encodePartitionTable } from '../../../../src/engines/restate/format/encode.ts';
 import { decodeRecord } from '../../../../src/engines/restate/format/envelope.ts';
+import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import type { KeptInput } from '../../../../src/verbs/rebuild-metastore/restate/again.ts';
 import { checkApplication } from '../../../../src/verbs/rebuild-metastore/restate/application.ts';
 import {

@@ -5,7 +5,7 @@ import { withheld } from '../../../../src/core/restate/atPoint.ts';
 import type { NodeHands, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import { SetBackups } from '../../../../src/repository/registerSets.ts';
 import { assessmentPage } from '../../../../src/verbs/assess/page/page.ts';
-import { assessRestate } from '../../../../src/verbs/assess/restate.ts';
+import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { assessmentSchema } from '../../../../src/verbs/assess/result.ts';
 import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';

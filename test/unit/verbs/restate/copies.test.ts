@@ -7,7 +7,7 @@ import {
   planCopies,
   thinLogs,
   withoutThin,
-} from '../../../../src/verbs/repair/restatePlan.ts';
+} from '../../../../src/verbs/repair/restate/plan.ts';
 import { node, segment } from '../../../support/restate/evidence.ts';
 
 const ONE = { node: 1 };

@@ -1,7 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { endOfLog } from '../../../../src/core/restate/endLog.ts';
 import { serverIdOf } from '../../../../src/core/restate/values.ts';
-import { type EndLogSituation, type EndLogWish, planEndLog } from '../../../../src/verbs/seal/restatePlan.ts';
+import {
+  type EndLogSituation,
+  type EndLogWish,
+  planEndLog,
+} from '../../../../src/verbs/seal/restate/plan.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 
 const nodes = [node(1), node(2), node(3)];
@@ -10,7 +14,12 @@ function situation(answering: readonly number[], more: Partial<EndLogSituation> 
   const last = segment(0, 0, 1n);
   if (last.kind !== 'replicated') throw new Error('a loglet');
   return {
-    ...{ logId: 0, last, nodes, segments: [last], fingerprint: FINGERPRINT, store: { state: 'serves' } },
+    logId: 0,
+    last,
+    nodes,
+    segments: [last],
+    fingerprint: FINGERPRINT,
+    store: { state: 'serves' },
     end: endOfLog(last, { nodes, answering: new Set(answering.map((id) => serverIdOf(id))) }),
     answering: new Set(answering),
     chains: { version: 3, logs: new Map([[0, [last]]]), defaultReplication: REPLICATION },

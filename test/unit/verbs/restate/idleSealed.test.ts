@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { NodeHands } from '../../../../src/engines/restate/Cluster.ts';
-import { assessRestate } from '../../../../src/verbs/assess/restate.ts';
+import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 

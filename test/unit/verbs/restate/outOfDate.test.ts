@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { memoryJournal } from '../../../../src/cli/runs/journal.ts';
 import type { RegisterSet, RegisterValue } from '../../../../src/core/registerSet.ts';
 import type { DigestRange } from '../../../../src/core/restate/evidence.ts';
 import { CHAINS, EPOCH_PREFIX, PARTITIONS } from '../../../../src/core/restate/values.ts';
@@ -11,6 +10,7 @@ import {
 } from '../../../../src/engines/restate/format/encode.ts';
 import { observeRestate } from '../../../../src/engines/restate/observe.ts';
 import type { RegisterStore } from '../../../../src/log/RegisterStore.ts';
+import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { lookAgainAndKeep } from '../../../../src/verbs/rebuild-metastore/restate/again.ts';
 import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
 import { fillAsItIsNow } from '../../../../src/verbs/rebuild-metastore/restate/write.ts';

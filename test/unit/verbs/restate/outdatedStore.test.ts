@@ -1,17 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import type { RegisterSet, RegisterValue } from '../../../../src/core/registerSet.ts';
 import { CHAINS, EPOCH_PREFIX, NODES, PARTITIONS } from '../../../../src/core/restate/values.ts';
+import { readRegisters } from '../../../../src/engines/restate/backup.ts';
 import type { NodeHands, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import {
   encodeChains,
   encodeEpoch,
   encodePartitionTable,
 } from '../../../../src/engines/restate/format/encode.ts';
-import { assessRestate } from '../../../../src/verbs/assess/restate.ts';
-import { readRegisters } from '../../../../src/verbs/backup/sets.ts';
+import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
-import { lookAtEnd } from '../../../../src/verbs/seal/restate.ts';
-import { planEndLog } from '../../../../src/verbs/seal/restatePlan.ts';
+import { lookAtEnd } from '../../../../src/verbs/seal/restate/observe.ts';
+import { planEndLog } from '../../../../src/verbs/seal/restate/plan.ts';
 import { verifyRestate } from '../../../../src/verbs/verify/restate.ts';
 import { REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { memoryJournal } from '../../../../src/cli/runs/journal.ts';
 import type { RegisterValue } from '../../../../src/core/registerSet.ts';
 import { EPOCH_PREFIX, PARTITIONS } from '../../../../src/core/restate/values.ts';
 import type { NodeHands, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
@@ -7,6 +6,7 @@ import { decodeEpoch } from '../../../../src/engines/restate/format/decode.ts';
 import { encodeEpoch, encodePartitionTable } from '../../../../src/engines/restate/format/encode.ts';
 import { observeRestate } from '../../../../src/engines/restate/observe.ts';
 import type { RegisterStore } from '../../../../src/log/RegisterStore.ts';
+import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { settle } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
 import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
 import { REPLICATION } from '../../../support/restate/evidence.ts';
@@ -64,7 +64,9 @@ async function settled(
   const hands = { hands: 'operator', places, stop: async () => {}, start: async () => {} };
   const parts = { name: 'lab', cluster, hands: hands as unknown as NodeHands };
   const consent = {
-    ...{ acceptLoss: new Set<string>(), acceptUnproven: new Set<string>(), lost: new Set<string>() },
+    acceptLoss: new Set<string>(),
+    acceptUnproven: new Set<string>(),
+    lost: new Set<string>(),
     oldMetaStoreDestroyed: false,
   };
   const observation = await observeRestate(parts, EXTRA);
@@ -72,7 +74,11 @@ async function settled(
   const { journal } = memoryJournal({ runId: 'run', clock });
   const keep = { save: async () => '0', load: async () => new Map() };
   const { results } = await settle({
-    ...{ parts, journal, keep, clock, keptAs: '0' },
+    parts,
+    journal,
+    keep,
+    clock,
+    keptAs: '0',
     extra: { ...EXTRA, stated: { ...STATED, ...stated } },
     plan: { ...plan, stated: { ...plan.stated, ...stated } },
   });

@@ -15,7 +15,14 @@ const POLICIES: readonly Durability[] = [{ kind: 'all' }, { kind: 'majority' }, 
 function operatorOf(world: TestCluster, logServers: Cluster['logServers'] = world.servers): Cluster {
   const { clock, random, reporter, policy, metaStore } = world;
   return {
-    ...{ clusterId: CLUSTER_ID, name: 'test', clock, random, reporter, policy, metaStore, logServers },
+    clusterId: CLUSTER_ID,
+    name: 'test',
+    clock,
+    random,
+    reporter,
+    policy,
+    metaStore,
+    logServers,
     locations: new Map(),
   };
 }

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
 import { RestorePoints } from '../../../../src/repository/snapshots/restorePoints.ts';
 import { Alarms } from '../../../../src/verbs/backup/follow/log.ts';
+import { PointKeeper, prunablePoints } from '../../../../src/verbs/backup/follow/points.ts';
 import type { FollowEvent } from '../../../../src/verbs/backup/follow/status.ts';
-import { PointKeeper, prunablePoints } from '../../../../src/verbs/restore-point/keeper.ts';
 import { CLUSTER_ID } from '../../../support/cluster.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { SeededRandom } from '../../../support/seededRandom.ts';
@@ -53,7 +53,12 @@ function keeperIn(
   };
   const tell = (event: FollowEvent) => void events.push(event);
   const deps = {
-    ...{ points, cluster: CLUSTER_ID, clock, make, tell, alarms: new Alarms(tell) },
+    points,
+    cluster: CLUSTER_ID,
+    clock,
+    make,
+    tell,
+    alarms: new Alarms(tell),
     reporter: { warn: (message: string) => void warnings.push(message) },
   };
   const keeper = () => new PointKeeper(deps, { everyMs: 15 * MINUTE, keep: 2, keepMs: 0 });
@@ -62,7 +67,8 @@ function keeperIn(
 
 test('points are made at intervals, old ones go, and a failure is said until one is made again', async () => {
   const { keeper, clock, points, events, calls, stop } = keeperIn(new MemoryRepository(), {
-    ...{ stopAt: 6, failing: [3] },
+    stopAt: 6,
+    failing: [3],
   });
   await keeper().run(stop);
   expect(calls).toEqual([0, 15, 30, 31, 46, 61]);

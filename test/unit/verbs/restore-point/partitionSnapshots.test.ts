@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { beginWith, isThere, newestOf } from '../../../../src/verbs/restore-point/restate/snapshots.ts';
+import { beginWith, isThere, newestOf } from '../../../../src/engines/restate/partitionSnapshots.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 
 const listed = (place: number) => ({

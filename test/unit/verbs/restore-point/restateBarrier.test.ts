@@ -7,6 +7,7 @@ import {
   type Replication,
   type Segment,
 } from '../../../../src/core/restate/values.ts';
+import { letGoOn, standStill } from '../../../../src/engines/restate/barrier.ts';
 import type { RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import { decodeChains } from '../../../../src/engines/restate/format/decode.ts';
 import {
@@ -17,7 +18,6 @@ import {
 import { SetBackups } from '../../../../src/repository/registerSets.ts';
 import { RestorePoints } from '../../../../src/repository/snapshots/restorePoints.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
-import { letGoOn, standStill } from '../../../../src/verbs/restore-point/restate/barrier.ts';
 import { createRestatePoint } from '../../../../src/verbs/restore-point/restate/create.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { copy, REPLICATION, segment } from '../../../support/restate/evidence.ts';
@@ -140,7 +140,9 @@ test('a point has the snapshots of all partitions, though no node has time to te
   const readAll = async () => new Map([...others, ...(await registers.readAll())]);
   const versions = async () => new Map([...(await readAll())].map(([key, { version }]) => [key, version]));
   const cluster = {
-    ...{ ...port, partitions: async () => undefined, snapshotRepository: async () => 'unknown' },
+    ...port,
+    partitions: async () => undefined,
+    snapshotRepository: async () => 'unknown',
     registers: { ...registers, readAll, versions },
     settings: async () => [],
     look: async () => {
@@ -162,7 +164,8 @@ test('a point has the snapshots of all partitions, though no node has time to te
   const request = {
     points: new RestorePoints(repository),
     backups: new SetBackups({ repository, clock, writtenBy: 'a test' }),
-    ...{ expected: { name: 'lab' }, writtenBy: 'a test' },
+    expected: { name: 'lab' },
+    writtenBy: 'a test',
   };
   const one = { ...request, id: '01ARZ3NDEKTSV4RRFFQ69G5FAV' };
   expect((await createRestatePoint(deps, one)).warnings).toEqual([expect.stringContaining('No node tells')]);

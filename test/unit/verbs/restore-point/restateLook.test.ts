@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { NodeHands } from '../../../../src/engines/restate/Cluster.ts';
-import type { FoundPoint } from '../../../../src/verbs/restore-point/create.ts';
-import { lookForRestore } from '../../../../src/verbs/restore-point/restate/look.ts';
+import type { FoundPoint } from '../../../../src/engines/restorePoints.ts';
+import { lookForRestore } from '../../../../src/verbs/restore/restate/observe.ts';
 import { FINGERPRINT } from '../../../support/restate/evidence.ts';
 import { registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 

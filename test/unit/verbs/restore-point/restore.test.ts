@@ -1,20 +1,20 @@
 import { expect, test } from 'vitest';
-import { memoryJournal } from '../../../../src/cli/runs/journal.ts';
 import { canonicalJson } from '../../../../src/core/canonical.ts';
 import { chainProblems } from '../../../../src/core/chain.ts';
 import { clusterId, type LogId, logId } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
+import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { LogArchive } from '../../../../src/repository/data/LogArchive.ts';
 import type { Repository } from '../../../../src/repository/Repository.ts';
 import type { NativePoint } from '../../../../src/repository/snapshots/restorePoint.ts';
 import { RestorePoints } from '../../../../src/repository/snapshots/restorePoints.ts';
-import { assess } from '../../../../src/verbs/assess/command.ts';
-import { newestPoint } from '../../../../src/verbs/restore-point/keeper.ts';
-import { applyRestorePoint } from '../../../../src/verbs/restore-point/native/apply.ts';
+import { assess } from '../../../../src/verbs/assess/native/assess.ts';
+import { newestPoint } from '../../../../src/verbs/assess/newestPoint.ts';
+import { testRestorePoint } from '../../../../src/verbs/backups/testPoint.ts';
+import { applyRestorePoint } from '../../../../src/verbs/restore/native/apply.ts';
+import { lookAtPoint } from '../../../../src/verbs/restore/native/observe.ts';
+import { planRestorePoint } from '../../../../src/verbs/restore/native/plan.ts';
 import { type CreatedPoint, createNativePoint } from '../../../../src/verbs/restore-point/native/create.ts';
-import { lookAtPoint } from '../../../../src/verbs/restore-point/native/look.ts';
-import { planRestorePoint } from '../../../../src/verbs/restore-point/native/plan.ts';
-import { testRestorePoint } from '../../../../src/verbs/restore-point/testRestore.ts';
 import { verify } from '../../../../src/verbs/verify/command.ts';
 import { payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { Killed, Life } from '../../../support/faults.ts';
@@ -33,7 +33,13 @@ function seen(world: TestCluster, change: Change = same) {
   const { clock, random, reporter, policy, clusterId } = world;
   const archive = new LogArchive({ repository, clusterId, objectBytes: OBJECT });
   const cluster: Cluster = {
-    ...{ clusterId, name: 'test', clock, random, reporter, policy, archive },
+    clusterId,
+    name: 'test',
+    clock,
+    random,
+    reporter,
+    policy,
+    archive,
     logServers: new Map([...world.servers].map(([id, server]) => [id, change(server)])),
     metaStore: change(world.metaStore),
     locations: new Map(),

@@ -1,0 +1,79 @@
+import { logIdSchema } from '../core/codec/common.ts';
+import { DrError } from '../core/errors.ts';
+import { recoveryId, type ServerId } from '../core/ids.ts';
+import type { LogServer } from '../log/LogServer.ts';
+import type { MetaStore } from '../log/MetaStore.ts';
+import type { SnapshotRef } from '../repository/snapshots/format.ts';
+import type { SnapshotItem } from '../repository/snapshots/read.ts';
+import type { Snapshots } from '../repository/snapshots/Snapshots.ts';
+import type { Reporter } from '../system/ports.ts';
+import type { Connection, RestateConnection } from './connection.ts';
+import type { DataBackupDeps } from './native/backupData.ts';
+import type { SetBackupDeps } from './restate/backup.ts';
+
+/** What the backup operations work with. Throws `E_CONFIG` where no repository is configured. */
+export function backupDeps({ cluster, config }: Connection): BackupDeps {
+  const { metaStore, snapshots, reporter, logServers } = cluster;
+  if (snapshots !== undefined) return { metaStore, snapshots, reporter, logServers };
+  throw noRepository(config.file);
+}
+
+/** The same for the entries of logs. */
+export function dataDeps({ cluster, config }: Connection): DataBackupDeps {
+  const { archive } = cluster;
+  if (archive !== undefined) return { cluster, archive };
+  throw noRepository(config.file);
+}
+
+/** The same for the registers of a Restate cluster. */
+export function setBackupDeps({ cluster, backups, config }: RestateConnection): SetBackupDeps {
+  if (backups !== undefined) return { cluster, backups, expected: config.cluster };
+  throw noRepository(config.file);
+}
+
+function noRepository(file: string): DrError {
+  return new DrError('E_CONFIG', {
+    message: `${file} names no repository. Nothing was read or written.`,
+    hint: 'Add `repository: {url: s3://bucket/prefix}` (or file:///dir), or give `--repository URL`.',
+    context: { file },
+  });
+}
+
+/** What the operations on backups need; a `Cluster` with a repository has it. */
+export interface BackupDeps {
+  readonly metaStore: MetaStore;
+  readonly snapshots: Snapshots;
+  readonly reporter: Reporter;
+  /** Asked for versions that the MetaStore has forgotten; without them those are gaps. */
+  readonly logServers?: ReadonlyMap<ServerId, LogServer>;
+}
+
+/** `<log>:<generation>-<recovery>:<version>`. */
+export function idOf({ logId, generation, version }: SnapshotRef): string {
+  return `${logId}:${generation.number}-${generation.recoveryId}:${version}`;
+}
+
+/**
+ * The snapshot that a person means: a whole id, `<log>:<version>` (of the highest generation that has it), or
+ * `<log>` alone (the newest). Throws `E_UNKNOWN_LOG` when there is none.
+ */
+export async function findSnapshot({ snapshots }: BackupDeps, text: string): Promise<SnapshotRef> {
+  const parts = /^([^:]+)(?::(?:(\d{1,15})-([0-9A-Z]{26}):)?(\d{1,15}))?$/.exec(text) ?? [];
+  const [, log, number, recovery = '', version] = parts;
+  const { data: id } = logIdSchema.safeParse(log);
+  if (id !== undefined && number !== undefined)
+    return {
+      logId: id,
+      generation: { number: Number(number), recoveryId: recoveryId(recovery) },
+      version: Number(version),
+    };
+  let found: SnapshotItem | undefined;
+  if (id !== undefined && version === undefined) found = await snapshots.newest(id);
+  else if (id !== undefined)
+    for await (const item of snapshots.list(id)) if (item.ref.version === Number(version)) found = item;
+  if (found !== undefined) return found.ref;
+  throw new DrError('E_UNKNOWN_LOG', {
+    message: `${snapshots.repository.url} has no snapshot "${text}".`,
+    hint: 'An id is LOG, LOG:VERSION or LOG:GENERATION-RECOVERY:VERSION; `vlog-dr backups list` shows them.',
+  });
+}

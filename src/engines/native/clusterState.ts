@@ -1,0 +1,129 @@
+import { isPortError, PortError } from '../../core/errors.ts';
+import type { Finding } from '../../core/findings/finding.ts';
+import { findingsOf } from '../../core/findings/findings.ts';
+import type { LastLoglet } from '../../core/findings/lastLoglet.ts';
+import type { Look, MetaStoreLook } from '../../core/findings/situation.ts';
+import { type Situation, situationOf, withRefused } from '../../core/findings/situation.ts';
+import type { LogId, LogletId, Position } from '../../core/ids.ts';
+import { askAll } from '../../log/client/askAll.ts';
+import type { MetaStore } from '../../log/MetaStore.ts';
+import type { Cluster } from './cluster.ts';
+import { observe } from './observe.ts';
+
+/**
+ * One look at everything, which fails for nothing: a MetaStore that denies, or holds bytes that fail their check, is
+ * part of what is wrong with the cluster.
+ */
+export async function lookAt(cluster: Cluster): Promise<Look> {
+  const reading = new TolerantReading(cluster.metaStore);
+  const [observation, health] = await Promise.all([
+    observe(cluster, {}, reading.metaStore),
+    healthOf(cluster.metaStore),
+  ]);
+  const problem = reading.problem ?? health.problem;
+  return {
+    observation,
+    metaStore: {
+      ...health,
+      ...(observation.registerReadable ? {} : { health: 'lost' }),
+      ...(problem !== undefined && { problem }),
+    },
+    unreadable: reading.unreadable,
+    ...(cluster.snapshots && { repositoryUrl: cluster.snapshots.repository.url }),
+  };
+}
+
+async function healthOf(metaStore: MetaStore): Promise<MetaStoreLook> {
+  const { kind } = metaStore.description;
+  try {
+    return { kind, ...(await metaStore.health()) };
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    return { kind, health: 'lost', members: [], problem: error.message };
+  }
+}
+
+/** The registers as far as they can be read: one that cannot must not hide the others. */
+class TolerantReading {
+  readonly metaStore: MetaStore;
+  readonly unreadable = new Map<LogId, string>();
+  problem: string | undefined;
+  readonly #inner: MetaStore;
+
+  constructor(inner: MetaStore) {
+    this.#inner = inner;
+    this.metaStore = {
+      description: inner.description,
+      get: (logId) => this.#get(logId),
+      list: () => this.#list(),
+      marks: () => inner.marks(),
+      compareAndSet: (...args) => inner.compareAndSet(...args),
+      proveWritable: (logId) => inner.proveWritable(logId),
+      history: (...args) => inner.history(...args),
+      health: () => inner.health(),
+      close: () => inner.close(),
+    };
+  }
+
+  async #get(logId: LogId) {
+    try {
+      return await this.#inner.get(logId);
+    } catch (error) {
+      if (!isPortError(error)) throw error;
+      // Silence does not say that the register is broken.
+      if (error.failure === 'unavailable') {
+        this.problem = error.message;
+        throw error;
+      }
+      this.unreadable.set(logId, error.message);
+      return undefined;
+    }
+  }
+
+  async #list() {
+    try {
+      return await this.#inner.list();
+    } catch (error) {
+      if (!isPortError(error)) throw error;
+      this.problem = error.message;
+      // For a look at the cluster it is the same whether the MetaStore is silent or says no.
+      throw new PortError('unavailable', { subject: error.subject, message: error.message, cause: error });
+    }
+  }
+}
+
+/** What sequencers say of their loglets. One can end while its process goes on: only itself can tell. */
+export interface Sequencers {
+  readonly refused: ReadonlySet<LogletId>;
+  readonly acknowledged: ReadonlyMap<LogletId, Position>;
+}
+
+/** Asked only where they will answer: a dead server has cost its time-out already. */
+export async function askSequencers({ logServers }: Cluster, { logs }: Situation): Promise<Sequencers> {
+  const refused = new Set<LogletId>();
+  const acknowledged = new Map<LogletId, Position>();
+  const ask = async ({ taking, facts: { logletId, descriptor } }: LastLoglet): Promise<void> => {
+    if (taking !== 'appends' || descriptor === undefined) return;
+    const { serverId } = descriptor.sequencer;
+    const [reply] = await askAll(logServers, [serverId], (server) => server.acknowledgedTail(logletId));
+    if (reply?.said === 'no') refused.add(logletId);
+    if (reply?.said === 'yes') acknowledged.set(logletId, reply.value.tail);
+  };
+  await Promise.all(logs.map(({ last }) => last && ask(last)));
+  return { refused, acknowledged };
+}
+
+export interface Judged {
+  readonly sequencers: Sequencers;
+  readonly situation: Situation;
+  readonly findings: readonly Finding[];
+}
+
+/** One look, and what sequencers say: one whose loglet was sealed elsewhere takes nothing, and no copy tells. */
+export async function judge(cluster: Cluster): Promise<Judged> {
+  const seen = situationOf(await lookAt(cluster));
+  const sequencers = await askSequencers(cluster, seen);
+  const { refused } = sequencers;
+  const situation = refused.size === 0 ? seen : withRefused(seen, refused);
+  return { situation, findings: findingsOf(situation), sequencers };
+}

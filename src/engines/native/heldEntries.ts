@@ -1,0 +1,113 @@
+import type { Entry } from '../../core/chain.ts';
+import { exportedLine } from '../../core/codec/exportedEntry.ts';
+import { DrError } from '../../core/errors.ts';
+import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
+import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
+import { givenUpIn, type Holding, holdingsOf } from '../../core/reconstruct/holdings.ts';
+import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
+import type { Reply } from '../../log/client/askAll.ts';
+import { readCopy } from '../../log/client/loglets/readCopy.ts';
+import type { LogServer, StoppedServer } from '../../log/LogServer.ts';
+import type { Cluster } from './cluster.ts';
+import { observe } from './observe.ts';
+
+/** Servers that answer, or data directories of stopped ones. */
+type Readers = ReadonlyMap<ServerId, Pick<LogServer, 'read'>>;
+
+/** What became of writing them out. */
+export interface Written {
+  entries: number;
+  /** Positions that nobody who was asked gives: damaged, trimmed, or on silent servers. */
+  readonly missing: { from: Position; to: Position }[];
+}
+
+/**
+ * The entries of loglets beside the chain, as lines of JSON: one for each entry, in order, every checksum verified. Only
+ * reads. `written` is filled while the lines are taken.
+ */
+export async function* heldLines(
+  readers: Readers,
+  holdings: readonly Holding[],
+  written: Written,
+): AsyncGenerator<string> {
+  for (const holding of holdings) {
+    for await (const entry of entriesOf(readers, holding, written)) {
+      const acknowledged = entry.position < holding.acknowledged ? 'yes' : 'perhaps';
+      written.entries += 1;
+      yield exportedLine(entry, { logletId: holding.logletId, acknowledged });
+    }
+  }
+}
+
+async function* entriesOf(
+  servers: Readers,
+  { logletId, servers: serverIds, from, to }: Holding,
+  { missing }: Written,
+): AsyncGenerator<Entry> {
+  for (let next = from; next < to; ) {
+    const chunk = await readCopy(
+      { servers, serverIds, logletId },
+      {
+        from: next,
+        to,
+        determined: true,
+        givenUp: true,
+      },
+    );
+    if (chunk.read === 'entries') {
+      yield* chunk.entries;
+      next += BigInt(chunk.entries.length);
+      continue;
+    }
+    const until = chunk.damaged ? next + 1n : firstHeldAbove(chunk.replies, next, to);
+    const last = missing.at(-1);
+    if (last?.to === next) last.to = until;
+    else missing.push({ from: next, to: until });
+    next = until;
+  }
+}
+
+/** Where the next copy begins, of those that were trimmed beyond here; `to` where there is none. */
+function firstHeldAbove(replies: readonly Reply<unknown>[], next: Position, to: Position): Position {
+  return replies.reduce((least, reply) => {
+    if (reply.said !== 'no' || reply.refusal.code !== 'trimmed') return least;
+    const { firstHeld } = reply.refusal;
+    return firstHeld > next && firstHeld < least ? firstHeld : least;
+  }, to);
+}
+
+interface HeldRequest {
+  readonly logId: LogId;
+  readonly logletId: LogletId;
+  /** Asked instead of the servers, where there are any: a disk that was replaced is not what its server shows now. */
+  readonly stopped: readonly StoppedServer[];
+}
+
+/** What is held of one loglet, in the chain or not, and who gives it. */
+export async function findHeld(
+  cluster: Cluster,
+  { logId, logletId, stopped }: HeldRequest,
+): Promise<{ held: Holding; readers: Readers }> {
+  const readers: Readers =
+    stopped.length === 0 ? cluster.logServers : new Map(stopped.map((one) => [one.serverId, one]));
+  const asked = stopped.length === 0 ? cluster : { ...cluster, logServers: new Map() };
+  const dataDirs = stopped.map((one) => ({ name: one.dataDir, inventory: () => one.inventory() }));
+  const { branching } = reconstructLog(
+    await observe(asked, { useRepository: false, dataDirs }),
+    logId,
+    NO_CONSENT,
+  );
+  const { path, otherSides, abandoned, candidates, orphans } = branching;
+  const installed = holdingsOf([...path, ...otherSides, ...abandoned]);
+  const held = [
+    ...path.flatMap((facts) => givenUpIn(facts) ?? []),
+    ...installed,
+    ...holdingsOf([...candidates, ...orphans]),
+  ].find((one) => one.logletId === logletId);
+  if (held !== undefined && held.servers.length > 0) return { held, readers };
+  const where = stopped.length === 0 ? 'No server that answers' : 'None of these directories';
+  throw new DrError('E_USAGE', {
+    message: `${where} holds entries of loglet ${logletId} of log ${logId}. Nothing was written.`,
+    hint: 'Start the servers that had it, or read the data directory of a stopped one with `--from-data-dir`.',
+  });
+}

@@ -1,0 +1,279 @@
+import { z } from 'zod';
+import { type Chain, type RegisterState, registerState, rewrittenSegments } from '../../core/chain.ts';
+import { isPortError } from '../../core/errors.ts';
+import { type Generation, sameGeneration } from '../../core/generation.ts';
+import type { LogId, Position } from '../../core/ids.ts';
+import type { DataManifest, NamedData } from '../../repository/data/format.ts';
+import type { LogArchive } from '../../repository/data/LogArchive.ts';
+import type { LogDocument, SnapshotDocument } from '../../repository/snapshots/format.ts';
+import { type BackupDeps, idOf } from '../backups.ts';
+import { neededByPoints } from '../restorePoints.ts';
+
+const historyProblemSchema = z.object({
+  kind: z.enum([
+    'damaged',
+    'linkBroken',
+    'hole',
+    'pastFence',
+    'openingMissing',
+    'rewritten',
+    'differs',
+    'data',
+  ]),
+  id: z.string(),
+  message: z.string(),
+});
+
+/** What `backups verify --data` read of the entries of a log. */
+export const dataVerdictSchema = z.object({
+  manifests: z.number(),
+  objects: z.number(),
+  bytes: z.number(),
+});
+
+export const backupsVerifyResultSchema = z.object({
+  ok: z.boolean(),
+  repository: z.string(),
+  logs: z.array(
+    z.object({
+      logId: z.string(),
+      snapshots: z.number(),
+      /** Versions that nobody had any more when they were to be written. */
+      gaps: z.number(),
+      newest: z.string().nullable(),
+      /** How the newest snapshot stands to the register; `unknown` when the MetaStore does not answer. */
+      register: z.enum(['same', 'behind', 'lost', 'backwards', 'differs', 'unknown']),
+      problems: z.array(historyProblemSchema),
+      /** With `--data`. */
+      data: dataVerdictSchema.exactOptional(),
+    }),
+  ),
+});
+
+export type BackupsVerifyResult = z.output<typeof backupsVerifyResultSchema>;
+
+export type HistoryProblem = z.output<typeof historyProblemSchema>;
+
+export type LogVerdict = BackupsVerifyResult['logs'][number];
+
+/** Reads every document of the repository, and holds them against each other and against the registers. Writes nothing. */
+export async function verifyBackups(
+  deps: BackupDeps,
+  options: { readonly logs?: readonly LogId[]; readonly archive?: LogArchive } = {},
+): Promise<BackupsVerifyResult> {
+  const logs: LogVerdict[] = [];
+  const { archive } = options;
+  const data = archive && { archive, points: await neededByPoints(archive) };
+  for await (const logId of options.logs ?? deps.snapshots.listLogs())
+    logs.push(await verifyLog(deps, logId, data));
+  return {
+    // Where nothing is, nothing is wrong, and nothing can be restored either.
+    ok: logs.length > 0 && logs.every(({ problems, newest }) => problems.length === 0 && newest !== null),
+    repository: deps.snapshots.repository.url,
+    logs,
+  };
+}
+
+async function verifyLog(
+  deps: BackupDeps,
+  logId: LogId,
+  data:
+    | { readonly archive: LogArchive; readonly points: ReadonlyMap<LogId, Position> | undefined }
+    | undefined,
+): Promise<LogVerdict> {
+  const check = new HistoryCheck();
+  for await (const found of deps.snapshots.documents(logId)) {
+    if ('problem' in found) check.damaged(idOf(found.ref), found.ref, found.problem);
+    else check.sound(idOf(found.ref), found.document);
+  }
+  const { newest, snapshots, gaps, problems } = check;
+  const id = newest === undefined ? null : idOf(newest);
+  const register = await registerOf(deps, logId);
+  const chain = register === 'unknown' ? newest?.chain : register.chain;
+  const trimPoint = chain?.trimPoint ?? 0n;
+  const ofPoints = data?.points === undefined ? 0n : (data.points.get(logId) ?? trimPoint);
+  const from = ofPoints < trimPoint ? ofPoints : trimPoint;
+  const read = data && (await verifyData(data.archive, logId, { chain, from }));
+  const standing =
+    register === 'unknown' ? 'unknown' : REPORTED[registerState(register.chain, newest?.chain)];
+  return {
+    logId,
+    snapshots,
+    gaps,
+    newest: id,
+    register: standing,
+    problems: [...problems, ...registerProblems(standing, id ?? `${logId}`), ...(read?.problems ?? [])],
+    ...(read && { data: read.data }),
+  };
+}
+
+async function registerOf(
+  { metaStore }: BackupDeps,
+  logId: LogId,
+): Promise<'unknown' | { chain: Chain | undefined }> {
+  try {
+    return { chain: await metaStore.get(logId) };
+  } catch (error) {
+    if (isPortError(error)) return 'unknown';
+    throw error;
+  }
+}
+
+/**
+ * Of two histories the backup's may be the wrong one. A MetaStore that is lost or was set back says nothing against the backups: now
+ * they are needed.
+ */
+function registerProblems(standing: LogVerdict['register'], id: string): LogVerdict['problems'] {
+  if (standing !== 'differs') return [];
+  return [{ kind: 'differs', id, message: 'The MetaStore holds another history than this snapshot.' }];
+}
+
+type Kind = HistoryProblem['kind'];
+
+/**
+ * Checks the documents of one log against each other, oldest first: each snapshot links to the one before, versions
+ * of a generation have no hole, nothing stands behind a fence, no later chain rewrites what an earlier one had
+ * ended. Documents are seen one at a time; only the last is held. Pruned ones may be missing at the old end only.
+ */
+class HistoryCheck {
+  readonly problems: HistoryProblem[] = [];
+  snapshots = 0;
+  gaps = 0;
+  newest: SnapshotDocument | undefined;
+  /** Whether the document just before the newest was damaged: then the link to it cannot be checked. */
+  #isBlind = false;
+  #generation: Generation | undefined;
+  #opening: number | undefined;
+  /** The version of the last document in this generation. */
+  #last: number | undefined;
+  #isFenced = false;
+
+  damaged(id: string, at: { generation: Generation; version: number }, problem: string): void {
+    this.#enter(at.generation);
+    this.#say('damaged', id, problem);
+    this.#isBlind = true;
+    this.#last = at.version;
+  }
+
+  sound(id: string, document: LogDocument): void {
+    this.#enter(document.generation);
+    if (document.kind === 'opening') {
+      this.#opening = document.generationStart;
+      return;
+    }
+    if (document.version > 0) this.#checkPlace(id, document);
+    this.#last = document.version;
+    if (document.kind === 'fence') this.#isFenced = true;
+    if (document.kind === 'gap') this.gaps += 1;
+    if (document.kind === 'snapshot') this.#addSnapshot(id, document);
+  }
+
+  #enter(generation: Generation): void {
+    if (this.#generation !== undefined && sameGeneration(this.#generation, generation)) return;
+    this.#generation = generation;
+    this.#opening = undefined;
+    this.#last = undefined;
+    this.#isFenced = false;
+  }
+
+  #checkPlace(id: string, document: LogDocument): void {
+    const { version } = document;
+    if (this.#isFenced) this.#say('pastFence', id, 'A recovery had closed this generation before it.');
+    if (this.#opening === undefined && this.#last === undefined)
+      this.#say('openingMissing', id, 'Nothing says at which version its generation begins.');
+    const isFirst = this.#last === undefined;
+    const isOldest = isFirst && this.newest === undefined;
+    const expected = isFirst ? (this.#opening ?? version) : (this.#last ?? 0) + 1;
+    if (version !== expected && !isOldest)
+      this.#say('hole', id, `Version ${expected} should be before it, and is not there.`);
+  }
+
+  #addSnapshot(id: string, document: SnapshotDocument): void {
+    this.snapshots += 1;
+    const before = this.newest;
+    const { previous } = document;
+    if (!this.#isBlind && before !== undefined && previous?.digest !== before.digest)
+      this.#say('linkBroken', id, 'It does not follow the snapshot that stands before it.');
+    if (before !== undefined && sameGeneration(before.generation, document.generation))
+      for (const index of rewrittenSegments(before.chain, document.chain))
+        this.#say('rewritten', id, `Segment ${index} is another one than in the version before.`);
+    this.newest = document;
+    this.#isBlind = false;
+  }
+
+  #say(kind: Kind, id: string, message: string): void {
+    this.problems.push({ kind, id, message });
+  }
+}
+
+/** Results say it the other way round: where the snapshot is, seen from the register. */
+export const REPORTED = {
+  lost: 'lost',
+  older: 'backwards',
+  same: 'same',
+  diverged: 'differs',
+  newer: 'behind',
+} as const satisfies Record<RegisterState, BackupsVerifyResult['logs'][number]['register']>;
+
+/**
+ * Reads every object and manifest of a log and holds it against its digest; then, that everything is there which a
+ * manifest, or the chain in the register, names. Writes nothing. One object in memory at a time. `from`: the first position
+ * that anything needs; what lies below it may have been pruned.
+ */
+export async function verifyData(
+  archive: LogArchive,
+  logId: LogId,
+  { chain, from: needed = 0n }: { readonly chain?: Chain | undefined; readonly from?: Position } = {},
+) {
+  const data = { manifests: 0, objects: 0, bytes: 0 };
+  const problems: HistoryProblem[] = [];
+  const say = (id: string, message: string) => problems.push({ kind: 'data', id, message });
+  const there = new Set<string>();
+  const digests = new Set<string>();
+  const manifests: { readonly key: string; readonly manifest: DataManifest }[] = [];
+  for await (const named of archive.names(logId)) {
+    try {
+      const manifest = await readNamed(archive, logId, named);
+      if (manifest !== undefined) {
+        data.manifests += 1;
+        manifests.push({ key: named.key, manifest });
+        digests.add(manifest.digest);
+      } else if (named.kind === 'object') {
+        data.objects += 1;
+        data.bytes += named.object.sizeBytes;
+      }
+    } catch (error) {
+      if (!isPortError(error, 'corrupt', 'notFound')) throw error;
+      say(named.key, `It cannot be used: ${error.message}.`);
+    }
+    if (named.kind === 'object') there.add(`${named.logletId} ${named.object.sha256}`);
+  }
+  for (const { key, manifest } of manifests)
+    for (const { sha256, from, to } of manifest.objects)
+      if (to > needed && !there.has(`${manifest.logletId} ${sha256}`))
+        say(key, `The object that it names for ${from} to ${to} is not there.`);
+  for (const { archive: place, index } of chain?.segments ?? [])
+    if (place !== undefined && !digests.has(place.manifest))
+      say(
+        `${logId}`,
+        `Segment ${index} is read from here by manifest ${place.manifest}, which is not there or damaged.`,
+      );
+  return { data, problems };
+}
+
+/** `undefined`: a sound object. */
+async function readNamed(
+  archive: LogArchive,
+  logId: LogId,
+  named: NamedData,
+): Promise<DataManifest | undefined> {
+  switch (named.kind) {
+    case 'object':
+      await archive.readObject(logId, named.logletId, named.object);
+      return undefined;
+    case 'segment':
+      return await archive.manifest(named.key, named.ref.digest);
+    case 'part':
+      return await archive.manifest(named.key, named.digest);
+  }
+}

@@ -1,0 +1,129 @@
+import { z } from 'zod';
+import { DrError, isPortError } from '../../core/errors.ts';
+import { type RegisterSet, versionsOf } from '../../core/registerSet.ts';
+import { CHAINS, NODES } from '../../core/restate/values.ts';
+import { idOf, type SetBackups } from '../../repository/registerSets.ts';
+import type { RestateCluster } from './Cluster.ts';
+import { decodeChains, decodeNodes } from './format/decode.ts';
+import { newestOf, outdatedStore } from './look.ts';
+
+export interface SetBackupDeps {
+  readonly cluster: RestateCluster;
+  readonly backups: SetBackups;
+  readonly expected: ExpectedOwner;
+}
+
+/** All chains are in one register. One that cannot be read is backed up as it is. */
+export function logsIn(set: RegisterSet): { readonly logId: string; readonly version: number }[] {
+  const register = set.get(CHAINS);
+  const chains = register && decodeChains(register.bytes);
+  if (register === undefined || chains?.ok !== true) return [];
+  return [...chains.value.logs.keys()].map((id) => ({ logId: String(id), version: register.version }));
+}
+
+export async function keepSet(
+  { backups }: SetBackupDeps,
+  { owner, set, source, because }: TakenSet,
+): Promise<RegistersBackup> {
+  const { outcome, ref } = await backups.write(owner, set, source);
+  return {
+    id: idOf(ref.key),
+    outcome,
+    source,
+    takenAt: ref.takenAt,
+    versions: versionsOf(set),
+    cluster: { name: owner.name, fingerprint: String(owner.fingerprint) },
+    ...(because === undefined ? {} : { because }),
+  };
+}
+
+export async function theOnlyCluster(backups: SetBackups): Promise<bigint> {
+  const [only, ...others] = await backups.clusters();
+  if (only !== undefined && others.length === 0) return only;
+  throw new DrError('E_CONFIG', {
+    message:
+      only === undefined
+        ? 'The repository holds no backup of a Restate cluster. Nothing was changed.'
+        : `The repository holds backups of several clusters: ${[only, ...others].join(', ')}. Nothing was changed.`,
+    hint: 'Put `cluster.fingerprint` into the configuration.',
+  });
+}
+
+/** All registers of a cluster, and whose they are. */
+export interface TakenSet {
+  readonly owner: { readonly name: string; readonly fingerprint: bigint };
+  readonly source: 'store' | 'caches';
+  readonly set: RegisterSet;
+  /** Why not from the store. */
+  readonly because?: string;
+}
+
+/** Whose registers are expected: as it is configured. */
+export interface ExpectedOwner {
+  readonly name: string;
+  readonly fingerprint?: bigint;
+}
+
+/** Throws where nothing is left of them, or where they are another cluster's. */
+export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner): Promise<TakenSet> {
+  const { set, ...from } = await readRegisters(cluster);
+  if (!set.has(NODES))
+    throw new DrError('E_METASTORE_UNAVAILABLE', {
+      message: `The metadata store cannot be read (${from.because}), and no node that answers remembers what it held. Nothing was written.`,
+      hint: '`vlog-dr assess` shows what is left, and what to do.',
+    });
+  return { ...owned(set, expected), ...from };
+}
+
+/**
+ * The registers as the store holds them together; while it is down, what nodes remember of it: the newest copy of each
+ * that any of them has. What no node keeps (leader epochs, rules) is then missing, and the set says so by its source.
+ */
+export async function readRegisters(cluster: RestateCluster): Promise<Omit<TakenSet, 'owner'>> {
+  const looks = await cluster.look();
+  let because = 'it is empty';
+  try {
+    const set = await cluster.registers.readAll();
+    const outdated = outdatedStore(new Map(Object.entries(versionsOf(set))), looks);
+    if (set.has(NODES) && outdated === undefined) return { set, source: 'store' };
+    because = outdated ?? because;
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    because = error.message;
+  }
+  const caches = looks.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.caches] : []));
+  return { set: newestOf(caches), source: 'caches', because };
+}
+
+function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner' | 'set'> {
+  const register = set.get(NODES);
+  const nodes = register && decodeNodes(register.bytes);
+  if (nodes?.ok !== true)
+    throw new DrError('E_CORRUPT', {
+      message: `${NODES} cannot be read. ${nodes?.problem ?? ''} Nothing was written.`,
+    });
+  const { clusterName: name, fingerprint } = nodes.value;
+  if (name !== expected.name || (expected.fingerprint ?? fingerprint) !== fingerprint)
+    throw new DrError('E_WRONG_CLUSTER', {
+      message: `What answers is cluster ${name} with fingerprint ${fingerprint}, not ${expected.name} with ${expected.fingerprint ?? 'any'}. Nothing was written.`,
+      hint: 'If it was provisioned anew after its metadata was lost, stop it: its nodes write over the old log-stores.',
+      context: { name, fingerprint: String(fingerprint) },
+    });
+  return { owner: { name, fingerprint }, set };
+}
+
+/** All registers of a Restate cluster: they are only good together, so a backup holds every one. */
+export const registersBackupSchema = z.object({
+  id: z.string(),
+  cluster: z.object({ name: z.string(), fingerprint: z.string() }),
+  outcome: z.enum(['written', 'there']),
+  /** `caches`: what nodes remember. The registers that none of them keeps are missing. */
+  source: z.enum(['store', 'caches']),
+  /** Why not from the store. */
+  because: z.string().exactOptional(),
+  takenAt: z.number(),
+  /** By Restate's own names. */
+  versions: z.record(z.string(), z.number()),
+});
+
+export type RegistersBackup = z.output<typeof registersBackupSchema>;

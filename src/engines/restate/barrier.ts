@@ -1,0 +1,219 @@
+import { DrError, isPortError } from '../../core/errors.ts';
+import type { RegisterSet } from '../../core/registerSet.ts';
+import { changedSince, standstill, withheld } from '../../core/restate/atPoint.ts';
+import { CHAINS, type Chains, type Replication } from '../../core/restate/values.ts';
+import type { Clock, Reporter } from '../../system/ports.ts';
+import { insist } from '../../system/retry.ts';
+import type { RestateCluster } from './Cluster.ts';
+import { decodeChains } from './format/decode.ts';
+import { patchLogReplication } from './format/encode.ts';
+
+interface Parts {
+  readonly cluster: RestateCluster;
+  readonly clock: Clock;
+  readonly reporter: Reporter;
+}
+
+export interface BarrierDeps extends Parts {
+  /** Starts who puts the settings back if this process dies; answers what ends it. */
+  readonly watch: () => Promise<(() => void) | undefined>;
+}
+
+/** One moment at which no log of the cluster took a record, and its registers then. */
+interface Standstill {
+  readonly at: number;
+  readonly ends: ReadonlyMap<number, bigint>;
+  readonly registers: RegisterSet;
+  /** From the first seal until every log had a segment that takes records. */
+  readonly pauseMs: number;
+  readonly tries: number;
+}
+
+const TRIES = 5;
+/** Nodes tell each other of new settings within a second; one that is frozen is not waited for. */
+const HEARD_MS = 15_000;
+/** Another restore point that is being made ends within this time, or its maker is gone. */
+const OTHERS_MS = 15_000;
+const GOES_ON_MS = 60_000;
+const LOOK_AGAIN_MS = 10;
+
+/**
+ * Stands all logs still at once, and lets them go on.
+ *
+ *   1. withhold  settings that no new segment can satisfy. Leaders that find their log sealed would extend it within milliseconds,
+ *                long before the last log is sealed. This write also proves that the store takes a seal.
+ *   2. seal      all logs at the same time. Appends wait from here on; none fails.
+ *   3. read      the chains, once. Each ends with a seal: this version is the moment. Else there was none, and all is done again.
+ *   4. release   the settings as they were. Leaders extend their logs with the next record; where none is due, a call that has no
+ *                effect makes them.
+ *
+ * Killed between 1 and 4, logs would stand still until the settings are put back. Another process watches over this one, and does it. If
+ * the machine died with both, the settings tell what they were: `letGoOn` puts them back, and so does the next call of this.
+ */
+export async function standStill(deps: BarrierDeps): Promise<Standstill> {
+  const endWatch = await deps.watch();
+  if (endWatch === undefined)
+    deps.reporter.warn(
+      'No process watches over this one. If it is killed now, run `vlog-dr restore-point release`: until then, logs may take no records.',
+    );
+  try {
+    return await untilShown(deps);
+  } finally {
+    endWatch?.();
+  }
+}
+
+/** Puts back what a restore point that was broken off has withheld. Answers whether there was anything. */
+export async function letGoOn(deps: Parts): Promise<boolean> {
+  const { logs, defaultReplication: usual, isWithheld } = await readChains(deps.cluster);
+  if (usual === undefined || !isWithheld) return false;
+  await release(deps, usual);
+  await goOn(deps, [...logs.keys()]);
+  return true;
+}
+
+async function untilShown(deps: BarrierDeps): Promise<Standstill> {
+  for (let tries = 1; tries <= TRIES; tries += 1) {
+    const found = await tryOnce(deps);
+    if ('ends' in found) return { ...found, tries };
+    deps.reporter.note(`No moment yet: ${found.problem}. Trying again.`);
+  }
+  throw new DrError('E_NO_INSTANT', {
+    message: `In ${TRIES} tries there was no moment at which all logs stood still and nothing else changed. No restore point was written, and all logs go on.`,
+  });
+}
+
+async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | { readonly problem: string }> {
+  const { cluster, clock } = deps;
+  await releaseLeftBehind(deps);
+  const before = await cluster.registers.readAll();
+  const { logs, defaultReplication: usual } = chainsIn(before);
+  if (usual === undefined)
+    throw new DrError('E_NO_INSTANT', {
+      message:
+        'The logs of this cluster are not replicated ones: they cannot be stood still. Nothing was changed.',
+    });
+  let sealedFrom = clock.now();
+  let found: { readonly at: number; readonly chains: Chains; readonly registers: RegisterSet };
+  try {
+    await cluster.setReplication({ log: withheld(usual) });
+    await everyNodeHeard(deps);
+    sealedFrom = clock.now();
+    await Promise.all([...logs.keys()].map((logId) => sealQuietly(cluster, logId)));
+    // All that was acknowledged until now is in the point, if there is one.
+    const at = clock.now();
+    const register = await cluster.registers.get(CHAINS);
+    const registers = register === undefined ? before : new Map([...before, [CHAINS, register]]);
+    found = { at, chains: chainsIn(registers), registers };
+  } finally {
+    await release(deps, usual);
+  }
+  const pauseMs = (await goOn(deps, [...logs.keys()])) - sealedFrom;
+  const ends = standstill(found.chains);
+  if (ends === undefined) return { problem: 'a log went on before the last one was sealed' };
+  const changed = changedSince(before, await cluster.registers.versions());
+  if (changed.length > 0) return { problem: `${changed.join(', ')} changed meanwhile` };
+  return { at: found.at, ends, pauseMs, registers: asConfigured(found.registers, usual) };
+}
+
+/** The chains with the settings that people gave them. */
+function asConfigured(registers: RegisterSet, usual: Replication): RegisterSet {
+  const chains = registers.get(CHAINS);
+  if (chains === undefined) return registers;
+  return new Map([...registers, [CHAINS, { ...chains, bytes: patchLogReplication(chains.bytes, usual) }]]);
+}
+
+/** Whoever withheld the settings is still at it, or was killed. */
+async function releaseLeftBehind(deps: BarrierDeps): Promise<void> {
+  const deadline = deps.clock.now() + OTHERS_MS;
+  for (;;) {
+    const { defaultReplication: usual, isWithheld } = await readChains(deps.cluster);
+    if (usual === undefined || !isWithheld) return;
+    if (deps.clock.now() > deadline) {
+      deps.reporter.warn(
+        'An earlier restore point was broken off, and logs could get no new segment since. They can again.',
+      );
+      return await release(deps, usual);
+    }
+    await deps.clock.sleep(LOOK_AGAIN_MS * 10);
+  }
+}
+
+/** Logs stand still until this is done: it is tried for as long as a person would. */
+async function release({ cluster, clock }: Parts, log: Replication): Promise<void> {
+  try {
+    await insist(clock, { forMs: GOES_ON_MS, everyMs: LOOK_AGAIN_MS }, () => cluster.setReplication({ log }));
+  } catch (cause) {
+    throw isPortError(cause) ? notReleased(log, cause) : cause;
+  }
+}
+
+function notReleased(log: Replication, cause: Error): DrError {
+  const copies = Object.entries(log).map(([scope, count]) => `${scope}: ${count}`);
+  return new DrError('E_METASTORE_UNAVAILABLE', {
+    message: `The replication of logs could not be set back to {${copies.join(', ')}} (${cause.message}). Logs that are sealed take no records until it is.`,
+    hint: `Run \`restatectl config set --log-replication "{${copies.join(', ')}}"\`, or \`vlog-dr restore-point release\`.`,
+    cause,
+  });
+}
+
+/** A node that has not heard would still extend its logs. That would show: it costs a try, not the truth. */
+async function everyNodeHeard({ cluster, clock }: BarrierDeps): Promise<void> {
+  const { version } = await readChains(cluster);
+  const deadline = clock.now() + HEARD_MS;
+  for (;;) {
+    const nodes = await cluster.look();
+    const isHeard = nodes.every(
+      ({ answer }) => answer.kind !== 'answered' || (answer.ident.versions.get(CHAINS) ?? 0) >= version,
+    );
+    if (isHeard || clock.now() > deadline) return;
+    await clock.sleep(LOOK_AGAIN_MS);
+  }
+}
+
+/** A seal that failed shows in the chains. */
+async function sealQuietly(cluster: RestateCluster, logId: number): Promise<void> {
+  try {
+    await cluster.seal({ logId, reason: 'restore point' });
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+  }
+}
+
+/**
+ * Until no chain ends with a seal; answers when that was. An idle log would stay sealed until its next record: a call without effect
+ * makes one.
+ */
+async function goOn({ cluster, clock, reporter }: Parts, logIds: readonly number[]): Promise<number> {
+  const calls = Promise.all(logIds.map((id) => cluster.answers(id)));
+  const deadline = clock.now() + GOES_ON_MS;
+  for (;;) {
+    const { logs } = await readChains(cluster);
+    const waiting = [...logs].filter(([, segments]) => segments.at(-1)?.kind === 'sealed');
+    if (waiting.length === 0) break;
+    if (clock.now() > deadline) {
+      const ids = waiting.map(([id]) => id).join(', ');
+      reporter.warn(`Logs ${ids} take no records yet: \`vlog-dr assess\` tells more.`);
+      break;
+    }
+    await clock.sleep(LOOK_AGAIN_MS);
+  }
+  const at = clock.now();
+  await calls;
+  return at;
+}
+
+async function readChains({ registers }: RestateCluster): Promise<Chains> {
+  const register = await registers.get(CHAINS);
+  return chainsIn(new Map(register === undefined ? [] : [[CHAINS, register]]));
+}
+
+function chainsIn(registers: RegisterSet): Chains {
+  const register = registers.get(CHAINS);
+  const decoded = register && decodeChains(register.bytes);
+  if (decoded?.ok === true) return decoded.value;
+  throw new DrError('E_METASTORE_LOST', {
+    message: `The chains cannot be read: ${decoded?.problem ?? 'the metadata store holds none'}. No restore point was written.`,
+    hint: 'Run `vlog-dr assess`.',
+  });
+}

@@ -1,0 +1,58 @@
+import { DrError } from '../../core/errors.ts';
+import type { Repository } from '../../repository/Repository.ts';
+import { decodeNewest, encodeAsNewest, type PartitionSnapshot } from './format/partitionSnapshots.ts';
+
+const latestOf = (partitionId: number) => `${partitionId}/latest.json`;
+
+/** What Restate would begin a partition with now. It was whole before this was asked. */
+export async function newestOf(
+  repository: Repository,
+  partitionId: number,
+): Promise<PartitionSnapshot | undefined> {
+  const bytes = await repository.get(latestOf(partitionId));
+  if (bytes === undefined) return undefined;
+  const decoded = decodeNewest(bytes);
+  if (decoded.ok) return decoded.value;
+  throw unreadable(repository, latestOf(partitionId), decoded.problem);
+}
+
+/** Restate deletes the files of a snapshot that it does not retain any more. */
+export async function isThere(
+  repository: Repository,
+  partitionId: number,
+  { path }: PartitionSnapshot,
+): Promise<boolean> {
+  for await (const _ of repository.list(`${partitionId}/${path}/`)) return true;
+  return false;
+}
+
+/**
+ * Has Restate begin a partition with this snapshot; without one, with its log. The file of now is kept beside it: a later restore may
+ * want a snapshot that this one passes over. Idempotent: a run that was killed in between finds its own copy.
+ */
+export async function beginWith(
+  repository: Repository,
+  { partitionId, snapshot, runId }: { partitionId: number; snapshot?: PartitionSnapshot; runId: string },
+): Promise<void> {
+  const key = latestOf(partitionId);
+  const bytes = await repository.get(key);
+  if (bytes !== undefined) await repository.putIfAbsent(`${partitionId}/latest.${runId}.json`, bytes);
+  if (snapshot === undefined) return await repository.delete(key);
+  const lists: string[] = [];
+  for await (const one of repository.list(`${partitionId}/latest.`)) lists.push(one);
+  let problem = 'It is not there.';
+  // That of now, then those that earlier restores kept, newest first.
+  for (const one of lists.reverse()) {
+    const changed = encodeAsNewest((await repository.get(one)) ?? new Uint8Array(), snapshot);
+    if (changed.ok) return await repository.put(key, changed.value);
+    problem = changed.problem;
+  }
+  throw unreadable(repository, key, problem);
+}
+
+function unreadable({ url }: Repository, key: string, problem: string): DrError {
+  return new DrError('E_BAD_SNAPSHOT', {
+    message: `${key} in ${url} cannot be used. ${problem} It was not changed.`,
+    hint: 'Is `partitionSnapshots` what `worker.snapshots.destination` says in Restate’s own configuration?',
+  });
+}

@@ -1,0 +1,98 @@
+import { z } from 'zod';
+import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/common.ts';
+import { isPortError } from '../../core/errors.ts';
+import type { LogId } from '../../core/ids.ts';
+import type { PartitionAnswer } from '../../core/restate/evidence.ts';
+import { isLeaderKnown } from '../../core/restate/rebuildPartitions.ts';
+import { extendHalfSealed } from './extend.ts';
+import type { RestateContext, RestateParts } from './observe.ts';
+
+/** A log whose end was sealed is extended by its own leader; a node reads its log before it leads. */
+export const TAIL_MS = 120_000;
+
+/** And where no leader does, here: one that began it without a store may have given up. */
+const LEADERS_TURN_MS = 15_000;
+
+/** Nodes tell each other of leaders ten times a second. The rest is for an election that is under way. */
+const GOSSIP_MS = 10_000;
+
+/** Until nodes have heard of the leader of each of these partitions. Answers of which they have not. */
+export async function awaitHeard(
+  { parts: { cluster }, clock }: RestateContext,
+  partitionIds: readonly number[],
+): Promise<readonly number[]> {
+  const deadline = clock.now() + GOSSIP_MS;
+  let unheard = partitionIds;
+  for (;;) {
+    const [partitions = [], replicas = []] = await Promise.all([cluster.partitions(), cluster.replicas()]);
+    unheard = unheard.filter((id) => !isLeaderKnown(id, { partitions, replicas }));
+    if (unheard.length === 0 || clock.now() > deadline) return unheard;
+    await clock.sleep(TRY_AGAIN_MS);
+  }
+}
+
+/** One log's, waited for. */
+export async function findTail(
+  { parts, clock }: RestateContext,
+  { logId }: { readonly logId: LogId },
+  patienceMs = TAIL_MS,
+): Promise<LogTail> {
+  const deadline = clock.now() + patienceMs;
+  let ourTurn = clock.now() + LEADERS_TURN_MS;
+  const base = { logId };
+  let refused = '';
+  for (;;) {
+    let detail: string | undefined;
+    try {
+      const { state, lsn } = await parts.cluster.findTail(Number(logId));
+      const answer = state === 'open' ? await answerOf(parts, Number(logId)) : undefined;
+      if (answer?.state === 'yes') return { ...base, tail: lsn, writable: true };
+      detail =
+        answer === undefined
+          ? `sealed at ${lsn}${refused}`
+          : `open at ${lsn}, but partition ${logId} ${answer.state === 'no' ? 'answers no call' : 'could not be called'}: ${answer.detail}`;
+      // An admin API that nobody can reach: waiting would not change it.
+      if (answer?.state === 'unknown' && clock.now() > ourTurn)
+        return { ...base, tail: lsn, writable: false, detail };
+      if (state === 'sealed' && clock.now() > ourTurn) {
+        ourTurn = clock.now() + LEADERS_TURN_MS;
+        refused = await extensionRefused(parts, Number(logId));
+      }
+    } catch (error) {
+      if (!isPortError(error)) throw error;
+      detail = error.message;
+    }
+    if (clock.now() > deadline) return { ...base, writable: false, detail };
+    await clock.sleep(TRY_AGAIN_MS);
+  }
+}
+
+/** Why a new segment could not be had; nothing when it could. */
+async function extensionRefused({ cluster }: RestateParts, logId: number): Promise<string> {
+  try {
+    await extendHalfSealed(cluster, logId);
+    return '';
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    return `, and no new segment could be had (${error.message})`;
+  }
+}
+
+/** A partition's log has its number. One that nobody leads yet is not called: calls would wait for a leader. */
+async function answerOf({ cluster }: RestateParts, partitionId: number): Promise<PartitionAnswer> {
+  const replicas = (await cluster.replicas()) ?? [];
+  if (!replicas.some((one) => one.partitionId === partitionId && one.leads && one.replay === 'active'))
+    return { state: 'no', detail: 'it has no active leader' };
+  return await cluster.answers(partitionId);
+}
+
+export const logTailSchema = z.object({
+  logId: logIdSchema,
+  tail: positionSchema.exactOptional(),
+  writable: z.boolean(),
+  detail: z.string().exactOptional(),
+});
+
+export type LogTail = Frozen<z.infer<typeof logTailSchema>>;
+
+const TRY_AGAIN_MS = 250;

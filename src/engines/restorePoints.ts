@@ -1,0 +1,66 @@
+import { DrError } from '../core/errors.ts';
+import type { LogId, Position } from '../core/ids.ts';
+import type { LogArchive } from '../repository/data/LogArchive.ts';
+import type { Repository } from '../repository/Repository.ts';
+import type { NativePoint, RestatePoint, RestorePoint } from '../repository/snapshots/restorePoint.ts';
+import { RestorePoints } from '../repository/snapshots/restorePoints.ts';
+import { dataDeps, setBackupDeps } from './backups.ts';
+import type { AnyConnection, RestateConnection } from './connection.ts';
+
+/** The restore points in the configured repository, whichever engine the cluster runs. */
+export function pointsOf(connection: AnyConnection): RestorePoints {
+  const { repository } =
+    connection.engine === 'restate' ? setBackupDeps(connection).backups : dataDeps(connection).archive;
+  return new RestorePoints(repository);
+}
+
+/** Whose points those of this cluster are, by `clusterKey`; `undefined` where the configuration does not tell. */
+export function ownKeyOf({ config: { cluster } }: AnyConnection): string | undefined {
+  return 'id' in cluster ? cluster.id : cluster.fingerprint?.toString();
+}
+
+/** A point of another engine is restored by that engine's own command. */
+export function mustBeNative(point: RestorePoint): NativePoint {
+  if (point.engine === 'native') return point;
+  throw new DrError('E_WRONG_CLUSTER', {
+    message: `Restore point ${point.id} is of ${point.cluster.name}, a Restate cluster; the configuration is of a native one. Nothing was changed.`,
+  });
+}
+
+/** A restore point of a Restate cluster, and what belongs to it. */
+export interface FoundPoint {
+  readonly point: RestatePoint;
+  /** Where it was found. */
+  readonly repository: string;
+  /** Where Restate keeps snapshots of its partitions. */
+  readonly partitionSnapshots?: Repository;
+}
+
+/** By its id, its name or `latest`. */
+export async function restatePoint(connection: RestateConnection, wanted: string): Promise<FoundPoint> {
+  const { partitionSnapshots } = connection;
+  const points = pointsOf(connection);
+  const point = await points.find(wanted, ownKeyOf(connection));
+  if (point.engine === 'restate')
+    return { point, repository: points.repository.url, ...(partitionSnapshots && { partitionSnapshots }) };
+  throw new DrError('E_WRONG_CLUSTER', {
+    message: `Restore point ${point.id} is of ${point.cluster.name}, a native cluster; the configuration is of a Restate one. Nothing was changed.`,
+  });
+}
+
+/** Of each log, the first position that a restore point needs; `undefined` when one is damaged: what it needs is not known. */
+export async function neededByPoints({
+  repository,
+  clusterId,
+}: LogArchive): Promise<ReadonlyMap<LogId, Position> | undefined> {
+  const points = new RestorePoints(repository);
+  const needed = new Map<LogId, Position>();
+  for (const ref of await points.list(clusterId)) {
+    const item = await points.read(ref);
+    if (!('point' in item)) return undefined;
+    if (item.point.engine !== 'native') continue;
+    for (const { logId, from } of item.point.logs)
+      if (from < (needed.get(logId) ?? from + 1n)) needed.set(logId, from);
+  }
+  return needed;
+}

@@ -1,0 +1,95 @@
+import { z } from 'zod';
+import { type UpgradedPlan, upgradePlan } from '../compat/formats/plans.ts';
+import { digestOf } from '../core/canonical.ts';
+import { decodeJson, hasLaterVersion } from '../core/codec/chain.ts';
+import { firstProblem, toJson, toJsonPieces } from '../core/codec/common.ts';
+import { DrError } from '../core/errors.ts';
+import { type EvidenceOptions, evidenceOptionsSchema } from '../core/evidence.ts';
+import type { Plan } from './plan.ts';
+
+/** A plan as it is kept: the plan's own members, what evidence to look at again, and a digest over both. */
+export interface SavedPlan<P extends Plan = Plan> {
+  readonly plan: P;
+  readonly evidence: EvidenceOptions;
+  /** Present if an earlier release wrote the plan. Its digests only match the original `text`, so a run stores that. */
+  readonly earlier?: UpgradedPlan & { readonly text: string };
+}
+
+const trailerSchema = z.looseObject({ evidence: evidenceOptionsSchema, fileDigest: z.string() });
+
+export function encodePlanFile(kept: SavedPlan): string {
+  return kept.earlier?.text ?? `${toJson(planFile(kept), 2)}\n`;
+}
+
+function planFile({ plan, evidence }: SavedPlan) {
+  const file = { ...plan, evidence };
+  return { ...file, fileDigest: digestOf(file) };
+}
+
+/** The same to write it down: in pieces where hundreds of thousands of segments are longer than a string may be. */
+export function planFileText(kept: SavedPlan): string | AsyncIterable<string> {
+  try {
+    return encodePlanFile(kept);
+  } catch (error) {
+    if (error instanceof RangeError) return inPieces(planFile(kept));
+    throw error;
+  }
+}
+
+async function* inPieces(file: object): AsyncGenerator<string> {
+  yield* toJsonPieces(file);
+}
+
+/**
+ * Accepts only an unchanged file from this release or an earlier one, so that nothing is applied without having been
+ * reviewed. Throws `E_BAD_PLAN`, or `E_UNKNOWN_VERSION` for an intact plan from a newer release.
+ */
+export function decodeSavedPlan<P extends Plan>(
+  schema: z.ZodType<P>,
+  name: string,
+  text: string,
+): SavedPlan<P> {
+  if (text === '') throw badPlan(name, 'It is empty, or too long to be read again: plan anew.');
+  const outer = decodeJson(trailerSchema, text);
+  if (!outer.ok) throw outer.isUnknownVersion ? newerPlan(name) : badPlan(name, outer.problem);
+  const { evidence, fileDigest, ...stored } = outer.value;
+  const upgraded = upgradePlan(stored);
+  const plan = schema.safeParse(upgraded?.plan ?? stored);
+  const isIntact = matchesDigests(stored, evidence, fileDigest);
+  if (!plan.success) {
+    if (isIntact || hasLaterVersion(stored)) throw newerPlan(name);
+    throw badPlan(name, firstProblem(plan.error));
+  }
+  if (!isIntact) throw badPlan(name, 'It does not match its own digest: it was changed after it was made.');
+  return { plan: plan.data, evidence, ...(upgraded && { earlier: { ...upgraded, text } }) };
+}
+
+/** The digests cover the plan as it was stored, before any conversion. */
+function matchesDigests(
+  stored: Record<string, unknown>,
+  evidence: EvidenceOptions,
+  fileDigest: string,
+): boolean {
+  const { planId, ...body } = stored;
+  try {
+    return digestOf(body) === planId && digestOf({ ...stored, evidence }) === fileDigest;
+  } catch {
+    // A value without a canonical form, such as a fraction, cannot have been written by any release.
+    return false;
+  }
+}
+
+function newerPlan(name: string): DrError {
+  return new DrError('E_UNKNOWN_VERSION', {
+    message: `${name} was written by a newer version of vlog-dr. Nothing was changed.`,
+    hint: 'Use the version that made the plan, or plan again with this one.',
+    context: { file: name },
+  });
+}
+
+function badPlan(name: string, problem: string): DrError {
+  return new DrError('E_BAD_PLAN', {
+    message: `${name} is not a plan that can be applied. ${problem} Nothing was changed.`,
+    context: { file: name },
+  });
+}

@@ -1,0 +1,308 @@
+import { type Cli, type Clusters, confirmApply, type Files, type Output, type Stores } from '../cli/app.ts';
+import type { Options } from '../cli/options.ts';
+import { pasteable } from '../cli/typed.ts';
+import { isPassedStep, upgradeStepResult } from '../compat/formats/plans.ts';
+import { consentFlags, shellText } from '../core/commandLine.ts';
+import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
+import { DrError } from '../core/errors.ts';
+import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
+import { type AnyConfig, clusterIdIn, isOfCluster } from '../engines/config/config.ts';
+import type { AnyConnection, RestateConnection } from '../engines/connection.ts';
+import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/MetaStoreAdmin.ts';
+import type { Cluster } from '../engines/native/cluster.ts';
+import type { ExtraEvidence } from '../engines/native/observe.ts';
+import type { RegisterKeep } from '../engines/restate/Cluster.ts';
+import type { MetaStore } from '../log/MetaStore.ts';
+import { openEvidence } from './evidence.ts';
+import { planFileText, type SavedPlan } from './file.ts';
+import { type Decision, isRestatePlan, missingFlags, type Plan, type RestateKind } from './plan.ts';
+import type { Journal, RunHead, RunOutcome } from './runs/journal.ts';
+import type { OpenRun, RunStore } from './runs/store.ts';
+
+/** The part of the application that planning and applying need. */
+export interface PlanApp extends Cli, Files, Clusters, Stores {
+  runs(config: AnyConfig): RunStore;
+}
+
+/** What an apply works on. `into` and `extra` are those that the plan was made with. */
+interface PlanParts {
+  readonly cluster: Cluster;
+  readonly into: MetaStore;
+  readonly extra: ExtraEvidence;
+  readonly journal: Journal;
+  readonly writeLines: WriteLines;
+  /** The members of the MetaStore as processes; opened when asked for. */
+  readonly metaStoreAdmin: () => Promise<MetaStoreAdmin>;
+}
+
+/** As much of it as the apply of most plans needs. */
+export interface Applying<P extends Plan> extends Pick<PlanParts, 'cluster' | 'journal'> {
+  readonly plan: P;
+}
+
+/** What an apply to a Restate cluster works on. */
+interface RestatePlanParts {
+  readonly connection: RestateConnection;
+  readonly evidence: EvidenceOptions;
+  readonly journal: Journal;
+  readonly keep: RegisterKeep;
+  /** The members of its etcd as processes; opened when asked for. */
+  readonly registerStoreAdmin: () => Promise<RegisterStoreAdmin | undefined>;
+}
+
+export type PartsOf<P extends Plan> = P['kind'] extends RestateKind ? RestatePlanParts : PlanParts;
+
+/** What an apply came to, for `--json` and for people. */
+export interface Applied {
+  readonly results: object;
+  readonly text: string;
+  readonly exit: ExitCode;
+}
+
+/** What a kind of plan knows of itself; one for each command that makes plans. */
+export interface PlanKind<P extends Plan> {
+  text(plan: P, out: Output): string;
+  /** How the command ends when nothing is applied, where the plan's decision does not say it. */
+  exitOf?(plan: P): ExitCode;
+  /** Throws when the plan says itself that it may not be applied. Nothing has been changed then. */
+  refuseUnlessApplicable(plan: P): void;
+  apply(plan: P, parts: PartsOf<P>): Promise<Applied>;
+}
+
+/** For plans with a decision of their own: what they need, or what stands in the way, said as an error. */
+export function refuseByDecision(
+  plan: Decision,
+  code: ConstructorParameters<typeof DrError>[0] = 'E_CONSENT_MISSING',
+  hintFor = (missing: readonly string[]) =>
+    `Remove the cause and plan again, or accept the risk with ${missing.join(' ')}.`,
+): void {
+  if (plan.decision !== 'refuse') return;
+  const missing = missingFlags(plan);
+  throw new DrError(code, {
+    message: `${plan.problems.join(' ')} Nothing was changed.`,
+    ...(missing.length > 0 && { hint: hintFor(consentFlags(missing)) }),
+    context: { needs: missing },
+  });
+}
+
+export function exitByDecision(plan: Plan): ExitCode {
+  return 'decision' in plan && plan.decision === 'refuse' ? EXIT.attention : EXIT.done;
+}
+
+/** A rebuild decides for each log. */
+export function hasWork(plan: Plan): boolean {
+  return 'decision' in plan
+    ? plan.decision === 'apply'
+    : plan.logs.some(({ decision }) => decision === 'install');
+}
+
+interface Planned<P extends Plan> {
+  readonly plan: P;
+  readonly kind: PlanKind<P>;
+  readonly evidence?: EvidenceOptions;
+}
+
+/** The way of every plan: keep it if asked, then show it, or review and apply it. */
+export async function finishPlan<P extends Plan>(
+  app: PlanApp,
+  connection: AnyConnection,
+  { plan, kind, evidence = NO_EVIDENCE }: Planned<P>,
+  options: Options,
+): Promise<ExitCode> {
+  const kept = { plan, evidence };
+  const file = options.text('planOut');
+  if (file !== undefined) {
+    await app.writeNewText(file, planFileText(kept));
+    app.reporter.note(`The plan is in ${file}: \`vlog-dr apply ${shellText([file])}\` carries it out.`);
+  }
+  if (options.flag('apply')) return applyPlan(app, connection, kept, kind);
+  app.out.result({ ...plan, evidence, applied: false }, () => kind.text(plan, app.out));
+  return (kind.exitOf ?? exitByDecision)(plan);
+}
+
+/** Shows the plan, asks, and carries it out: in the run that was begun for it and not finished, or in one of its own. */
+export async function applyPlan<P extends Plan>(
+  app: PlanApp,
+  connection: AnyConnection,
+  { begun, ...kept }: SavedPlan<P> & { readonly begun?: string },
+  kind: PlanKind<P>,
+): Promise<ExitCode> {
+  const { plan } = kept;
+  mustBeThisCluster(connection, plan);
+  app.reporter.note(underReview(kind.text(plan, app.out)));
+  refuseIfObsolete(kept);
+  kind.refuseUnlessApplicable(plan);
+  if (!hasWork(plan)) {
+    app.out.result({ ...plan, applied: false }, () => 'Nothing was changed.');
+    return (kind.exitOf ?? exitByDecision)(plan);
+  }
+  const consent = await confirmApply(app, connection.config.cluster, sentenceOf(plan.actions.length));
+  if (begun === undefined) return print(app, await runPlan(app, connection, { ...kept, consent }, kind));
+  app.reporter.note(`It was begun in run ${begun}, and goes on there.`);
+  const run = await app.runs(connection.config).resume(begun);
+  return print(app, await carryOut(app, connection, { kept, kind, run }));
+}
+
+/** Without its last line, `Next: …`: that is being done. */
+export function underReview(text: string): string {
+  return text.replace(/\n+Next: [^\n]*$/, '');
+}
+
+/** Goes on with a run that was killed or stopped. It was consented to when it was begun. */
+export async function resumeRun<P extends Plan>(
+  app: PlanApp,
+  connection: AnyConnection,
+  { kept, runId }: { readonly kept: SavedPlan<P>; readonly runId: string },
+  kind: PlanKind<P>,
+): Promise<ExitCode> {
+  const { plan } = kept;
+  mustBeThisCluster(connection, plan);
+  app.reporter.note(underReview(kind.text(plan, app.out)));
+  refuseIfObsolete(kept);
+  const run = await app.runs(connection.config).resume(runId);
+  return print(app, await carryOut(app, connection, { kept, kind, run }));
+}
+
+/** A plan that was carried out: what `--json` prints, what a person reads, and how the command ends. */
+interface Done {
+  readonly document: object;
+  readonly text: string;
+  readonly exit: ExitCode;
+}
+
+function print(app: PlanApp, { document, text, exit }: Done): ExitCode {
+  app.out.result(document, () => (/Next: /.test(text) ? text : `${text}\nNext: \`vlog-dr assess\``));
+  return exit;
+}
+
+/** Carries out a plan that was consented to, under a journal of its own. */
+export async function runPlan<P extends Plan>(
+  app: PlanApp,
+  connection: AnyConnection,
+  { consent, ...kept }: SavedPlan<P> & Pick<RunHead, 'consent'>,
+  kind: PlanKind<P>,
+): Promise<Done> {
+  const runs = app.runs(connection.config);
+  const { plan } = kept;
+  const head = { command: commandOf(plan), cluster: plan.cluster, ...(consent !== undefined && { consent }) };
+  const run = await runs.open(head, planFileText(kept));
+  return carryOut(app, connection, { kept, kind, run });
+}
+
+/** As it was typed: one kind of plan may serve two commands. */
+function commandOf(plan: Plan): string {
+  return plan.command ?? plan.kind;
+}
+
+async function carryOut<P extends Plan>(
+  app: PlanApp,
+  connection: AnyConnection,
+  { kept, kind, run }: { kept: SavedPlan<P>; kind: PlanKind<P>; run: OpenRun },
+): Promise<Done> {
+  let outcome: RunOutcome = 'interrupted';
+  let finished: Promise<void> | undefined;
+  const finish = () => {
+    finished ??= run.finish(outcome);
+    return finished;
+  };
+  // Before anything is done: an interrupt ends the run in the journal too, and gives the lock back.
+  app.defer(finish);
+  let applied: Applied;
+  try {
+    applied = await kind.apply(kept.plan, await partsOf(app, connection, { kept, run }));
+    outcome = 'done';
+  } catch (error) {
+    outcome = isRefused(error, run.journal) ? 'refused' : 'failed';
+    if (outcome === 'failed' && app.isLed !== true)
+      app.reporter.warn(`Run ${run.runId} stopped: \`vlog-dr runs resume ${run.runId}\` goes on from there.`);
+    throw error;
+  } finally {
+    await finish();
+  }
+  const { runId } = run;
+  const steps = run.journal.report();
+  const document = { ...kept.plan, applied: true, runId, steps, ...applied.results };
+  return { document, text: textAfter(applied.text, kept.evidence), exit: applied.exit };
+}
+
+/** What was filled is not the configured MetaStore: the next commands would ask the old one. */
+function textAfter(text: string, { into }: EvidenceOptions): string {
+  if (into === undefined) return text;
+  const next = pasteable(text, { cluster: [['--metastore', into]], playbooks: [] });
+  return `${next}\nThe logs are in ${into} now: put it into the configuration, here and of every client.`;
+}
+
+/** Nothing was done, and the plan will not hold another time: there is nothing to go on with. */
+function isRefused(error: unknown, journal: Journal): boolean {
+  const isOutOfDate = error instanceof DrError && error.code === 'E_PLAN_OUT_OF_DATE';
+  return isOutOfDate && journal.report().every(({ outcome }) => outcome !== 'done');
+}
+
+/** A plan's kind and the connection agree: `mustBeThisCluster` has seen to it. */
+async function partsOf<P extends Plan>(
+  app: PlanApp,
+  connection: AnyConnection,
+  { kept, run }: { kept: SavedPlan<P>; run: OpenRun },
+): Promise<PartsOf<P>> {
+  const journal = await journalFor(app.runs(connection.config), kept, run);
+  const parts =
+    connection.engine === 'restate'
+      ? {
+          connection,
+          journal,
+          evidence: kept.evidence,
+          keep: app.registerKeep(connection.config),
+          registerStoreAdmin: () => app.openRegisterStoreAdmin(connection.config),
+        }
+      : {
+          ...(await openEvidence(app, connection, kept.evidence)),
+          cluster: connection.cluster,
+          journal,
+          writeLines: app.writeLines,
+          metaStoreAdmin: () => app.openMetaStoreAdmin(connection.config),
+        };
+  return parts as PartsOf<P>;
+}
+
+/** Adapts the journal of a run whose plan an earlier release made: that release may also have begun the run. */
+async function journalFor(
+  runs: RunStore,
+  { earlier }: SavedPlan,
+  { journal, runId }: OpenRun,
+): Promise<Journal> {
+  if (earlier === undefined) return journal;
+  const results = new Map<string, unknown>();
+  for (const record of (await runs.show(runId)).records)
+    if ('step' in record) results.set(record.step, record.type === 'done' ? record.result : undefined);
+  const step = async <T>(name: string, run: () => Promise<T>, decode?: (stored: unknown) => T) => {
+    if (isPassedStep(name, results)) return undefined as T;
+    return await journal.step(name, run, () => decode?.(upgradeStepResult(name, results, earlier.plan)) as T);
+  };
+  return { runId, step, report: () => journal.report() };
+}
+
+function refuseIfObsolete({ plan, earlier }: SavedPlan): void {
+  if (earlier?.obsolete === undefined) return;
+  const { reason, command } = earlier.obsolete;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `An earlier release made this plan, and it is no longer safe to apply. ${reason} Nothing was changed.`,
+    hint: `Plan again with \`${command}\`.`,
+    context: { planId: plan.planId },
+  });
+}
+
+function mustBeThisCluster({ engine, config }: AnyConnection, plan: Plan): void {
+  if (isOfCluster(config, plan.cluster) && (engine === 'restate') === isRestatePlan(plan)) return;
+  throw new DrError('E_WRONG_CLUSTER', {
+    message: `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}); the configuration is of ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}). Nothing was changed.`,
+  });
+}
+
+function sentenceOf(actions: number): string {
+  return actions === 1
+    ? 'The action above will be done.'
+    : 'What is listed above will be done, in that order.';
+}
+
+/** Writes a file whole or not at all, durably, over what this run wrote there before. Throws `E_DISK`. */
+export type WriteLines = (file: string, lines: AsyncIterable<string>) => Promise<void>;

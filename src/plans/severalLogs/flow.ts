@@ -1,0 +1,228 @@
+import { logIdOf, type Options, usageError } from '../../cli/options.ts';
+import { lastSegment, type Segment } from '../../core/chain.ts';
+import { consentFlags } from '../../core/commandLine.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { DrError, isPortError } from '../../core/errors.ts';
+import { commandFor, verbFor } from '../../core/findings/causes.ts';
+import { severityOf } from '../../core/findings/findings.ts';
+import type { LogId, ServerId } from '../../core/ids.ts';
+import type { ServerStatus } from '../../core/logletState.ts';
+import type { Connection } from '../../engines/connection.ts';
+import type { Cluster } from '../../engines/native/cluster.ts';
+import { judge } from '../../engines/native/clusterState.ts';
+import type { LogServer } from '../../log/LogServer.ts';
+import { Lanes } from '../../system/lanes.ts';
+import { type Applying, finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../flow.ts';
+import type { Journal } from '../runs/journal.ts';
+import {
+  type LogPlan,
+  planSeveral,
+  type SeveralLogsPlan,
+  type SeveralLogsResult,
+  severalDoneText,
+  severalLogsText,
+} from './plan.ts';
+
+export function mustNameLogs(names: readonly string[], options: Options): void {
+  const isAll = options.flag('all');
+  if (isAll && names.length > 0) throw usageError('Name the logs, or give --all, not both.');
+  if (!isAll && names.length === 0) throw usageError('Name a log, several, or give --all.');
+}
+
+/** A command that can be given several logs. */
+export interface LogVerb<P extends LogPlan> extends PlanKind<P> {
+  readonly command: SeveralLogsPlan['command'];
+  summary(plan: P): string;
+  /** Applies the plan of one log, and returns whether the result needs no attention. */
+  applyOne(input: Applying<P>): Promise<boolean>;
+}
+
+const PLANNED_AT_ONCE = 16;
+
+/** The plan of one log, or one plan, one consent and one journal for several. */
+export async function planForLogs<P extends LogPlan>(
+  app: PlanApp,
+  connection: Connection,
+  request: {
+    readonly names: readonly string[];
+    readonly kind: LogVerb<P>;
+    readonly isAsRequested?: (last: Segment) => boolean;
+  },
+  options: Options,
+  planOne: (cluster: Cluster, log: LogId, logs: readonly LogId[]) => Promise<P>,
+): Promise<ExitCode> {
+  const { names, kind, isAsRequested } = request;
+  const { command } = kind;
+  const { cluster } = connection;
+  const named = [...new Set(names)].map(logIdOf);
+  const [only] = named;
+  if (only !== undefined && named.length === 1)
+    return finishPlan(app, connection, { plan: await planOne(cluster, only, named), kind }, options);
+  const seen = { ...cluster, logServers: askedOnce(cluster.logServers) };
+  const logs = named.length > 0 ? named : await logsThatNeed(cluster, command, isAsRequested);
+  const planned = await planEach(logs, (log) => planOne(seen, log, logs));
+  const plan = planSeveral({ cluster: { id: cluster.clusterId, name: cluster.name }, command, ...planned });
+  return finishPlan(app, connection, { plan, kind: severalLogsKind(kind) }, options);
+}
+
+/** A log that is refused, because it is forked for example, keeps none of the others waiting. What stops all of them is thrown. */
+export async function planEach<P extends LogPlan>(
+  logs: readonly LogId[],
+  planOne: (log: LogId) => Promise<P>,
+): Promise<{ readonly logs: P[]; readonly unplanned: SeveralLogsPlan['unplanned'] }> {
+  const refused = new Map<LogId, DrError>();
+  const plans = await Lanes.each(logs, PLANNED_AT_ONCE, (log) =>
+    planOne(log).catch((error: unknown) => {
+      if (!(error instanceof DrError)) throw error;
+      refused.set(log, error);
+      return undefined;
+    }),
+  );
+  const [first] = refused.values();
+  if (first !== undefined && refused.size === logs.length) throw first;
+  return {
+    logs: plans.filter((plan) => plan !== undefined),
+    unplanned: logs.flatMap((logId) => {
+      const because = refused.get(logId)?.message;
+      return because === undefined ? [] : [{ logId, because }];
+    }),
+  };
+}
+
+/**
+ * The servers, for a plan of many logs: each says once who it is. One that is silent is not waited for again and again,
+ * and none is flooded, which would make it look silent.
+ */
+function askedOnce(servers: ReadonlyMap<ServerId, LogServer>): ReadonlyMap<ServerId, LogServer> {
+  return new Map([...servers].map(([id, server]) => [id, remembered(server)]));
+}
+
+function remembered(server: LogServer): LogServer {
+  let status: Promise<ServerStatus> | undefined;
+  const ask = () => {
+    status ??= server.status();
+    return status;
+  };
+  return new Proxy(server, {
+    get: (target, name) => {
+      if (name === 'status') return ask;
+      if (name === 'states')
+        return async (...args: Parameters<LogServer['states']>) => {
+          await ask();
+          return target.states(...args);
+        };
+      const member: unknown = Reflect.get(target, name);
+      return typeof member === 'function' ? member.bind(target) : member;
+    },
+  });
+}
+
+/**
+ * What `--all` means: every log for which `assess` asks for this command, and, where servers or a policy are asked for,
+ * every log that is not like that yet.
+ */
+export async function logsThatNeed(
+  cluster: Cluster,
+  verb: 'reconfigure' | 'seal',
+  isAsRequested: (last: Segment) => boolean = () => true,
+): Promise<LogId[]> {
+  const { situation, findings } = await judge(cluster);
+  const asked = new Set(
+    findings
+      .filter((finding) => severityOf(finding) !== 'info')
+      .filter((finding) => verbFor({ ...finding, next: commandFor(finding) }) === verb)
+      .map((finding) => finding.logId),
+  );
+  return situation.logs
+    .filter(({ logId, register }) => asked.has(logId) || (register && !isAsRequested(lastSegment(register))))
+    .map(({ logId }) => logId);
+}
+
+/** Enough that one slow server does not make hundreds of logs wait in line. */
+const APPLIED_AT_ONCE = 8;
+
+/**
+ * Carries out the plan of each log, each with steps of its own in the journal: a run that was killed goes on with those
+ * that were not finished. A log that somebody else has reconfigured meanwhile fails alone, and is well.
+ */
+export async function applySeveral<P extends LogPlan>(
+  verb: LogVerb<P>,
+  { cluster, plan, journal }: Applying<SeveralLogsPlan<P>>,
+): Promise<SeveralLogsResult[]> {
+  const warnings: string[] = [];
+  const quiet = { ...cluster.reporter, warn: (message: string) => void warnings.push(message) };
+  const toDo = plan.logs.filter((part) => part.decision === 'apply');
+  const stage = cluster.reporter.stage(`${plan.command}, ${toDo.length} logs`);
+  const results = await Lanes.each(
+    toDo,
+    APPLIED_AT_ONCE,
+    (part) =>
+      applyPart(verb, {
+        cluster: { ...cluster, reporter: quiet },
+        plan: part,
+        journal: journalOf(journal, part.logId),
+      }),
+    (count) => stage.update(`${count} done`),
+  );
+  stage.done();
+  const [first] = warnings;
+  if (first !== undefined)
+    cluster.reporter.warn(
+      warnings.length === 1 ? first : `${first} And ${warnings.length - 1} more warnings.`,
+    );
+  return results;
+}
+
+async function applyPart<P extends LogPlan>(
+  verb: LogVerb<P>,
+  input: Applying<P>,
+): Promise<SeveralLogsResult> {
+  const { logId } = input.plan;
+  try {
+    const isClean = await verb.applyOne(input);
+    return { logId, outcome: isClean ? 'done' : 'attention' };
+  } catch (error) {
+    if (!(error instanceof DrError) && !isPortError(error)) throw error;
+    const code = error instanceof DrError ? { code: error.code } : {};
+    return { logId, outcome: 'failed', ...code, message: error.message };
+  }
+}
+
+/** The same journal, with the log in the name of each step. */
+function journalOf(journal: Journal, logId: string): Journal {
+  return {
+    runId: journal.runId,
+    step: (name: string, ...rest: [() => Promise<unknown>, ((stored: unknown) => unknown)?]) =>
+      (journal.step as (...all: unknown[]) => Promise<unknown>)(`log ${logId}: ${name}`, ...rest),
+    report: () => journal.report(),
+  } as Journal;
+}
+
+export function severalLogsKind<P extends LogPlan>(verb: LogVerb<P>): PlanKind<SeveralLogsPlan<P>> {
+  return {
+    text: (plan, out) =>
+      severalLogsText(
+        plan,
+        (part) => (out.isVerbose ? verb.text(part, out) : verb.summary(part)),
+        out.isVerbose,
+      ),
+    exitOf: ({ logs, unplanned }) =>
+      unplanned.length > 0 || logs.some((part) => part.decision === 'refuse') ? EXIT.attention : EXIT.done,
+    refuseUnlessApplicable: (plan) =>
+      refuseByDecision(
+        { ...plan, needs: consentFlags(plan.needs), given: consentFlags(plan.given) },
+        'E_UNSEALABLE',
+      ),
+    apply: async (plan, { cluster, journal }) => {
+      const results = await applySeveral(verb, { cluster, plan, journal });
+      const isWhole =
+        results.every(({ outcome }) => outcome === 'done') &&
+        results.length === plan.logs.length + plan.unplanned.length;
+      return {
+        results: { results },
+        text: severalDoneText(plan, results),
+        exit: isWhole ? EXIT.done : EXIT.attention,
+      };
+    },
+  };
+}

@@ -1,0 +1,123 @@
+import { z } from 'zod';
+import { type Frozen, logIdSchema } from '../../core/codec/common.ts';
+import { commandOn, consentFlags } from '../../core/commandLine.ts';
+import type { LogId } from '../../core/ids.ts';
+import { capital, logsText } from '../../core/logNames.ts';
+import { actionsOfLog, type Decision, type Plan, planHead, withPlanId } from '../plan.ts';
+import { byLogs, endingText, listOf, titleOf } from '../text.ts';
+
+/** `reconfigure` or `seal` of several logs: the plan of each, under one consent and one journal. */
+export const severalLogsShape = {
+  ...planHead,
+  kind: z.literal('several-logs'),
+  command: z.enum(['reconfigure', 'seal']),
+  /** Logs for which no plan can be made: they are forked, or their registers are out of date. */
+  unplanned: z.array(z.strictObject({ logId: logIdSchema, because: z.string() })),
+};
+
+/** The plan of one of the logs. */
+export type LogPlan = Plan & Decision & { readonly logId: LogId; readonly assumptions: readonly string[] };
+
+export type SeveralLogsPlan<P extends LogPlan = LogPlan> = Frozen<
+  z.infer<z.ZodObject<typeof severalLogsShape>>
+> & { readonly logs: readonly P[] };
+
+/** What became of one of them. One that fails does not stop the others. */
+export const severalLogsResultSchema = z.object({
+  logId: z.string(),
+  outcome: z.enum(['done', 'attention', 'failed']),
+  code: z.string().optional(),
+  message: z.string().optional(),
+});
+export type SeveralLogsResult = Frozen<z.infer<typeof severalLogsResultSchema>>;
+
+interface SeveralLogsInput<P> {
+  readonly cluster: SeveralLogsPlan['cluster'];
+  readonly command: SeveralLogsPlan['command'];
+  readonly logs: readonly P[];
+  readonly unplanned?: SeveralLogsPlan['unplanned'];
+}
+
+/**
+ * One plan of many. A log that cannot be helped now stays as it is, and stops none of the others; a consent that is
+ * missing does so too, and is named. Pure.
+ */
+export function planSeveral<P extends LogPlan>({
+  cluster,
+  command,
+  logs,
+  unplanned = [],
+}: SeveralLogsInput<P>): SeveralLogsPlan<P> {
+  const union = (pick: (plan: P) => readonly string[]) => [...new Set(logs.flatMap(pick))];
+  const has = (decision: SeveralLogsPlan['decision']) => logs.some((plan) => plan.decision === decision);
+  return withPlanId({
+    schemaVersion: 1 as const,
+    kind: 'several-logs' as const,
+    command,
+    cluster,
+    decision: has('apply')
+      ? ('apply' as const)
+      : has('refuse') || unplanned.length > 0
+        ? ('refuse' as const)
+        : ('nothing to do' as const),
+    problems: [
+      ...union((plan) => (plan.decision === 'refuse' ? plan.problems : [])),
+      ...unplanned.map(({ because }) => because),
+    ],
+    needs: union((plan) => plan.needs),
+    given: union((plan) => plan.given),
+    assumptions: union((plan) => plan.assumptions),
+    actions: logs.flatMap((plan) =>
+      plan.decision === 'apply' ? actionsOfLog(plan.logId, plan.actions) : [],
+    ),
+    logs,
+    unplanned,
+  });
+}
+
+/** A plan for several logs as the person reads it who has to say yes. */
+export function severalLogsText<P extends LogPlan>(
+  plan: SeveralLogsPlan<P>,
+  describe: (plan: P) => string,
+  isVerbose: boolean,
+): string {
+  const { command, logs, unplanned } = plan;
+  if (logs.length + unplanned.length === 0)
+    return `No log needs it: \`vlog-dr assess\` asks for no \`${command}\`. No action is needed.`;
+  const ending = { ...plan, problems: [], needs: consentFlags(plan.needs), given: consentFlags(plan.given) };
+  return [
+    titleOf(plan, `${command} ${logsText([...logs, ...unplanned].map(({ logId }) => logId))}`),
+    ...(isVerbose
+      ? logs.flatMap((part) => ['', describe(part)])
+      : byLogs(
+          logs.map((part) => ({
+            logId: part.logId,
+            text: part.decision === 'nothing to do' ? 'nothing to do.' : describe(part),
+          })),
+        )),
+    ...byLogs(unplanned.map(({ logId, because }) => ({ logId, text: `LEFT AS IT IS. ${because}` }))),
+    ...endingText(ending),
+  ].join('\n');
+}
+
+export function severalDoneText(plan: SeveralLogsPlan, results: readonly SeveralLogsResult[]): string {
+  const of = (outcome: SeveralLogsResult['outcome']) => results.filter((one) => one.outcome === outcome);
+  const names = (some: readonly { readonly logId: string }[]) => logsText(some.map(({ logId }) => logId));
+  const [well, attention, failed] = [of('done'), of('attention'), of('failed')];
+  const left = [...plan.logs.filter((part) => part.decision === 'refuse'), ...plan.unplanned];
+  const isSeal = plan.command === 'seal';
+  const sealed = [...well, ...attention];
+  return listOf(
+    well.length > 0 && `Done: ${names(well)} ${isSeal ? 'sealed' : 'reconfigured'}.`,
+    attention.length > 0 &&
+      `${capital(names(attention))}: ${isSeal ? (plan.given.length > 0 ? 'sealed, with the loss that you accepted' : 'sealed, with fewer copies than it should have') : 'another client was quicker, and its loglet is not what was asked for'}.`,
+    ...byLogs(failed.map(({ logId, message = '' }) => ({ logId, text: `NOT DONE. ${message}` }))),
+    left.length > 0 && `Left as before: ${names(left)}.`,
+    isSeal && sealed.length > 0
+      ? `Next: \`${commandOn(
+          'reconfigure',
+          sealed.map(({ logId }) => logId),
+        )} --apply\`: these logs take appends again.`
+      : 'Next: `vlog-dr assess`',
+  ).join('\n');
+}

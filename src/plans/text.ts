@@ -1,0 +1,220 @@
+import { momentText } from '../cli/text.ts';
+import { consentFlags } from '../core/commandLine.ts';
+import { describeDurability, type NodesetMember } from '../core/durability.ts';
+import type { Interval } from '../core/evidence.ts';
+import { capital, logsText } from '../core/logNames.ts';
+import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
+import { missingFlags } from './plan.ts';
+
+/** Of a recovery that has waited for them long enough. */
+export function notJoined(nodes: readonly string[]): string[] {
+  return nodes.length === 0 ? [] : [`Not joined yet: ${names(nodes)}. \`vlog-dr assess\` says what to do.`];
+}
+
+/** A list in which what is `false` or `undefined` has no place: `listOf('a', isLate && 'b')`. */
+export function listOf<T>(...all: readonly (T | false | undefined)[]): T[] {
+  return all.filter((one): one is T => one !== false && one !== undefined);
+}
+
+/** How much a finding weighs: the same word wherever it is told. */
+export const SEVERITY_WORD = { critical: 'CRITICAL', warning: 'WARN', info: 'INFO' } as const;
+
+/** `s1, s2, s3`; `nobody` for none. */
+export function names(servers: readonly string[]): string {
+  return servers.length === 0 ? 'nobody' : servers.join(', ');
+}
+
+/** `s1+s2, or s3`: any one of these sets would do. */
+export function eitherOf(sets: readonly (readonly string[])[]): string {
+  return sets.map((set) => set.join('+')).join(', or ');
+}
+
+/** `100 to 120`, inclusive and exclusive as everywhere; `from 120 on` where nobody knows the end. */
+export function interval({ from, to }: Interval): string {
+  return to === undefined ? `from ${from} on` : `${from} to ${to}`;
+}
+
+export function intervals(all: readonly Interval[]): string {
+  return all.map(interval).join('; ');
+}
+
+/** The same within a sentence. */
+export function ranges(all: readonly Interval[]): string {
+  return all.map(interval).join(', ');
+}
+
+/** Registers as Restate's people name them: `bifrost_config@4`. */
+export function versionsText(registers: Readonly<Record<string, number>>): string {
+  return Object.entries(registers)
+    .map(([key, version]) => `${key}@${version}`)
+    .join(' ');
+}
+
+export function nodesetText(
+  nodeset: readonly NodesetMember[],
+  durability?: Parameters<typeof describeDurability>[0],
+): string {
+  const members = nodeset.map((member) => member.serverId).join(',');
+  return durability === undefined ? members : `${members} (${describeDurability(durability)})`;
+}
+
+/** What a plan rests on that uses this repository. Nothing, where only what trusted keys signed is read from it. */
+export function unsignedAssumption({ isSigned }: { readonly isSigned: boolean }): string[] {
+  return listOf(
+    !isSigned &&
+      'The repository is unsigned: nobody wrote to it but those who should. `vlog-dr keys create` makes a key, and then nobody else can.',
+  );
+}
+
+/** More lines of one kind than this hide those that count. */
+const MOST_LINES = 10;
+
+export function someOf(lines: readonly string[]): readonly string[] {
+  if (lines.length <= MOST_LINES) return lines;
+  return [
+    ...lines.slice(0, MOST_LINES),
+    `  … and ${lines.length - MOST_LINES} more: \`--json\` has them all.`,
+  ];
+}
+
+interface PlanEnding {
+  readonly planId: string;
+  readonly assumptions: readonly string[];
+  readonly actions: readonly { readonly step: string; readonly says: string }[];
+}
+
+/** What will be done, in order, and what it rests on. */
+export function actionsText({ actions, assumptions }: PlanEnding): string[] {
+  return [
+    ...(actions.length === 0 ? [] : ['', 'What will be done:']),
+    ...actionLines(actions).map((says, place) => `  ${place + 1}. ${says}`),
+    ...(assumptions.length === 0 ? [] : ['', 'This rests on:']),
+    ...someOf(assumptions.map((one) => `  - ${one}`)),
+  ];
+}
+
+interface DecidedPlan extends PlanEnding {
+  readonly cluster: { readonly name: string };
+  readonly decision: 'apply' | 'nothing to do' | 'refuse';
+  readonly problems: readonly string[];
+  readonly needs: readonly string[];
+  readonly given: readonly string[];
+}
+
+export function titleOf(plan: DecidedPlan, what: string): string {
+  return `Plan ${plan.planId.slice(0, 12)} for ${plan.cluster.name}: ${what}`;
+}
+
+/** What is printed becomes the whole command line where that is known (`cli/typed.ts`). */
+export function sameWith(flags: readonly string[]): string {
+  return `the same command with ${[...flags, '--apply'].join(' ')}`;
+}
+
+/** Why it may not be done as it stands, what will be done, and what to type next. */
+export function endingText(plan: DecidedPlan): string[] {
+  const missing = consentFlags(missingFlags(plan));
+  const isRefused = plan.decision === 'refuse' && missing.length > 0;
+  return listOf(
+    ...plan.problems.map((problem) => `ATTENTION: ${problem}`),
+    missing.length > 0 && `Applied only with: ${missing.join(' ')}`,
+    ...actionsText(plan),
+    ...(plan.decision === 'nothing to do' ? ['', 'No action is needed.'] : []),
+    ...(plan.decision === 'apply' ? ['', `Next: ${sameWith([])}`] : []),
+    ...(isRefused
+      ? ['', 'Bring back what would settle it, or accept the risk.', `Next: ${sameWith(missing)}`]
+      : []),
+  );
+}
+
+/** More logs than this are told together. */
+export const MOST_IN_FULL = 2;
+/** More kinds of logs than this are counted: what is shown has to fit on a screen. */
+const MOST_GROUPS = 12;
+
+interface Said {
+  readonly logId: string;
+  readonly text: string;
+}
+
+/** One line for all logs of which the same is to be said: `Logs 1–60: …`. */
+export function byLogs(all: readonly Said[], indent = ''): string[] {
+  const groups = new Map<string, string[]>();
+  for (const { logId, text } of all) {
+    const group = groups.get(text);
+    if (group === undefined) groups.set(text, [logId]);
+    else group.push(logId);
+  }
+  const shown = [...groups].slice(0, MOST_GROUPS);
+  const left = [...groups].slice(MOST_GROUPS).flatMap(([, logs]) => logs);
+  return listOf(
+    ...shown.map(([text, logs]) => `${indent}${capital(logsText(logs))}: ${text}`),
+    left.length > 0 && `${indent}And ${left.length} more logs: \`--verbose\` shows every one.`,
+  );
+}
+
+interface Action {
+  readonly step: string;
+  readonly says: string;
+}
+
+/** What each step does, where it is done to many logs. */
+const STEPS: Readonly<Record<string, string>> = {
+  close: 'close the copies that were left open',
+  prepare: 'make a loglet that allows the new policy',
+  reconfigure: 'end the last loglet, and go on in a new one',
+  'prove the MetaStore': 'make sure that the MetaStore takes writes',
+  seal: 'seal the last loglet, and complete its tail',
+  complete: 'bring every copy to the tail',
+  'record the loss': 'write into the chain what may be missing',
+  'write the other side to a file': 'write the other side of the fork to a file',
+  'fence the repository': 'close the repository to slower writers',
+  'seal the other side': 'seal the other side of the fork',
+  'set aside': 'seal loglets that are not in the chain',
+  install: 'write the chain into the MetaStore',
+  snapshot: 'back it up, if there is a repository',
+  extend: 'install a new last loglet, so that the log takes appends',
+  activate: 'complete the activation of the last loglet',
+  verify: 'read everything back',
+};
+
+/** The steps as they are shown; those that are the same for many logs, once. */
+function actionLines(actions: readonly Action[]): string[] {
+  const steps = actions.map((action) => ({ ...action, ...logIn(action.step) }));
+  const logs = new Set(steps.flatMap(({ logId }) => logId ?? []));
+  if (logs.size <= MOST_IN_FULL)
+    return steps.map(({ logId, says }) =>
+      logs.size > 1 && logId !== undefined && !says.includes(`log ${logId}`) ? `Log ${logId}: ${says}` : says,
+    );
+  const place = steps.findIndex(({ logId }) => logId !== undefined);
+  const common = (all: typeof steps) =>
+    all.filter(({ logId }) => logId === undefined).map(({ says }) => says);
+  const words = new Map([...logs].map((logId) => [logId, new Set<string>()]));
+  for (const { logId, name } of steps) if (logId !== undefined) words.get(logId)?.add(wordsFor(name));
+  const ofLogs = [...words].map(([logId, own]) => ({ logId, text: [...own].join('; ') }));
+  return [...common(steps.slice(0, place)), ...byLogs(ofLogs), ...common(steps.slice(place))];
+}
+
+function wordsFor(name: string): string {
+  return STEPS[name] ?? name.replace(/^complete (\S+)$/, 'complete the copies on $1');
+}
+
+function logIn(step: string): { readonly logId?: string; readonly name: string } {
+  const [, logId, name] = /^log ([^\s,:]+)(?:, segment \d+)?: (.+)$/.exec(step) ?? [];
+  return logId === undefined || name === undefined ? { name: step } : { logId, name };
+}
+
+/** `before-upgrade (01KB…)`, or the id alone. */
+export function pointTitle({ id, name }: { readonly id: string; readonly name?: string }): string {
+  return name === undefined ? id : `${name} (${id})`;
+}
+
+/** `segment 3: 90 to 95 on s4, s5 (LOGLET, made 2026-12-17T08:39:45Z); acknowledged: 90 to 94, perhaps 94 to 95` */
+export function holdingText(one: Holding): string {
+  const made = one.createdAt === undefined ? '' : `, made ${momentText(one.createdAt)}`;
+  return `segment ${one.index}: ${positionsText(one)} on ${names(one.servers)} (${one.logletId}${made})`;
+}
+
+/** The sentence that names the servers whose return would make a loglet sealable, with a leading space. */
+export function settleText(sets: readonly (readonly string[])[]): string {
+  return sets.length === 0 ? '' : ` The return of any of these would settle it: ${eitherOf(sets)}.`;
+}

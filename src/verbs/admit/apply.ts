@@ -1,0 +1,66 @@
+import { EXIT } from '../../core/errorCatalogue.ts';
+import { DrError } from '../../core/errors.ts';
+import { describeGeneration } from '../../core/generation.ts';
+import { listed } from '../../core/logNames.ts';
+import type { Cluster } from '../../engines/native/cluster.ts';
+import { askAll, describeReplies } from '../../log/client/askAll.ts';
+import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import { endingText, listOf, titleOf } from '../../plans/text.ts';
+import { lookAtAdmit } from './observe.ts';
+import { type AdmitPlan, planAdmit } from './plan.ts';
+
+/** Gives the store its first generation. The store's identity is part of the plan: another disk is refused. */
+export async function applyAdmit({ cluster, plan, journal }: Applying<AdmitPlan>): Promise<void> {
+  await journal.step('check the plan', async () =>
+    mustHold(plan, planAdmit(await lookAtAdmit(cluster, plan.server))),
+  );
+  await journal.step('admit', () => admit(cluster, plan));
+}
+
+function mustHold(plan: AdmitPlan, now: AdmitPlan): void {
+  if (now.planId === plan.planId || now.decision === 'nothing to do') return;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `What the plan to admit ${plan.server} rests on has changed. ${now.problems.join(' ')} Nothing was changed.`,
+  });
+}
+
+async function admit(cluster: Cluster, { server: id, generation, storeId }: AdmitPlan): Promise<void> {
+  if (generation === undefined || storeId === undefined)
+    throw new Error(`a plan to admit ${id} names no store`);
+  const [reply] = await askAll(cluster.logServers, [id], (server) => server.admit(generation, storeId));
+  if (reply?.said === 'yes') return;
+  // Somebody else may have admitted it, or a recovery fenced it since.
+  if (reply?.said === 'no' && reply.refusal.code === 'alreadyAdmitted') return;
+  throw new DrError(reply?.said === 'no' ? 'E_PLAN_OUT_OF_DATE' : 'E_UNREACHABLE', {
+    message: `${id} was not admitted: ${describeReplies(reply === undefined ? [] : [reply])}. Nothing was changed.`,
+  });
+}
+
+export const admitKind: PlanKind<AdmitPlan> = {
+  text: admitText,
+  refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_ADMISSIBLE'),
+  apply: async (plan, { cluster, journal }) => {
+    await applyAdmit({ cluster, plan, journal });
+    const { server, storeId, generation } = plan;
+    return {
+      results: { result: { server, storeId, generation } },
+      text: admittedText(plan),
+      exit: EXIT.done,
+    };
+  },
+};
+
+/** An admission as the person reads it who has to say yes. */
+function admitText(plan: AdmitPlan): string {
+  return listOf(
+    titleOf(plan, `admit ${plan.server}${plan.storeId === undefined ? '' : ` (store ${plan.storeId})`}`),
+    plan.generation !== undefined &&
+      `The highest generation is ${describeGeneration(plan.generation)}${plan.toldBy.length === 0 ? '' : `, as told by ${listed(plan.toldBy)}`}.`,
+    ...endingText(plan),
+  ).join('\n');
+}
+
+function admittedText(plan: AdmitPlan): string {
+  const held = plan.generation === undefined ? '' : ` at generation ${describeGeneration(plan.generation)}`;
+  return `${plan.server} is a member${held}. It holds nothing yet: reconfigurations will use it, and \`vlog-dr repair\` fills it.`;
+}

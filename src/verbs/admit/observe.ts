@@ -1,0 +1,19 @@
+import { DrError } from '../../core/errors.ts';
+import type { ServerId } from '../../core/ids.ts';
+import type { Cluster } from '../../engines/native/cluster.ts';
+import { observe } from '../../engines/native/observe.ts';
+import { isNotMade } from '../../repository/file.ts';
+import type { AdmitPlanInput } from './plan.ts';
+
+export async function lookAtAdmit(cluster: Cluster, server: ServerId): Promise<AdmitPlanInput> {
+  if (!cluster.logServers.has(server))
+    throw new DrError('E_UNKNOWN_SERVER', {
+      message: `${server} is not in the configuration. Nothing was changed.`,
+    });
+  const observation = await observe(cluster);
+  const { repository } = cluster.snapshots ?? {};
+  // One that does not answer may know a whole cluster: then this one is not taken for a new one.
+  const repositoryKnows =
+    repository !== undefined && observation.repository === undefined && !(await isNotMade(repository.url));
+  return { observation, clusterName: cluster.name, server, repositoryKnows };
+}

@@ -1,0 +1,141 @@
+import { z } from 'zod';
+import { type Frozen, generationSchema, serverIdSchema, storeIdSchema } from '../../core/codec/common.ts';
+import type { Observation, ServerAnswer } from '../../core/evidence.ts';
+import { compareGenerations, describeGeneration, FIRST_GENERATION } from '../../core/generation.ts';
+import type { ServerId } from '../../core/ids.ts';
+import { listed } from '../../core/logNames.ts';
+import { type GenerationsSeen, generationsSeen, storesNamed, storesRetired } from '../../core/membership.ts';
+import { actionsIn, planHead, plannedResult, withPlanId } from '../../plans/plan.ts';
+import { names } from '../../plans/text.ts';
+
+/** `admit SERVER`: a new or re-formatted store joins at the highest generation of the cluster. */
+export const admitPlanSchema = z.strictObject({
+  ...planHead,
+  kind: z.literal('admit'),
+  server: serverIdSchema,
+  storeId: storeIdSchema.exactOptional(),
+  generation: generationSchema.exactOptional(),
+  /** Who told the generation. */
+  toldBy: z.array(z.string()),
+});
+
+export type AdmitPlan = Frozen<z.infer<typeof admitPlanSchema>>;
+
+export const admitResultSchema = plannedResult(admitPlanSchema.shape, {
+  result: z.object({ server: serverIdSchema, storeId: storeIdSchema, generation: generationSchema }),
+});
+
+export interface AdmitPlanInput {
+  readonly observation: Observation;
+  readonly clusterName: string;
+  readonly server: ServerId;
+  /** Whether a repository may know this cluster: one that is configured and did not answer. */
+  readonly repositoryKnows: boolean;
+}
+
+/** Whether a newly formatted store may join, and at which generation (protocol §1). Pure. */
+export function planAdmit(input: AdmitPlanInput): AdmitPlan {
+  const { observation, clusterName, server } = input;
+  const answer: ServerAnswer | undefined = observation.servers.find((one) => one.serverId === server)?.answer;
+  const seen = founding(input) ?? generationsSeen(observation);
+  const isIn = answer?.kind === 'answered' && !answer.offline && !answer.status.retired;
+  const problems = isIn
+    ? []
+    : [...storeProblems(observation, server, answer), ...generationProblems(input, seen)];
+  const { generation, toldBy } = seen;
+  const storeId = answer === undefined || answer.kind === 'silent' ? undefined : answer.status.storeId;
+  const decision = isIn
+    ? 'nothing to do'
+    : problems.length > 0 || generation === undefined
+      ? 'refuse'
+      : 'apply';
+  return withPlanId({
+    schemaVersion: 1 as const,
+    kind: 'admit' as const,
+    cluster: { id: observation.clusterId, name: clusterName },
+    decision,
+    problems,
+    needs: [],
+    given: [],
+    assumptions:
+      decision === 'apply'
+        ? [
+            toldBy.length === 0
+              ? 'This cluster was never used: nothing that answers knows of a log or a recovery.'
+              : `No recovery of this cluster is under way that is unknown to ${listed(toldBy)}.`,
+          ]
+        : [],
+    server,
+    ...(storeId !== undefined && { storeId }),
+    ...(generation && { generation }),
+    toldBy,
+    actions: actionsIn({
+      admit:
+        decision === 'apply' &&
+        generation !== undefined &&
+        `Let store ${storeId} of ${server} join at generation ${describeGeneration(generation)}.`,
+    }),
+  });
+}
+
+/** The first server of a cluster that was never used: everybody answers, and nobody knows anything. */
+function founding({ observation, repositoryKnows }: AdmitPlanInput): GenerationsSeen | undefined {
+  const isNew =
+    !repositoryKnows &&
+    observation.registerReadable &&
+    !hasDamagedRegister(observation) &&
+    observation.chains.length === 0 &&
+    observation.repository?.greatestClaim === undefined &&
+    observation.servers.every(({ answer }) => answer.kind === 'unadmitted');
+  return isNew ? { generation: FIRST_GENERATION, toldBy: [] } : undefined;
+}
+
+function storeProblems(
+  observation: Observation,
+  server: ServerId,
+  answer: ServerAnswer | undefined,
+): string[] {
+  if (answer === undefined || answer.kind === 'silent')
+    return [`${server} does not answer, so nobody knows which store it has.`];
+  if (answer.kind === 'other cluster') return [`${server} belongs to cluster ${answer.status.clusterId}.`];
+  if (answer.kind === 'answered' && answer.offline) return [`${server} does not answer.`];
+  if (answer.status.serverId !== server)
+    return [`The address of ${server} is answered by ${answer.status.serverId}.`];
+  const retired = storesRetired(observation);
+  const named = [...storesNamed(observation, server)].filter((store) => retired.has(store));
+  if (named.length === 0 && !answer.status.retired) return [];
+  return [
+    `${server} was taken out of service for good${named.length > 0 ? ` (store ${named.join(', ')})` : ''}: proofs of later recoveries rest on it never coming back. Give the machine a new server id.`,
+  ];
+}
+
+/** It may have told of a later generation. */
+function hasDamagedRegister({ rejected }: Observation): boolean {
+  return rejected.some(({ source }) => source === 'register');
+}
+
+/** A generation is the highest only if whoever could know a higher one was asked. */
+function generationProblems({ observation, server }: AdmitPlanInput, seen: GenerationsSeen): string[] {
+  const { generation, registered } = seen;
+  const silent = observation.servers.filter((one) => one.serverId !== server && one.answer.kind === 'silent');
+  const isKnown = silent.length === 0 || (registered !== undefined && !hasDamagedRegister(observation));
+  if (generation === undefined || !isKnown) {
+    const metaStore = hasDamagedRegister(observation)
+      ? 'has a damaged register'
+      : observation.registerReadable
+        ? 'is empty'
+        : 'does not answer';
+    const servers =
+      silent.length > 0
+        ? `no answer comes from ${names(silent.map((one) => one.serverId))}`
+        : 'no server has one';
+    return [
+      `The highest generation of the cluster is not known: the MetaStore ${metaStore}, and ${servers}.`,
+    ];
+  }
+  if (registered !== undefined && compareGenerations(registered, generation) < 0)
+    return [
+      `Servers stand under generation ${describeGeneration(generation)}, the registers under ${describeGeneration(registered)}: finish that recovery first.`,
+    ];
+  return [];
+}

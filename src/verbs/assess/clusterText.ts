@@ -1,0 +1,103 @@
+import { folded } from '../../cli/text.ts';
+import { logsText } from '../../core/logNames.ts';
+import { listOf, names, SEVERITY_WORD, versionsText } from '../../plans/text.ts';
+import type { AssessedServer, Assessment } from './result.ts';
+
+/** What the logs live on: one line each for the MetaStore, the servers by state, and the backup. */
+export function clusterText(assessment: Assessment, isVerbose = false): string[] {
+  return [
+    '',
+    ...metaStoreText(assessment),
+    ...serversText(assessment),
+    ...memoryText(assessment, isVerbose),
+    ...partitionsText(assessment),
+    ...backupText(assessment),
+    ...pointText(assessment),
+  ];
+}
+
+function metaStoreText({ metaStore, cluster, findings, logs }: Assessment): string[] {
+  const { kind, health, members } = metaStore;
+  const generation = cluster.generation === null ? '' : `, generation ${cluster.generation.number}`;
+  const silent = members.filter((member) => member.state === 'unreachable').map((member) => member.id);
+  const missing = silent.length > 0 && silent.length < members.length ? `, without ${names(silent)}` : '';
+  const without = logs.filter((log) => log.chainFrom === 'evidence').map((log) => log.logId);
+  const wrong = findings.find(({ code }) => code in METASTORE_STATES);
+  const [word, state] =
+    health === 'lost' && wrong?.code !== 'METASTORE_UNREACHABLE'
+      ? ['LOST', `; it has no chain of ${logsText(without)}`]
+      : wrong === undefined
+        ? [health === 'ok' ? 'OK' : 'WARN', '']
+        : [SEVERITY_WORD[wrong.severity], METASTORE_STATES[wrong.code]];
+  return folded(`${kind}${generation}${state}${missing}`, `MetaStore   ${word.padEnd(4)}  `);
+}
+
+/** Weighs as much as the finding does. */
+const METASTORE_STATES: Readonly<Record<string, string>> = {
+  METASTORE_UNREACHABLE: ', does not answer',
+  METASTORE_STALE: ', out of date',
+  METASTORE_FILLING: ', has little room or none',
+};
+
+function serversText({ logServers }: Assessment): string[] {
+  const states = [...new Set(logServers.map((server) => server.state))];
+  return states.map((state, place) => {
+    const ids = logServers.filter((server) => server.state === state).map(serverName);
+    const word = state === 'ok' ? 'OK' : state === 'retired' ? 'INFO' : 'WARN';
+    const shown = ids.length > 12 ? `${names(ids.slice(0, 12))} and ${ids.length - 12} more` : names(ids);
+    return `${place === 0 ? 'LogServers' : '          '}  ${word.padEnd(4)}  ${state === 'ok' ? '' : `${state}: `}${shown}`;
+  });
+}
+
+/** People know a Restate node by its name, and `restatectl` by its id. */
+function serverName({ id, node }: AssessedServer): string {
+  return node === undefined ? id : `${id} (${node.id ?? 'id not known'})`;
+}
+
+function backupText({ backup }: Assessment): string[] {
+  if (backup.lastVersion === null) return ['Backup      none'];
+  const age = backup.ageSeconds === null ? '' : `, ${ageText(backup.ageSeconds)} old`;
+  const word = backup.behind === 0 || backup.behind === null ? 'OK' : 'WARN';
+  const behind = backup.behind === null || backup.behind === 0 ? '' : `, ${backup.behind} behind`;
+  return [`Backup      ${word.padEnd(4)}  version ${backup.lastVersion}${behind}${age}`];
+}
+
+function pointText({ restorePoint }: Assessment): string[] {
+  if (restorePoint === undefined) return [];
+  const { id, name, ageSeconds } = restorePoint;
+  return [`Point       OK    ${name ?? id}, ${ageText(ageSeconds)} old: all logs can come back to it`];
+}
+
+function ageText(seconds: number): string {
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7_200) return `${Math.round(seconds / 60)} min`;
+  return seconds < 172_800 ? `${Math.round(seconds / 3_600)} h` : `${Math.round(seconds / 86_400)} days`;
+}
+
+/** What the nodes of a Restate cluster remember of a lost MetaStore is all that is left of it. */
+function memoryText({ metaStore, logServers }: Assessment, isVerbose: boolean): string[] {
+  if (metaStore.health !== 'lost' && !isVerbose) return [];
+  const registers = metaStore.registers ?? {};
+  return listOf(
+    Object.keys(registers).length > 0 && `            registers: ${versionsText(registers)}`,
+    ...logServers.flatMap(({ id, state, node }) =>
+      node === undefined || state === 'unreachable'
+        ? []
+        : [`            ${id} remembers ${versionsText(node.remembers) || 'nothing'}`],
+    ),
+  );
+}
+
+function partitionsText({ partitions = [] }: Assessment): string[] {
+  if (partitions.length === 0) return [];
+  const leaderless = partitions.filter(({ leader }) => leader === null).map(({ id }) => `${id}`);
+  const stuck = partitions.filter(({ leader, answers }) => leader !== null && answers === 'no');
+  const isAsked = partitions.some(({ answers }) => answers !== undefined);
+  const well = partitions.length - leaderless.length - stuck.length;
+  const said = listOf(
+    `${well} of ${partitions.length} ${isAsked ? 'answer calls' : 'have a leader'}`,
+    leaderless.length > 0 && `nobody leads ${names(leaderless)}`,
+    stuck.length > 0 && `no answer from ${names(stuck.map(({ id }) => `${id}`))}`,
+  );
+  return folded(said.join('; '), `Partitions  ${said.length === 1 ? 'OK  ' : 'WARN'}  `);
+}

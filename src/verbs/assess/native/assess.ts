@@ -1,0 +1,91 @@
+import { coverageOf } from '../../../core/archive.ts';
+import { isLost } from '../../../core/findings/checks/segments.ts';
+import type { Finding, FindingCode } from '../../../core/findings/finding.ts';
+import type { LogId } from '../../../core/ids.ts';
+import type { Cluster } from '../../../engines/native/cluster.ts';
+import { type Judged, judge } from '../../../engines/native/clusterState.ts';
+import { newestPoint } from '../newestPoint.ts';
+import type { Assessment } from '../result.ts';
+import { nextStep } from './nextStep.ts';
+import { dataOf, reportOf } from './report.ts';
+import { withUnfinishedRestore } from './unfinishedRestore.ts';
+
+/**
+ * A look at everything, read-only. Registers and servers are asked at the same time, so a reconfiguration that happens
+ * meanwhile looks like an old register or a loglet without a successor: what can pass by itself is looked at twice.
+ */
+export async function assess(cluster: Cluster): Promise<Assessment> {
+  const first = await judge(cluster);
+  const isDoubtful = first.findings.some((finding) => PASSING.has(finding.code));
+  const seen = isDoubtful ? confirmed(first, await judge(cluster)) : first;
+  const { sequencers } = seen;
+  const { repository } = cluster.archive ?? {};
+  const { situation, findings } = await withUnfinishedRestore(
+    { situation: seen.situation, findings: await withRestore(cluster, seen) },
+    repository,
+  );
+  const takenAt = cluster.clock.now();
+  const [data, point] = await Promise.all([
+    dataOf(cluster, situation),
+    newestPoint(repository, cluster.clusterId, takenAt),
+  ]);
+  const report = reportOf({
+    cluster: { id: cluster.clusterId, name: cluster.name },
+    takenAt,
+    situation,
+    findings,
+    sequencers,
+    data,
+    next: nextStep(cluster, situation, findings),
+  });
+  return { ...report, ...point };
+}
+
+/** What the repository has of lost positions, as the names there tell, is read back before anybody gives it up. */
+async function withRestore(
+  { archive }: Cluster,
+  { situation, findings }: Judged,
+): Promise<readonly Finding[]> {
+  const lost = situation.logs.flatMap(({ logId, register, rebuilt }) =>
+    rebuilt.segments.flatMap(({ logletId, missing }) => {
+      // Only an ended segment is read from a repository.
+      const isEnded = register?.segments.some((one) => one.logletId === logletId && one.end !== undefined);
+      return isEnded === true ? missing.filter(isLost).map((gap) => ({ ...gap, logId })) : [];
+    }),
+  );
+  const held = new Set<LogId>();
+  for (const { logId, logletId, ...gap } of archive === undefined ? [] : lost) {
+    // One that does not answer is a finding of its own.
+    const objects = held.has(logId) ? [] : await archive?.objects(logId, logletId).catch(() => []);
+    if (coverageOf(objects ?? [], gap).used.length > 0) held.add(logId);
+  }
+  return findings.map((finding) => {
+    const { code, logId } = finding;
+    const isHeld = code === 'SEGMENT_LOST' && logId !== undefined && held.has(logId);
+    return isHeld ? { ...finding, next: `vlog-dr restore ${logId}` } : finding;
+  });
+}
+
+/** What a reconfiguration under way looks like from outside. */
+const PASSING: ReadonlySet<FindingCode> = new Set<FindingCode>([
+  'METASTORE_STALE',
+  'METASTORE_LOST',
+  'CONTRADICTION',
+  'LOG_STUCK_SEALED',
+  'LOG_NOT_ACTIVATED',
+  'SEQUENCER_GONE',
+  'BACKUP_BEHIND',
+]);
+
+/** The second look, less what was not so in the first one too. */
+function confirmed(first: Judged, second: Judged): Judged {
+  const before = new Set(first.findings.map(nameOf));
+  const findings = second.findings.filter(
+    (finding) => !PASSING.has(finding.code) || before.has(nameOf(finding)),
+  );
+  return { ...second, findings };
+}
+
+function nameOf({ code, logId, logletId }: Finding): string {
+  return [code, logId, logletId].join(' ');
+}

@@ -1,0 +1,163 @@
+import { lastSegment } from '../../../core/chain.ts';
+import { commandOn } from '../../../core/commandLine.ts';
+import { canHostSuccessor } from '../../../core/durability.ts';
+import { commandFor, verbFor } from '../../../core/findings/causes.ts';
+import { isFull } from '../../../core/findings/checks/metaStore.ts';
+import { damagedDescriptors } from '../../../core/findings/checks/servers.ts';
+import { EXPLAINED, type Finding } from '../../../core/findings/finding.ts';
+import { findingsOf, isUsable, severityOf } from '../../../core/findings/findings.ts';
+import type { Situation } from '../../../core/findings/situation.ts';
+import { compareGenerations } from '../../../core/generation.ts';
+import { recoveryId, type ServerId } from '../../../core/ids.ts';
+import { byName } from '../../../core/logNames.ts';
+import { NO_CONSENT } from '../../../core/reconstruct/consent.ts';
+import type { Cluster } from '../../../engines/native/cluster.ts';
+import { planAdmit } from '../../admit/plan.ts';
+import { planFence } from '../../fence/plan.ts';
+import { isRebuildNeeded } from '../../rebuild-metastore/native/plan.ts';
+import { planRepair } from '../../repair/native/plan.ts';
+import type { Assessment } from '../result.ts';
+
+interface Proposal {
+  readonly finding: Finding;
+  readonly command: string;
+}
+
+type HasWork = (cluster: Cluster, situation: Situation, proposal: Proposal) => boolean;
+
+/**
+ * The commands in the order in which they help: each needs what those before it give back.
+ *
+ *   admit        new disks first: a successor, a rebuilt chain and new copies need servers to lie on.
+ *   fence        what slept through a recovery must not be used before it is under the cluster's generation.
+ *   restore --to the logs that a killed restore of the whole cluster did not come to.
+ *   repair       descriptors, where some are damaged: what their copies know makes a rebuild more certain.
+ *   rebuild      the register, before anything is built on it.
+ *   seal         what has no seal quorum any more: where it ends is the operator's decision.
+ *   reconfigure  appends, and an end of the damaged last loglet, below which copies can be repaired.
+ *   repair       copies, before a backup or a verification reads them.
+ *   restore      what the repository has of lost positions, before anybody goes on without them.
+ *
+ * A command is proposed only where its own plan has something to do: what is proposed changes something.
+ */
+const ORDER: readonly (readonly [command: string, hasWork: HasWork])[] = [
+  ['admit', canAdmit],
+  ['fence', (cluster, { observation }) => isToDo(planFence({ observation, clusterName: cluster.name }))],
+  ['restore --to', always],
+  ['repair', (_, situation) => damagedDescriptors(situation).length > 0],
+  ['rebuild-metastore', canRebuild],
+  ['seal', always],
+  ['reconfigure', canReconfigure],
+  ['repair', canRepair],
+  ['restore', always],
+  ['verify --apply', canRelease],
+  ['log dismiss', always],
+  ['backup', always],
+  ['backups', always],
+  ['doctor', always],
+  ['verify', always],
+];
+
+/** `null` when no command helps now: servers must come back, or what is lost is lost. */
+export function nextStep(
+  cluster: Cluster,
+  situation: Situation,
+  findings: readonly Finding[],
+): Assessment['next'] {
+  if (isFull(situation.metaStore)) return null;
+  const proposals = findings.flatMap((finding) => {
+    const command = severityOf(finding) === 'info' ? null : commandFor(finding);
+    return command === null ? [] : [{ finding, command }];
+  });
+  for (const [verb, hasWork] of ORDER) {
+    const tried = new Set<string>();
+    for (const proposal of proposals) {
+      const { finding, command } = proposal;
+      if (!`${command} `.startsWith(`vlog-dr ${verb} `) || tried.has(command)) continue;
+      tried.add(command);
+      if (hasWork(cluster, situation, proposal))
+        return {
+          command: forAll(proposal, proposals, (one) => hasWork(cluster, situation, one)),
+          playbook: finding.playbook ?? EXPLAINED[finding.code].playbook ?? null,
+          because: finding.code,
+        };
+    }
+  }
+  return null;
+}
+
+/** One command for all logs that it helps. */
+function forAll(
+  { finding, command }: Proposal,
+  proposals: readonly Proposal[],
+  hasWork: (proposal: Proposal) => boolean,
+): string {
+  const verb = verbFor({ ...finding, next: command });
+  if (verb === undefined) return command;
+  const same = proposals.filter(
+    (one) => verbFor({ ...one.finding, next: one.command }) === verb && hasWork(one),
+  );
+  return commandOn(verb, [...new Set(same.flatMap((one) => one.finding.logId ?? []))].sort(byName));
+}
+
+function always(): boolean {
+  return true;
+}
+
+function isToDo({ decision }: { readonly decision: string }): boolean {
+  return decision === 'apply';
+}
+
+function canAdmit(cluster: Cluster, { observation }: Situation, { finding }: Proposal): boolean {
+  const [server] = finding.serverIds ?? [];
+  const repositoryKnows = cluster.snapshots !== undefined && observation.repository === undefined;
+  return (
+    server !== undefined &&
+    isToDo(planAdmit({ observation, clusterName: cluster.name, server: server as ServerId, repositoryKnows }))
+  );
+}
+
+/** By a register that is out of date, nothing is released and no loss is recorded. */
+function canRelease(_: Cluster, situation: Situation, { finding }: Proposal): boolean {
+  const log = situation.logs.find(({ logId }) => logId === finding.logId);
+  return log !== undefined && isUsable(log, findingsOf(situation));
+}
+
+/** With the silent servers that the command names: their copies are made elsewhere. */
+function canRepair({ clusterId: id, name }: Cluster, look: Situation, { command }: Proposal): boolean {
+  const replace = (/--replace (\S+)/.exec(command)?.[1]?.split(',') ?? []) as ServerId[];
+  return isToDo(planRepair({ cluster: { id, name }, look, replace }));
+}
+
+/** Also a refusal is worth reading: it says whose return, or which consent, would settle it. */
+function canRebuild(cluster: Cluster, { observation }: Situation, { command }: Proposal): boolean {
+  const repositoryDestroyed = command.includes('--repository-destroyed');
+  return isRebuildNeeded({
+    observation,
+    clusterName: cluster.name,
+    consent: { ...NO_CONSENT, repositoryDestroyed },
+    recoveryId: recoveryId(cluster.random.ulid()),
+  });
+}
+
+/**
+ * Needs an end that nothing contradicts, a place to go on, a register that no later generation has locked out, and the repository that the log
+ * requires. Where too few servers answer, only their return helps.
+ */
+function canReconfigure(
+  _: Cluster,
+  { logs, servers, generation, observation: { repository } }: Situation,
+  { finding }: Proposal,
+): boolean {
+  const log = logs.find(({ logId }) => logId === finding.logId);
+  const { register, last, rebuilt } = log ?? {};
+  if (register === undefined || last === undefined || rebuilt?.verdict === 'contradiction') return false;
+  if (generation !== undefined && compareGenerations(generation, register.generation) > 0) return false;
+  const { mode, repositoryId } = register.snapshots;
+  if (mode === 'required' && repositoryId !== repository?.repositoryId) return false;
+  const places = [...servers.values()].flatMap(({ server: { serverId, location, answer } }) =>
+    answer.kind === 'answered' && !answer.offline && !answer.status.retired ? [{ serverId, location }] : [],
+  );
+  const hasEnd = last.margin.sealable || lastSegment(register).loss !== undefined;
+  return hasEnd && canHostSuccessor(register.nextRules, places);
+}

@@ -1,0 +1,260 @@
+import { coverageOf } from '../../../core/archive.ts';
+import { type Chain, versionsBehind } from '../../../core/chain.ts';
+import { largest } from '../../../core/compare.ts';
+import { describeDurability } from '../../../core/durability.ts';
+import { causesOf, commandFor } from '../../../core/findings/causes.ts';
+import { EXPLAINED, type Finding } from '../../../core/findings/finding.ts';
+import { severityOf } from '../../../core/findings/findings.ts';
+import { type LastLoglet, type Margin, marginOf } from '../../../core/findings/lastLoglet.ts';
+import { lossNow } from '../../../core/findings/service.ts';
+import {
+  type LogSituation,
+  laterCopiesOf,
+  respondersOf,
+  type ServerSituation,
+  type Situation,
+  withoutMetaStore,
+} from '../../../core/findings/situation.ts';
+import type { LogId, Position } from '../../../core/ids.ts';
+import { chainsOf } from '../../../core/reconstruct/order.ts';
+import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
+import { committedLowerBound, tailAnswer } from '../../../core/tail.ts';
+import type { Cluster } from '../../../engines/native/cluster.ts';
+import type { Sequencers } from '../../../engines/native/clusterState.ts';
+import type { LogArchive } from '../../../repository/data/LogArchive.ts';
+import type { AssessedLog, Assessment } from '../result.ts';
+
+interface ReportInput {
+  readonly cluster: { readonly id: string; readonly name: string };
+  readonly takenAt: number;
+  readonly situation: Situation;
+  readonly findings: readonly Finding[];
+  readonly sequencers: Sequencers;
+  readonly next: Assessment['next'];
+  readonly data?: ReadonlyMap<LogId, DataStanding>;
+}
+
+/** A situation and its findings, as they are printed. Pure. */
+export function reportOf(input: ReportInput): Assessment {
+  const { situation, findings, takenAt } = input;
+  const logs = situation.logs.map((log) => reportLog(log, input));
+  const hasLostLog = findings.some((finding) => finding.code === 'METASTORE_LOST');
+  const { problem, ...metaStore } = situation.metaStore;
+  const reported = findings.map(reportFinding);
+  return {
+    cluster: { ...input.cluster, engine: 'native', generation: situation.generation ?? null },
+    takenAt,
+    metaStore: {
+      ...metaStore,
+      // It answers, and what it was for is gone: whoever asks for its health must hear that.
+      ...(hasLostLog && { health: 'lost' }),
+      problem: problem ?? null,
+    },
+    logServers: [...situation.servers.values()].map(reportServer),
+    logs,
+    backup: worstBackup(logs),
+    findings: reported,
+    causes: causesOf(reported),
+    next: input.next,
+    verdict: verdictOf(situation, findings),
+  };
+}
+
+function verdictOf(situation: Situation, findings: readonly Finding[]): Assessment['verdict'] {
+  const heard = [...situation.servers.values()].some(({ state }) => state !== 'unreachable');
+  if (!heard && !situation.observation.registerReadable) return 'unreachable';
+  return findings.some((finding) => severityOf(finding) !== 'info') ? 'attention' : 'ok';
+}
+
+function reportServer({ server, state }: ServerSituation): Assessment['logServers'][number] {
+  const { answer, serverId, location } = server;
+  const generation = answer.kind === 'silent' ? undefined : answer.status.generation;
+  return {
+    id: serverId,
+    state,
+    location,
+    generation: generation ?? null,
+    ...(answer.kind === 'silent' && { detail: answer.detail }),
+  };
+}
+
+function reportLog(log: LogSituation, { sequencers, takenAt, situation, data }: ReportInput): AssessedLog {
+  const { logId, register, rebuilt, last } = log;
+  const blind = withoutMetaStore(situation, log);
+  const tail = last && tailOf(last, sequencers);
+  return {
+    logId,
+    chainFrom: register === undefined ? 'evidence' : 'register',
+    version: register?.version ?? rebuilt.versionSeen,
+    trimPoint: rebuilt.trimPoint,
+    tail: tail?.tail ?? null,
+    tailKind: tail?.kind ?? 'unknown',
+    tailIfSealed: rebuilt.end?.last.state === 'sealed' ? rebuilt.end.last.tail : null,
+    segments: rebuilt.segments.map((segment) => reportSegment(log, asItStands(log, segment))),
+    writable: last?.taking === 'appends',
+    sequencer: last?.facts.descriptor?.sequencer.serverId ?? null,
+    taking: last?.taking ?? 'nothing: its last loglet is not known',
+    unsealableAfterLossOf: { servers: last?.margin.servers ?? [], zones: last?.margin.zones ?? [] },
+    loss: lossNow(log, tail?.tail),
+    ifMetaStoreLost: {
+      verdict: blind.verdict,
+      problems: blind.problems.map((problem) => problem.message),
+      wouldSettle: blind.problems.flatMap((problem) => problem.wouldSettle ?? []),
+    },
+    backup: reportBackup(log, takenAt, situation),
+    data: data?.get(logId) ?? null,
+  };
+}
+
+/** The last segment as it is now, not as a recovery would leave it: nobody has ended it yet. */
+function asItStands({ last, rebuilt }: LogSituation, segment: SegmentVerdict): SegmentVerdict {
+  if (segment.logletId !== rebuilt.end?.tip.logletId || last === undefined || last.live.length === 0)
+    return segment;
+  const { end: _, ...rest } = segment;
+  const isSealed = last.live.some((copy) => copy.state.sealed);
+  return { ...rest, state: isSealed ? 'sealed' : 'active', underReplicated: last.missing.length > 0 };
+}
+
+function reportSegment(log: LogSituation, segment: SegmentVerdict): AssessedLog['segments'][number] {
+  const { index, logletId, start, end, state, nodeset, durability, missing } = segment;
+  const responders = respondersOf(log, logletId);
+  const later = laterCopiesOf(log, logletId);
+  const margin: Margin =
+    durability === undefined
+      ? { sealable: false, losses: 0, servers: [], zones: [] }
+      : marginOf({ nodeset, durability }, new Set(responders));
+  return {
+    index,
+    logletId,
+    start,
+    end: end ?? null,
+    state,
+    durability: durability === undefined ? null : describeDurability(durability),
+    nodeset: nodeset.map((member) => member.serverId),
+    responders,
+    ...(later.length > 0 && { laterCopies: later }),
+    sealable: margin.sealable,
+    lossesUntilUnsealable: margin.losses ?? null,
+    underReplicated: segment.underReplicated,
+    missing: missing.map(({ from, to }) => ({ from, to })),
+  };
+}
+
+function reportBackup(log: LogSituation, now: number, { observation }: Situation): AssessedLog['backup'] {
+  const { register, snapshot } = log;
+  const evidence = chainsOf(observation, log.logId).find(
+    (one) => one.source === 'snapshot' && one.chain === snapshot,
+  );
+  const takenAt = evidence?.takenAt;
+  return {
+    lastVersion: snapshot?.version ?? null,
+    behind: register && snapshot ? versionsBehind(register, snapshot) : null,
+    ageSeconds: takenAt === undefined ? null : Math.max(0, Math.round((now - takenAt) / 1000)),
+  };
+}
+
+/** A log without a backup is the farthest behind; then versions count, then age. */
+function worstBackup(logs: readonly AssessedLog[]): Assessment['backup'] {
+  const distance = ({ backup }: AssessedLog): number =>
+    backup.lastVersion === null ? Number.POSITIVE_INFINITY : (backup.behind ?? 0);
+  const [worst] = [...logs].sort(
+    (a, b) => distance(b) - distance(a) || (b.backup.ageSeconds ?? 0) - (a.backup.ageSeconds ?? 0),
+  );
+  return worst?.backup ?? { lastVersion: null, behind: null, ageSeconds: null };
+}
+
+export function reportFinding(finding: Finding): Assessment['findings'][number] {
+  const { code, message, logId, logletId, serverIds, sides } = finding;
+  return {
+    severity: severityOf(finding),
+    code,
+    message,
+    playbook: finding.playbook ?? EXPLAINED[code].playbook ?? null,
+    next: commandFor(finding),
+    ...(logId !== undefined && { logId }),
+    ...(logletId !== undefined && { logletId }),
+    ...(serverIds !== undefined && { servers: serverIds }),
+    ...(sides !== undefined && { sides }),
+  };
+}
+
+/** How far the entries of a log are in the repository, as the names there tell. */
+interface DataStanding {
+  /** Held without a hole from the trim point up to here. */
+  readonly upTo: Position;
+  /** Segments of which a manifest says that they are whole. */
+  readonly whole: number;
+}
+
+const MAX_POSITION = (1n << 63n) - 1n;
+
+/** Of the logs that the repository has entries of. Nothing is read but names, of manifests and of one loglet's objects. */
+export async function dataOf(cluster: Cluster, { logs }: Situation): Promise<Map<LogId, DataStanding>> {
+  const { archive } = cluster;
+  if (archive === undefined) return new Map();
+  const found = await Promise.all(
+    logs.map(async ({ logId, register }) => {
+      const standing = register && (await standingOrNothing(archive, register));
+      return standing === undefined ? [] : [[logId, standing] as const];
+    }),
+  );
+  return new Map(found.flat());
+}
+
+/** A repository that fails, in whatever way, is a finding of its own. */
+async function standingOrNothing(archive: LogArchive, chain: Chain): Promise<DataStanding | undefined> {
+  try {
+    const standing = await standingOf(archive, chain);
+    return standing.whole === 0 && standing.upTo <= chain.trimPoint ? undefined : standing;
+  } catch {
+    return undefined;
+  }
+}
+
+async function standingOf(archive: LogArchive, chain: Chain): Promise<DataStanding> {
+  const { logId, trimPoint, segments } = chain;
+  const refs = await archive.segments(logId);
+  let upTo: Position | undefined;
+  let whole = 0;
+  for (const { logletId, start, end, archive: place } of segments) {
+    const from = start > trimPoint ? start : trimPoint;
+    const isWhole =
+      refs.some((ref) => ref.logletId === logletId && ref.from <= from && ref.end === end) ||
+      place?.spans.some((span) => span.from <= from && span.to === end) === true ||
+      (end !== undefined && end <= from);
+    if (isWhole) whole += 1;
+    else upTo ??= await reached(archive, chain, { logletId, from, to: end ?? MAX_POSITION });
+  }
+  return { upTo: upTo ?? trimPoint, whole };
+}
+
+async function reached(
+  archive: LogArchive,
+  { logId }: Chain,
+  { logletId, from, to }: { logletId: Chain['segments'][number]['logletId']; from: Position; to: Position },
+): Promise<Position> {
+  const [gap] = coverageOf(await archive.objects(logId, logletId), { from, to }).gaps;
+  return gap?.from ?? to;
+}
+
+interface KnownTail {
+  readonly tail: Position;
+  readonly kind: 'acknowledged' | 'lowerBound';
+}
+
+/** The tail of each log: what its sequencer has acknowledged, else what is known to be determined. */
+function tailOf(last: LastLoglet, { acknowledged }: Sequencers): KnownTail {
+  const tail = acknowledged.get(last.facts.logletId);
+  return tail === undefined ? { tail: lowerBound(last), kind: 'lowerBound' } : { tail, kind: 'acknowledged' };
+}
+
+/** On a commit quorum of those who answer, or known by a store to have been acknowledged. */
+export function lowerBound({ facts, live }: LastLoglet): Position {
+  const answers = live.map(({ serverId, state }) => tailAnswer(serverId, state));
+  const { durability } = facts;
+  const onQuorum =
+    durability === undefined ? facts.start : committedLowerBound({ ...facts, durability }, answers);
+  const bound = answers.map((answer) => answer.knownCommitted).reduce(largest, onQuorum);
+  const end = facts.segment?.loss?.from;
+  return end !== undefined && end < bound ? end : bound;
+}

@@ -1,0 +1,62 @@
+import { DrError, isPortError } from '../../../core/errors.ts';
+import { unsignedText } from '../../../core/findings/checks/backups.ts';
+import type { FindingCode } from '../../../core/findings/finding.ts';
+import type { RegisterSet } from '../../../core/registerSet.ts';
+import type { ClusterIdentity } from '../../../core/restate/nodeTable.ts';
+import { CHAINS } from '../../../core/restate/values.ts';
+import type { SetBackups } from '../../../repository/registerSets.ts';
+import type { Assessment } from '../result.ts';
+
+/** How the newest backup stands to the registers. `lastVersion` and `behind` are of the chains and of all registers. */
+export interface KeptRegisters extends Readonly<Assessment['backup']> {
+  /** Registers whose newest value is not in it. */
+  readonly without: readonly string[];
+  /** Why nothing is known of it. */
+  readonly problem?: { readonly code: FindingCode; readonly message: string };
+}
+
+const NONE: KeptRegisters = { lastVersion: null, behind: null, ageSeconds: null, without: [] };
+
+export async function backupOf(
+  backups: SetBackups | undefined,
+  identity: ClusterIdentity | undefined,
+  registers: RegisterSet,
+  now: number,
+): Promise<KeptRegisters> {
+  if (backups === undefined || identity === undefined) return NONE;
+  try {
+    const newest = await backups.find(identity.fingerprint);
+    if (newest === undefined) return NONE;
+    const { set } = newest.document;
+    const without = [...registers].flatMap(([key, { version }]) =>
+      version > (set.get(key)?.version ?? 0) ? [key] : [],
+    );
+    const { signed, url } = backups.repository;
+    const unsigned = signed?.passedOver ?? [];
+    return {
+      ...(unsigned.length > 0 && {
+        problem: { code: 'UNSIGNED_OBJECTS', message: unsignedText(unsigned, url) },
+      }),
+      lastVersion: set.get(CHAINS)?.version ?? null,
+      // Registers, not versions: a recovery raises those by a billion.
+      behind: registers.size === 0 ? null : without.length,
+      ageSeconds: Math.max(0, Math.round((now - newest.ref.takenAt) / 1_000)),
+      last: newest.ref.takenAt,
+      without,
+    };
+  } catch (error) {
+    const { url } = backups.repository;
+    if (isPortError(error))
+      return problem('REPOSITORY_UNREACHABLE', `The repository ${url} could not be read: ${error.message}`);
+    if (error instanceof DrError && error.code === 'E_BAD_SNAPSHOT')
+      return problem(
+        'SNAPSHOT_BROKEN',
+        `The newest backup in ${url} is damaged. Older ones are not looked at.`,
+      );
+    throw error;
+  }
+}
+
+function problem(code: FindingCode, message: string): KeptRegisters {
+  return { ...NONE, problem: { code, message } };
+}

@@ -1,0 +1,317 @@
+import { fillingFound } from '../../../core/findings/checks/metaStore.ts';
+import { EXPLAINED, type FindingCode, type Severity } from '../../../core/findings/finding.ts';
+import { worstFirst } from '../../../core/findings/findings.ts';
+import { listed } from '../../../core/logNames.ts';
+import { HOW_TO_SEE_SERVICES } from '../../../core/restate/rebuildSet.ts';
+import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';
+import { NO_LEADER } from '../../../engines/restate/observe.ts';
+import type { AssessedLog, Assessment, ReportedFinding } from '../result.ts';
+import type { KeptRegisters } from './backup.ts';
+
+type Facts = Pick<Assessment, 'metaStore' | 'logServers' | 'logs'> & {
+  readonly partitions: NonNullable<Assessment['partitions']>;
+  readonly kept: KeptRegisters;
+  /** Why the store is not what the nodes go by. */
+  readonly outdated: string | undefined;
+  /** Where evidence does not fit together. */
+  readonly problems: readonly string[];
+  readonly snapshotRepository: 'configured' | 'none' | 'unknown';
+  /** The newest version of the services that a partition works with. */
+  readonly appliedSchema: number;
+  /** Its settings let no log have a new segment: a restore point is being made, or was broken off. */
+  readonly isWithheld: boolean;
+  /** Copies of what is new, and of what was written before nodes were given up. */
+  readonly copies: { readonly now: number; readonly before: number };
+  /** Copies of partitions that have yet to read records of which a lost node may have had the last copy. */
+  readonly waiting: readonly { readonly partitionId: number; readonly node: string }[];
+};
+
+/** Without `playbook` or `next` there is none: those of the catalogue are for native clusters. */
+interface Found {
+  readonly message: string;
+  readonly severity?: Severity;
+  readonly playbook?: string;
+  readonly next?: string;
+  readonly logId?: AssessedLog['logId'];
+  readonly servers?: readonly string[];
+}
+type Check = (facts: Facts) => Found | readonly Found[] | undefined;
+
+/** Every check is asked, whatever the others say; the worst comes first. */
+export function findingsOf(facts: Facts): ReportedFinding[] {
+  const found = Object.entries(CHECKS).flatMap(([code, check]) =>
+    [check(facts) ?? []].flat().map((one) => ({ code: code as FindingCode, ...one })),
+  );
+  return [...found, ...[facts.kept.problem ?? []].flat()]
+    .map((one) => ({ severity: EXPLAINED[one.code].severity, playbook: null, next: null, ...one }))
+    .sort(worstFirst);
+}
+
+const REBUILD = 'vlog-dr rebuild-metastore';
+const BACKUP = 'vlog-dr backup --follow';
+const LOST_SERVERS = 'restate-logserver-lost';
+const LOG_STUCK = 'restate-log-stuck';
+
+const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
+  METASTORE_LOST: ({ metaStore, logServers }) => {
+    if (metaStore.health !== 'lost') return undefined;
+    const remembering = logServers.filter(({ node }) => Object.keys(node?.remembers ?? {}).length > 0);
+    const [verb, them] = remembering.length === 1 ? ['remembers', 'it'] : ['remember', 'them'];
+    const from =
+      remembering.length === 0
+        ? 'No node remembers what it held: it can be rebuilt from the log-servers and a backup.'
+        : `${listed(remembering.map(({ id }) => id))} ${verb} what it held: do not restart ${them}.`;
+    return {
+      ...playbookFor(metaStore.kind, remembering.length > 0),
+      message: `The metadata store is lost. Logs that take records go on as long as nobody reconfigures them: a reconfiguration now would seal them and fail; nodes that wait for the store take none. Never run \`restatectl provision\`: it makes another cluster over your logs. ${from}`,
+      next: REBUILD,
+    };
+  },
+
+  METASTORE_STALE: ({ outdated }) =>
+    outdated === undefined
+      ? undefined
+      : {
+          message: `The metadata store is not what this cluster goes by: ${outdated}. Was an old copy put back? Reconfigure no log: it would be sealed, and take no records. Restart no node. The command gives the store what it lacks.`,
+          next: REBUILD,
+        },
+
+  METASTORE_UNREACHABLE: ({ metaStore }) => {
+    const silent = metaStore.members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
+    if (metaStore.health !== 'lost' || metaStore.kind !== 'etcd' || silent.length === 0) return undefined;
+    return {
+      playbook: 'restate-etcd-lost',
+      message: `${listed(silent)} of the etcd ${silent.length === 1 ? 'does' : 'do'} not answer: nothing can be written there, and a node that is restarted now dies of it.`,
+    };
+  },
+
+  METASTORE_DEGRADED: ({ metaStore }) => {
+    if (metaStore.health !== 'degraded') return undefined;
+    const down = metaStore.members.filter((member) => !serves(member));
+    return {
+      message: `The metadata store serves without ${listed(down.map(({ id }) => id))}. Restart no node before every address of the store answers: it may not come up.`,
+    };
+  },
+
+  METASTORE_FILLING: ({ metaStore }) => fillingFound(metaStore)[0],
+
+  WRONG_CLUSTER: ({ logServers }) =>
+    logServers
+      .filter(({ state }) => state === 'foreign')
+      .map(({ id, detail }) => ({
+        severity: 'critical',
+        servers: [id],
+        message: `${id} is part of another cluster: ${detail ?? ''}. If \`restatectl provision\` was run on lost metadata, stop that node now: it writes over its old log-store.`,
+      })),
+
+  SERVER_UNREACHABLE: ({ logServers }) =>
+    logServers
+      .filter(({ state, node }) => state === 'unreachable' && node?.storage !== 'disabled')
+      .map(({ id }) => ({
+        playbook: LOST_SERVERS,
+        servers: [id],
+        message: `${id} does not answer. Do not delete its data: it may have records that nobody else has.`,
+      })),
+
+  SERVER_WAITING: ({ logServers, metaStore }) => {
+    const serving = metaStore.members.filter(serves);
+    return logServers
+      .filter(({ state }) => state === 'waiting' && metaStore.health !== 'lost')
+      .map(({ id }) => ({
+        servers: [id],
+        message: `${id} has not joined the cluster; its log-store answers. If it stays so, \`metadata-client.addresses\` in its configuration lists nobody who serves: add ${listed(serving.map(({ endpoint }) => endpoint))} there, and restart it.`,
+      }));
+  },
+
+  LOGLET_UNSEALABLE: ({ logs }) =>
+    withLast(logs)
+      .filter(({ last }) => last.sealable === false)
+      .map(({ logId, last }) => ({
+        playbook: LOST_SERVERS,
+        logId,
+        servers: silentIn(last),
+        message: `Log ${logId} cannot be ended: ${whoAnswers(last)}. With replication ${last.durability}, records may be on the others alone. Bring one back. If they are gone for good, all logs can go on without them in one plan, which says what is lost.`,
+        next: `${REBUILD} --without-silent`,
+      })),
+
+  SEGMENTS_WITHHELD: ({ isWithheld }) =>
+    isWithheld
+      ? {
+          message:
+            'A restore point is being made, or was broken off: until it is done, no log gets a new segment, and logs that are sealed take no records. It takes seconds. If it stays so, the command lets them go on.',
+          next: 'vlog-dr restore-point release',
+        }
+      : undefined,
+
+  LOG_STUCK_SEALED: (facts) =>
+    stuckLogs(facts, 'nothing: sealed').map(({ logId, segments }) => ({
+      playbook: LOG_STUCK,
+      logId,
+      message: `Log ${logId} takes no records: its last loglet ${segments.at(-1)?.logletId ?? ''} is sealed, and its chain goes no further. No record is lost by it.`,
+      next: `vlog-dr reconfigure ${logId}`,
+    })),
+
+  LOG_NOT_WRITABLE: (facts) =>
+    stuckLogs(facts, 'nothing: members missing').map(({ logId, segments }) => {
+      // One that waits for the store answers for what it holds, and takes nothing.
+      const isTaking = (id: string) => facts.logServers.some((one) => one.id === id && one.state === 'ok');
+      const servers = (segments.at(-1)?.nodeset ?? []).filter((id) => !isTaking(id));
+      return {
+        playbook: LOG_STUCK,
+        logId,
+        servers,
+        ...(servers.length === 0
+          ? {
+              severity: 'warning' as const,
+              message: `Nobody tells whether log ${logId} takes records: its nodes answer too slowly. Look again.`,
+              next: 'vlog-dr assess',
+            }
+          : {
+              message: `Log ${logId} takes no records: without ${listed(servers)}, too few nodes are left for its last loglet. It can go on in a new one.`,
+              next: `vlog-dr reconfigure ${logId}`,
+            }),
+      };
+    }),
+
+  LOGLET_ONE_LOSS_FROM_UNSEALABLE: ({ logs }) =>
+    withLast(logs)
+      .filter(({ last }) => last.lossesUntilUnsealable === 1)
+      .map(({ logId, last }) => ({
+        // With every node there it is what the replication was chosen to give.
+        ...(silentIn(last).length === 0 && { severity: 'info' }),
+        logId,
+        message: `One more lost log-server, and log ${logId} cannot be ended without loss.`,
+      })),
+
+  PARTITION_BROKEN: ({ partitions }) =>
+    partitions
+      .filter(({ broken }) => broken.length > 0)
+      .map(({ id, broken }) => ({ message: `Partition ${id} stopped on a node: ${broken.join('; ')}` })),
+
+  PARTITION_UNUSABLE: ({ partitions, logs, outdated }) =>
+    partitions.flatMap(({ id, replicas, answers, broken, detail }) => {
+      // A log that takes no records keeps its partition from answering, and has a finding of its own.
+      const log = logs.find(({ logId, writable }) => logId === String(id) && writable);
+      if (answers !== 'no' || broken.length > 0 || log === undefined) return [];
+      const head = { logId: log.logId };
+      if (detail === NO_LEADER && outdated === undefined)
+        return {
+          ...head,
+          message: `Partition ${id} has no leader: calls to it wait. Nodes elect one within seconds. If it stays so: ${listed(replicas)} ${replicas.length === 1 ? 'has' : 'have'} its state. Start whoever of them is silent, and look at what the others say.`,
+        };
+      return {
+        ...head,
+        message: `Partition ${id} answers no call (${detail}), though its log takes records. None of them is lost. If it stays so, it needs a leader with a later epoch: the command gives it one.`,
+        next: REBUILD,
+      };
+    }),
+
+  SEGMENT_UNDER_REPLICATED: ({ copies: { now, before }, logServers, isWithheld, waiting }) => {
+    const lost = logServers.filter(({ node }) => node?.storage === 'disabled').map(({ id }) => id);
+    if (isWithheld || lost.length === 0) return undefined;
+    const advice = { playbook: 'restate-fewer-copies', next: 'vlog-dr repair' };
+    if (now >= before)
+      return waiting.map(({ partitionId, node }) => ({
+        ...advice,
+        servers: [node],
+        message: `The copy of partition ${partitionId} on ${node} has not caught up: it needs records that may have gone with ${listed(lost)}. The command lets it begin with a snapshot. Before Restate 1.7.3, restart ${node} afterwards.`,
+      }));
+    const taking = logServers.filter(({ state, node }) => state === 'ok' && node?.storage === 'read-write');
+    const then =
+      taking.length < before
+        ? 'Start new nodes, with new names and empty directories. Then the command makes the copies.'
+        : 'There are nodes enough for them: the command makes the copies.';
+    return {
+      ...advice,
+      message: `Since the cluster goes on without ${listed(lost)}, what is new has ${now} ${now === 1 ? 'copy' : 'copies'}, not ${before}. ${then}`,
+    };
+  },
+
+  STORAGE_DATA_LOSS: ({ logServers }) =>
+    logServers
+      .filter(({ node }) => node?.storage === 'data-loss')
+      .map(({ id }) => ({
+        servers: [id],
+        message: `${id} says of itself that it lost records: it counts for seals, and vouches for nothing.`,
+      })),
+
+  BACKUP_MISSING: ({ kept: { lastVersion, problem } }) =>
+    lastVersion === null && problem === undefined
+      ? {
+          message: `There is no backup of the registers: ${SCHEMA} (your deployments) and the cluster's features are on no log-server, and cannot be recovered without one.`,
+          next: BACKUP,
+        }
+      : undefined,
+
+  BACKUP_BEHIND: ({ kept: { lastVersion, without, problem } }) =>
+    lastVersion !== null && problem === undefined && without.length > 0
+      ? { message: `The newest backup is older than ${listed(registersIn(without))}.`, next: BACKUP }
+      : undefined,
+
+  SERVICES_NONE: ({ metaStore: { health, registers = {} } }) =>
+    health !== 'lost' && !(SCHEMA in registers)
+      ? {
+          message: `No service is registered: the store has no ${SCHEMA}. After a rebuild without a backup, register the deployments again; state and invocations are in the partitions.`,
+        }
+      : undefined,
+
+  SERVICES_MISSING: ({ metaStore, appliedSchema }) => {
+    const registered = metaStore.registers?.[SCHEMA];
+    if (registered === undefined || registered >= appliedSchema) return undefined;
+    return {
+      message: `The store has version ${registered} of the registered services, and partitions have worked with version ${appliedSchema}: what was registered between these is missing, as after a rebuild from an older backup. ${HOW_TO_SEE_SERVICES} No state is lost; register those deployments again: \`restate deployments register URL\`.`,
+    };
+  },
+
+  SNAPSHOT_REPOSITORY_NONE: ({ snapshotRepository }) =>
+    snapshotRepository === 'none'
+      ? {
+          message:
+            'No snapshot repository is configured in Restate: once a log is trimmed, a partition can only go on where its state is.',
+        }
+      : undefined,
+
+  REGISTERS_DIFFER: ({ problems, metaStore }) =>
+    metaStore.health === 'lost' ? undefined : problems.map((message) => ({ message })),
+};
+
+function withLast(logs: readonly AssessedLog[]) {
+  return logs.flatMap(({ logId, segments }) => {
+    const last = segments.at(-1);
+    return last === undefined ? [] : [{ logId, last }];
+  });
+}
+
+/** Their names, with one for all epochs: each partition has one. */
+function registersIn(keys: readonly string[]): string[] {
+  const others = keys.filter((key) => !key.startsWith(EPOCH_PREFIX));
+  const epochs = keys.length - others.length;
+  return epochs > 2 ? [...others, `the epochs of ${epochs} partitions`] : [...keys];
+}
+
+function serves({ state, detail }: Facts['metaStore']['members'][number]): boolean {
+  return state === 'ok' && /^(MEMBER|etcd)/.test(detail ?? '');
+}
+
+/** Where nobody remembers, other evidence is asked for, and the nodes themselves say what not to do. */
+function playbookFor(kind: string, isRemembered: boolean): { readonly playbook?: string } {
+  // The next command is all there is to do: no node is stopped, and nothing has to be started.
+  if (kind === 'object-store') return {};
+  if (kind === 'etcd') return { playbook: 'restate-etcd-lost' };
+  return { playbook: isRemembered ? 'restate-metadata-lost' : 'restate-awaiting-provisioning' };
+}
+
+/** With the store lost, or segments withheld, there is one thing to do, and this is not it; nor where a log cannot be ended. */
+function stuckLogs({ logs, metaStore, outdated, isWithheld }: Facts, taking: string): AssessedLog[] {
+  if (metaStore.health === 'lost' || outdated !== undefined || isWithheld) return [];
+  return logs.filter((log) => log.taking === taking && log.segments.at(-1)?.sealable !== false);
+}
+
+function silentIn({ nodeset, responders }: AssessedLog['segments'][number]): string[] {
+  return nodeset.filter((id) => !responders.includes(id));
+}
+
+function whoAnswers({ nodeset, responders }: AssessedLog['segments'][number]): string {
+  const who = responders.length === 0 ? 'none' : `only ${listed(responders)}`;
+  return `${who} of ${listed(nodeset)} ${responders.length < 2 ? 'answers' : 'answer'}`;
+}

@@ -1,0 +1,142 @@
+import { type Margin, marginIn } from '../../../core/findings/lastLoglet.ts';
+import { logId, type ServerId } from '../../../core/ids.ts';
+import {
+  canWrite,
+  effectiveNodeset,
+  fMajority,
+  logletName,
+  membersOf,
+  sealSystem,
+} from '../../../core/restate/loglets.ts';
+import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuiltLog.ts';
+import {
+  type ClusterNode,
+  type Problem,
+  type Segment,
+  serverIdOf,
+  verdictOf,
+} from '../../../core/restate/values.ts';
+import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
+import type { AssessedLog, Assessment } from '../result.ts';
+
+interface LogContext {
+  readonly nodes: readonly ClusterNode[];
+  /** Nodes that answer for what they stored, joined or not. */
+  readonly alive: ReadonlySet<number>;
+  /** Nodes that have joined: only these take records. */
+  readonly joined: ReadonlySet<number>;
+  readonly version: number;
+  readonly chainFrom: AssessedLog['chainFrom'];
+  readonly backup: Assessment['backup'];
+  /** What a rebuild would not be sure of if the MetaStore were lost now. */
+  readonly withoutMetaStore: readonly Problem[];
+}
+
+type Loglet = Extract<Segment, { readonly kind: 'replicated' }>;
+
+type AssessedSegment = AssessedLog['segments'][number];
+
+/** A log as it stands. Whether every record is there, `verify` reads; a look knows of those that cannot be. */
+export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
+  const { version, chainFrom, backup, withoutMetaStore: problems } = context;
+  const loglets = log.segments.flatMap((one) =>
+    one.segment.kind === 'replicated' ? [{ ...one, segment: one.segment }] : [],
+  );
+  const [first, last] = [loglets[0], loglets.at(-1)];
+  const margin = last && marginOf(last.segment, context);
+  const writable = last !== undefined && takesRecords(log, last.segment, context);
+  const isSealed = log.last === 'sealed' || log.last === 'sealed in the chain';
+  return {
+    logId: logId(String(log.logId)),
+    chainFrom,
+    version,
+    writable,
+    backup,
+    data: null,
+    trimPoint: first === undefined ? 0n : first.segment.base + (first.look?.trimPoint ?? 0n),
+    verdict: log.verdict,
+    sealable: margin?.majority ?? 'no',
+    ...tailOf(last, isSealed),
+    segments: loglets.map((one) => assessSegment(one, log, context)),
+    sequencer: last === undefined ? null : nameIn(context, last.segment.sequencer.id),
+    taking: writable ? 'appends' : isSealed ? 'nothing: sealed' : 'nothing: members missing',
+    unsealableAfterLossOf: {
+      servers: (margin?.servers ?? []).map((id) => nameIn(context, Number(id.slice(1)))),
+      // Nodes without a location stand in one zone without a name.
+      zones: (margin?.zones ?? []).filter((zone) => zone !== '/'),
+    },
+    loss: {
+      lost: log.lost,
+      possiblyLost: log.atRisk !== undefined && log.atRisk.to === undefined ? [log.atRisk] : [],
+      unknownOutcomeResolved: log.atRisk?.to === undefined ? [] : [log.atRisk],
+    },
+    ifMetaStoreLost: {
+      verdict: verdictOf(problems),
+      problems: problems.map(({ message }) => message),
+      wouldSettle: problems.flatMap(({ wouldSettle = [] }) =>
+        wouldSettle.map((set) => set.map((id) => nameIn(context, Number(id.slice(1))))),
+      ),
+    },
+  };
+}
+
+function tailOf(
+  last: RebuiltSegment | undefined,
+  isSealed: boolean,
+): Pick<AssessedLog, 'tail' | 'tailKind' | 'tailIfSealed'> {
+  const { segment, end, look } = last ?? {};
+  if (segment === undefined || (end === undefined && look === undefined))
+    return { tail: null, tailKind: 'unknown', tailIfSealed: null };
+  if (end !== undefined || look === undefined)
+    return { tail: end ?? null, tailKind: 'lowerBound', tailIfSealed: end ?? null };
+  const { committed, reachable } = look.bounds;
+  return {
+    tail: segment.base + committed - 1n,
+    tailKind: 'lowerBound',
+    tailIfSealed: isSealed ? segment.base + reachable - 1n : null,
+  };
+}
+
+function assessSegment(
+  { segment, end, look }: RebuiltSegment & { readonly segment: Loglet },
+  { lost }: RebuiltLog,
+  context: LogContext,
+): AssessedSegment {
+  const { base, index, replication, nodeset } = segment;
+  const margin = marginOf(segment, context);
+  const members = effectiveNodeset(membersOf(nodeset, context.nodes));
+  return {
+    index,
+    logletId: logletName(segment.logletId),
+    start: base,
+    end: end ?? null,
+    state: end !== undefined || look?.state === 'sealed' ? 'sealed' : 'active',
+    durability: formatReplication(replication),
+    nodeset: nodeset.map((id) => nameIn(context, id)),
+    responders: nodeset.filter((id) => context.alive.has(id)).map((id) => nameIn(context, id)),
+    sealable: margin.sealable,
+    lossesUntilUnsealable: margin.losses ?? null,
+    underReplicated: members.some(({ serverId }) => !context.alive.has(Number(serverId.slice(1)))),
+    missing: lost.filter(({ from }) => from >= base && (end === undefined || from < end)),
+  };
+}
+
+function marginOf(
+  { nodeset, replication }: Loglet,
+  { nodes, alive }: LogContext,
+): Margin & { readonly majority: ReturnType<typeof fMajority> } {
+  const members = membersOf(nodeset, nodes);
+  const answering = new Set<ServerId>(nodeset.filter((id) => alive.has(id)).map(serverIdOf));
+  const margin = marginIn(sealSystem(replication, members), members, answering);
+  const majority = fMajority(replication, members, answering);
+  return { ...margin, majority, sealable: majority !== 'no' };
+}
+
+function takesRecords({ last }: RebuiltLog, { nodeset, replication }: Loglet, context: LogContext): boolean {
+  const present = nodeset.filter((id) => context.joined.has(id));
+  return last === 'active' && canWrite(replication, membersOf(present, context.nodes));
+}
+
+function nameIn({ nodes }: LogContext, id: number): string {
+  return nodes.find((node) => node.id === id)?.name ?? serverIdOf(id);
+}

@@ -1,0 +1,144 @@
+import { folded } from '../../cli/text.ts';
+import { serviceOf } from '../../core/findings/service.ts';
+import { capital, logsText } from '../../core/logNames.ts';
+import { listOf, MOST_IN_FULL, SEVERITY_WORD } from '../../plans/text.ts';
+import { clusterText } from './clusterText.ts';
+import { logText } from './logText.ts';
+import type { Assessment } from './result.ts';
+
+/** What is told in full: a few logs always are, of many only those that are asked for. */
+interface Detail {
+  readonly log?: string;
+  readonly isVerbose?: boolean;
+  /** How many of `GIVES_WAY` are left out. */
+  readonly without?: number;
+}
+
+/** What is left out of a text that is longer than the screen, in this order. */
+const GIVES_WAY = ['segments', 'notes', 'warnings', 'cluster'] as const;
+
+/** The same assessment, shorter each time, for screens on which its first sentence would scroll off. */
+export function assessTexts(assessment: Assessment, detail: Detail = {}): string[] {
+  const isAsked = detail.isVerbose === true || detail.log !== undefined;
+  const shorter = isAsked ? [] : GIVES_WAY.map((_, place) => ({ ...detail, without: place + 1 }));
+  return [detail, ...shorter].map((one) => assessText(assessment, one));
+}
+
+/** An assessment for people: what can be done with the logs now, what is wrong, the cluster, the next command. */
+export function assessText(assessment: Assessment, detail: Detail = {}): string {
+  const { cluster, logs } = assessment;
+  const isLeftOut = (part: (typeof GIVES_WAY)[number]) => GIVES_WAY.indexOf(part) < (detail.without ?? 0);
+  const isInFull = (logs.length <= MOST_IN_FULL && !isLeftOut('segments')) || detail.isVerbose === true;
+  const shown =
+    detail.log === undefined ? (isInFull ? logs : []) : logs.filter((one) => one.logId === detail.log);
+  const told = toldOf(assessment, detail);
+  const wrong = told.filter(({ severity }) => severity !== 'info');
+  const worst = isLeftOut('warnings')
+    ? wrong.filter(({ severity }) => severity === wrong[0]?.severity)
+    : wrong;
+  return listOf(
+    ...folded(`${WORD[toneOf(assessment)]}. ${serviceOf(assessment)}`, `${cluster.name}: `, ''),
+    ...worst.flatMap(findingText),
+    ...(isLeftOut('cluster') ? [] : clusterText(assessment, detail.isVerbose)),
+    ...(shown.length > 0 ? shown.flatMap((log) => logText(log, cluster.engine)) : logsSummary(assessment)),
+    ...(isLeftOut('notes') ? [] : noted(told)),
+    '',
+    shown.length === 0 && logs.length > 0 && moreText(assessment, detail),
+    nextText(assessment),
+  ).join('\n');
+}
+
+function moreText({ logs }: Assessment, { without = 0 }: Detail): string {
+  return without > 0 && logs.length <= MOST_IN_FULL
+    ? 'All of it: `vlog-dr assess --verbose`'
+    : `One log in full: \`vlog-dr assess --log ${logs[0]?.logId}\``;
+}
+
+type Told = Pick<Assessment['findings'][number], 'severity' | 'code' | 'message'>;
+
+/** By cause, or one by one where that was asked for. */
+function toldOf({ causes, findings }: Assessment, { log, isVerbose }: Detail): readonly Told[] {
+  if (log !== undefined) return findings.filter(({ logId }) => logId === undefined || logId === log);
+  return isVerbose === true ? findings : causes;
+}
+
+/** One line for those who watch. */
+export function assessLine(assessment: Assessment): string {
+  const { cluster, takenAt, causes, logs } = assessment;
+  const wrong = causes.filter((one) => one.severity !== 'info').map((one) => one.code);
+  const time = new Date(takenAt).toISOString().slice(11, 19);
+  const tails = logs.map((log) => `${log.logId}@${log.tail ?? '?'}`).join(' ');
+  const stuck = logs.filter((log) => !log.writable).length;
+  const state =
+    logs.length > MOST_IN_FULL ? `${logs.length - stuck} of ${logs.length} logs take appends` : tails;
+  return `${time} ${WORD[toneOf(assessment)]} ${cluster.name} ${state} ${wrong.join(' ')}`.trimEnd();
+}
+
+type Tone = 'ok' | 'warning' | 'critical' | 'unknown';
+
+const WORD: Readonly<Record<Tone, string>> = {
+  ok: 'OK',
+  warning: 'WARN',
+  critical: 'CRITICAL',
+  unknown: 'UNKNOWN',
+};
+
+function toneOf({ verdict, findings }: Assessment): Tone {
+  if (verdict === 'ok') return 'ok';
+  if (verdict === 'unreachable') return 'unknown';
+  return findings.some((one) => one.severity === 'critical') ? 'critical' : 'warning';
+}
+
+function findingText(finding: Told): string[] {
+  return folded(`${finding.code}: ${finding.message}`, `  ${SEVERITY_WORD[finding.severity].padEnd(9)}`);
+}
+
+/** What the findings do not say of many logs. */
+function logsSummary({ logs }: Assessment): string[] {
+  if (logs.length === 0) return [];
+  const unproven = logs.filter((log) => log.ifMetaStoreLost.verdict !== 'proven').map((log) => log.logId);
+  const isNow = logs.some((log) => log.chainFrom === 'evidence');
+  const proof =
+    unproven.length === 0
+      ? 'the servers that answer prove every chain'
+      : `the servers that answer do not prove the chains of ${logsText(unproven)}`;
+  return [
+    ...folded(
+      isNow ? `${capital(proof)}.` : `If the MetaStore were lost now: ${proof}.`,
+      `Logs        ${unproven.length === 0 ? 'OK  ' : 'WARN'}  `,
+    ),
+  ];
+}
+
+function noted(told: readonly Told[]): string[] {
+  const info = told.filter((one) => one.severity === 'info');
+  return info.length === 0 ? [] : ['', ...info.flatMap(findingText)];
+}
+
+/** The worst finding that a command answers decides what comes next. */
+function nextText(assessment: Assessment): string {
+  const { next, verdict, cluster, findings } = assessment;
+  if (verdict === 'ok') return 'Next: nothing to do.';
+  if (verdict === 'unreachable')
+    return `Next: check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.`;
+  if (next === null && findings.some(({ code }) => code === 'METASTORE_FILLING'))
+    return 'Next: make room in the MetaStore, as said above, and assess again.';
+  if (next === null) return withoutCommand(assessment);
+  const playbook = next.playbook === null ? '' : ` (playbook ${next.playbook})`;
+  const command = `\`${next.command}\`${playbook}`;
+  // More copies of what is left are good, and no answer to what only the silent servers can mend.
+  const isSecond =
+    next.command.includes(' --replace ') && findings.some(({ severity }) => severity === 'critical');
+  return isSecond ? `Next: bring back the servers named above. Meanwhile: ${command}` : `Next: ${command}`;
+}
+
+/** A server that never returns is waited for until an operator says so: nobody else can know. */
+function withoutCommand({ logServers, cluster, findings }: Assessment): string {
+  const silent = logServers.find(({ state }) => state === 'unreachable');
+  if (silent === undefined) return 'Next: no command can do more now.';
+  const playbook = findings.find((one) => one.playbook !== null)?.playbook ?? null;
+  const leads = playbook === null ? '' : ` (playbook ${playbook})`;
+  const retire =
+    cluster.engine === 'native' ? ` If ${silent.id} is gone for good: \`vlog-dr retire ${silent.id}\`.` : '';
+  return `Next: bring back the servers named above, and assess again${leads}.${retire}`;
+}

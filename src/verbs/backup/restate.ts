@@ -1,0 +1,47 @@
+import { versionsOf } from '../../core/registerSet.ts';
+import {
+  keepSet,
+  logsIn,
+  type SetBackupDeps,
+  takeSet,
+  theOnlyCluster,
+} from '../../engines/restate/backup.ts';
+import { idOf } from '../../repository/registerSets.ts';
+import type { BackupResult, BackupsListResult } from './results.ts';
+
+/** One backup of everything that the cluster's registers hold, now. Idempotent: an equal set is there once. */
+export async function backupSet(deps: SetBackupDeps): Promise<BackupResult> {
+  const taken = await takeSet(deps.cluster, deps.expected);
+  const registers = await keepSet(deps, taken);
+  const { outcome, source } = registers;
+  return {
+    ok: source === 'store',
+    repository: deps.backups.repository.url,
+    repositoryId: null,
+    config: 'none',
+    registers,
+    logs: logsIn(taken.set).map((log) => ({ ...log, outcome, added: [], gaps: [] })),
+  };
+}
+
+/** Oldest first; damaged ones are among the others. */
+export async function listSets({ backups, expected }: SetBackupDeps): Promise<BackupsListResult> {
+  const fingerprint = expected.fingerprint ?? (await theOnlyCluster(backups));
+  const snapshots: BackupsListResult['snapshots'] = [];
+  for (const ref of await backups.list(fingerprint)) {
+    const item = await backups.read(ref);
+    const head = { id: idOf(ref.key), takenAt: ref.takenAt, source: ref.source };
+    snapshots.push(
+      'problem' in item
+        ? { ...head, state: 'damaged', problem: item.problem }
+        : { ...head, state: 'sound', registers: versionsOf(item.document.set) },
+    );
+  }
+  return {
+    repository: backups.repository.url,
+    fingerprint: String(fingerprint),
+    snapshots,
+    fences: [],
+    configSavedAt: null,
+  };
+}

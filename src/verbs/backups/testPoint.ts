@@ -1,0 +1,101 @@
+import { z } from 'zod';
+import type { Cli, Servers } from '../../cli/app.ts';
+import { durationText } from '../../cli/text.ts';
+import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
+import { DrError } from '../../core/errors.ts';
+import { FIRST_GENERATION } from '../../core/generation.ts';
+import { clusterId } from '../../core/ids.ts';
+import type { Connection } from '../../engines/connection.ts';
+import type { Cluster } from '../../engines/native/cluster.ts';
+import { memoryJournal } from '../../plans/runs/journal.ts';
+import { pointTitle } from '../../plans/text.ts';
+import { type NativePoint, pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
+import type { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
+import { applyRestorePoint } from '../restore/native/apply.ts';
+import { lookAtPoint } from '../restore/native/observe.ts';
+import { planRestorePoint } from '../restore/native/plan.ts';
+import { verify } from '../verify/command.ts';
+
+/** `backups test-restore --point`: the proof that a point can be restored, and how long it took. */
+export const pointTestedSchema = z.object({
+  ok: z.boolean(),
+  repository: z.string(),
+  point: z.object({ id: pointIdSchema, name: pointNameSchema.exactOptional(), at: z.number() }),
+  startedAt: z.number(),
+  durationMs: z.number(),
+  logs: z.array(
+    z.object({ logId: z.string(), from: positionSchema, end: positionSchema, bytes: z.number() }),
+  ),
+  /** Whole sentences; empty: every entry was restored and read back. */
+  problems: z.array(z.string()),
+});
+type PointTested = z.infer<typeof pointTestedSchema>;
+
+/** Restores a point as after a disaster, into an empty cluster, and reads everything back. */
+export async function testRestorePoint(
+  { repository }: RestorePoints,
+  point: NativePoint,
+  into: Cluster,
+): Promise<PointTested> {
+  const { clock, random } = into;
+  const startedAt = clock.now();
+  const plan = planRestorePoint(await lookAtPoint(into, repository, point));
+  const problems = [...plan.problems];
+  if (plan.decision === 'apply') {
+    const { journal } = memoryJournal({ runId: random.ulid(), clock });
+    await applyRestorePoint({ cluster: into, repository, point, plan, journal });
+    problems.push(...(await verify(into)).problems.map(({ message }) => message));
+  }
+  return {
+    ok: problems.length === 0,
+    repository: repository.url,
+    point: { id: point.id, at: point.at, ...(point.name !== undefined && { name: point.name }) },
+    startedAt,
+    durationMs: clock.now() - startedAt,
+    logs: plan.logs.map(({ logId, from, end, bytes }) => ({ logId, from, end, bytes })),
+    problems,
+  };
+}
+
+/** One server and a MetaStore on this machine, with an id of their own; deleted when the command ends. */
+export async function throwAwayCluster(
+  app: Cli & Servers,
+  { config, cluster }: Connection,
+): Promise<Cluster> {
+  const id = clusterId(app.random.uuid());
+  const server = await app.openThrowAwayLogServer(id);
+  const answer = await server.admit(FIRST_GENERATION, (await server.status()).storeId);
+  if (!answer.ok)
+    throw new DrError('E_UNEXPECTED', {
+      message: `The throw-away server does not take part (${answer.refusal.code}). Nothing that lives was touched.`,
+    });
+  const durability = { kind: 'all' } as const;
+  const { clock, random, reporter } = cluster;
+  return {
+    clusterId: id,
+    name: 'throw-away',
+    clock,
+    random,
+    reporter,
+    logServers: new Map([[server.serverId, server]]),
+    locations: new Map(),
+    metaStore: await app.openThrowAwayMetaStore({ ...config, cluster: { ...config.cluster, id } }),
+    policy: {
+      durability,
+      nodesetSize: 1,
+      snapshots: { mode: 'off' },
+      nextRules: [{ durability, minNodesetSize: 1, minZones: 0 }],
+    },
+  };
+}
+
+export function pointTestedText({ ok, point, logs, problems, durationMs }: PointTested): string {
+  const bytes = logs.reduce((sum, log) => sum + log.bytes, 0);
+  return [
+    ok
+      ? `OK: ${pointTitle(point)} was restored where nothing lives, and every entry was read back.`
+      : `DAMAGED: ${pointTitle(point)} cannot be restored whole.`,
+    ...problems.map((problem) => `  ${problem}`),
+    `${logs.length} logs, ${bytes} bytes, ${durationText(durationMs)}`,
+  ].join('\n');
+}

@@ -1,0 +1,273 @@
+import type { Command, Endpoints } from '../../cli/app.ts';
+import { folded, momentText } from '../../cli/text.ts';
+import type { Location } from '../../core/durability.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { DrError, isPortError, reasonOf } from '../../core/errors.ts';
+import { describeGeneration } from '../../core/generation.ts';
+import type { ServerId } from '../../core/ids.ts';
+import { logsText } from '../../core/logNames.ts';
+import { type AnyConfig, clusterIdIn } from '../../engines/config/config.ts';
+import type { AnyConnection } from '../../engines/connection.ts';
+import { restateParts } from '../../engines/connection.ts';
+import type { Cluster } from '../../engines/native/cluster.ts';
+import { mustBeNative, pointsOf, restatePoint } from '../../engines/restorePoints.ts';
+import type { LogServer } from '../../log/LogServer.ts';
+import type { PlanApp } from '../../plans/flow.ts';
+import type { RunSummary } from '../../plans/runs/journal.ts';
+import { LogArchive } from '../../repository/data/LogArchive.ts';
+import type { RestorePoint } from '../../repository/snapshots/restorePoint.ts';
+import type { ClockReading } from '../../system/ports.ts';
+import { assess } from '../assess/native/assess.ts';
+import type { Assessment } from '../assess/result.ts';
+import { heldLog, inLanes } from '../restore/native/observe.ts';
+import { verifyRestatePoint } from '../restore/restate/observe.ts';
+import { clockChecks, type DoctorCheck } from './clocks.ts';
+import { examineRestate } from './restate.ts';
+
+/** `doctor`: could a recovery be done from here, now? */
+export const doctorCommand: Command<PlanApp & Endpoints> = async (app) => {
+  const config = await app.anyConfig();
+  const checks = [
+    { check: `Configuration ${config.file}`, ...identityOf(config) },
+    await stateCheck(app, config),
+    ...(await checkCluster(app)),
+  ];
+  const ok = checks.every(({ state }) => state === 'ok');
+  app.out.result({ ok, checks }, () => {
+    const words = { ok: 'ok', warning: 'WARN', failed: 'FAILED' } as const;
+    const lines = checks.flatMap(({ check, state, detail }) =>
+      folded(`${check}: ${detail}`, `${words[state].padEnd(6)}  `),
+    );
+    return [...lines, ok ? 'Ready.' : 'See the lines that are not ok.'].join('\n');
+  });
+  return exitCodeOf(checks);
+};
+
+function identityOf(config: AnyConfig): Pick<DoctorCheck, 'state' | 'detail'> {
+  const id = clusterIdIn(config);
+  const { name } = config.cluster;
+  if (config.driver === 'native') return { state: 'ok', detail: `cluster ${name}, ${id}` };
+  if (id !== undefined) return { state: 'ok', detail: `Restate cluster ${name}, fingerprint ${id}` };
+  return {
+    state: 'warning',
+    detail: `Restate cluster ${name}, without its fingerprint: every cluster of this name is taken for it`,
+  };
+}
+
+async function checkCluster(app: PlanApp & Endpoints): Promise<DoctorCheck[]> {
+  try {
+    const connection = await app.connectAny();
+    const checks =
+      connection.engine === 'restate'
+        ? await examineRestate({ ...connection, expected: connection.config.cluster })
+        : await examineCluster({
+            cluster: connection.cluster,
+            software: `vlog-dr ${app.version}`,
+            clocks: () => app.clocks(connection.config),
+          });
+    // What is wrong with the repository is told once.
+    const isRead = checks.every(({ check, state }) => state !== 'failed' || !check.startsWith('Repository '));
+    return connection.config.repository === undefined || !isRead
+      ? checks
+      : [...checks, await checkRestorePoint(connection)];
+  } catch (error) {
+    if (!isPortError(error) && !(error instanceof DrError)) throw error;
+    return [{ check: 'Connection', state: 'failed', detail: error.message }];
+  }
+}
+
+/** Without it nothing can be applied: every apply keeps a journal. */
+async function stateCheck(app: PlanApp & Endpoints, config: AnyConfig): Promise<DoctorCheck> {
+  const { stateDir } = config;
+  const check = `State directory ${stateDir}`;
+  try {
+    await app.proveWritable(stateDir);
+    const runs = await app.runs(config).list();
+    const open = openRuns(runs);
+    const newest = open.at(-1);
+    if (newest === undefined)
+      return { check, state: 'ok', detail: `${runs.length} run${runs.length === 1 ? '' : 's'}` };
+    const detail = `${open.length} ${open.length === 1 ? 'run was' : 'runs were'} not finished; the newest goes on with \`vlog-dr runs resume ${newest.runId}\``;
+    return { check, state: 'warning', detail };
+  } catch (error) {
+    if (!(error instanceof DrError)) throw error;
+    return { check, state: 'failed', detail: error.message };
+  }
+}
+
+/** Without those whose command was carried out since, in another run. */
+function openRuns(runs: readonly RunSummary[]): RunSummary[] {
+  return runs.filter(
+    ({ state, command }, place) =>
+      ['interrupted', 'killed', 'failed'].includes(state) &&
+      !runs.slice(place).some((later) => later.command === command && later.state === 'done'),
+  );
+}
+
+function exitCodeOf(checks: readonly DoctorCheck[]): ExitCode {
+  const servers = checks.filter(({ check }) => /^(LogServer|Node) /.test(check));
+  if (servers.length > 0 && servers.every(({ state }) => state === 'failed')) return EXIT.unreachable;
+  return checks.every(({ state }) => state === 'ok') ? EXIT.done : EXIT.attention;
+}
+
+interface DoctorRequest {
+  readonly cluster: Cluster;
+  /** The software of this tool, as servers write it. */
+  readonly software: string;
+  readonly clocks: () => Promise<readonly ClockReading[]>;
+}
+
+/** Whether a recovery could be done from here: every part is asked, nothing is changed for good. */
+async function examineCluster(request: DoctorRequest): Promise<DoctorCheck[]> {
+  const { cluster } = request;
+  const [servers, look, repository, clocks] = await Promise.all([
+    Promise.all([...cluster.logServers.values()].map((server) => checkServer(request, server))),
+    lookAt(cluster),
+    checkRepository(cluster),
+    request.clocks(),
+  ]);
+  return [
+    ...servers.flat().map((one) => withState(one, look)),
+    checkMetaStore(cluster, look),
+    repository,
+    ...clockChecks(clocks),
+  ];
+}
+
+async function checkServer(request: DoctorRequest, server: LogServer): Promise<DoctorCheck[]> {
+  const { cluster, software } = request;
+  const check = `LogServer ${server.serverId}`;
+  try {
+    const status = await server.status();
+    const place = cluster.locations.get(server.serverId);
+    const problem =
+      wrongServer(cluster, server.serverId, status) ??
+      misplaced(place, status.location) ??
+      filling(status) ??
+      outdated(software, status);
+    if (problem !== undefined) return [{ check, ...problem }];
+    const generation = status.generation === undefined ? 'none' : describeGeneration(status.generation);
+    return [{ check, state: 'ok', detail: `generation ${generation}, ${status.software}` }];
+  } catch (error) {
+    return [{ check, state: 'failed', detail: describe(error) }];
+  }
+}
+
+type Problem = Pick<DoctorCheck, 'state' | 'detail'>;
+type Status = Awaited<ReturnType<LogServer['status']>>;
+
+function wrongServer(cluster: Cluster, serverId: ServerId, status: Status): Problem | undefined {
+  if (status.clusterId !== cluster.clusterId)
+    return { state: 'failed', detail: `it belongs to cluster ${status.clusterId}` };
+  if (status.serverId !== serverId)
+    return { state: 'failed', detail: `at its address answers ${status.serverId}` };
+  if (status.retired)
+    return { state: 'warning', detail: 'its store is retired: take it out of the configuration' };
+  return status.generation === undefined
+    ? { state: 'warning', detail: `its store is new and empty: \`vlog-dr admit ${serverId}\`` }
+    : undefined;
+}
+
+function misplaced(configured: Location | undefined, actual: Location): Problem | undefined {
+  if (configured === undefined || configured === actual) return undefined;
+  const detail = `it stands in ${actual}, the configuration says ${configured}: spreads would be wrong`;
+  return { state: 'warning', detail };
+}
+
+function filling({ room }: Status): Problem | undefined {
+  if (room === undefined) return undefined;
+  const detail = room === 'none' ? 'its disk is full: it takes no entries' : 'its disk has little room left';
+  return { state: 'warning', detail: `${detail} (how to free some: \`vlog-dr log trim --help\`)` };
+}
+
+function outdated(software: string, status: Status): Problem | undefined {
+  if (status.software === software) return undefined;
+  return { state: 'warning', detail: `it runs ${status.software}, this is ${software}` };
+}
+
+/** What `assess` sees, or why it cannot: a server may have missed a recovery, a MetaStore that answers may have lost chains. */
+async function lookAt(cluster: Cluster): Promise<Assessment | string> {
+  try {
+    return await assess(cluster);
+  } catch (error) {
+    // Servers of another cluster are told of one by one.
+    return error instanceof DrError ? error.message : describe(error);
+  }
+}
+
+function withState(one: DoctorCheck, look: Assessment | string): DoctorCheck {
+  const server =
+    typeof look === 'string' ? undefined : look.logServers.find(({ id }) => one.check.endsWith(` ${id}`));
+  return one.state === 'ok' && server?.state === 'stale'
+    ? { ...one, state: 'warning', detail: 'it missed a recovery: `vlog-dr fence`' }
+    : one;
+}
+
+function checkMetaStore({ metaStore }: Cluster, look: Assessment | string): DoctorCheck {
+  const check = `MetaStore ${metaStore.description.kind} at ${metaStore.description.endpoints.join(', ')}`;
+  if (typeof look === 'string') return { check, state: 'failed', detail: look };
+  const wrong = look.causes.find(({ code }) => /^(METASTORE|REGISTER)_/.test(code));
+  if (wrong !== undefined)
+    return { check, state: wrong.severity === 'critical' ? 'failed' : 'warning', detail: wrong.message };
+  const logs = look.logs.map(({ logId }) => logId);
+  return { check, state: 'ok', detail: logs.length === 0 ? 'no logs' : `knows ${logsText(logs)}` };
+}
+
+async function checkRepository({ snapshots }: Cluster): Promise<DoctorCheck> {
+  if (snapshots === undefined) {
+    const detail = 'none is configured: after a loss only the loglets are left to rebuild from';
+    return { check: 'Repository', state: 'warning', detail };
+  }
+  const check = `Repository ${snapshots.repository.url}`;
+  try {
+    const { problems } = await snapshots.repository.probe();
+    if (problems.length > 0) return { check, state: 'failed', detail: problems.join(' ') };
+    return { check, state: 'ok', detail: 'creates only what is absent, reads and lists what was written' };
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    return { check, state: 'failed', detail: reasonOf(error) };
+  }
+}
+
+function describe(error: unknown): string {
+  if (isPortError(error)) return error.message;
+  throw error;
+}
+
+/**
+ * Whether the newest restore point could be restored today, by what is quickly told: names, manifests, and what nodes hold.
+ * `restore-point verify` reads every byte.
+ */
+async function checkRestorePoint(connection: AnyConnection): Promise<DoctorCheck> {
+  const check = 'Newest restore point';
+  try {
+    const { point, problems } = await newestOf(connection);
+    const made = `${point.name ?? point.id} of ${momentText(point.at)}`;
+    const [problem] = problems;
+    return problem === undefined
+      ? { check, state: 'ok', detail: `${made} could be restored today` }
+      : { check, state: 'failed', detail: `${made} cannot be restored: ${problem}` };
+  } catch (error) {
+    if (!isPortError(error) && !(error instanceof DrError)) throw error;
+    const isNone = error instanceof DrError && error.code === 'E_UNKNOWN_POINT';
+    // Whoever wants none is as ready as before.
+    return isNone
+      ? { check, state: 'ok', detail: 'none: `vlog-dr restore-point create` keeps one moment of all logs' }
+      : { check, state: 'failed', detail: error.message };
+  }
+}
+
+async function newestOf(
+  connection: AnyConnection,
+): Promise<{ readonly point: RestorePoint; readonly problems: readonly string[] }> {
+  if (connection.engine === 'restate') {
+    const found = await restatePoint(connection, 'latest');
+    const { problems } = await verifyRestatePoint(restateParts(connection), found);
+    return { point: found.point, problems };
+  }
+  const points = pointsOf(connection);
+  const point = mustBeNative(await points.find('latest', connection.cluster.clusterId));
+  const archive = new LogArchive({ repository: points.repository, clusterId: point.cluster.id });
+  const logs = await inLanes(point.logs, (log) => heldLog(archive, log));
+  return { point, problems: logs.flatMap(({ problems }) => problems) };
+}

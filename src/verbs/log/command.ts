@@ -1,0 +1,183 @@
+import { type Command, confirmApply } from '../../cli/app.ts';
+import { logIdOf, usageError } from '../../cli/options.ts';
+import type { Span } from '../../core/archive.ts';
+import { type Entry, lastSegment } from '../../core/chain.ts';
+import { describeEntry } from '../../core/codec/exportedEntry.ts';
+import { describeDurability } from '../../core/durability.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
+import { logletId } from '../../core/ids.ts';
+import { appendCommand } from '../../core/reconstruct/holdings.ts';
+import { openLog } from '../../engines/connection.ts';
+import { newLogIn } from '../../engines/native/cluster.ts';
+import { currentRegister } from '../../engines/native/currentRegister.ts';
+import { findHeld, heldLines, type Written } from '../../engines/native/heldEntries.ts';
+import { type Unread, unreadText } from '../../log/client/checkTail.ts';
+import type { VirtualLog } from '../../log/client/VirtualLog.ts';
+import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { holdingText, intervals, listOf } from '../../plans/text.ts';
+import { appendAll, exportedEntries, linesOf, untilInterrupted } from './appendLines.ts';
+import { dismissKind, planDismiss } from './dismissal.ts';
+
+/** `log append LOG`: one entry for each line of stdin, as it is or as `log export` wrote it. */
+export const logAppendCommand: Command<PlanApp> = async (app, [name = ''], options) => {
+  if (app.stdin.isTerminal) throw usageError('`log append` takes its lines from stdin, which is a terminal.');
+  const log = openLog(await app.connect(), logIdOf(name));
+  const lines = untilInterrupted(linesOf(app.stdin.chunks), app.signal);
+  const appended = await appendAll(log, options.flag('exported') ? exportedEntries(lines) : lines);
+  app.out.result({ logId: name, ...appended }, () => {
+    const where = appended.ranges.map(describeRange).join(', ');
+    const said = `${appended.acknowledged} of ${appended.entries} entries acknowledged${where === '' ? '' : ` at ${where}`}.`;
+    if (appended.outcome === 'acknowledged') return said;
+    return appended.outcome === 'partial'
+      ? `${said} The others are certainly not in the log.`
+      : `${said} Of the others it is not known: read the log before appending them again.`;
+  });
+  return appended.outcome === 'acknowledged' ? EXIT.done : EXIT.attention;
+};
+
+function describeRange({ from, to }: Span): string {
+  return to === from + 1n ? `${from}` : `${from}–${to - 1n}`;
+}
+
+export const logCreateCommand: Command<PlanApp> = async (app, [name = '']) => {
+  const connection = await app.connect({ create: true });
+  const chain = await openLog(connection, logIdOf(name)).create(await newLogIn(connection.cluster));
+  const first = lastSegment(chain);
+  const nodeset = first.nodeset.map((member) => member.serverId);
+  const durability = describeDurability(first.durability);
+  app.out.result(
+    { logId: name, version: chain.version, logletId: first.logletId, nodeset, durability },
+    () => `Log ${name} takes appends: loglet ${first.logletId} on ${nodeset.join(', ')}, ${durability}.`,
+  );
+  return EXIT.done;
+};
+
+/** One JSON document must fit in memory; `next` says where to go on. */
+const JSON_LIMIT = 10_000;
+
+/** `log read LOG`: payloads, one per line; with `--json` one document. Exit 5: more may be there than can be read now. */
+export const logReadCommand: Command<PlanApp> = async (app, [name = ''], options) => {
+  const log = openLog(await app.connect(), logIdOf(name));
+  const from = options.position('from') ?? (await log.chain()).trimPoint;
+  const to = options.position('to');
+  const limit = options.count('limit', 1);
+  const request = { from, to, limit: limit ?? (app.flags.json ? JSON_LIMIT : undefined) };
+  const entries: object[] = [];
+  const { next, unread } = await readTo(log, request, async (entry) => {
+    if (app.flags.json) entries.push(describeEntry(entry));
+    else await printLine(app, entry, options.flag('positions'));
+  });
+  if (app.flags.json) app.out.result({ logId: name, from, next, unread: unread ?? null, entries }, () => '');
+  if (unread === undefined) return EXIT.done;
+  app.reporter.warn(`${unreadText(name, unread)} \`vlog-dr assess\` says what to do.`);
+  return EXIT.unreachable;
+};
+
+interface Request {
+  readonly from: bigint;
+  readonly to: bigint | undefined;
+  readonly limit: number | undefined;
+}
+
+/** Up to the end that was asked for, or the log's. */
+async function readTo(
+  log: VirtualLog,
+  { from, to, limit }: Request,
+  take: (entry: Entry) => Promise<void>,
+): Promise<{ next: bigint; unread?: Unread }> {
+  const reading = log.readToEnd({ from, ...(to !== undefined && { to }) });
+  let next = from;
+  for (let taken = 0; taken !== limit; taken += 1) {
+    const { done, value } = await reading.next();
+    if (done === true) return { next, ...(value && { unread: value }) };
+    await take(value);
+    next = value.position + 1n;
+  }
+  return { next };
+}
+
+async function printLine(app: PlanApp, { position, payload }: Entry, withPosition: boolean): Promise<void> {
+  if (withPosition) await app.out.bytes(`${position}\t`);
+  await app.out.bytes(payload);
+  await app.out.bytes('\n');
+}
+
+/** `log tail LOG`: the exclusive end of the log. Changes nothing: without its sequencer it says a lower bound. */
+export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
+  const { tail, kind } = await openLog(await app.connect(), logIdOf(name)).checkTail();
+  app.out.result({ logId: name, tail, kind }, () => {
+    if (kind === 'lowerBound')
+      app.reporter.warn(
+        'Its sequencer is gone, or too few servers answer. All below this position can be read, and there may be more.',
+      );
+    return String(tail);
+  });
+  return kind === 'lowerBound' ? EXIT.attention : EXIT.done;
+};
+
+/** `log trim LOG --to P`: gives up everything below a position, for good. Without `--apply` it only says so. */
+export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options) => {
+  const trimPoint = options.position('to');
+  if (trimPoint === undefined) throw usageError('--to is needed.');
+  const connection = await app.connect();
+  // What is trimmed by an old register is deleted by mistake.
+  await currentRegister(connection.cluster, logIdOf(name));
+  const log = openLog(connection, logIdOf(name));
+  const { trimPoint: before } = await log.mustBeTrimmable(trimPoint);
+  const drops = trimPoint > before ? trimPoint - before : 0n;
+  if (!options.flag('apply')) {
+    app.out.result({ logId: name, trimPoint, before, applied: false }, () =>
+      drops === 0n
+        ? `Log ${name} is trimmed to ${before} already.`
+        : `Would give up ${drops} entries of log ${name}, ${before}–${trimPoint - 1n}, for good. Nothing was changed.\nNext: the same command with --apply`,
+    );
+    return EXIT.done;
+  }
+  await confirmApply(
+    app,
+    connection.config.cluster,
+    `${drops} entries of log ${name} are given up for good.`,
+  );
+  const trimmed = await log.trim(trimPoint);
+  app.out.result({ logId: name, trimPoint: trimmed.trimPoint, before, applied: true }, () =>
+    `Log ${name} starts at ${trimmed.trimPoint} now. ${trimmed.behind === '' ? '' : `Not yet told: ${trimmed.behind}.`}`.trim(),
+  );
+  return EXIT.done;
+};
+
+/** `log export LOG --loglet ID`: the entries of a loglet that the log itself does not serve, as lines of JSON. */
+export const logExportCommand: Command<PlanApp> = async (app, [name = ''], options) => {
+  const logId = logIdOf(name);
+  const request = { logId, logletId: logletId(options.required('loglet')) };
+  const { cluster } = await app.connect();
+  const stopped = await Promise.all(options.texts('fromDataDir').map(app.openDataDir));
+  const { held, readers } = await findHeld(cluster, { ...request, stopped });
+  const written: Written = { entries: 0, missing: [] };
+  const lines = heldLines(readers, [held], written);
+  const file = options.text('out');
+  if (file === undefined) for await (const line of lines) await app.out.bytes(line);
+  else await app.writeNewText(file, lines);
+  const exit = written.missing.length > 0 ? EXIT.attention : EXIT.done;
+  const next = file === undefined ? undefined : appendCommand(logId, file);
+  const said = listOf(
+    `Log ${name}, ${holdingText(held)}.`,
+    `${file === undefined ? 'Printed' : `Written to ${file}`}: ${written.entries} ${written.entries === 1 ? 'entry' : 'entries'}, every checksum verified.`,
+    written.missing.length > 0 && `Nobody who was asked gives ${intervals(written.missing)}.`,
+    next !== undefined && `To append them at the end of the log: \`${next}\``,
+  ).join('\n');
+  if (file === undefined) app.reporter.note(said);
+  else app.out.result({ logId: name, ...held, ...written, file, next }, () => said);
+  return exit;
+};
+
+/** `log dismiss LOG`: the entries of loglets that are not in the chain were dealt with. */
+export const logDismissCommand: Command<PlanApp> = async (app, [name = ''], options) => {
+  const logId = logIdOf(name);
+  const connection = await app.connect();
+  const id = options.text('loglet');
+  const plan = await planDismiss(connection.cluster, {
+    logId,
+    ...(id !== undefined && { logletId: logletId(id) }),
+  });
+  return finishPlan(app, connection, { plan, kind: dismissKind }, options);
+};

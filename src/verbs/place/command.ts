@@ -1,0 +1,309 @@
+import type { Cli, Clusters, Command } from '../../cli/app.ts';
+import { type Options, usageError } from '../../cli/options.ts';
+import { type Chain, lastSegment } from '../../core/chain.ts';
+import { describeDurability } from '../../core/durability.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
+import { isPortError } from '../../core/errors.ts';
+import { incarnation, type ServerId, storeId } from '../../core/ids.ts';
+import { byName } from '../../core/logNames.ts';
+import {
+  domainsOf,
+  isLost,
+  LEVELS,
+  type Level,
+  type Loss,
+  minimalFatalLosses,
+  type Placed,
+} from '../../core/placement/losses.ts';
+import {
+  isSegmentAtRisk,
+  outcomeOf,
+  type PlacedLoglet,
+  type PlacedServer,
+  quorumAfter,
+  type Tolerance,
+  toleratedDataLoss,
+  toleratedHostLoss,
+  toleratedQuorumLoss,
+} from '../../core/placement/tolerance.ts';
+import type { Config } from '../../engines/config/config.ts';
+import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
+import { askAll } from '../../log/client/askAll.ts';
+import type { LogletPolicy } from '../../log/client/context.ts';
+import { chooseNodeset } from '../../log/client/nodeset.ts';
+import { listOf } from '../../plans/text.ts';
+import {
+  grownTo,
+  mergeFatal,
+  type PlacedLogletReport,
+  type PlacedMember,
+  type PlaceReport,
+  placementOf,
+  SHOWN_LEVELS,
+} from './members.ts';
+import { placeText } from './text.ts';
+
+/** `place`: what is survived where it stands. Exit 0: what was asked, or is tolerated, is survived; 3: not all of it. */
+export const placeCommand: Command<Cli & Clusters> = async (app, _, options) => {
+  const { cluster, config } = await app.connect();
+  const locations = [...config.logServers, ...membersOf(config)].flatMap(({ location }) => location ?? []);
+  const growTo = options.count('growTo', 1);
+  const members = growTo === undefined ? membersOf(config) : grownTo(membersOf(config), growTo, locations);
+  const { chains, problems } = await lookAtChains(cluster);
+  const report = placeReport({
+    cluster: { id: cluster.clusterId, name: cluster.name },
+    metaStore: { kind: cluster.metaStore.description.kind, members },
+    universe: config.logServers,
+    policy: cluster.policy,
+    chains,
+    problems,
+    asked: lossesIn(options, [...config.logServers, ...members]),
+    ...(config.tolerate && { tolerance: config.tolerate }),
+  });
+  app.out.result(report, () => placeText(report, app.out.isVerbose));
+  return report.verdict === 'ok' ? EXIT.done : EXIT.attention;
+};
+
+interface KnownChain {
+  readonly chain: Chain;
+  readonly from: 'register' | 'snapshot';
+}
+
+/** Where logs lie now. Read-only; what the MetaStore does not say is taken from the repository. */
+export async function lookAtChains(
+  cluster: Cluster,
+): Promise<{ readonly chains: readonly KnownChain[]; readonly problems: readonly string[] }> {
+  const registers = await registersOf(cluster);
+  if (typeof registers !== 'string')
+    return { chains: registers.map((chain) => ({ chain, from: 'register' })), problems: [] };
+  const chains = await fromSnapshots(cluster);
+  const instead = chains.length === 0 ? 'No log was looked at' : 'Chains are those of the newest snapshots';
+  return { chains, problems: [`The MetaStore does not say where logs lie: ${registers}. ${instead}.`] };
+}
+
+/** Or why they say nothing. One without any is new, or lost: servers remember whether they were given loglets. */
+async function registersOf({ metaStore, logServers }: Cluster): Promise<readonly Chain[] | string> {
+  try {
+    const chains = await readRegisters(metaStore);
+    if (chains.length > 0) return chains;
+    const replies = await askAll(logServers, logServers.keys(), async (server) => ({
+      ok: true,
+      value: await server.status(),
+    }));
+    const isUsed = replies.some((reply) => reply.said === 'yes' && reply.value.pledged > 0);
+    return isUsed ? 'it knows none, and servers were given loglets' : chains;
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    return error.message;
+  }
+}
+
+async function fromSnapshots({ snapshots }: Cluster): Promise<KnownChain[]> {
+  const known: KnownChain[] = [];
+  try {
+    for await (const logId of snapshots?.listLogs() ?? []) {
+      const newest = await snapshots?.newest(logId);
+      if (newest !== undefined && 'document' in newest)
+        known.push({ chain: newest.document.chain, from: 'snapshot' });
+    }
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+  }
+  return known;
+}
+
+/** Without a list of its own, a MetaStore has an address for each member. */
+function membersOf({ metaStore }: Config): PlacedMember[] {
+  const exists = true;
+  switch (metaStore.kind) {
+    case 'file':
+      return [{ id: metaStore.dir, exists }];
+    case 'file-http':
+      return [{ id: metaStore.url, exists }];
+    case 'etcd':
+      return metaStore.members === undefined
+        ? metaStore.endpoints.map((id) => ({ id, exists }))
+        : metaStore.members.map(({ name: id, location }) => ({ id, exists, ...(location && { location }) }));
+  }
+}
+
+/** `--lose zone=eu/a,eu/b --lose server=s1`: all at once. */
+function lossesIn(options: Options, placed: readonly Placed[]): Loss[] {
+  const names = new Map<Level, string[]>();
+  for (const text of options.texts('lose')) {
+    const [kind = '', list = ''] = text.split(/=(.*)/s);
+    const level = LEVELS.find((one) => one === kind);
+    if (level === undefined || list === '')
+      throw usageError(`--lose takes ${LEVELS.join('|')}=NAME[,NAME…], not ${JSON.stringify(text)}.`);
+    const found = list.split(',').map((name) => wholeName(level, name.trim(), placed));
+    names.set(level, [...new Set([...(names.get(level) ?? []), ...found])]);
+  }
+  return [...names].map(([level, all]) => ({ level, names: all }));
+}
+
+/** `a` for `eu/a`, where only one zone is called so. */
+function wholeName(level: Level, name: string, placed: readonly Placed[]): string {
+  const known = [...domainsOf(level, placed).keys()];
+  if (known.includes(name)) return name;
+  const meant = known.filter((one) => one.endsWith(`/${name}`));
+  const [only] = meant;
+  if (only !== undefined && meant.length === 1) return only;
+  if (meant.length > 1)
+    throw usageError(`--lose ${level}=${name} could be ${meant.join(' or ')}: name it whole.`);
+  throw usageError(`There is no ${level} ${name}; there is ${known.join(', ') || 'none'}.`);
+}
+
+interface PlaceInput {
+  readonly cluster: PlaceReport['cluster'];
+  readonly metaStore: { readonly kind: string; readonly members: readonly PlacedMember[] };
+  readonly universe: readonly PlacedServer[];
+  readonly policy: LogletPolicy;
+  readonly chains: readonly KnownChain[];
+  /** What could not be looked at, in whole sentences. */
+  readonly problems: readonly string[];
+  readonly asked: readonly Loss[];
+  readonly tolerance?: Tolerance;
+}
+
+type NotSurvived = PlaceReport['notSurvived'][number];
+
+/** Which losses the cluster survives where it stands, and which it does not. Pure. */
+function placeReport(input: PlaceInput): PlaceReport {
+  const { cluster, metaStore, universe, policy, chains, asked, tolerance } = input;
+  const lost = new Set(universe.filter((server) => isLost(server, asked) === true).map(({ id }) => id));
+  const isAsked = asked.length > 0;
+  const fresh = newLoglet(policy, universe);
+  const placed = chains.map(({ chain, from }) => ({ chain, from, loglet: logletOf(chain, universe) }));
+  const subjects: Subject[] = placed.map(({ chain, loglet }) => ({ of: `log ${chain.logId}`, loglet }));
+  if (fresh !== undefined && subjects.length === 0) subjects.push({ of: 'a new loglet', loglet: fresh });
+  const notSurvived = [
+    ...(isAsked ? notSurvivedOf(input, subjects, lost) : []),
+    ...(tolerance === undefined ? [] : notTolerated(input, subjects, tolerance)),
+  ];
+  return {
+    cluster,
+    asked,
+    tolerate: tolerance ?? null,
+    metaStore: {
+      kind: metaStore.kind,
+      ...placementOf(metaStore.members),
+      quorum: isAsked ? quorumAfter(metaStore.members, asked) : null,
+    },
+    newLoglet: fresh === undefined ? null : describe(fresh, null, isAsked ? lost : undefined),
+    logs: placed.map(({ chain, from, loglet }) => ({
+      ...describe(loglet, lastSegment(chain).logletId, isAsked ? lost : undefined),
+      logId: chain.logId,
+      chainFrom: from,
+      segmentsAtRisk: isAsked ? segmentsAtRisk(chain, lost) : [],
+    })),
+    notSurvived,
+    problems: [...input.problems, ...placeless(metaStore.members)],
+    verdict: notSurvived.length === 0 ? 'ok' : 'attention',
+  };
+}
+
+interface Subject {
+  readonly of: string;
+  readonly loglet: PlacedLoglet;
+}
+
+function logletOf(chain: Chain, universe: readonly PlacedServer[]): PlacedLoglet {
+  const { nodeset, durability, sequencer } = lastSegment(chain);
+  const { nextRules } = chain;
+  return { nodeset, durability, nextRules, universe, ...(sequencer && { sequencer: sequencer.serverId }) };
+}
+
+function newLoglet(policy: LogletPolicy, universe: readonly PlacedServer[]): PlacedLoglet | undefined {
+  const candidates = universe.map(({ id, location }) => ({
+    serverId: id,
+    location,
+    storeId: storeId(`a store of ${id}`),
+    incarnation: incarnation(id),
+  }));
+  const { durability, nodesetSize: size, nextRules } = policy;
+  const choice = chooseNodeset({ candidates, durability, firm: true, size, turn: 0 });
+  if (choice.choice === 'none') return undefined;
+  const { nodeset, sequencer } = choice;
+  return { nodeset, durability, nextRules, universe, sequencer: sequencer.serverId };
+}
+
+function describe(
+  loglet: PlacedLoglet,
+  logletId: PlacedLogletReport['logletId'],
+  lost: ReadonlySet<ServerId> | undefined,
+): PlacedLogletReport {
+  const { nodeset, durability, sequencer, universe } = loglet;
+  const idsOf = (servers: readonly PlacedServer[]) => new Set(servers.map(({ id }) => id));
+  // Its order differs from log to log, and says nothing.
+  const members = nodeset
+    .map(({ serverId, location }) => ({ id: serverId, location }))
+    .sort((a, b) => byName(a.id, b.id));
+  const forData = SHOWN_LEVELS.map((level) =>
+    minimalFatalLosses(level, members, (gone) => !outcomeOf(loglet, idsOf(gone)).sealable),
+  );
+  const forAppends = SHOWN_LEVELS.map((level) =>
+    minimalFatalLosses(level, universe, (gone) => outcomeOf(loglet, idsOf(gone)).appends === 'stop'),
+  );
+  return {
+    logletId,
+    durability: describeDurability(durability),
+    nodeset: nodeset.map(({ serverId, location }) => ({ serverId, location })),
+    sequencer: sequencer ?? null,
+    outcome: lost === undefined ? null : outcomeOf(loglet, lost),
+    fatalForData: mergeFatal(forData),
+    fatalForAppends: mergeFatal(forAppends),
+  };
+}
+
+/** Sealed, not trimmed, and every copy that their policy vouches for is lost. */
+function segmentsAtRisk(chain: Chain, lost: ReadonlySet<ServerId>) {
+  return chain.segments.flatMap((segment) => {
+    const { index, logletId, start, end } = segment;
+    if (end === undefined || end <= chain.trimPoint || !isSegmentAtRisk(segment, lost)) return [];
+    return [{ index, logletId, start, end }];
+  });
+}
+
+function notSurvivedOf(
+  { metaStore, asked, chains }: PlaceInput,
+  subjects: readonly Subject[],
+  lost: ReadonlySet<ServerId>,
+): NotSurvived[] {
+  const failure = (of: string, what: NotSurvived['what']) => ({ of, what, losses: asked, tolerated: false });
+  const quorum = quorumAfter(metaStore.members, asked);
+  const risks = chains.filter(({ chain }) => segmentsAtRisk(chain, lost).length > 0);
+  return listOf(
+    quorum !== 'kept' && failure('MetaStore', 'quorum'),
+    ...subjects.flatMap(({ of, loglet }) => {
+      const { sealable, appends } = outcomeOf(loglet, lost);
+      const isSafe = sealable && !risks.some(({ chain }) => `log ${chain.logId}` === of);
+      return listOf(!isSafe && failure(of, 'data'), appends === 'stop' && failure(of, 'appends'));
+    }),
+  );
+}
+
+function notTolerated(
+  { metaStore }: PlaceInput,
+  subjects: readonly Subject[],
+  tolerance: Tolerance,
+): NotSurvived[] {
+  const failure = (of: string, what: NotSurvived['what'], losses: readonly Loss[] | undefined) =>
+    losses === undefined
+      ? []
+      : [{ of, what, losses: losses.filter(({ names }) => names.length > 0), tolerated: true }];
+  return [
+    ...failure('MetaStore', 'quorum', toleratedQuorumLoss(metaStore.members, tolerance)),
+    ...subjects.flatMap(({ of, loglet }) => [
+      ...failure(of, 'data', toleratedDataLoss(loglet, tolerance)),
+      ...failure(of, 'appends', toleratedHostLoss(loglet, tolerance)),
+    ]),
+  ];
+}
+
+function placeless(members: readonly PlacedMember[]): string[] {
+  const unknown = members.filter(({ location }) => location === undefined).map(({ id }) => id);
+  if (unknown.length === 0) return [];
+  return [
+    `Where ${unknown.join(', ')} of the MetaStore ${unknown.length === 1 ? 'stands' : 'stand'} is not configured: what the loss of a zone or a region does to ${unknown.length === 1 ? 'it' : 'them'} is not known.`,
+  ];
+}

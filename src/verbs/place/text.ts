@@ -1,0 +1,121 @@
+import { folded } from '../../cli/text.ts';
+import { byName, capital } from '../../core/logNames.ts';
+import { describeLosses, type Loss } from '../../core/placement/losses.ts';
+import { byLogs, MOST_IN_FULL } from '../../plans/text.ts';
+import type { PlacedLogletReport, PlaceReport } from './members.ts';
+
+type NotSurvived = PlaceReport['notSurvived'][number];
+type Fatal = PlacedLogletReport['fatalForData'];
+
+/** What survives which losses; with a question, the answer to that first. */
+export function placeText(report: PlaceReport, isVerbose = false): string {
+  const { cluster, asked, logs, newLoglet, problems, notSurvived } = report;
+  const question = asked.length === 0 ? '' : `, without ${describeLosses(asked)}`;
+  const isAsked = asked.length > 0;
+  const isBrief = !isVerbose && logs.length > MOST_IN_FULL;
+  return [
+    `${cluster.name}${question}`,
+    ...metaStoreText(report),
+    ...(logs.length === 0 && newLoglet !== null ? [`A new loglet: ${logletText(newLoglet, isAsked)}`] : []),
+    ...(isBrief
+      ? byLogs(logs.map((log) => ({ logId: log.logId, text: `${logletText(log, isAsked)}${riskText(log)}` })))
+      : logs.map((log) => `Log ${log.logId}: ${logletText(log, isAsked)}`)),
+    ...(isBrief ? [] : logs.flatMap(risksText)),
+    ...problems.flatMap((problem) => folded(problem, '  WARN ')),
+    ...together(notSurvived, isBrief).flatMap((text) => folded(text, '  NOT SURVIVED ')),
+    '',
+    endText(report),
+  ].join('\n');
+}
+
+function risksText({ logId, segmentsAtRisk }: PlaceReport['logs'][number]): string[] {
+  return segmentsAtRisk.map(
+    ({ index, start, end }) =>
+      `  Log ${logId}, segment ${index} (${start} to ${end}): no copy that its policy vouches for is left`,
+  );
+}
+
+function riskText({ segmentsAtRisk: { length } }: PlaceReport['logs'][number]): string {
+  return length === 0
+    ? ''
+    : `\n  of earlier segments ${length} would have no copy that their policy vouches for`;
+}
+
+function metaStoreText({ metaStore }: PlaceReport): string[] {
+  const { kind, members, fatal, quorum } = metaStore;
+  const names = members.map(({ name, location, exists }) =>
+    [exists ? name : `(${name})`, location].filter((part) => part !== null).join(' in '),
+  );
+  const answer = { kept: 'keeps its majority', lost: 'LOSES ITS MAJORITY', unknown: 'MAJORITY NOT KNOWN' };
+  return [
+    `MetaStore ${kind}: ${names.join(', ')}`,
+    ...(quorum === null ? [`  loses its majority with ${fatalText(fatal)}`] : [`  ${answer[quorum]}`]),
+  ];
+}
+
+function logletText(log: PlacedLogletReport, isAsked: boolean): string {
+  const { durability, nodeset, outcome, fatalForData, fatalForAppends } = log;
+  const members = [...nodeset].sort((a, b) => byName(a.serverId, b.serverId));
+  const where = members.map(({ serverId, location }) => `${serverId} in ${location}`).join(', ');
+  const what =
+    !isAsked || outcome === null
+      ? [
+          `acknowledged entries may be lost, and it cannot be sealed, with ${fatalText(fatalForData)}`,
+          `appends end with ${fatalText(fatalForAppends)}`,
+        ]
+      : [
+          `acknowledged entries ${outcome.sealable ? 'safe, sealable' : 'MAY BE LOST, NOT SEALABLE'}; ${outcome.canHost ? 'a successor has room' : 'NO ROOM for a successor'}`,
+          `appends ${outcome.appends === 'stop' ? 'STOP' : outcome.appends}; were the MetaStore lost too, a rebuild would be ${outcome.rebuildProven ? 'proven' : 'UNPROVEN without a repository'}`,
+        ];
+  return [`${durability} on ${where}`, ...what].join('\n  ');
+}
+
+/** `region eu; zone eu/a+eu/b, eu/a+us/c; server s1+s2`: any one of these sets does it. */
+export function fatalText({ losses, complete }: Fatal): string {
+  if (losses.length === 0) return 'no loss at all';
+  const levels = [...new Set(losses.map(({ level }) => level))];
+  const texts = levels.map((level) => {
+    const sets = losses.filter((loss) => loss.level === level);
+    return `${level} ${setsText(sets)}`;
+  });
+  return `${texts.join('; ')}${complete ? '' : '; …'}`;
+}
+
+/** More than a handful of sets is a pattern, not a list. */
+const LISTED = 6;
+
+function setsText(sets: readonly Loss[]): string {
+  const shown = sets.slice(0, LISTED).map(({ names }) => names.join('+'));
+  return sets.length > LISTED ? `${shown.join(', ')} or ${sets.length - LISTED} others` : shown.join(', ');
+}
+
+const COSTS: Readonly<Record<NotSurvived['what'], string>> = {
+  data: 'acknowledged entries may be lost',
+  appends: 'no appends are taken any more',
+  quorum: 'the majority may be lost',
+};
+
+/** What the same loss costs many logs is said once. */
+function together(all: readonly NotSurvived[], isBrief: boolean): string[] {
+  const told = all.map((one) => ({ ...one, logId: /^log (.+)$/.exec(one.of)?.[1] }));
+  const texts = (some: typeof told) => some.map((one) => `${capital(one.of)}: ${notSurvivedText(one)}`);
+  if (!isBrief) return texts(told);
+  const ofLogs = told.flatMap((one) =>
+    one.logId === undefined ? [] : [{ logId: one.logId, text: notSurvivedText(one) }],
+  );
+  return [...texts(told.filter(({ logId }) => logId === undefined)), ...byLogs(ofLogs)];
+}
+
+function notSurvivedText({ what, losses, tolerated }: NotSurvived): string {
+  const why = tolerated ? ', which the configuration tolerates' : '';
+  return `${COSTS[what]} with the loss of ${describeLosses(losses)}${why}.`;
+}
+
+function endText({ asked, tolerate, verdict, logs }: PlaceReport): string {
+  if (verdict === 'attention') return 'Not every loss that was named is survived.';
+  if (asked.length > 0)
+    return logs.length === 0 ? 'A new loglet would survive this loss.' : 'This loss is survived.';
+  return tolerate === null
+    ? 'To ask about one loss: `vlog-dr place --help`. To have losses checked each time: `tolerate` in the configuration.'
+    : 'Every loss within `tolerate` is survived.';
+}

@@ -1,0 +1,136 @@
+import { chooseMembers, isMajority } from '../../../core/placement/tolerance.ts';
+import {
+  type MemberLook,
+  type MemberPlace,
+  memberPlaceSchema,
+  type SurvivorPlace,
+} from '../../../engines/MetaStoreAdmin.ts';
+import type { PlacedMember } from '../../place/members.ts';
+import type { NewMetaStore, PlannedMember } from './schema.ts';
+
+/** Who is there, what the new cluster is made from, and how many members there shall be. */
+interface Standing {
+  readonly engine: 'etcd' | 'file';
+  readonly members: readonly MemberLook[];
+  readonly serving: readonly MemberLook[];
+  readonly chosen: SurvivorPlace | undefined;
+  readonly growTo: number;
+}
+
+export type Places = Pick<NewMetaStore, 'serving' | 'additions'> &
+  Partial<Pick<NewMetaStore, 'first' | 'servingClusterId'>>;
+
+/** The chosen survivor's own place is where the new cluster begins; the others follow in the configuration's order. */
+export function placesOf(
+  { members, serving, chosen, engine, growTo }: Standing,
+  start: NewMetaStore['start'],
+): Places {
+  if (engine === 'file') return { serving: [], additions: [] };
+  const places = members.map(placeOf);
+  if (start === 'running') {
+    const peers = new Set(serving.flatMap((one) => one.peers));
+    const strangers = places.filter(({ peerUrl }) => !peers.has(peerUrl));
+    const clusterId = serving[0]?.clusterId;
+    const members = places.filter(({ peerUrl }) => peers.has(peerUrl));
+    return {
+      serving: serving.map(placeOf),
+      ...(clusterId !== undefined && { servingClusterId: clusterId }),
+      additions: additionsTo(members, strangers, Math.max(0, growTo - peers.size)),
+    };
+  }
+  const own = chosen?.origin === 'member' ? places.find(({ name }) => name === chosen.name) : undefined;
+  const byData = places.find(({ dataDir }) => dataDir !== undefined && dataDir === chosen?.name);
+  const first = own ?? byData ?? places[0];
+  if (first === undefined) throw new Error('an etcd without a member');
+  const others = places.filter((one) => one !== first);
+  return { first, serving: [], additions: additionsTo([first], others, growTo - 1) };
+}
+
+/** Spread over regions and zones; where these say nothing, in the order of the configuration. */
+function additionsTo(
+  members: readonly MemberPlace[],
+  candidates: readonly MemberPlace[],
+  count: number,
+): MemberPlace[] {
+  const placed = new Map([...members, ...candidates].map((place) => [place.name, place]));
+  const byName = (places: readonly MemberPlace[]) => places.map(placedMember);
+  const chosen = chooseMembers(byName(candidates), members.length + count, byName(members));
+  return chosen.slice(members.length).flatMap(({ id }) => placed.get(id) ?? []);
+}
+
+export function placedMember({ name: id, location }: MemberPlace): PlacedMember {
+  return { id, exists: true, ...(location !== undefined && { location }) };
+}
+
+function placeOf({ name, clientUrl, peerUrl, dataDir, location, tls }: MemberLook): MemberPlace {
+  return memberPlaceSchema.parse({
+    name,
+    clientUrl,
+    peerUrl,
+    ...(dataDir !== undefined && { dataDir }),
+    ...(location !== undefined && { location }),
+    ...(tls !== undefined && { tls }),
+  });
+}
+
+export function describeMember(member: MemberLook, serving: readonly MemberLook[]): PlannedMember {
+  const { state, clusterId, memberId, revision, detail, ended } = member;
+  const current = serving[0]?.clusterId;
+  return {
+    ...placeOf(member),
+    state,
+    old: current !== undefined && clusterId !== undefined && clusterId !== current,
+    ...(clusterId !== undefined && { clusterId }),
+    ...(memberId !== undefined && { memberId }),
+    ...(revision !== undefined && { revision }),
+    ...(ended !== undefined && { ended }),
+    ...(detail !== undefined && { detail }),
+  };
+}
+
+/** What to know before saying yes. */
+export function problemsOfMaking(made: NewMetaStore, given: readonly string[]): string[] {
+  return [
+    ...(given.includes(OLD_METASTORE_DESTROYED) ? [] : livingMajority(made)),
+    // What it knows may be known to nobody else.
+    ...made.survivors.flatMap(({ name, engine, problems }) =>
+      engine === undefined ? [`${name} survived, and is not used: ${problems.join(' ')}`] : [],
+    ),
+    ...made.survivors.flatMap(({ name, chosen, otherKeys }) =>
+      chosen && otherKeys > 0
+        ? [
+            `${otherKeys} keys of others in this etcd are kept as ${name} had them: what was written to them through the lost members meanwhile is in no evidence.`,
+          ]
+        : [],
+    ),
+  ];
+}
+
+export const OLD_METASTORE_DESTROYED = '--old-metastore-destroyed';
+
+/**
+ * Members that are enough to serve, and may yet: silent ones, which perhaps only this machine does not reach, or ones
+ * that answer without a leader, and may elect one. A minority that answers does not tell: it may be what is cut off.
+ */
+export function mayServeElsewhere({
+  members,
+  start,
+}: Pick<NewMetaStore, 'members' | 'start'>): readonly PlannedMember[] {
+  if (start === 'running') return [];
+  const silent = members.filter(({ state, ended }) => state === 'silent' && ended !== true);
+  const leaderless = members.filter(({ state }) => state === 'alone');
+  return [silent, leaderless].find((some) => isMajority(some.length, members.length)) ?? [];
+}
+
+function livingMajority(made: NewMetaStore): string[] {
+  const living = mayServeElsewhere(made);
+  if (living.length === 0) return [];
+  const names = living.map(({ name }) => name).join(', ');
+  if (living.every(({ state }) => state === 'alone'))
+    return [
+      `${names} answer and are a majority, but have no leader: they may elect one at any moment, and nothing is lost then. See whether they reach each other. Only when they cannot be helped, stop their processes, and say so with --old-metastore-destroyed; --yes does not say it.`,
+    ];
+  return [
+    `${names} do not answer from here, and are a majority: they may live and serve others, who would go on with the old registers. Look from another machine, stop their processes or cut them off, and then say so with --old-metastore-destroyed; --yes does not say it.`,
+  ];
+}

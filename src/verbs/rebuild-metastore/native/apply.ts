@@ -1,0 +1,290 @@
+import { consentFlags } from '../../../core/commandLine.ts';
+import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
+import { DrError, isPortError, messageOf } from '../../../core/errors.ts';
+import { describeGeneration, greatestGeneration } from '../../../core/generation.ts';
+import { type LogId, recoveryId } from '../../../core/ids.ts';
+import { capital, logsText } from '../../../core/logNames.ts';
+import type { Cluster } from '../../../engines/native/cluster.ts';
+import { observe } from '../../../engines/native/observe.ts';
+import { askAll, describeReplies } from '../../../log/client/askAll.ts';
+import type { MetaStore } from '../../../log/MetaStore.ts';
+import type { Applied, PlanKind } from '../../../plans/flow.ts';
+import { eitherOf } from '../../../plans/text.ts';
+import { Lanes } from '../../../system/lanes.ts';
+import { consentOf } from './consent.ts';
+import { fingerprintOf, type PlanInput, planRebuild } from './plan.ts';
+import { type ApplyInput, restoreLog, writeOtherSides } from './restoreLog.ts';
+import { type LogPlan, type LogResult, planSchema, type RebuildPlan, type WrittenFile } from './schema.ts';
+import { rebuildText, restoredText } from './text.ts';
+
+export const rebuildKind: PlanKind<RebuildPlan> = {
+  text: (plan, { isVerbose }) => rebuildText(plan, isVerbose),
+  exitOf: exitOfRebuild,
+  refuseUnlessApplicable,
+  apply: async (plan, parts): Promise<Applied> => {
+    await proveRegisters(plan, parts.into);
+    const results = await applyRebuild({ ...parts, plan });
+    return { results: { results }, text: restoredText(plan, results), exit: appliedExit(plan, results) };
+  },
+};
+
+/** So many logs keep every server at work. More would only wait there, and a call that waits too long counts as no answer. */
+const AT_A_TIME = 16;
+
+/**
+ * Asked before anything is sealed: with the MetaStore down, a healthy log would be taken down by its rescue. A register that is there
+ * may be damaged or full; of those that are missing, one speaks for all.
+ */
+export async function proveRegisters({ logs }: RebuildPlan, into: MetaStore): Promise<void> {
+  const written = logs.filter(({ decision }) => decision === 'install');
+  const missing = written.find(({ registerBefore }) => registerBefore === null);
+  const proven = written.filter((log) => log.registerBefore !== null || log === missing);
+  await Lanes.each(proven, AT_A_TIME, (log) => proveRegister(into, log));
+}
+
+async function proveRegister(into: MetaStore, { logId, registerBefore }: LogPlan): Promise<void> {
+  await into.proveWritable(logId).catch((error: unknown) => {
+    // That its value is damaged is said only once the register took a write.
+    if (registerBefore !== null || !isPortError(error, 'corrupt')) throw error;
+  });
+}
+
+/**
+ * Carries out a reviewed plan (protocol §5). The order, and what each place in it survives:
+ *
+ *   1. check     the plan once more: where another operator was quicker, nothing is raised that would lock his register out.
+ *   2. write     the sides of a fork that are not kept to a file: see `writeOtherSides`.
+ *   3. claim     the generation's number in the repository: two recoveries never raise the same one there.
+ *   4. fence     every server that answers: from here on only this recovery changes control state.
+ *   5. observe   again, behind the fence, and plan again: whoever moved something in between is noticed.
+ *   6. each log  see `restoreLog.ts`.
+ *
+ * Killed anywhere, the run is resumed from its journal, or the command is run anew: it finds its own work as evidence,
+ * under a later generation, and ends the same.
+ */
+export async function applyRebuild(input: ApplyInput): Promise<readonly LogResult[]> {
+  const { cluster, plan, journal } = input;
+  refuseUnlessApplicable(plan);
+  await journal.step('check the plan', () => mustStillHold(input));
+  const otherSides = await writeOtherSides(input);
+  await journal.step('claim generation', () => claimGeneration(cluster, plan));
+  await journal.step('fence', () => raiseFence(cluster, plan));
+  const fenced = await journal.step(
+    'observe behind the fence',
+    () => planBehindFence(input),
+    planSchema.parse,
+  );
+  // A log that was left out is not taken in because its servers have returned since: nobody has seen a plan for it.
+  const reviewed = new Map(plan.logs.map((log) => [log.logId, log]));
+  const logs = fenced.logs.flatMap((log) => {
+    const { decision, renewed } = reviewed.get(log.logId) ?? {};
+    const isToDo = log.decision === 'install' && decision === 'install';
+    // Behind the fence no register looks right.
+    return isToDo ? { ...log, ...(renewed && { renewed }) } : [];
+  });
+  return await restoreEach({ ...input, plan: fenced }, logs, otherSides);
+}
+
+/** Refuses a plan that says itself that it may not be applied: nothing was changed. Logs that are left out stop no other. */
+export function refuseUnlessApplicable(plan: RebuildPlan): void {
+  const refused = plan.logs.filter((log) => log.decision === 'refuse');
+  const [first] = refused;
+  if (first === undefined) return;
+  const contradicted = refused.find((log) => log.verdict === 'contradiction');
+  if (contradicted !== undefined) throw contradiction(contradicted);
+  const needs = consentFlags(refused.flatMap((log) => log.needs));
+  const others = refused.slice(1).map((log) => log.logId);
+  const unsealable = refused.find((log) => log.lastSegment === 'unsealable');
+  const holdsUp = plan.logs.some(({ decision }) => decision === 'install');
+  const because = holdsUp ? ' The fence for the other logs would lock its register out.' : '';
+  throw new DrError(unsealable === undefined ? 'E_CONSENT_MISSING' : 'E_UNSEALABLE', {
+    message: `${whyRefused(first)}${others.length === 0 ? '' : ` ${capital(logsText(others))} cannot be rebuilt as they stand either.`}${because} Nothing was changed.`,
+    hint:
+      needs.length > 0
+        ? `Bring back servers that would settle it, or accept the risk with ${needs.join(' ')}.`
+        : 'Bring back servers that would settle it, and plan again.',
+    context: { logs: refused.map((log) => log.logId), needs, wouldSettle: first.wouldSettle },
+  });
+}
+
+function whyRefused(log: LogPlan): string {
+  const settle = eitherOf(log.wouldSettle);
+  const reasons = log.problems.map((problem) => problem.message).join(' ');
+  return `Log ${log.logId} is ${log.verdict}: ${reasons}${settle === '' ? '' : ` Any of these would settle it: ${settle}.`}`;
+}
+
+function contradiction(log: LogPlan): DrError {
+  const problems = log.problems.filter((problem) => problem.weighs === 'contradiction');
+  const isFork = problems.some((problem) => problem.kind === 'fork');
+  return new DrError(isFork ? 'E_FORK' : 'E_CONTRADICTION', {
+    message: `Log ${log.logId}: ${problems.map((problem) => problem.message).join(' ')} Nothing was changed.`,
+    context: { logId: log.logId },
+  });
+}
+
+async function mustStillHold(input: ApplyInput): Promise<void> {
+  const { plan } = input;
+  // Registers that are right by now are planned too: their values are not those that the plan was made from.
+  const again = await planAgain(input, { renew: true });
+  if (fingerprintOf(again, plan) !== fingerprintOf(plan))
+    throw outOfDate(plan, again, 'Nothing was changed.');
+}
+
+async function planAgain(
+  { cluster, into, plan, extra }: ApplyInput,
+  now: Pick<PlanInput, 'generation' | 'stood' | 'renew'>,
+): Promise<RebuildPlan> {
+  return planRebuild({
+    observation: await observe(cluster, extra, into),
+    clusterName: plan.cluster.name,
+    consent: consentOf(plan),
+    recoveryId: recoveryId(plan.generation.recoveryId),
+    reconfigure: plan.reconfigure === true,
+    ...now,
+    ...setAsideDirOf(plan),
+  });
+}
+
+function setAsideDirOf({ logs }: RebuildPlan): { setAsideDir?: string } {
+  const file = logs.find(({ setAsideIn }) => setAsideIn !== undefined)?.setAsideIn;
+  return file === undefined ? {} : { setAsideDir: file.slice(0, file.lastIndexOf('/')) };
+}
+
+function outOfDate(plan: RebuildPlan, again: RebuildPlan, truth: string): DrError {
+  return new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `What plan ${plan.planId.slice(0, 12)} rests on has changed since: ${whatChanged(plan, again)}. ${truth}`,
+    context: { planId: plan.planId },
+  });
+}
+
+function whatChanged(before: RebuildPlan, after: RebuildPlan): string {
+  const { number } = before.generation;
+  if (after.generation.number !== number) return `another recovery has taken generation ${number}`;
+  const changed = before.logs.flatMap((log) => {
+    const now = after.logs.find((one) => one.logId === log.logId);
+    if (now === undefined) return [`log ${log.logId} is gone`];
+    const differences = [
+      now.verdict !== log.verdict && `verdict ${log.verdict} → ${now.verdict}`,
+      now.decision !== log.decision && `decision ${log.decision} → ${now.decision}`,
+      !log.renewed && now.version !== log.version && `version ${log.version} → ${now.version}`,
+      now.lastSegment !== log.lastSegment && `last segment ${log.lastSegment} → ${now.lastSegment}`,
+      !log.renewed &&
+        now.segments.length !== log.segments.length &&
+        `segments ${log.segments.length} → ${now.segments.length}`,
+    ].filter((one) => one !== false);
+    return differences.length > 0 ? [`log ${log.logId}: ${differences.join(', ')}`] : [];
+  });
+  return changed.length > 0 ? changed.join('; ') : 'evidence in detail';
+}
+
+/** Idempotent. Without a repository there is nothing to claim in: the pair still orders two recoveries. */
+async function claimGeneration(cluster: Cluster, { generation, logs }: RebuildPlan): Promise<void> {
+  if (cluster.snapshots === undefined) return;
+  const claim = await cluster.snapshots.claimGeneration(generation).catch((error: unknown) => {
+    // The next rebuild takes a repository that has not heard of this generation for an old copy, and it proves nothing then.
+    const left = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
+    if (left.length > 0)
+      throw new DrError('E_REPOSITORY_UNAVAILABLE', {
+        message: `The repository did not take the claim of generation ${describeGeneration(generation)} (${messageOf(error)}), and may be what proves ${logsText(left)} later. Nothing was changed.`,
+        cause: error,
+      });
+    cluster.reporter.warn(
+      `The repository did not take the claim of generation ${describeGeneration(generation)} (${String(error)}). The servers' fence does not need it.`,
+    );
+    return { outcome: 'claimed' } as const;
+  });
+  if (claim.outcome === 'claimed') return;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `Another recovery (${claim.by}) has claimed generation ${generation.number}. Nothing was changed.`,
+  });
+}
+
+/**
+ * `adopt` on every server that answered the plan. All of them must take it: one that refuses is held by another
+ * recovery, and one that went silent may be used by the old control plane behind our back.
+ */
+export async function raiseFence(cluster: Cluster, plan: RebuildPlan): Promise<void> {
+  const wanted = plan.servers.filter((server) => server.state === 'answered').map((server) => server.id);
+  const replies = await askAll(cluster.logServers, wanted, (server) => server.adopt(plan.generation));
+  const refused = replies.filter((reply) => reply.said === 'no' && reply.refusal.code === 'staleGeneration');
+  if (refused.length > 0) {
+    throw new DrError('E_STALE_GENERATION', {
+      message: `${describeReplies(refused)}: another recovery holds the cluster. Servers that took generation ${describeGeneration(plan.generation)} keep it; no log and no register was changed.`,
+    });
+  }
+  const missing = replies.filter((reply) => reply.said !== 'yes');
+  if (missing.length > 0) {
+    throw new DrError('E_UNREACHABLE', {
+      message: `${describeReplies(missing)}: the plan counts on these servers, and they were not fenced. No log and no register was changed; appends go on.`,
+      hint: 'Plan again without them, or bring them back and resume.',
+    });
+  }
+}
+
+async function planBehindFence(input: ApplyInput): Promise<RebuildPlan> {
+  const { plan } = input;
+  const stood = greatestGeneration(plan.servers.flatMap(({ generation }) => generation ?? []));
+  const again = await planAgain(input, { generation: plan.generation, ...(stood && { stood }) });
+  if (fingerprintOf(again, plan) === fingerprintOf(plan)) return again;
+  const truth = `Generation ${describeGeneration(plan.generation)} is raised on the servers; no log and no register was changed, and appends go on. Until it is rebuilt, a register of an earlier generation cannot be changed.`;
+  throw outOfDate(plan, again, truth);
+}
+
+/** Log by log: one that fails does not keep the others without a register. Throws where none could be rebuilt. */
+async function restoreEach(
+  input: ApplyInput,
+  logs: readonly LogPlan[],
+  otherSides: ReadonlyMap<LogId, WrittenFile>,
+): Promise<LogResult[]> {
+  const stage = input.cluster.reporter.stage(`rebuilding ${logsText(logs.map(({ logId }) => logId))}`);
+  const failures: unknown[] = [];
+  const restore = async (log: LogPlan): Promise<LogResult> => {
+    try {
+      return await restoreLog(input, log, otherSides.get(log.logId));
+    } catch (error) {
+      await mustGoOn(input, log, error);
+      failures.push(error);
+      const code = error instanceof DrError ? { code: error.code } : {};
+      const { logId, verdict } = log;
+      return { logId, verdict, writable: false, failed: { ...code, message: messageOf(error) } };
+    }
+  };
+  try {
+    const results = await Lanes.each(logs, AT_A_TIME, restore, (count) =>
+      stage.update(`${count} of ${logs.length}`),
+    );
+    if (failures.length > 0 && failures.length === results.length) throw failures[0];
+    stage.done();
+    return results;
+  } catch (error) {
+    stage.failed('stopped');
+    throw error;
+  }
+}
+
+/** With the MetaStore down, or behind another recovery's fence, each further log would be sealed and get no register. */
+async function mustGoOn({ into }: ApplyInput, log: LogPlan, error: unknown): Promise<void> {
+  const isOfLog = isPortError(error) || (error instanceof DrError && !OVERTAKEN.has(error.code));
+  if (!isOfLog) throw error;
+  await proveRegister(into, log);
+}
+
+const OVERTAKEN: ReadonlySet<string> = new Set(['E_STALE_GENERATION', 'E_FENCED']);
+
+/** Something to decide is attention, not refusal: nothing was asked for yet but a plan. No flag overrides a contradiction. */
+export function exitOfRebuild(plan: RebuildPlan): ExitCode {
+  if (plan.logs.some(({ verdict, decision }) => verdict === 'contradiction' && decision !== 'left out'))
+    return EXIT.refused;
+  const open = plan.logs.filter((log) => log.decision !== 'nothing to do');
+  const isClear = open.every(
+    ({ decision, verdict, loss }) =>
+      decision === 'install' && verdict === 'proven' && loss.lost.length + loss.possiblyLost.length === 0,
+  );
+  return isClear ? EXIT.done : EXIT.attention;
+}
+
+/** Everything is there, shown to be so, and takes appends; anything less wants a person's eye. */
+function appliedExit(plan: RebuildPlan, results: readonly LogResult[]): ExitCode {
+  const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
+  return isWhole ? exitOfRebuild(plan) : EXIT.attention;
+}

@@ -1,0 +1,241 @@
+import { canHostSuccessor } from '../../../core/durability.ts';
+import type { Observation, ObservedServer } from '../../../core/evidence.ts';
+import { compareMoments } from '../../../core/generation.ts';
+import type { LogId } from '../../../core/ids.ts';
+import { listed } from '../../../core/logNames.ts';
+import { storesNamed, storesRetired } from '../../../core/membership.ts';
+import type { Consent } from '../../../core/reconstruct/consent.ts';
+import type { EndOfChain } from '../../../core/reconstruct/end.ts';
+import { type InstallEvidence, successorTerms } from '../../../core/reconstruct/facts.ts';
+import { chainsOf, once } from '../../../core/reconstruct/order.ts';
+import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
+import { joined, type SegmentVerdict } from '../../../core/reconstruct/segments.ts';
+import { listOf, ranges, unsignedAssumption } from '../../../plans/text.ts';
+import type { LogPlan, RebuildPlan } from './schema.ts';
+
+/** The flags that an operator must give, each for its own risk; `--yes` implies none of them. */
+export function consentNeeded(rebuilt: Reconstruction, observation: Observation): string[] {
+  const kinds = new Set(rebuilt.problems.map((problem) => problem.kind));
+  const needs: string[] = [];
+  if (kinds.has('not sealable') || kinds.has('successor named, not found'))
+    needs.push(`--accept-loss ${rebuilt.logId}`);
+  // Whoever chose a side has said so already, by naming it.
+  const others = [...kinds].filter(
+    (kind) => !['not sealable', 'successor named, not found', 'side chosen'].includes(kind),
+  );
+  if (others.length > 0) needs.push(`--accept-unproven ${rebuilt.logId}`);
+  const ofLog = { unfenced: unfencedIn(observation), chains: chainsOf(observation, rebuilt.logId) };
+  if (rebuilt.end !== undefined && oldControlPlaneCouldExtend(rebuilt.end, ofLog))
+    needs.push('--old-metastore-destroyed');
+  return needs;
+}
+
+/**
+ * Silent servers are not fenced, and a stopped one whose directory was read is not either. One of which every store is out of
+ * service takes no loglet from anybody.
+ */
+const unfencedIn = once((observation: Observation): readonly ObservedServer[] => {
+  const retired = storesRetired(observation);
+  return observation.servers.filter(({ serverId, answer }) => {
+    if (answer.kind !== 'silent' && !(answer.kind === 'answered' && answer.offline)) return false;
+    const stores = [...storesNamed(observation, serverId)];
+    return stores.length === 0 || !stores.every((store) => retired.has(store));
+  });
+});
+
+/** If these can host a successor and no repository fence stands, the old MetaStore could still extend the old chain there. */
+function oldControlPlaneCouldExtend(
+  end: EndOfChain,
+  { unfenced, chains }: Pick<Observation, 'chains'> & { readonly unfenced: readonly ObservedServer[] },
+): boolean {
+  const { proof, tip, dropped } = end;
+  if (proof.kind === 'unsealed on a commit quorum' || proof.kind === 'repository fence') return false;
+  if (proof.kind === 'none' && (proof.undecided.length > 0 || proof.beyond.length > 0)) return true;
+  // The old register may hold what we drop: it would extend that, under that one's rules.
+  return [tip, ...dropped].some((facts) => {
+    const rules = successorTerms(facts, chains)?.nextRules;
+    return rules === undefined ? unfenced.length > 0 : canHostSuccessor(rules, unfenced);
+  });
+}
+
+export function isGiven(flag: string, consent: Consent): boolean {
+  const [name, log] = flag.split(' ');
+  if (name === '--accept-loss') return consent.acceptLoss.has(log as LogId);
+  if (name === '--accept-unproven') return consent.acceptUnproven.has(log as LogId);
+  return consent.oldMetaStoreDestroyed;
+}
+
+/** What was consented to when the plan was made. */
+export function consentOf(plan: RebuildPlan): Consent {
+  return {
+    acceptLoss: new Set(plan.consent.acceptLoss),
+    acceptUnproven: new Set(plan.consent.acceptUnproven),
+    oldMetaStoreDestroyed: plan.consent.oldMetaStoreDestroyed,
+    repositoryDestroyed: plan.consent.repositoryDestroyed,
+    ...(plan.consent.chosenSides && {
+      chosenSides: new Map(plan.consent.chosenSides.map(({ logId, logletId }) => [logId, logletId])),
+    }),
+  };
+}
+
+export function describeServer({ serverId, answer }: ObservedServer): RebuildPlan['servers'][number] {
+  switch (answer.kind) {
+    case 'answered': {
+      const { storeId, generation, retired } = answer.status;
+      const state = answer.offline ? 'offline copy' : retired ? 'retired' : 'answered';
+      return { id: serverId, state, storeId, ...(generation && { generation }) };
+    }
+    case 'silent':
+      return { id: serverId, state: 'silent', detail: answer.detail };
+    case 'unadmitted':
+      return { id: serverId, state: 'not admitted', storeId: answer.status.storeId };
+    case 'other cluster':
+      return {
+        id: serverId,
+        state: 'other cluster',
+        detail: `it belongs to cluster ${answer.status.clusterId}`,
+      };
+  }
+}
+
+/** A segment with its evidence in words. */
+export function describeSegments(segments: readonly SegmentVerdict[]): LogPlan['segments'] {
+  // Most segments of a log rest on the same words: they are kept once.
+  const known = new Map<string, string>();
+  const once = (text: string) => known.get(text) ?? known.set(text, text).get(text) ?? text;
+  return segments.map(({ missing, ...segment }) => ({
+    index: segment.index,
+    logletId: segment.logletId,
+    start: segment.start,
+    ...(segment.end !== undefined && { end: segment.end }),
+    state: segment.state,
+    ...(segment.durability && { durability: segment.durability }),
+    underReplicated: segment.underReplicated,
+    nodeset: segment.nodeset,
+    responders: segment.responders,
+    evidence: evidenceLines(segment.evidence).map(once),
+    missing: missing.map(({ from, to }) => ({ from, to })),
+    wouldReturn: missing[0]?.wouldReturn ?? [],
+  }));
+}
+
+/** `activated on s1, s2`: one line for each kind. */
+function evidenceLines(evidence: readonly InstallEvidence[]): string[] {
+  const words: Record<InstallEvidence['kind'], string> = {
+    activated: 'activated on',
+    entries: 'entries on',
+    closed: 'close record on',
+    'named by a close record': 'named by the close record on',
+    listed: 'listed in',
+    'extended by': 'extended by',
+  };
+  const kinds = [...new Set(evidence.map((one) => one.kind))];
+  return kinds.map((kind) => {
+    const by = [...new Set(evidence.filter((one) => one.kind === kind).map((one) => one.by))].sort();
+    // Up to eight descendants name a segment. The first is enough.
+    const isLong = kind === 'extended by' && by.length > 2;
+    return `${words[kind]} ${isLong ? `${by[0]} and ${by.length - 1} later ones` : by.join(', ')}`;
+  });
+}
+
+/** What every proof of the plan rests on, printed with it. */
+export function assumptions(
+  { observation, consent }: { observation: Observation; consent: Consent },
+  all: readonly LogPlan[],
+): string[] {
+  const logs = all.filter(({ decision }) => decision !== 'left out');
+  const named = observation.servers.map((server) => server.serverId).join(', ');
+  const fenced = logs.filter((log) => log.endProof === 'repository fence');
+  return listOf(
+    `Your configuration lists every server of this cluster: ${named}.`,
+    'From now on, nobody admits a new disk through the old MetaStore.',
+    ...noUnseenFork(observation, all),
+    ...unread(observation),
+    ...repositoryIsOurs(observation),
+    ...repositoryIsCurrent(fenced, observation),
+    logs.some((log) => log.needs.includes('--old-metastore-destroyed')) &&
+      'The old MetaStore, and whatever could write to it, is destroyed or cut off.',
+    consent.repositoryDestroyed &&
+      logs.some((log) => log.repositoryMissing !== undefined) &&
+      'The repository that these logs required is gone for good, and no recovery will ever use it again.',
+  );
+}
+
+/** Every proof takes the register for one that never went back. Where it did, only the servers of the other side can tell. */
+function noUnseenFork({ servers }: Observation, logs: readonly LogPlan[]): string[] {
+  // A fork that is seen refutes this. Then each log says whether it could hide another one.
+  if (logs.some(({ sides }) => sides.length > 0)) return [];
+  const unheard = servers.filter(({ answer }) => answer.kind === 'silent' || answer.kind === 'other cluster');
+  return listOf(
+    unheard.length > 0 &&
+      `No log went on from an older register that was put back, or from a second MetaStore. The other side of a fork could be on ${listed(unheard.map(({ serverId }) => serverId))}.`,
+  );
+}
+
+/** Whoever may write to a repository without keys can write what a snapshot says; with keys, a client without one is not heard. */
+function repositoryIsOurs({ chains, repository, rejected }: Observation): string[] {
+  const isUsed = chains.some(({ source }) => source === 'snapshot');
+  const [first] = rejected.filter(({ source }) => source === 'object');
+  return listOf(
+    ...unsignedAssumption({ isSigned: !isUsed || repository?.isSigned === true }),
+    first !== undefined &&
+      `What no trusted key signed was not written by a client of this cluster: \`vlog-dr keys list\` names it, beginning with ${first.name}.`,
+  );
+}
+
+/** More logs than this are counted, not named. */
+const LOGS_NAMED = 5;
+
+/** No probe shows that nothing was taken away from a repository: the operator can tell by what its newest snapshots are. */
+function repositoryIsCurrent(logs: readonly LogPlan[], { chains }: Observation): string[] {
+  if (logs.length === 0) return [];
+  const named = logs.slice(0, LOGS_NAMED).flatMap(({ logId }) => {
+    const ofLog = chains.filter(({ source, chain }) => source === 'snapshot' && chain.logId === logId);
+    const newest = ofLog.sort((a, b) => compareMoments(a.chain, b.chain)).at(-1);
+    const written = newest?.takenAt === undefined ? '' : `, written ${minuteOf(newest.takenAt)}`;
+    return newest === undefined ? [] : [`of log ${logId} is version ${newest.chain.version}${written}`];
+  });
+  const more = logs.length > LOGS_NAMED ? `; and of ${logs.length - LOGS_NAMED} more logs` : '';
+  return [
+    `The repository is the one that was in use until the end, not a copy restored from earlier, and nothing was deleted from it: its newest snapshot ${named.join('; ')}${more}. If a log was reconfigured after that, do not apply this plan.`,
+  ];
+}
+
+function minuteOf(milliseconds: number): string {
+  return `${new Date(milliseconds).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
+}
+
+/** What the repository says of the end of a log is not used, because something shows that it is not the latest. */
+export function staleRepository({ logId, end }: Reconstruction): string[] {
+  if (end?.staleRepository === undefined) return [];
+  return [
+    `the repository, to prove where log ${logId} ends: ${end.staleRepository}. It may be a copy restored from earlier.`,
+  ];
+}
+
+/** Where nobody has entries, and only a copy of the chain says that they were trimmed. */
+export function trustedTrim({ logId, segments, trim }: Reconstruction): string[] {
+  const { confirmed, trimPoint, claimedBy } = trim;
+  const below = trimPoint > confirmed ? [{ from: confirmed, to: trimPoint }] : [];
+  const trimmed = joined([...below, ...segments.flatMap((segment) => segment.trimmed)]);
+  if (claimedBy === undefined || trimmed.length === 0) return [];
+  return [
+    `Positions ${ranges(trimmed)} of log ${logId} were trimmed, and are not lost: only ${claimedBy} says so. No server that answers has them.`,
+  ];
+}
+
+/** A copy counts as one until its checksums were seen to fail: said, unless all of them were read for this plan. */
+function unread({ servers }: Observation): string[] {
+  const copies = servers.flatMap(({ answer }) =>
+    answer.kind === 'answered' ? answer.loglets.filter((one) => one.localTail > one.firstHeld) : [],
+  );
+  const left = copies.filter((copy) => copy.checkedTo === undefined).length;
+  return listOf(
+    left > 0 &&
+      `Stored entries are whole where no server has noticed damage: ${left} of ${copies.length} copies were not read for this plan. \`--check-entries\` reads them.`,
+  );
+}
+
+export function distinctSets(sets: LogPlan['wouldSettle']): LogPlan['wouldSettle'] {
+  return [...new Map(sets.map((set) => [set.join(), set])).values()];
+}

@@ -1,0 +1,303 @@
+import { within, without } from '../../../core/archive.ts';
+import { consentFlags } from '../../../core/commandLine.ts';
+import type { Interval } from '../../../core/evidence.ts';
+import { describeGeneration } from '../../../core/generation.ts';
+import type { LogId } from '../../../core/ids.ts';
+import { logsText } from '../../../core/logNames.ts';
+import { appendCommand } from '../../../core/reconstruct/holdings.ts';
+import {
+  actionsText,
+  byLogs,
+  eitherOf,
+  holdingText,
+  interval,
+  intervals,
+  listOf,
+  MOST_IN_FULL,
+  names,
+  nodesetText,
+  sameWith,
+  someOf,
+} from '../../../plans/text.ts';
+import type { LogPlan, LogResult, RebuildPlan, WrittenFile } from './schema.ts';
+
+type Segment = LogPlan['segments'][number];
+
+/** A rebuild as the person reads it who has to say yes. */
+export function rebuildText(plan: RebuildPlan, isVerbose = false): string {
+  const isRight = plan.logs.every((log) => log.decision === 'nothing to do');
+  const isIdle = plan.logs.every(({ decision }) => decision !== 'install' && decision !== 'refuse');
+  return [
+    `Plan ${plan.planId.slice(0, 12)}: rebuild the MetaStore of ${plan.cluster.name} as generation ${describeGeneration(plan.generation)}`,
+    ...serversText(plan),
+    ...someOf(plan.rejectedEvidence.map((line) => `Not used: ${line}`)),
+    ...(isVerbose || plan.logs.length <= MOST_IN_FULL
+      ? plan.logs.flatMap((log) => logText(log, isVerbose))
+      : ['', ...byLogs(plan.logs.map((log) => ({ logId: log.logId, text: briefText(log) })))]),
+    ...(isIdle
+      ? ['', isRight ? 'Every register is right: no action is needed.' : 'There is no register to write.']
+      : actionsText(plan)),
+    ...nextText(plan, isIdle),
+  ].join('\n');
+}
+
+function serversText({ servers }: RebuildPlan): string[] {
+  const states = [...new Set(servers.map((server) => server.state))];
+  return states.map(
+    (state) =>
+      `Servers, ${state}: ${names(servers.filter((one) => one.state === state).map((one) => one.id))}`,
+  );
+}
+
+function logText(log: LogPlan, isVerbose: boolean): string[] {
+  return listOf(
+    '',
+    `Log ${log.logId}: ${log.verdict.toUpperCase()}, ${decisionText(log)}`,
+    ...segmentsText(log.segments, isVerbose),
+    ...endText(log),
+    ...lossText(log),
+    ...log.orphans.map(
+      (orphan) => `  Set aside: loglet ${orphan.logletId} on ${names(orphan.servers)} (${orphan.because})`,
+    ),
+    ...sidesText(log),
+    ...log.abandoned.map(
+      (one) =>
+        `  Kept, not served: loglet ${one.logletId} on ${names(one.servers)} (left out by a later recovery)`,
+    ),
+    ...log.problems.map(
+      (problem) =>
+        `  ${problem.weighs === 'contradiction' ? 'CONTRADICTION' : 'UNPROVEN'}: ${problem.message}`,
+    ),
+    log.wouldSettle.length > 0 &&
+      `  The return of any of these would settle it: ${eitherOf(log.wouldSettle)}`,
+    ...log.changes.map((change) => `  ${change}`),
+    log.needs.length > 0 && `  Applied only with: ${log.needs.join(' ')}`,
+  );
+}
+
+/** What is the same for many logs; positions are told one by one. */
+function briefText(log: LogPlan): string {
+  const { needs, wouldSettle } = log;
+  const { gone, silent, unknown } = lossesOf(log);
+  const what = {
+    install: log.renewed ? RENEWED : 'the chain is written again',
+    'nothing to do': 'the register is right',
+    'nothing left': decisionText(log),
+    'left out': decisionText(log),
+    refuse: decisionText(log),
+  };
+  const lost = gone.length > 0 ? 'LOST' : silent.length + unknown.length > 0 ? 'POSSIBLY LOST' : undefined;
+  return listOf(
+    `${log.verdict.toUpperCase()}, ${what[log.decision]}.`,
+    lost !== undefined && `Some of its entries are ${lost}; \`--verbose\` says which.`,
+    wouldSettle.length > 0 && `The return of any of these would settle it: ${eitherOf(wouldSettle)}.`,
+    needs.length > 0 && `Needs ${needs.map((flag) => flag.replace(` ${log.logId}`, '')).join(', ')}.`,
+  ).join(' ');
+}
+
+const RENEWED = 'its register is right, and gets the new generation';
+
+function decisionText(log: LogPlan): string {
+  switch (log.decision) {
+    case 'install': {
+      if (log.renewed) return `${RENEWED}: version ${log.version}`;
+      const before = log.registerBefore === null ? '' : `, over version ${log.registerBefore.version}`;
+      const { length } = log.segments;
+      const segments = length === 1 ? '1 segment becomes' : `${length} segments become`;
+      return `${segments} version ${log.version}${before}`;
+    }
+    case 'nothing to do':
+      return 'its register is right';
+    case 'nothing left':
+      return 'nothing of it is there to rebuild';
+    case 'left out':
+      return 'cannot be rebuilt as it stands, and is left out';
+    case 'refuse':
+      return log.verdict === 'contradiction' ? 'nothing may be applied' : 'cannot be applied as it stands';
+  }
+}
+
+/** A long chain is told by its ends and by everything in between that is not plainly sealed. */
+function segmentsText(segments: readonly Segment[], isVerbose: boolean): string[] {
+  const lines: string[] = [];
+  let hidden = 0;
+  const gap = () => {
+    if (hidden > 0)
+      lines.push(`  … ${hidden} sealed ${hidden === 1 ? 'segment' : 'segments'}, whole and proven`);
+    hidden = 0;
+  };
+  segments.forEach((segment, place) => {
+    const isEnd = place === 0 || place === segments.length - 1;
+    const isPlain = segment.state === 'sealed' && segment.missing.length === 0 && !segment.underReplicated;
+    if (!isEnd && isPlain && segments.length > 4) {
+      hidden += 1;
+      return;
+    }
+    gap();
+    lines.push(...segmentText(segment, isVerbose));
+  });
+  gap();
+  return lines;
+}
+
+function segmentText(segment: Segment, isVerbose: boolean): string[] {
+  // One reason is enough for a person.
+  const because = isVerbose ? segment.evidence : segment.evidence.slice(0, 1);
+  const until = segment.end === undefined ? 'on' : `to ${segment.end}`;
+  const others = segment.wouldReturn.length > 0 ? `; ${names(segment.wouldReturn)} may have it` : '';
+  return listOf(
+    `  ${segment.index}  ${segment.start} ${until}  ${segment.state.toUpperCase()}  ${segment.logletId}`,
+    `     on ${nodesetText(segment.nodeset, segment.durability)}; answering: ${names(segment.responders)}`,
+    `     installed, because ${because.join('; ')}`,
+    segment.underReplicated &&
+      segment.state !== 'lost' &&
+      '     fewer whole copies than servers: to be repaired afterwards',
+    ...segment.missing.map((gap) => `     ${interval(gap)} is on nobody who answers${others}`),
+  );
+}
+
+function endText(log: LogPlan): string[] {
+  const words: Record<LogPlan['endProof'], string> = {
+    'unsealed on a commit quorum':
+      'No newer segment exists: the last one still takes appends on a commit quorum.',
+    'repository fence':
+      'No newer segment exists: the repository lists none, and is closed to whoever would still write one.',
+    'no host': 'No newer segment can exist: the silent servers are too few to hold one.',
+    none: 'NOT SHOWN: a newer segment may exist.',
+  };
+  return log.segments.length === 0 ? [] : [`  ${words[log.endProof]}`];
+}
+
+/** What is on nobody who answers: gone, on silent servers, or not known. */
+function lossesOf({ loss, segments }: LogPlan) {
+  const mayReturn = ended(
+    segments.flatMap(({ missing, wouldReturn }) => (wouldReturn.length > 0 ? missing : [])),
+  );
+  const lost = ended(loss.lost);
+  return {
+    gone: lost.flatMap((span) => without(span, mayReturn)),
+    silent: lost.flatMap((span) => within(span, mayReturn)),
+    unknown: loss.possiblyLost,
+  };
+}
+
+function ended(all: readonly Interval[]) {
+  return all.flatMap(({ from, to }) => (to === undefined ? [] : [{ from, to }]));
+}
+
+function lossText(log: LogPlan): string[] {
+  const { safe, unknownOutcomeResolved: kept } = log.loss;
+  const { gone, silent, unknown } = lossesOf(log);
+  return listOf(
+    safe.length > 0 && `  Safe: ${intervals(safe)}`,
+    kept.length > 0 && `  Stored, perhaps never acknowledged, kept: ${intervals(kept)}`,
+    unknown.length > 0 && `  POSSIBLY LOST: ${intervals(unknown)}`,
+    silent.length > 0 && `  LOST unless silent servers return: ${intervals(silent)}`,
+    gone.length > 0 && `  LOST: ${intervals(gone)}`,
+  );
+}
+
+function nextText(plan: RebuildPlan, isIdle: boolean): string[] {
+  if (isIdle) return [];
+  return ['', `Next: ${nextStep(plan)}`];
+}
+
+function nextStep({ logs, consent }: RebuildPlan): string {
+  const left = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
+  const refused = logs.filter(({ decision }) => decision === 'refuse');
+  if (refused.length === 0)
+    return left.length === 0 ? sameWith([]) : `for all but ${logsText(left)}, ${sameWith([])}`;
+  const forked = logs.find((log) => log.problems.some(({ kind }) => kind === 'fork'));
+  const [side] = forked?.sides ?? [];
+  if (forked !== undefined && side !== undefined) {
+    // One command chooses for all logs. Without the earlier choices it would ask for them again.
+    const earlier = (consent.chosenSides ?? []).filter(({ logId }) => logId !== forked.logId);
+    const sides = [...earlier, { logId: forked.logId, logletId: side.logletId }]
+      .map(({ logId, logletId }) => `${logId}=${logletId}`)
+      .join(' --choose-side ');
+    return `find out which side is right (\`vlog-dr playbook run split-brain\`), then keep it, like \`vlog-dr rebuild-metastore --from-loglets --choose-side ${sides}\``;
+  }
+  if (logs.some((log) => log.verdict === 'contradiction'))
+    return 'change nothing, wipe nothing, and find out which side is right: `vlog-dr playbook run split-brain`';
+  const needs = consentFlags(refused.flatMap((log) => log.needs));
+  return needs.length === 0
+    ? 'bring back what would settle it'
+    : `bring back what would settle it, or accept what is named above: ${sameWith(needs)}`;
+}
+
+/** Servers may be missing for a new segment, or the repository that the log requires. */
+function writableText(writable: boolean): string {
+  return writable
+    ? 'takes appends'
+    : 'READ ONLY, without a new segment: `vlog-dr assess` says what is missing';
+}
+
+/** What became of it. */
+export function restoredText(plan: RebuildPlan, results: readonly LogResult[]): string {
+  const open = [
+    ...results.filter((log) => 'failed' in log),
+    ...plan.logs.filter(({ decision }) => decision === 'left out'),
+  ];
+  const but = open.length === 0 ? '' : `, but for ${logsText(open.map(({ logId }) => logId))}`;
+  return [
+    `${plan.cluster.name} is rebuilt as generation ${describeGeneration(plan.generation)}${but}.`,
+    ...resultLines(plan, results),
+    ...results.flatMap((log) => ('failed' in log ? [] : otherSideText(log.logId, log.otherSide))),
+    `Next: ${afterwards(plan)}`,
+  ].join('\n');
+}
+
+/** Log by log, also those that are not rebuilt, with the command that says why. */
+export function resultLines({ logs }: RebuildPlan, results: readonly LogResult[]): string[] {
+  const isShort = results.length > MOST_IN_FULL;
+  const again = '`vlog-dr rebuild-metastore --from-loglets` says what it needs.';
+  const restored = results.map((log) => {
+    if ('failed' in log) return { logId: log.logId, text: `NOT FINISHED. ${log.failed.message} ${again}` };
+    const state = writableText(log.writable);
+    return {
+      logId: log.logId,
+      text: isShort ? state : `version ${log.version}, ${log.segments} segments, ${state}`,
+    };
+  });
+  const left = logs.flatMap(({ logId, decision }) =>
+    decision === 'left out' ? { logId, text: `LEFT OUT, without a register as before. ${again}` } : [],
+  );
+  return byLogs([...restored, ...left]);
+}
+
+/** A log that was released from a lost repository is bound to the new one by its next reconfiguration. */
+function afterwards({ logs, consent }: RebuildPlan): string {
+  const released = consent.repositoryDestroyed
+    ? logs.filter((log) => log.repositoryMissing !== undefined).map((log) => log.logId)
+    : [];
+  return released.length > 0
+    ? `\`vlog-dr backup\`, then \`vlog-dr reconfigure ${released.join(' ')}\`: the new repository is then required. After that \`vlog-dr verify\`.`
+    : '`vlog-dr verify`, and `vlog-dr fence` when silent servers return.';
+}
+
+/** Both sides of a fork: enough to decide which one an application has read and acted on. */
+function sidesText({ logId, sides, setAsideIn }: LogPlan): string[] {
+  return sides.flatMap((side, place) =>
+    listOf(
+      `  Side ${place + 1}, ${side.logletId}${side.kept === undefined ? '' : side.kept ? ': KEPT' : ': set aside'}`,
+      ...side.loglets.map((one) => `     ${holdingText(one)}`),
+      side.kept === undefined && `     to keep it: --choose-side ${logId}=${side.logletId}`,
+      side.kept === false && `     its entries go to ${setAsideIn}`,
+    ),
+  );
+}
+
+/** What became of the side that was not kept, and how its entries get into the log again. */
+function otherSideText(logId: LogId, written: WrittenFile | undefined): string[] {
+  if (written === undefined) return [];
+  const { file, entries, missing } = written;
+  const lacking =
+    missing.length === 0
+      ? ''
+      : ` No server gave ${missing.map(interval).join('; ')} of it: these are not in the file.`;
+  return listOf(
+    `The other side of log ${logId} is sealed. What it held is in ${file}: ${entries} ${entries === 1 ? 'entry' : 'entries'}.${lacking}`,
+    entries !== 0 &&
+      `To append them at the end of the log, once their owners say so: \`${appendCommand(logId, file)}\``,
+  );
+}

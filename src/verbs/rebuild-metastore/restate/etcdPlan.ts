@@ -1,0 +1,46 @@
+import type { EtcdRemains, FoundSet } from '../../../engines/survivors.ts';
+import { describeMember, placesOf } from '../etcd/plan.ts';
+import type { NewEtcd, SetSurvivor } from './schema.ts';
+
+/** How an etcd with a majority is made of what is left of one. `undefined`: it has one, and all its members. */
+export function newEtcdOf(
+  remains: EtcdRemains,
+  { growTo, token }: { readonly growTo: number; readonly token: string },
+): NewEtcd | undefined {
+  const { members, serving, survivors, chosen } = remains;
+  const start = serving.length > 0 ? 'running' : chosen === undefined ? 'empty' : 'survivor';
+  const places = placesOf({ engine: 'etcd', members, serving, chosen, growTo }, start);
+  if (start === 'running' && places.additions.length === 0) return undefined;
+  return {
+    start,
+    token,
+    growTo,
+    members: members.map((member) => describeMember(member, serving)),
+    survivors: survivors.map((one) => describeSet(one, one === chosen)),
+    ...places,
+  };
+}
+
+function describeSet({ origin, name, contents, problem }: FoundSet, chosen: boolean): SetSurvivor {
+  const said = problem === undefined ? [] : [problem.endsWith('.') ? problem : `${problem}.`];
+  return {
+    origin,
+    name,
+    chosen,
+    ...(contents !== undefined && { engine: contents.engine }),
+    ...(contents?.revision !== undefined && { revision: contents.revision }),
+    otherKeys: contents?.otherKeys ?? 0,
+    registers: Object.fromEntries(
+      [...(contents?.registers ?? [])].map(([key, { version }]) => [key, version]),
+    ),
+    problems: [...said, ...(contents?.problems ?? [])],
+  };
+}
+
+/** What the plan rests on, printed with it. */
+export function etcdAssumptionsOf({ start }: NewEtcd): string[] {
+  if (start === 'running') return [];
+  return [
+    'Members of the old etcd cluster that return are stopped: they cannot join the new one, but nodes would ask them too.',
+  ];
+}

@@ -1,0 +1,66 @@
+import type { Cli, Files } from '../../../cli/app.ts';
+import { type Options, replicationIn, usageError } from '../../../cli/options.ts';
+import type { EvidenceOptions } from '../../../core/evidence.ts';
+import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
+import type { RestateExtra } from '../../../engines/restate/observe.ts';
+import type { RegistersConsent } from './consent.ts';
+
+export function restateEvidence(app: Cli & Files, options: Options): EvidenceOptions {
+  return {
+    useRepository: options.flag('backup'),
+    backups: options.texts('fromBackup'),
+    caches: [],
+    metaStores: [],
+    dataDirs: options.texts('fromDataDir').map(app.absolute),
+  };
+}
+
+export function restateExtra(evidence: EvidenceOptions, stated: RestateExtra['stated']): RestateExtra {
+  const { useRepository, backups, dataDirs } = evidence;
+  return { useRepository, backups, dataDirs, stated };
+}
+
+/** What the operator states because no evidence of it is left, and when. */
+export function statedIn(app: Cli & Files, options: Options): RestateExtra['stated'] {
+  const replication = replicationIn(options);
+  const nodes = options.texts('node').map((text) => {
+    const [, name, id] = /^([^=]+)=N?([1-9]\d{0,8})$/.exec(text) ?? [];
+    if (name === undefined) throw usageError(`--node takes NAME=ID, like n2=2, not ${JSON.stringify(text)}.`);
+    return { name, id: Number(id) };
+  });
+  const plannedAt = Math.floor(app.clock.now() / 1_000);
+  const lost = options.texts('lost');
+  const features = parseFeatures(options.text('features'));
+  const partitions = options.count('partitions', 1);
+  if (partitions !== undefined && partitions > MAX_PARTITIONS)
+    throw usageError(`--partitions takes at most ${MAX_PARTITIONS}, not ${partitions}.`);
+  return {
+    nodes,
+    plannedAt,
+    ...((lost.length > 0 || options.flag('withoutSilent')) && { lost }),
+    ...(replication !== undefined && { replication }),
+    ...(features !== undefined && { features }),
+    ...(partitions !== undefined && { partitions }),
+  };
+}
+
+/** Restate numbers partitions with 16 bits. */
+const MAX_PARTITIONS = 65_535;
+
+function parseFeatures(text: string | undefined): string[] | undefined {
+  if (text === undefined) return undefined;
+  if (text === 'none') return [];
+  if (/^[a-z][a-z0-9-]*(,[a-z][a-z0-9-]*)*$/.test(text)) return [...new Set(text.split(','))];
+  throw usageError(
+    `--features takes \`none\` or names separated by commas, like ${IDEMPOTENT_SHARDING}, not ${JSON.stringify(text)}.`,
+  );
+}
+
+export function registersConsent(options: Options): RegistersConsent {
+  return {
+    acceptLoss: new Set(options.texts('acceptLoss')),
+    acceptUnproven: new Set(options.texts('acceptUnproven')),
+    lost: new Set(options.texts('lost')),
+    oldMetaStoreDestroyed: options.flag('oldMetastoreDestroyed'),
+  };
+}

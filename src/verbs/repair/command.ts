@@ -1,0 +1,58 @@
+import type { Command } from '../../cli/app.ts';
+import { type Options, replicationIn, usageError } from '../../cli/options.ts';
+import type { ExitCode } from '../../core/errorCatalogue.ts';
+import { DrError } from '../../core/errors.ts';
+import type { Look } from '../../core/findings/situation.ts';
+import { type RestateConnection, restateParts } from '../../engines/connection.ts';
+import { lookAt } from '../../engines/native/clusterState.ts';
+import { mustBeCurrent } from '../../engines/native/currentRegister.ts';
+import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { repairKind } from './native/apply.ts';
+import { planRepair } from './native/plan.ts';
+import { restateRepairKind } from './restate/apply.ts';
+import { lookAtCopies } from './restate/observe.ts';
+import { planCopies } from './restate/plan.ts';
+
+/** `repair`: gives what was written all its copies again, from those that are whole. */
+export const repairCommand: Command<PlanApp> = async (app, _, options) => {
+  const connection = await app.connectAny();
+  if (connection.engine === 'restate') return repairRestate(app, connection, options);
+  const { clusterId: id, name } = connection.cluster;
+  const look = await lookAt(connection.cluster);
+  mustAnswer(look);
+  const bandwidthMiB = options.count('bandwidth', 1);
+  const plan = planRepair({
+    cluster: { id, name },
+    look,
+    replace: options.servers('replace'),
+    ...(bandwidthMiB !== undefined && { bandwidthMiB }),
+  });
+  if (plan.decision === 'refuse') await mustBeCurrent(connection.cluster, { seen: look.observation });
+  return finishPlan(app, connection, { plan, kind: repairKind }, options);
+};
+
+export function mustAnswer({ observation, metaStore }: Look): void {
+  if (!observation.registerReadable)
+    throw new DrError('E_METASTORE_UNAVAILABLE', {
+      message: `The MetaStore does not answer (${metaStore.problem ?? 'no detail'}): which segments have ended is not certain without it. Nothing was changed.`,
+    });
+  if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
+  throw new DrError('E_UNREACHABLE', {
+    message: 'No LogServer of the cluster answers. Nothing was changed.',
+    hint: 'Start the servers; `vlog-dr assess` names them.',
+  });
+}
+
+export async function repairRestate(
+  app: PlanApp,
+  connection: RestateConnection,
+  options: Options,
+): Promise<ExitCode> {
+  if (options.text('bandwidth') !== undefined)
+    throw usageError('--bandwidth is not for Restate: its nodes make the copies themselves.');
+  const replication = replicationIn(options);
+  const replace = options.texts('replace').flatMap((text) => text.split(','));
+  const situation = await lookAtCopies(restateParts(connection), connection.clock);
+  const plan = planCopies(situation, { replace, ...(replication !== undefined && { replication }) });
+  return finishPlan(app, connection, { plan, kind: restateRepairKind }, options);
+}

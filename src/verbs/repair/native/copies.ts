@@ -1,0 +1,251 @@
+import { holds, without } from '../../../core/archive.ts';
+import type { Chain, Segment } from '../../../core/chain.ts';
+import type { Descriptor } from '../../../core/descriptor.ts';
+import { DrError, isPortError, PortError } from '../../../core/errors.ts';
+import type { Generation } from '../../../core/generation.ts';
+import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
+import type { LogletState } from '../../../core/logletState.ts';
+import type { Cluster } from '../../../engines/native/cluster.ts';
+import { compareCopies } from '../../../engines/native/compareCopies.ts';
+import { changeChain } from '../../../engines/native/currentRegister.ts';
+import { askAll, describeReplies, REFUSED } from '../../../log/client/askAll.ts';
+import { askStates, stopIfFenced } from '../../../log/client/loglets/loglet.ts';
+import { readCopy } from '../../../log/client/loglets/readCopy.ts';
+import type { LogServer, Refusal } from '../../../log/LogServer.ts';
+import type { Clock } from '../../../system/ports.ts';
+import type { Delivery, NewCopy, RepairPlan, SegmentRepair } from './schema.ts';
+
+/**
+ * Fills one server's new copies. The store itself knows how far it got: killed and run again, it goes on from there. One
+ * segment that cannot be copied does not keep the others from it.
+ */
+export async function deliver(
+  { logServers }: Cluster,
+  { generation }: Chain,
+  { to, copies }: Delivery,
+  { pace, progress }: { readonly pace: Pace; readonly progress: (detail: string) => void },
+): Promise<{ added: number; healed: number }> {
+  let added = 0;
+  const failed: string[] = [];
+  for (const [place, { segment, copy }] of copies.entries()) {
+    const { logletId, end } = segment;
+    try {
+      const from = await begin(logServers, generation, { logletId, copy });
+      const task = { generation, logletId, target: to.serverId, sources: copy.sources, pace };
+      await copyEntries(logServers, task, { from, to: end });
+      await mustBeEqual(logServers, generation, { segment, copy });
+      added += Number(end - from);
+    } catch (error) {
+      if (!isPortError(error)) throw error;
+      failed.push(`segment ${segment.index}: ${error.message}`);
+    }
+    progress(`${place + 1} of ${copies.length} segments, ${added} entries, ${pace.rate}`);
+  }
+  if (failed.length === 0) return { added, healed: 0 };
+  throw new PortError('unavailable', { subject: `copying to ${to.serverId}`, message: failed.join('; ') });
+}
+
+/** Every byte that the new disk reads back, by digests. A copy that is not what its source is must not stay. */
+async function mustBeEqual(
+  servers: Cluster['logServers'],
+  generation: Generation,
+  { segment: { logletId, end }, copy }: Delivery['copies'][number],
+): Promise<void> {
+  const { to, from, lost = [], sources } = copy;
+  const copied = without({ from, to: end }, lost);
+  const held = [to.serverId, ...sources.slice(0, 1)].flatMap((serverId) =>
+    copied.map((span) => ({ serverId, ...span })),
+  );
+  const compared = await compareCopies(servers, logletId, held);
+  if (compared.different.length === 0 && !compared.damaged.has(to.serverId)) return;
+  await askAll(servers, [to.serverId], (server) => server.drop(generation, logletId));
+  throw new PortError('corrupt', {
+    subject: `loglet ${logletId}`,
+    message: `${to.serverId} reads back something else than was copied to it, and let go of it again`,
+  });
+}
+
+export async function descriptorFrom(
+  servers: Cluster['logServers'],
+  sources: readonly ServerId[],
+  logletId: LogletId,
+): Promise<Descriptor> {
+  const replies = await askStates(servers, sources, logletId);
+  for (const reply of replies) if (reply.said === 'yes') return reply.value.descriptor;
+  throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(replies) });
+}
+
+/** Resolves with the first position that the copy lacks. */
+async function begin(
+  servers: Cluster['logServers'],
+  generation: Generation,
+  { logletId, copy }: { readonly logletId: SegmentRepair['logletId']; readonly copy: NewCopy },
+): Promise<bigint> {
+  const { to, from, close, lost, sources } = copy;
+  const descriptor = await descriptorFrom(servers, sources, logletId);
+  const begun = await askAll(servers, [to.serverId], (server) =>
+    server.provisionCopy(generation, { descriptor, close, from, ...(lost && { lost }) }),
+  );
+  stopIfFenced(generation, begun);
+  const [reply] = begun;
+  if (reply?.said === 'yes') return reply.value.localTail;
+  throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(begun) });
+}
+
+/**
+ * Names the copies in the chain, all of the log at once. Each store is asked first: only what is whole, on the very disk
+ * that it was copied to, may be relied on. One that was silent when this was planned, or lost an entry since, stays listed.
+ */
+export async function recordCopies(
+  cluster: Cluster,
+  { logId, segments }: RepairPlan['logs'][number],
+): Promise<void> {
+  const due = segments.filter((segment) => segment.laterCopies !== undefined);
+  const sound = await soundCopies(cluster, due);
+  await changeChain(cluster, logId, {
+    truth: 'The new copies are there, and are not read yet.',
+    next: (chain) => {
+      const changed = chain.segments.map((segment) => {
+        const planned = due.find(({ logletId, end }) => logletId === segment.logletId && end === segment.end);
+        return planned === undefined ? segment : withCopies(chain, segment, { planned, sound });
+      });
+      const isSame = changed.every((segment, place) => segment === chain.segments[place]);
+      return isSame ? undefined : { ...chain, segments: changed };
+    },
+  });
+}
+
+type Sound = ReadonlyMap<ServerId, { readonly storeId: string; readonly states: readonly LogletState[] }>;
+
+async function soundCopies({ logServers }: Cluster, due: readonly SegmentRepair[]): Promise<Sound> {
+  const targets = new Set(due.flatMap(({ laterCopies = [] }) => laterCopies.map((one) => one.serverId)));
+  const replies = await askAll(logServers, targets, async (server) => {
+    const mine = due.filter(({ laterCopies = [] }) =>
+      laterCopies.some((one) => one.serverId === server.serverId),
+    );
+    const [{ storeId }, answers] = await Promise.all([
+      server.status(),
+      server.states(mine.map(({ logletId }) => logletId)),
+    ]);
+    const states = answers.flatMap(({ answer }) => (answer.ok ? [answer.value] : []));
+    return { ok: true, value: { storeId, states } };
+  });
+  return new Map(
+    replies.flatMap((reply) => (reply.said === 'yes' ? [[reply.serverId, reply.value] as const] : [])),
+  );
+}
+
+function withCopies(
+  { trimPoint }: Chain,
+  segment: Segment,
+  { planned, sound }: { readonly planned: SegmentRepair; readonly sound: Sound },
+): Segment {
+  const { copies: listed = [], ...rest } = segment;
+  const from = segment.start > trimPoint ? segment.start : trimPoint;
+  const kept = (planned.laterCopies ?? []).filter(({ serverId, storeId }) => {
+    const found = sound.get(serverId);
+    const isListed = listed.some((one) => one.storeId === storeId);
+    if (found === undefined) return isListed;
+    const state = found.states.find(({ descriptor }) => descriptor.logletId === segment.logletId);
+    const isComplete = state?.later === true && state.firstHeld <= from && state.localTail >= planned.end;
+    return found.storeId === storeId && isComplete && (isListed || !lacksMore(state, segment));
+  });
+  const isSame =
+    kept.length === listed.length && kept.every((one) => listed.some((l) => l.storeId === one.storeId));
+  if (isSame) return segment;
+  return kept.length === 0 ? rest : { ...rest, copies: kept };
+}
+
+/** Than what an operator gave up. */
+function lacksMore({ corrupt = [] }: LogletState, { lost = [] }: Segment): boolean {
+  return corrupt.some((span) => without(span, lost).length > 0);
+}
+
+interface CopyTask {
+  readonly generation: Generation;
+  readonly logletId: LogletId;
+  readonly target: ServerId;
+  readonly sources: readonly ServerId[];
+  readonly pace?: Pace;
+}
+
+/**
+ * Copies [from, to) to a sealed copy, a chunk in memory at a time. Idempotent: what the target has already is compared,
+ * not written. What a position holds is the same on every copy of a loglet: one sequencer gave it once.
+ */
+export async function copyEntries(
+  servers: ReadonlyMap<ServerId, LogServer>,
+  task: CopyTask,
+  { from, to }: { readonly from: Position; readonly to: Position },
+): Promise<void> {
+  const sources = { servers, serverIds: task.sources, logletId: task.logletId };
+  let next = from;
+  while (next < to) {
+    const chunk = await readCopy(sources, { from: next, to, determined: true });
+    if (chunk.read === 'none')
+      throw new PortError('unavailable', {
+        subject: `repair of ${task.logletId}`,
+        message: `none of ${task.sources.join(', ')} gives position ${next} any more`,
+      });
+    const replies = await askAll(servers, [task.target], (server) =>
+      server.repair(task.generation, task.logletId, chunk.entries),
+    );
+    stopIfFenced(task.generation, replies);
+    const [reply] = replies;
+    if (reply?.said === 'no') throw refused(task, reply.refusal);
+    if (reply?.said !== 'yes')
+      throw new PortError('unavailable', {
+        subject: `repair of ${task.logletId}`,
+        message: `${task.target} does not answer`,
+        ...(reply?.error && { cause: reply.error }),
+      });
+    next += BigInt(chunk.entries.length);
+    // What the copy was begun without, nobody gives.
+    next = reply.value.corrupt?.find((span) => holds([span], next))?.to ?? next;
+    await task.pace?.spend(chunk.entries.reduce((sum, { payload }) => sum + payload.length, 0));
+  }
+}
+
+function refused({ logletId, target }: CopyTask, refusal: Refusal): Error {
+  if (refusal.code === 'conflict')
+    return new DrError('E_CONTRADICTION', {
+      message: `${target} holds another entry at position ${refusal.position} of loglet ${logletId} than its other copies. It was not overwritten.`,
+      hint: '`vlog-dr verify` shows where copies differ.',
+      context: { logletId, server: target, position: String(refusal.position) },
+    });
+  return new PortError('conflict', {
+    subject: `repair of ${logletId}`,
+    message: `${target} ${REFUSED[refusal.code]}`,
+  });
+}
+
+const MIB = 1024 * 1024;
+
+/** How fast entries are copied: measured, and held below a limit. */
+export class Pace {
+  readonly #clock: Clock;
+  readonly #bytesPerSecond: number | undefined;
+  readonly #began: number;
+  #bytes = 0;
+
+  constructor(clock: Clock, limitMiB: number | undefined) {
+    this.#clock = clock;
+    this.#bytesPerSecond = limitMiB === undefined ? undefined : limitMiB * MIB;
+    this.#began = clock.now();
+  }
+
+  /** Waits until these bytes, and all before them, fit the limit. */
+  async spend(bytes: number): Promise<void> {
+    this.#bytes += bytes;
+    if (this.#bytesPerSecond === undefined) return;
+    const due = this.#began + (this.#bytes / this.#bytesPerSecond) * 1_000;
+    const early = due - this.#clock.now();
+    if (early > 0) await this.#clock.sleep(early);
+  }
+
+  /** `12.3 MiB/s`. */
+  get rate(): string {
+    const seconds = Math.max(0.001, (this.#clock.now() - this.#began) / 1_000);
+    return `${(this.#bytes / MIB / seconds).toFixed(1)} MiB/s`;
+  }
+}

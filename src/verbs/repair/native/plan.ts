@@ -1,0 +1,158 @@
+import type { Chain } from '../../../core/chain.ts';
+import type { NodesetMember } from '../../../core/durability.ts';
+import { damagedDescriptors } from '../../../core/findings/checks/servers.ts';
+import { barred, findingsOf, isUsable } from '../../../core/findings/findings.ts';
+import { becomesWhole, type Redundancy, redundancyOf } from '../../../core/findings/redundancy.ts';
+import {
+  type LogSituation,
+  type Look,
+  type Situation,
+  situationOf,
+} from '../../../core/findings/situation.ts';
+import type { ClusterId, ServerId } from '../../../core/ids.ts';
+import { liveMembers } from '../../../core/reconstruct/candidates.ts';
+import type { LogletFacts } from '../../../core/reconstruct/facts.ts';
+import { withPlanId } from '../../../plans/plan.ts';
+import { actionsOf, type CopyRepair, type NewCopy, type RepairPlan, type SegmentRepair } from './schema.ts';
+
+interface RepairInput {
+  readonly cluster: { readonly id: ClusterId; readonly name: string };
+  readonly look: Look;
+  /** Servers whose copies are made again elsewhere, though they may return. */
+  readonly replace?: readonly ServerId[];
+  readonly bandwidthMiB?: number;
+}
+
+/**
+ * What would give ended segments all their copies again (protocol §3: `repair` is for sealed copies, and counts toward
+ * no acknowledgement). Only below ends that are final: what lies above an end that may still move must not be copied
+ * about. Pure.
+ */
+export function planRepair({ cluster, look, replace = [], bandwidthMiB }: RepairInput): RepairPlan {
+  const situation = situationOf(look);
+  const findings = findingsOf(situation);
+  const unknown = replace.filter((id) => !situation.servers.has(id));
+  const problems = [
+    ...barred(situation, findings),
+    ...unknown.map((id) => `There is no server ${id}: neither the configuration nor any loglet names it.`),
+  ];
+  const usable = situation.logs.filter((log) => isUsable(log, findings));
+  const planned = usable.map((log) => ({ log, segments: redundancyOf(situation, log, new Set(replace)) }));
+  const descriptors = damagedDescriptors(situation).map(({ sources, server, record }) => ({
+    server: server.serverId,
+    logletId: record.logletId,
+    generation: server.generation,
+    sources,
+  }));
+  const logs =
+    unknown.length + descriptors.length > 0
+      ? []
+      : planned.flatMap(({ log, segments }) => planLog(log, segments));
+  const body: Omit<RepairPlan, 'planId' | 'actions'> = {
+    schemaVersion: 1,
+    kind: 'repair',
+    cluster,
+    decision:
+      logs.length + descriptors.length > 0 ? 'apply' : problems.length > 0 ? 'refuse' : 'nothing to do',
+    problems,
+    needs: [],
+    given: [],
+    assumptions: [],
+    replace,
+    ...(bandwidthMiB !== undefined && { bandwidthMiB }),
+    descriptors,
+    logs,
+    left: planned.flatMap(({ log, segments }) => segments.flatMap((one) => leftOf(log, one, situation))),
+  };
+  return withPlanId({ ...body, actions: actionsOf(body) });
+}
+
+function planLog({ logId, register }: LogSituation, all: readonly Redundancy[]): RepairPlan['logs'] {
+  if (register === undefined) return [];
+  const segments = all.flatMap((one) => repairOf(one, register));
+  if (segments.length === 0) return [];
+  return [{ logId, version: register.version, generation: register.generation, segments }];
+}
+
+function repairOf(segment: Redundancy, register: Chain): SegmentRepair[] {
+  const { facts, end, live, completions, record } = segment;
+  const { index, logletId } = facts;
+  const inRegister = register.segments.find((one) => one.logletId === logletId);
+  // What knows of more than the end refuses it, unless an operator gave that up.
+  const unaware = live
+    .filter(({ state }) => state.close === undefined && (record?.lossAccepted || state.knownCommitted <= end))
+    .map((copy) => copy.serverId);
+  const close = unaware.length > 0 && record !== undefined ? { servers: unaware, record } : undefined;
+  const copies = completions.map(
+    ({ copy, missing, damaged }): CopyRepair => ({
+      server: copy.serverId,
+      ...(missing && { missing }),
+      damaged,
+      sources: live.filter((one) => one !== copy).map((one) => one.serverId),
+    }),
+  );
+  const newCopies = newCopiesOf(segment);
+  const listed = inRegister?.copies ?? [];
+  const isListed = sameStores(listed, segment.laterCopies);
+  if (copies.length + newCopies.length === 0 && close === undefined && isListed) return [];
+  return [
+    {
+      index,
+      logletId,
+      end,
+      copies,
+      newCopies,
+      ...(close && { close }),
+      ...(!isListed && { laterCopies: segment.laterCopies }),
+    },
+  ];
+}
+
+function newCopiesOf({ newCopies, live, from, lost, record: close }: Redundancy): NewCopy[] {
+  if (close === undefined) return [];
+  const sources = live.map((copy) => copy.serverId);
+  return newCopies.map((to) => ({ to, from, close, ...(lost.length > 0 && { lost }), sources }));
+}
+
+function sameStores(a: readonly NodesetMember[], b: readonly NodesetMember[]): boolean {
+  const names = (members: readonly NodesetMember[]) => members.map(({ storeId }) => storeId).sort();
+  return names(a).join() === names(b).join();
+}
+
+/** Why a segment stays short of copies whatever is done now. Nothing, where later copies make up for its members. */
+function leftOf({ logId }: LogSituation, segment: Redundancy, situation: Situation): RepairPlan['left'] {
+  const { facts, end, live, short } = segment;
+  if (facts.start >= end || short === 0) return [];
+  const { index, logletId } = facts;
+  const beyondHelp = live
+    .filter((copy) => !becomesWhole(copy, segment))
+    .map(({ serverId }) => ({
+      server: serverId,
+      because: 'no server that answers has what it lacks' as const,
+    }));
+  return [...absentMembers(facts, situation), ...beyondHelp].map((one) => ({
+    logId,
+    index,
+    logletId,
+    ...one,
+  }));
+}
+
+type Left = Pick<RepairPlan['left'][number], 'server' | 'because'>;
+
+function absentMembers(facts: LogletFacts, { servers }: Situation): Left[] {
+  const live = new Set(liveMembers(facts).map((copy) => copy.serverId));
+  return facts.nodeset
+    .filter(({ serverId }) => !live.has(serverId))
+    .map(({ serverId, storeId }) => {
+      const seen = servers.get(serverId);
+      const because = (): Left['because'] => {
+        if (seen === undefined || seen.state === 'unreachable') return 'it does not answer';
+        if (seen.state === 'retired') return 'it was retired';
+        const { answer } = seen.server;
+        const isSame = answer.kind === 'answered' && answer.status.storeId === storeId;
+        return isSame ? 'it does not hold the loglet' : 'its disk was replaced';
+      };
+      return { server: serverId, because: because() };
+    });
+}

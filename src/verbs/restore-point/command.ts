@@ -1,0 +1,166 @@
+import type { Cli, Clusters, Command, Servers } from '../../cli/app.ts';
+import { type Options, usageError } from '../../cli/options.ts';
+import { durationText, momentText } from '../../cli/text.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
+import { DrError, isPortError } from '../../core/errors.ts';
+import type { Connection, RestateConnection } from '../../engines/connection.ts';
+import { restateParts } from '../../engines/connection.ts';
+import { letGoOn } from '../../engines/restate/barrier.ts';
+import { pointsOf, restatePoint } from '../../engines/restorePoints.ts';
+import { pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
+import { pickPoint, type RestorePoints, unknownPoint } from '../../repository/snapshots/restorePoints.ts';
+import { type VerifiedPoint, verifyPoint } from '../restore/native/observe.ts';
+import { verifyRestatePoint } from '../restore/restate/observe.ts';
+import { createPoint } from './create.ts';
+import { pointCreatedText, pointShownText, pointsVerifiedText } from './results.ts';
+
+/** `restore-point create`: one moment of the whole cluster. */
+export const restorePointCreateCommand: Command<Cli & Clusters & Servers> = async (app, _, options) => {
+  const name = nameIn(options);
+  const created = await createPoint(app, await app.connectAny({ create: true }), name);
+  app.out.result(created, () => pointCreatedText(created));
+  return EXIT.done;
+};
+
+/** A metadata store that is away for longer than these tries take is somebody's business anyway. */
+const MOST_TRIES = 10;
+const RETRY_MS = 1_000;
+
+/**
+ * `restore-point release`: what a restore point that was broken off has withheld. With `--when-left-alone` it watches over the process that
+ * started it, and does so once that is gone.
+ */
+export const restorePointReleaseCommand: Command<Cli & Clusters & Servers> = async (app, _, options) => {
+  const connection = await app.connectAny();
+  const isWatching = options.flag('whenLeftAlone');
+  if (isWatching) {
+    app.out.line({ watching: true }, 'watching');
+    for await (const _ of app.stdin.chunks);
+  }
+  const released = connection.engine === 'restate' && (await releaseWithheld(connection, isWatching));
+  app.out.result({ released }, () =>
+    released
+      ? 'OK: a restore point had been broken off. All logs get new segments again.'
+      : 'OK: nothing is withheld. Nothing was changed.',
+  );
+  return EXIT.done;
+};
+
+async function releaseWithheld(connection: RestateConnection, isWatching: boolean): Promise<boolean> {
+  for (let tries = 1; ; tries += 1) {
+    try {
+      return await letGoOn(connection);
+    } catch (error) {
+      if (!isWatching || tries === MOST_TRIES || !(isPortError(error) || error instanceof DrError))
+        throw error;
+      await connection.clock.sleep(RETRY_MS);
+    }
+  }
+}
+
+function nameIn(options: Options): string | undefined {
+  const name = options.text('name');
+  const parsed = pointNameSchema.optional().safeParse(name);
+  if (parsed.success) return name;
+  throw usageError(
+    `--name takes a letter, then letters, digits, dot, dash and underscore, 64 at most, not ${JSON.stringify(name)}.`,
+  );
+}
+
+/** `restore-point list`: of every cluster, since a lost one is restored into another. */
+export const restorePointListCommand: Command<Cli & Clusters & Servers> = async (app) => {
+  const held = pointsOf(await app.connectAny());
+  const now = app.clock.now();
+  const points = (await held.list()).map(({ key: _, ...ref }) => ({
+    ...ref,
+    ageSeconds: Math.max(0, Math.round((now - ref.at) / 1_000)),
+  }));
+  const { url: repository } = held.repository;
+  app.out.result({ repository, points }, () => {
+    if (points.length === 0)
+      return `${repository} holds no restore point. Make one: \`vlog-dr restore-point create\``;
+    const rows = points.map(({ id, name = '', at, cluster, ageSeconds }) => [
+      name,
+      id,
+      momentText(at),
+      durationText(ageSeconds * 1_000),
+      cluster,
+    ]);
+    return app.out.table(['name', 'id', 'made', 'age', 'cluster'], rows);
+  });
+  return EXIT.done;
+};
+
+/** `restore-point show POINT`, its digest checked. */
+export const restorePointShowCommand: Command<Cli & Clusters & Servers> = async (app, [wanted = '']) => {
+  const held = pointsOf(await app.connectAny());
+  const { id, name, at, engine, cluster, pauseMs, logs } = await held.find(wanted);
+  const shown = {
+    id,
+    at,
+    engine,
+    cluster,
+    pauseMs,
+    repository: held.repository.url,
+    ...(name !== undefined && { name }),
+    logs: logs.map((log) => ({
+      logId: log.logId,
+      end: log.end,
+      ...('from' in log && { from: log.from }),
+    })),
+  };
+  app.out.result(shown, () => pointShownText(shown, app.out.table));
+  return EXIT.done;
+};
+
+/** `restore-point verify [POINT...]`: all that they need. Without a name, of the newest. */
+export const restorePointVerifyCommand: Command<Cli & Clusters & Servers> = async (app, names) => {
+  const connection = await app.connectAny();
+  const points = await (connection.engine === 'restate'
+    ? verifyOfRestate(connection, names)
+    : verifyNative(connection, names));
+  const ok = points.length > 0 && points.every((point) => statusOf(point) === 'ok');
+  const result = {
+    ok,
+    repository: pointsOf(connection).repository.url,
+    points: points.map((point) => ({ ...point, status: statusOf(point), problems: [...point.problems] })),
+  };
+  app.out.result(result, () => pointsVerifiedText(result));
+  return ok ? EXIT.done : EXIT.attention;
+};
+
+type Verified = Omit<VerifiedPoint, 'bytes'> & { readonly unchecked?: string };
+
+function statusOf({ problems, unchecked }: Verified): 'ok' | 'damaged' | 'unknown' {
+  if (problems.length > 0) return 'damaged';
+  return unchecked === undefined ? 'ok' : 'unknown';
+}
+
+/** Every byte. */
+async function verifyNative(connection: Connection, names: readonly string[]): Promise<Verified[]> {
+  const { cluster } = connection;
+  const held = pointsOf(connection);
+  const refs = await held.list(names.length === 0 ? cluster.clusterId : undefined);
+  const wanted = names.length === 0 ? refs.slice(-1) : names.map((name) => pickOne(held, refs, name));
+  const points: VerifiedPoint[] = [];
+  for (const ref of wanted) points.push(await verifyPoint(held, ref, cluster.reporter));
+  return points;
+}
+
+/** What the nodes hold now, as far as they answer. */
+async function verifyOfRestate(connection: RestateConnection, names: readonly string[]): Promise<Verified[]> {
+  const points: Verified[] = [];
+  for (const wanted of names.length === 0 ? ['latest'] : names) {
+    const found = await restatePoint(connection, wanted);
+    const { id, name, at } = found.point;
+    const check = await verifyRestatePoint(restateParts(connection), found);
+    points.push({ id, at, ...check, ...(name !== undefined && { name }) });
+  }
+  return points;
+}
+
+function pickOne(held: RestorePoints, refs: Awaited<ReturnType<RestorePoints['list']>>, name: string) {
+  const ref = pickPoint(refs, name);
+  if (ref === undefined) throw unknownPoint(held.repository, name);
+  return ref;
+}

@@ -1,0 +1,298 @@
+import { coverageOfAll, type Span, union, without } from '../../../core/archive.ts';
+import { canonicalJson } from '../../../core/canonical.ts';
+import { type AcceptedLoss, type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
+import { DrError } from '../../../core/errors.ts';
+import { sameGeneration } from '../../../core/generation.ts';
+import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
+import { type Cluster, logContext, registerOf } from '../../../engines/native/cluster.ts';
+import { changeChain } from '../../../engines/native/currentRegister.ts';
+import type { LogContext } from '../../../log/client/context.ts';
+import { logletOf } from '../../../log/client/loglets/loglets.ts';
+import { read } from '../../../log/client/read.ts';
+import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
+import { type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import type { Journal } from '../../../plans/runs/journal.ts';
+import { endingText, intervals, listOf, titleOf } from '../../../plans/text.ts';
+import type { LogArchive } from '../../../repository/data/LogArchive.ts';
+import { namesDigest, readSound } from './observe.ts';
+import {
+  goOnStepSchema,
+  manifestStepSchema,
+  type RestoredSegment,
+  type RestorePlan,
+  restoredStepSchema,
+  STEPS,
+} from './plan.ts';
+
+interface RestoreInput {
+  readonly cluster: Cluster;
+  readonly archive: LogArchive;
+  readonly plan: RestorePlan;
+  readonly journal: Journal;
+}
+
+/**
+ *   record the loss  of the last loglet only, before anything is built on its end: whoever reconfigures, now or after a
+ *                    crash, starts the successor there.
+ *   go on            its end becomes final: only an ended segment can be an archive.
+ *   manifest         after the objects that it names, which are looked up again; those that no plan has read are read.
+ *   install          compare-and-set; the chain names the manifest by its digest, and nothing else is believed.
+ *   read back        the ends of every span, through the log.
+ *
+ * Killed anywhere and run again it ends the same: what is in the chain stays, a manifest is the same bytes.
+ */
+export async function applyRestore(input: RestoreInput) {
+  const { journal, plan } = input;
+  const last = plan.segments.find(({ place }) => place === 'last');
+  if (last !== undefined) {
+    await journal.step(STEPS.loss, () => recordLoss(input, last));
+    await journal.step(STEPS.goOn, () => goOn(input, last), goOnStepSchema.parse);
+  }
+  const digests = new Map<string, string>();
+  for (const segment of plan.segments) {
+    const { digest } = await journal.step(
+      STEPS.manifest(segment),
+      () => writeManifest(input, segment),
+      manifestStepSchema.parse,
+    );
+    digests.set(segment.logletId, digest);
+  }
+  const { version } = await journal.step(
+    STEPS.install,
+    () => install(input, digests),
+    restoredStepSchema.parse,
+  );
+  await journal.step(STEPS.readBack, () => readBack(input));
+  return { version, extended: last !== undefined };
+}
+
+async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promise<void> {
+  const { logletId, end } = segment;
+  await mustStillBeLost(input, segment);
+  await change(input, 'No loss was recorded; nothing was changed.', (chain) => {
+    const last = lastSegment(chain);
+    if (last.logletId !== logletId) {
+      const ended = chain.segments.find((segment) => segment.logletId === logletId);
+      if (ended?.end === end) return undefined;
+      throw outOfDate(input.plan, `loglet ${logletId} is not its last one any more`);
+    }
+    if (last.loss?.from === end) return undefined;
+    if (last.loss !== undefined) throw outOfDate(input.plan, `a loss from ${last.loss.from} on is on record`);
+    return withSegment(chain, { ...last, loss: lossOf(input.plan, logletId, end) });
+  });
+}
+
+/** Servers that returned since the plan may have acknowledged entries behind the end that it gives the log. */
+async function mustStillBeLost(
+  { cluster, plan }: RestoreInput,
+  { logletId, end }: RestoredSegment,
+): Promise<void> {
+  const last = lastSegment(await registerOf(cluster, plan.logId));
+  if (last.logletId !== logletId || last.loss !== undefined) return;
+  const { copies } = await logletOf(last, cluster.logServers).states();
+  const answering = new Set(copies.map(({ serverId }) => serverId));
+  const isSealable = isSealQuorum(quorumSystem(last.durability, last.nodeset), answering);
+  if (isSealable || copies.some(({ state }) => state.localTail > end))
+    throw outOfDate(plan, `${[...answering].join(', ')} answer again, and less has to be given up`);
+}
+
+async function goOn({ cluster, plan }: RestoreInput, { logletId, end }: RestoredSegment) {
+  const { chain } = await reconfigure(logContext(cluster, plan.logId), {
+    suspect: logletId,
+    isEndDecided: true,
+  });
+  const ended = chain.segments.find((segment) => segment.logletId === logletId);
+  if (ended?.end !== end)
+    throw outOfDate(plan, `loglet ${logletId} was ended at ${ended?.end ?? 'another place'}`);
+  const { logletId: successor, start } = lastSegment(chain);
+  return { logletId: successor, start };
+}
+
+async function writeManifest(
+  { archive, plan }: RestoreInput,
+  segment: RestoredSegment,
+): Promise<{ digest: string }> {
+  const { logId } = plan;
+  const { logletId, damaged, held, index } = segment;
+  const objects = (await archive.objects(logId, logletId)).filter(
+    (object) => !damaged.some((key) => key.includes(object.sha256)),
+  );
+  const { used, gaps } = coverageOfAll(objects, held);
+  if (gaps.length > 0)
+    throw outOfDate(plan, `of segment ${index}, objects that were read for the plan are not there any more`);
+  if (namesDigest(used) !== segment.objectsRead)
+    for (const object of used)
+      if (!(await readSound(archive, { logId, logletId, object })))
+        throw outOfDate(plan, `of segment ${index}, a damaged object has come to the repository`);
+  return archive.putManifest(logId, segment, { spans: held, objects: used });
+}
+
+async function install(
+  input: RestoreInput,
+  digests: ReadonlyMap<string, string>,
+): Promise<{ version: number }> {
+  const truth = 'The repository is as it was, and the segments are read as before.';
+  const chain = await change(input, truth, (held) => {
+    const changed = input.plan.segments.reduce(
+      (sum, segment) => archived(input.plan, sum, segment, digests),
+      held,
+    );
+    return changed === held ? undefined : changed;
+  });
+  return { version: chain.version };
+}
+
+function archived(
+  plan: RestorePlan,
+  chain: Chain,
+  planned: RestoredSegment,
+  digests: ReadonlyMap<string, string>,
+): Chain {
+  const segment = chain.segments.find(({ logletId }) => logletId === planned.logletId);
+  // Trimmed meanwhile: nobody reads it any more.
+  if (segment === undefined && chain.trimPoint >= planned.end) return chain;
+  const manifest = digests.get(planned.logletId);
+  if (segment?.end !== planned.end || manifest === undefined)
+    throw outOfDate(plan, `segment ${planned.index} is not the one that was planned on`);
+  const { left } = planned;
+  const [first] = left;
+  const next: Segment = {
+    ...segment,
+    kind: 'archive',
+    archive: { repositoryId: plan.repository.repositoryId, manifest, spans: planned.held },
+    ...(first !== undefined &&
+      segment.loss === undefined && { loss: lossOf(plan, planned.logletId, first.from) }),
+    // What a silent server may still have is waited for.
+    ...(first !== undefined &&
+      planned.silent.length === 0 && { lost: union([...(segment.lost ?? []), ...left]) }),
+  };
+  return canonicalJson(next) === canonicalJson(segment) ? chain : withSegment(chain, next);
+}
+
+/** `undefined`: it is so already. */
+function change(
+  { cluster, plan }: RestoreInput,
+  truth: string,
+  next: (chain: Chain) => Chain | undefined,
+): Promise<Chain> {
+  return changeChain(cluster, plan.logId, {
+    truth,
+    next: (chain) => {
+      if (!sameGeneration(chain.generation, plan.generation))
+        throw outOfDate(plan, 'a recovery has raised its generation');
+      return next(chain);
+    },
+  });
+}
+
+function withSegment(chain: Chain, segment: Segment): Chain {
+  const segments = chain.segments.map((one) => (one.logletId === segment.logletId ? segment : one));
+  return { ...chain, segments };
+}
+
+function lossOf(plan: RestorePlan, logletId: string, from: bigint): AcceptedLoss {
+  const silent = plan.segments.find((segment) => segment.logletId === logletId)?.silent ?? [];
+  return { from, fencedOutside: silent, reason: 'not in the backup; loss accepted by the operator' };
+}
+
+function outOfDate(plan: RestorePlan, what: string): DrError {
+  return new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `Log ${plan.logId} changed after this restore was planned: ${what}. What was done before stays; nothing else was changed.`,
+    context: { logId: plan.logId },
+  });
+}
+
+/** Both ends of every span, through the log like every reader. All the bytes between were checked when this was planned. */
+async function readBack({ cluster, plan }: RestoreInput): Promise<void> {
+  const ctx = logContext(cluster, plan.logId);
+  const { trimPoint } = await ctx.view.fromRegister();
+  for (const { held } of plan.segments) {
+    for (const span of held.flatMap((one) => without(one, [{ from: 0n, to: trimPoint }]))) {
+      await mustRead(ctx, { from: span.from, to: span.from + 1n });
+      await mustRead(ctx, { from: span.to - 1n, to: span.to });
+    }
+  }
+}
+
+async function mustRead(ctx: LogContext, span: Span): Promise<void> {
+  for await (const entry of read(ctx, span)) if (entry.position === span.from) return;
+  throw new DrError('E_CONTRADICTION', {
+    message: `Position ${span.from} of log ${ctx.logId} was restored, and the log does not give it. The chain names the archive; the repository is as it was.`,
+    hint: 'Run `vlog-dr verify`.',
+  });
+}
+
+export const restoreKind: PlanKind<RestorePlan> = {
+  text: restoreText,
+  exitOf: ({ decision, verdict }) =>
+    decision === 'nothing to do' || (decision === 'apply' && verdict === 'whole')
+      ? EXIT.done
+      : EXIT.attention,
+  refuseUnlessApplicable: (plan) =>
+    refuseByDecision(plan, plan.verdict === 'nothing held' ? 'E_POSITIONS_LOST' : 'E_CONSENT_MISSING'),
+  apply: async (plan, { cluster, journal }) => {
+    const { archive } = cluster;
+    if (archive === undefined)
+      throw new DrError('E_CONFIG', { message: 'No repository is configured. Nothing was changed.' });
+    const done = await applyRestore({ cluster, archive, plan, journal });
+    const result = {
+      logId: plan.logId,
+      ...done,
+      restored: plan.segments.flatMap(({ held }) => held),
+      lost: plan.segments.flatMap(({ left }) => left),
+    };
+    const isWhole = plan.verdict === 'whole';
+    return {
+      results: { result },
+      text: restoredText(plan, done),
+      exit: isWhole ? EXIT.done : EXIT.attention,
+    };
+  },
+};
+
+/** A restore as the person reads it who has to say yes. */
+function restoreText(plan: RestorePlan): string {
+  return [
+    titleOf(plan, `restore log ${plan.logId} from ${plan.repository.url}`),
+    ...plan.segments.flatMap(segmentText),
+    ...(plan.segments.length === 0 ? ['Every position is on a server that answers.'] : [verdictText(plan)]),
+    ...endingText(plan),
+  ].join('\n');
+}
+
+function segmentText(segment: RestoredSegment): string[] {
+  const { index, logletId, start, end, place, missing, held, left, objects, bytes } = segment;
+  const range = place === 'last' ? `${start} on, to be ended at ${end}` : `${start} to ${end}`;
+  return listOf(
+    `  ${index}  ${range}  ${logletId}`,
+    `     on nobody who answers: ${intervals(missing) || 'what was appended to it'}`,
+    `     in the repository, every byte checked: ${intervals(held) || 'nothing'} (${objects} objects, ${bytes} bytes)`,
+    left.length > 0 && `     LOST unless a silent server returns: ${intervals(left)}`,
+  );
+}
+
+function verdictText({ verdict }: RestorePlan): string {
+  switch (verdict) {
+    case 'whole':
+      return 'WHOLE: the repository holds everything that is missing.';
+    case 'partial':
+      return 'PARTIAL: the repository does not hold everything that is missing.';
+    case 'nothing held':
+      return 'NOTHING of it is in the repository.';
+  }
+}
+
+function restoredText(
+  plan: RestorePlan,
+  done: { readonly version: number; readonly extended: boolean },
+): string {
+  const left = plan.segments.flatMap((segment) => segment.left);
+  const held = plan.segments.flatMap((segment) => segment.held);
+  return listOf(
+    `${plan.verdict === 'whole' ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(held)} from ${plan.repository.url}, since version ${done.version}.`,
+    left.length > 0 && `RECORDED: ${intervals(left)} may be missing.`,
+    done.extended && 'The log goes on in a new loglet.',
+    'Next: `vlog-dr verify`',
+  ).join('\n');
+}

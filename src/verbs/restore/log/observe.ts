@@ -1,0 +1,211 @@
+import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../core/archive.ts';
+import { digestOf } from '../../../core/canonical.ts';
+import type { Chain, Entry } from '../../../core/chain.ts';
+import { DrError, isPortError } from '../../../core/errors.ts';
+import { barred, findingsOf } from '../../../core/findings/findings.ts';
+import { endedSegments } from '../../../core/findings/redundancy.ts';
+import { factsOf, type LogSituation, situationOf } from '../../../core/findings/situation.ts';
+import type { LogId, LogletId, Position } from '../../../core/ids.ts';
+import { liveMembers } from '../../../core/reconstruct/candidates.ts';
+import { uncovered } from '../../../core/reconstruct/segments.ts';
+import type { DataBackupDeps } from '../../../engines/native/backupData.ts';
+import { type Cluster, registerOf } from '../../../engines/native/cluster.ts';
+import { lookAt } from '../../../engines/native/clusterState.ts';
+import { objectKey } from '../../../repository/data/format.ts';
+import type { LogArchive } from '../../../repository/data/LogArchive.ts';
+import { repositoryIdentity } from '../../../repository/snapshots/identity.ts';
+import { Lanes } from '../../../system/lanes.ts';
+import { lookAtReconfigure } from '../../reconfigure/observe.ts';
+import { planRestore, type RestorePlan, type RestoreSituation, type SegmentInNeed } from './plan.ts';
+
+/**
+ * Loglets whose end cannot move any more: servers say so now, or a manifest does, which is written only where that was
+ * seen. All before a final one are final.
+ */
+async function finalLoglets(
+  archive: LogArchive,
+  { logId, segments }: Chain,
+  ended: ReturnType<typeof endedSegments>,
+): Promise<Set<LogletId>> {
+  const seen = new Set(ended.map(({ facts }) => facts.logletId));
+  const manifests = await archive.segments(logId);
+  const last = segments.findLastIndex(
+    ({ logletId, end }) =>
+      seen.has(logletId) || manifests.some((one) => one.logletId === logletId && one.end === end),
+  );
+  return new Set(segments.slice(0, last + 1).map(({ logletId }) => logletId));
+}
+
+/** Looks at the log, its servers and the repository, and plans. Reads only. */
+export async function restorePlanOf(
+  { cluster, archive }: DataBackupDeps,
+  logId: LogId,
+  acceptLoss: ReadonlySet<LogId>,
+): Promise<RestorePlan> {
+  const register = await registerOf(cluster, logId);
+  const situation = situationOf(await lookAt(cluster));
+  const findings = findingsOf(situation).filter((one) => one.logId === undefined || one.logId === logId);
+  const log = situation.logs.find((one) => one.logId === logId);
+  if (log === undefined)
+    throw new DrError('E_UNKNOWN_LOG', { message: `There is no log ${logId}. Nothing was changed.` });
+  const repositoryId = await repositoryIdentity(archive.repository);
+  if (repositoryId === undefined)
+    throw new DrError('E_CONFIG', {
+      message: `${archive.repository.url} was never used as a repository: it holds nothing. Nothing was changed.`,
+      hint: 'Check the address of the repository.',
+    });
+  return planRestore({
+    cluster: { id: cluster.clusterId, name: cluster.name },
+    situation: await lookAtRestore({ archive, cluster, repositoryId }, { ...log, register }),
+    final: await finalLoglets(archive, register, endedSegments(log, register)),
+    barred: barred(situation, findings),
+    acceptLoss,
+  });
+}
+
+/** Reads only: the servers' copies by what they say, the repository's by every byte, because a verdict rests on it. */
+async function lookAtRestore(
+  deps: { readonly archive: LogArchive; readonly cluster: Cluster; readonly repositoryId: string },
+  log: LogSituation & { readonly register: Chain },
+): Promise<RestoreSituation> {
+  const { archive, cluster, repositoryId } = deps;
+  const { reporter } = cluster;
+  const { register: chain, logId } = log;
+  const segments: SegmentInNeed[] = [];
+  for (const need of needsOf(log)) {
+    const stage = reporter.stage(`reading segment ${need.segment.index} from the repository`);
+    const held = await heldOf(archive, logId, need, (bytes) => stage.update(`${bytes} bytes`));
+    stage.done(`${held.objects} objects, ${held.bytes} bytes`);
+    segments.push({ ...need, ...held });
+  }
+  const endsLast = segments.some(({ place }) => place === 'last');
+  const noPlace = endsLast ? (await lookAtReconfigure(cluster, logId, {})).problem : undefined;
+  const repository = { url: archive.repository.url, repositoryId };
+  const isSigned = archive.repository.signed !== undefined;
+  return { chain, repository, isSigned, segments, ...(noPlace !== undefined && { noPlace }) };
+}
+
+type Found = Pick<SegmentInNeed, 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'differs'>;
+type Need = Omit<SegmentInNeed, keyof Found>;
+
+function needsOf(log: LogSituation & { readonly register: Chain }): Need[] {
+  const { register, rebuilt } = log;
+  return register.segments.flatMap((segment): Need[] => {
+    const from = segment.start > register.trimPoint ? segment.start : register.trimPoint;
+    const verdict = rebuilt.segments.find(({ logletId }) => logletId === segment.logletId);
+    const silent = [...new Set(verdict?.missing.flatMap((gap) => gap.wouldReturn) ?? [])];
+    if (segment.end !== undefined) {
+      const missing = verdict?.missing.map((gap) => ({ from: gap.from, to: gap.to })) ?? [];
+      return missing.length > 0 ? [{ segment, place: 'ended', from, missing, silent }] : [];
+    }
+    const last = rebuilt.end?.last;
+    if (last?.state !== 'unsealable') return [];
+    const reached = last.tailAcceptingLoss;
+    const facts = factsOf(log, segment.logletId);
+    const copies = facts === undefined ? [] : liveMembers(facts);
+    const answering = new Set(copies.map(({ serverId }) => serverId));
+    const missing = reached > from ? uncovered({ from, to: reached }, copies) : [];
+    const absent = segment.nodeset.map(({ serverId }) => serverId).filter((id) => !answering.has(id));
+    return [{ segment, place: 'last', from, missing, silent: absent, reached }];
+  });
+}
+
+/** Objects in flight while they are checked. */
+const READS = 4;
+const MAX_POSITION = (1n << 63n) - 1n;
+
+/** What sound objects hold. One that fails its digest is left out, and whatever else has those positions is used. */
+async function heldOf(
+  archive: LogArchive,
+  logId: LogId,
+  { segment, from }: Need,
+  progress: (bytes: number) => void,
+): Promise<Found> {
+  const { logletId, end = MAX_POSITION } = segment;
+  const wanted = { from, to: end };
+  const checked = await soundObjects(archive, { logId, logletId, wanted }, progress);
+  const { used, gaps } = coverageOf(checked.sound, wanted);
+  const differs = await whereTheyDiffer(archive, { logId, logletId, wanted }, used);
+  return {
+    ...(differs !== undefined && { differs }),
+    held: within(wanted, without(wanted, gaps)),
+    objectsRead: namesDigest(used),
+    objects: used.length,
+    bytes: used.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    damaged: checked.damaged,
+  };
+}
+
+async function soundObjects(
+  archive: LogArchive,
+  { logId, logletId, wanted }: { readonly logId: LogId; readonly logletId: LogletId; readonly wanted: Span },
+  progress: (bytes: number) => void,
+): Promise<{ sound: readonly DataObject[]; damaged: readonly string[] }> {
+  let rest = await archive.objects(logId, logletId);
+  const sound: DataObject[] = [];
+  const damaged: string[] = [];
+  let bytes = 0;
+  for (;;) {
+    const { used } = coverageOf(rest, wanted);
+    const unchecked = used.filter((object) => !sound.includes(object));
+    if (unchecked.length === 0) return { sound: used, damaged: damaged.sort() };
+    const bad = new Set<DataObject>();
+    const lanes = new Lanes(READS);
+    for (const object of unchecked)
+      await lanes.begin(async () => {
+        if (await readSound(archive, { logId, logletId, object })) sound.push(object);
+        else bad.add(object);
+        bytes += object.sizeBytes;
+        progress(bytes);
+      });
+    await lanes.end();
+    damaged.push(...[...bad].map((object) => objectKey(archive.clusterId, logId, logletId, object)));
+    rest = rest.filter((object) => !bad.has(object));
+  }
+}
+
+/**
+ * Entries of a loglet never change, so objects that hold the same positions hold the same entries, whoever backed them up. Where they do
+ * not, one of them is a forgery, and nothing here tells which. Only what was not chosen is read once more: there is little of it.
+ */
+async function whereTheyDiffer(
+  archive: LogArchive,
+  { logId, logletId, wanted }: { readonly logId: LogId; readonly logletId: LogletId; readonly wanted: Span },
+  used: readonly DataObject[],
+): Promise<Position | undefined> {
+  const chosen = new Set(used.map(({ sha256 }) => sha256));
+  for (const other of await archive.objects(logId, logletId)) {
+    const beside = used.filter((one) => one.from < other.to && other.from < one.to);
+    if (chosen.has(other.sha256) || within(wanted, [other]).length === 0) continue;
+    const theirs = await readSound(archive, { logId, logletId, object: other });
+    if (theirs === undefined) continue;
+    for (const one of beside) {
+      const ours = await archive.readObject(logId, logletId, one);
+      const first = theirs.find(({ position, payload }) => {
+        const same = ours[Number(position - one.from)];
+        if (position < one.from || !holds([wanted], position)) return false;
+        return same !== undefined && Buffer.compare(same.payload, payload) !== 0;
+      });
+      if (first !== undefined) return first.position;
+    }
+  }
+  return undefined;
+}
+
+/** Which objects these are, in their order. */
+export function namesDigest(objects: readonly DataObject[]): string {
+  return digestOf(objects.map(({ sha256 }) => sha256));
+}
+
+/** The entries of an object, unless it fails its digest or is gone. */
+export async function readSound(
+  archive: LogArchive,
+  { logId, logletId, object }: { logId: LogId; logletId: LogletId; object: DataObject },
+): Promise<readonly Entry[] | undefined> {
+  try {
+    return await archive.readObject(logId, logletId, object);
+  } catch (error) {
+    if (isPortError(error, 'corrupt', 'notFound')) return undefined;
+    throw error;
+  }
+}

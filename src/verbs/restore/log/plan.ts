@@ -1,0 +1,309 @@
+import { z } from 'zod';
+import { positionsIn, type Span, union, within, without } from '../../../core/archive.ts';
+import type { Chain, Segment } from '../../../core/chain.ts';
+import {
+  digestSchema,
+  type Frozen,
+  generationSchema,
+  logIdSchema,
+  logletIdSchema,
+  positionSchema,
+  serverIdSchema,
+  spanSchema,
+  versionSchema,
+} from '../../../core/codec/common.ts';
+import { largest } from '../../../core/compare.ts';
+import type { ClusterId, LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
+import { actionsIn, type PlanAction, planHead, plannedResult, withPlanId } from '../../../plans/plan.ts';
+import { listOf, ranges, unsignedAssumption } from '../../../plans/text.ts';
+
+const restoredSegmentSchema = z.strictObject({
+  index: z.number().int().min(0),
+  logletId: logletIdSchema,
+  start: positionSchema,
+  /** Where it ends; of the last loglet, where it will be ended. */
+  end: positionSchema,
+  /** `last`: it takes the appends of the log, and is ended first. */
+  place: z.enum(['ended', 'last']),
+  /** Positions that no server that answers gives. */
+  missing: z.array(spanSchema),
+  /** What the repository holds of the segment, every byte read and checked. */
+  held: z.array(spanSchema),
+  /** Of what is missing, what the repository does not hold either. */
+  left: z.array(spanSchema),
+  objects: z.number().int().min(0),
+  bytes: z.number().int().min(0),
+  /** Digest of the names of the objects that were read: others that an apply finds there are read before they are named. */
+  objectsRead: digestSchema,
+  /** Keys of objects that were not used: they fail their digest, or are gone. */
+  damaged: z.array(z.string()),
+  /** Members of its nodeset that do not answer: should one return, it may hold what is left. */
+  silent: z.array(serverIdSchema),
+});
+
+/** `restore LOG`: segments that no server gives are read from the repository from now on. */
+export const restorePlanSchema = z.strictObject({
+  ...planHead,
+  kind: z.literal('restore'),
+  logId: logIdSchema,
+  /** The chain that this was planned on. */
+  version: versionSchema,
+  generation: generationSchema,
+  repository: z.strictObject({ url: z.string(), repositoryId: z.string() }),
+  /** `whole`: nothing that was missing stays so. `partial`: what is `left` does. */
+  verdict: z.enum(['whole', 'partial', 'nothing held']),
+  segments: z.array(restoredSegmentSchema),
+});
+
+export type RestorePlan = Frozen<z.infer<typeof restorePlanSchema>>;
+export type RestoredSegment = RestorePlan['segments'][number];
+
+/** Results of steps, as a journal keeps them. */
+export const manifestStepSchema = z.object({ digest: digestSchema });
+export const restoredStepSchema = z.object({ version: versionSchema });
+export const goOnStepSchema = z.object({ logletId: logletIdSchema, start: positionSchema });
+
+export const restoreResultSchema = plannedResult(restorePlanSchema.shape, {
+  result: z.object({
+    logId: logIdSchema,
+    version: versionSchema,
+    restored: z.array(spanSchema),
+    lost: z.array(spanSchema),
+    /** The last loglet was ended: the log goes on in a new one. */
+    extended: z.boolean(),
+  }),
+});
+
+/** A segment that no server gives whole, and what the repository has of it. Values only. */
+export interface SegmentInNeed {
+  readonly segment: Segment;
+  readonly place: 'ended' | 'last';
+  /** From here on it should be readable: the segment's start, or the trim point. */
+  readonly from: Position;
+  readonly missing: readonly Span[];
+  readonly held: readonly Span[];
+  readonly objects: number;
+  readonly bytes: number;
+  /** Digest of the names of these objects. */
+  readonly objectsRead: string;
+  readonly damaged: readonly string[];
+  /** The first position of which sound objects hold different entries. */
+  readonly differs?: Position;
+  readonly silent: readonly ServerId[];
+  /** Of the last loglet: the highest local tail of those who answer. */
+  readonly reached?: Position;
+}
+
+/** What `look.ts` saw. */
+export interface RestoreSituation {
+  readonly chain: Chain;
+  readonly repository: { readonly url: string; readonly repositoryId: string };
+  readonly isSigned: boolean;
+  readonly segments: readonly SegmentInNeed[];
+  /** Why the log could not go on in a new loglet, where its last one would have to be ended. */
+  readonly noPlace?: string;
+}
+
+interface RestorePlanInput {
+  readonly cluster: { readonly id: ClusterId; readonly name: string };
+  readonly situation: RestoreSituation;
+  /** Loglets whose end cannot move any more. */
+  readonly final: ReadonlySet<LogletId>;
+  /** What stands in the way whatever is held. */
+  readonly barred: readonly string[];
+  readonly acceptLoss: ReadonlySet<LogId>;
+}
+
+/**
+ * Which segments are read from the repository from now on (protocol §9). Sound, because only determined entries are
+ * ever backed up: what an object holds of a loglet is what that loglet holds. Only below an end that is final, or one
+ * that this restore makes so. Pure.
+ */
+export function planRestore({
+  cluster,
+  situation,
+  final,
+  barred,
+  acceptLoss,
+}: RestorePlanInput): RestorePlan {
+  const { chain, repository, noPlace } = situation;
+  const { logId } = chain;
+  const segments = situation.segments.map((need) => restored(chain, need));
+  const canGoOn = noPlace === undefined;
+  const helped = segments.filter((one) => isHelped(one) && (one.place === 'ended' || canGoOn));
+  const endsLast = helped.some(({ place }) => place === 'last');
+  const problems = [
+    ...barred,
+    ...situation.segments.flatMap(differenceOf),
+    ...(segments.some(isHelped) || segments.length === 0 ? [] : [nothingHeld(logId, segments)]),
+    ...(helped.length === 0 && noPlace !== undefined ? [noPlace] : []),
+    ...helped
+      .filter(({ place, logletId }) => place === 'ended' && !final.has(logletId) && !endsLast)
+      .map(
+        ({ index }) =>
+          `That segment ${index} has ended is not final yet: run \`vlog-dr reconfigure ${logId}\` first.`,
+      ),
+  ];
+  const losing = helped.filter(({ left, place }) => left.length > 0 || place === 'last');
+  const flag = `--accept-loss ${logId}`;
+  const needs = problems.length === 0 && losing.length > 0 ? [flag] : [];
+  const given = needs.length > 0 && acceptLoss.has(logId) ? [flag] : [];
+  const isRefused = problems.length > 0 || given.length < needs.length;
+  const body: Omit<RestorePlan, 'planId' | 'actions'> = {
+    schemaVersion: 1,
+    kind: 'restore',
+    cluster,
+    decision: segments.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
+    problems: [
+      ...problems,
+      ...(problems.length > 0 ? [] : losing.map(lossOf)),
+      ...segments.flatMap(damageOf),
+      ...laterOf(segments, noPlace),
+    ],
+    needs,
+    given,
+    assumptions: assumptionsOf(helped, situation),
+    logId,
+    version: chain.version,
+    generation: chain.generation,
+    repository,
+    verdict: helped.length === 0 ? 'nothing held' : losing.length > 0 ? 'partial' : 'whole',
+    segments: problems.length > 0 ? segments : helped,
+  };
+  return withPlanId({ ...body, actions: body.decision === 'apply' ? actionsOf(body) : [] });
+}
+
+function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
+  const { segment, place, from, objects, bytes, objectsRead, damaged, silent } = need;
+  const end = segment.end ?? endOf(chain, need);
+  const wanted = { from, to: end };
+  const held = from < end ? within(wanted, need.held) : [];
+  // Of the last loglet, what nobody who answers has up to where the repository reaches is missing as well.
+  const reached = need.reached !== undefined && need.reached > from ? need.reached : from;
+  const beyond = place === 'last' && reached < end ? [{ from: reached, to: end }] : [];
+  const missing = union([...need.missing, ...beyond].flatMap((gap) => within(gap, [wanted])));
+  const left = missing.flatMap((gap) => without(gap, held));
+  const { index, logletId, start } = segment;
+  return {
+    index,
+    logletId,
+    start,
+    end,
+    place,
+    missing,
+    held,
+    left,
+    objects,
+    bytes,
+    objectsRead,
+    damaged: [...damaged],
+    silent: [...silent].sort(),
+  };
+}
+
+/**
+ * Where the last loglet is ended: behind everything that anybody has of it. What the repository holds was committed, so
+ * the log must not go on below it; an end that was put on record before stays.
+ */
+function endOf(chain: Chain, { segment, held, reached }: SegmentInNeed): Position {
+  if (segment.loss !== undefined) return segment.loss.from;
+  return [chain.trimPoint, reached ?? segment.start, ...held.map(({ to }) => to)].reduce(
+    largest,
+    segment.start,
+  );
+}
+
+function isHelped({ missing, held }: RestoredSegment): boolean {
+  return missing.some((gap) => within(gap, held).length > 0);
+}
+
+function nothingHeld(logId: LogId, segments: readonly RestoredSegment[]): string {
+  const missing = union(segments.flatMap((segment) => segment.missing));
+  const where = segments.map(({ index }) => index).join(', ');
+  const isLost = segments.every(({ place, silent }) => place === 'ended' && silent.length === 0);
+  const goOn = ` If no old disk has it either: \`vlog-dr verify --apply --accept-loss ${logId}\`.`;
+  return `The repository holds nothing of what is missing in segment ${where}: ${ranges(missing) || 'how much is not known'}.${isLost ? goOn : ''}`;
+}
+
+function lossOf({ index, place, left, end, silent }: RestoredSegment): string {
+  const gaps = left.length > 0 ? [`positions ${ranges(left)} (exclusive) were not backed up`] : [];
+  const open =
+    place === 'last' ? [`what was acknowledged from ${end} on, after the last backup, is not known`] : [];
+  const who =
+    silent.length > 0 ? ` ${silent.join(', ')} may still have them: bring one back rather than go on.` : '';
+  return `Of segment ${index}, ${[...gaps, ...open].join(', and ')}.${who}`;
+}
+
+/** The ended segments need not wait for it. */
+function laterOf(segments: readonly RestoredSegment[], noPlace: string | undefined): string[] {
+  const last = segments.find((one) => one.place === 'last' && isHelped(one));
+  return listOf(
+    last !== undefined &&
+      noPlace !== undefined &&
+      `Segment ${last.index}, the last one, is not restored now: the log could not go on. ${noPlace}`,
+  );
+}
+
+function differenceOf({ segment, differs }: SegmentInNeed): string[] {
+  return listOf(
+    differs !== undefined &&
+      `Two objects in the repository hold different entries at position ${differs} of segment ${segment.index}. One of them is forged, and nothing tells which: bring a server of the segment back, or delete the object that no backup wrote.`,
+  );
+}
+
+function damageOf({ index, damaged }: RestoredSegment): string[] {
+  return listOf(
+    damaged.length > 0 &&
+      `Of segment ${index}, ${damaged.length} objects are damaged or gone and not used: ${damaged.join(', ')}.`,
+  );
+}
+
+function assumptionsOf(
+  helped: readonly RestoredSegment[],
+  { repository: { url }, isSigned }: Pick<RestoreSituation, 'repository' | 'isSigned'>,
+): string[] {
+  if (helped.length === 0) return [];
+  const positions = positionsIn(helped.flatMap(({ held }) => held));
+  const last = helped.find(({ place }) => place === 'last');
+  return listOf(
+    `The ${positions} entries held stay in ${url}: readers read them there from now on, and nothing else has them.`,
+    ...unsignedAssumption({ isSigned }),
+    last !== undefined &&
+      `${last.silent.join(', ')} are cut off for good: were one to answer clients that know the old chain, the log would go on in two places.`,
+  );
+}
+
+/** Names of steps, the same in the plan, in the journal and on a resume. */
+export const STEPS = {
+  loss: 'record the loss',
+  goOn: 'go on in a new loglet',
+  manifest: ({ index }: Pick<RestoredSegment, 'index'>) => `segment ${index}: write the manifest`,
+  install: 'install the archive',
+  readBack: 'read back',
+} as const;
+
+/** In the order of `apply`. */
+function actionsOf({
+  logId,
+  segments,
+  repository,
+}: Pick<RestorePlan, 'logId' | 'segments' | 'repository'>): PlanAction[] {
+  const last = segments.find(({ place }) => place === 'last');
+  const indices = segments.map(({ index }) => index).join(', ');
+  return [
+    ...actionsIn({
+      [STEPS.loss]:
+        last !== undefined &&
+        `Record in the chain that segment ${last.index} of log ${logId} ends at ${last.end}, and that what was acknowledged behind it is given up.`,
+      [STEPS.goOn]: last !== undefined && `Go on in a new loglet from ${last.end} on.`,
+    }),
+    ...segments.map((segment) => ({
+      step: STEPS.manifest(segment),
+      says: `Name the ${segment.objects} objects (${segment.bytes} bytes) of segment ${segment.index} in a manifest, if none does.`,
+    })),
+    ...actionsIn({
+      [STEPS.install]: `Let segment ${indices} of log ${logId} be read from ${repository.url}, by compare-and-set.`,
+      [STEPS.readBack]: 'Read the first and the last entry of what each of them holds through the log.',
+    }),
+  ];
+}

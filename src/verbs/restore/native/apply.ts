@@ -1,0 +1,263 @@
+import { momentText } from '../../../cli/text.ts';
+import type { Chain, Entry } from '../../../core/chain.ts';
+import { smallest } from '../../../core/compare.ts';
+import { type Descriptor, segmentOf } from '../../../core/descriptor.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
+import { DrError, isPortError } from '../../../core/errors.ts';
+import type { LogId, Position, ServerId } from '../../../core/ids.ts';
+import { isRestoredFrom, MOST_TRIES, restoredLoglet } from '../../../core/restorePoint.ts';
+import { type Cluster, logContext } from '../../../engines/native/cluster.ts';
+import { mustBeNative } from '../../../engines/restorePoints.ts';
+import { agreed, askAll, describeReplies } from '../../../log/client/askAll.ts';
+import type { LogContext } from '../../../log/client/context.ts';
+import { firstChain, firstDescriptor, provisionFirst } from '../../../log/client/createLog.ts';
+import { type Copy, stopIfFenced } from '../../../log/client/loglets/loglet.ts';
+import { logletOf } from '../../../log/client/loglets/loglets.ts';
+import { replaceChain } from '../../../log/client/reconfigure/install.ts';
+import { surveyServers } from '../../../log/client/reconfigure/provision.ts';
+import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
+import { type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import type { Journal } from '../../../plans/runs/journal.ts';
+import { endingText, listOf, pointTitle, someOf, titleOf } from '../../../plans/text.ts';
+import { LogArchive } from '../../../repository/data/LogArchive.ts';
+import type { Repository } from '../../../repository/Repository.ts';
+import type { NativePoint } from '../../../repository/snapshots/restorePoint.ts';
+import { RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
+import { Lanes } from '../../../system/lanes.ts';
+import { type RestorePointPlan, refilledStepSchema, stepOf } from './plan.ts';
+
+interface PointApply {
+  readonly cluster: Cluster;
+  readonly repository: Repository;
+  readonly point: NativePoint;
+  readonly plan: RestorePointPlan;
+  readonly journal: Journal;
+}
+
+/** Each holds two objects in memory. */
+const AT_A_TIME = 4;
+
+/** A server that is busy with the other logs may seem to be silent. What was written before is not written again. */
+const TRIES = 5;
+const PAUSE_MS = 1_000;
+
+async function untilItPasses<T>({ clock }: Cluster, work: () => Promise<T>): Promise<T> {
+  for (let tries = 1; ; tries += 1) {
+    try {
+      return await work();
+    } catch (error) {
+      const mayPass =
+        (error instanceof DrError && error.code === 'E_UNREACHABLE') ||
+        (isPortError(error) && error.isTransient);
+      if (!mayPass || tries === TRIES) throw error;
+      await clock.sleep(PAUSE_MS * tries);
+    }
+  }
+}
+
+/** Restores the logs side by side, each a step of its own. Killed, and resumed or run again, it ends the same. */
+export async function applyRestorePoint({
+  cluster,
+  repository,
+  point,
+  plan,
+  journal,
+}: PointApply): Promise<void> {
+  const archive = new LogArchive({ repository, clusterId: point.cluster.id });
+  const open = plan.logs.filter(({ state }) => state !== 'there');
+  const stage = cluster.reporter.stage(`restoring ${open.length} logs`);
+  const lanes = new Lanes(AT_A_TIME);
+  let [logs, bytes] = [0, 0];
+  const progress = (more: number) => {
+    bytes += more;
+    stage.update(`${logs} done, ${bytes} bytes written`);
+  };
+  for (const log of point.logs) {
+    if (!open.some(({ logId }) => logId === log.logId)) continue;
+    await lanes.begin(async () => {
+      const refill = { cluster, archive, pointId: point.id, log, progress };
+      await journal.step(
+        stepOf(log.logId),
+        () => untilItPasses(cluster, () => refillLog(refill)),
+        refilledStepSchema.parse,
+      );
+      logs += 1;
+    });
+  }
+  await lanes.end();
+  stage.done(`${logs} logs, ${bytes} bytes`);
+}
+
+interface Refill {
+  readonly cluster: Cluster;
+  /** The entries of the lost cluster. */
+  readonly archive: LogArchive;
+  readonly pointId: string;
+  readonly log: NativePoint['logs'][number];
+  readonly progress: (bytes: number) => void;
+}
+
+/**
+ * Gives an empty cluster a log as it was at a point (protocol §10):
+ *
+ *   1. a first loglet, sealed before it holds anything: nobody appends to it.
+ *   2. its entries, on every store of its nodeset. Killed: found by its name, and filled on.
+ *   3. the register, only now: a log that can be seen is whole.
+ *   4. the log goes on in a second loglet. Killed before: whoever appends does the same.
+ */
+async function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
+  const { cluster, log, pointId } = refill;
+  const ctx = logContext(cluster, log.logId);
+  const there = await cluster.metaStore.get(log.logId);
+  if (there !== undefined) return await goOn(ctx, mustBeOurs(there, pointId), log.end);
+  const descriptor = await begin(refill, ctx);
+  const { copies, replies } = await logletOf(segmentOf(descriptor), cluster.logServers).seal(
+    descriptor.generation,
+  );
+  if (copies.length < descriptor.nodeset.length) throw notEverywhere(log.logId, describeReplies(replies));
+  await fill(refill, descriptor, copies);
+  const to = firstChain(descriptor);
+  const truth = 'Its entries are on the servers; the log does not exist yet.';
+  const { current } = await replaceChain(ctx, { from: undefined, to, truth });
+  return await goOn(ctx, mustBeOurs(current, pointId), log.end);
+}
+
+/** What an earlier run began, unless a store of it is gone: then another loglet takes its place. */
+async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promise<Descriptor> {
+  const { clusterId, logServers } = cluster;
+  const live = await surveyServers(ctx, clusterId);
+  const stores = new Set(live.candidates.map(({ storeId }) => storeId));
+  for (let tries = 0; tries < MOST_TRIES; tries += 1) {
+    const logletId = restoredLoglet(pointId, log.logId, tries);
+    const replies = await askAll(logServers, logServers.keys(), async (server) => {
+      const [state] = await server.states([logletId]);
+      return state?.answer ?? { ok: false, refusal: { code: 'notProvisioned', logletId } };
+    });
+    const held = replies.flatMap((reply) => (reply.said === 'yes' ? [reply.value.descriptor] : []))[0];
+    if (held !== undefined && !held.nodeset.every(({ storeId }) => stores.has(storeId))) continue;
+    const restored = { point: pointId, end: log.end };
+    const request = { clusterId, start: log.from, logletId, restored };
+    const descriptor = held ?? firstDescriptor(ctx, live, request);
+    await provisionFirst(ctx, descriptor);
+    return descriptor;
+  }
+  throw notEverywhere(log.logId, live.complaints);
+}
+
+/** Each object is fetched once, and given to all stores that lack it. */
+async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Copy[]): Promise<void> {
+  const { cluster, log } = refill;
+  const tails = new Map(copies.map(({ serverId, state }) => [serverId, state.localTail]));
+  for await (const entries of chunksOf(refill, [...tails.values()].reduce(smallest, log.end))) {
+    const last = entries.at(-1)?.position ?? log.from;
+    const lagging = [...tails].filter(([, tail]) => tail <= last).map(([serverId]) => serverId);
+    const replies = await askAll(cluster.logServers, lagging, (server) =>
+      server.repair(descriptor.generation, descriptor.logletId, entries),
+    );
+    stopIfFenced(descriptor.generation, replies);
+    if (agreed(replies).size < lagging.length) throw notEverywhere(log.logId, describeReplies(replies));
+    for (const reply of replies) if (reply.said === 'yes') tails.set(reply.serverId, reply.value.localTail);
+    refill.progress(entries.reduce((sum, { payload }) => sum + payload.length, 0));
+  }
+  const short = [...tails].filter(([, tail]) => tail !== log.end).map(([id]: [ServerId, Position]) => id);
+  if (short.length > 0) throw notEverywhere(log.logId, `${short.join(', ')} did not take all of them`);
+}
+
+/** What one request to a server takes. */
+const CHUNK = { bytes: 4 * 1024 * 1024, entries: 8_192 };
+
+/** The entries from a position on, checked by every digest on the way, in pieces that a server takes. */
+async function* chunksOf({ archive, log }: Refill, from: Position): AsyncGenerator<readonly Entry[]> {
+  let next = from;
+  for (const { logletId, to, manifest } of log.segments) {
+    if (to <= next) continue;
+    const { objects } = await archive.manifest(manifest.key, manifest.digest);
+    for (const object of objects) {
+      if (object.to <= next || object.from >= to) continue;
+      const entries = await archive.readObject(log.logId, logletId, object);
+      const wanted = entries.filter(({ position }) => position >= next && position < to);
+      yield* piecesOf(wanted);
+      next = object.to < to ? object.to : to;
+    }
+  }
+}
+
+function* piecesOf(entries: readonly Entry[]): Generator<readonly Entry[]> {
+  let piece: Entry[] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    piece.push(entry);
+    bytes += entry.payload.length;
+    if (bytes < CHUNK.bytes && piece.length < CHUNK.entries) continue;
+    yield piece;
+    piece = [];
+    bytes = 0;
+  }
+  if (piece.length > 0) yield piece;
+}
+
+/** Nobody can have appended to the first loglet: it ends where it was filled to, whoever lets the log go on. */
+async function goOn(ctx: LogContext, chain: Chain, end: Position): Promise<{ readonly end: Position }> {
+  const [first] = chain.segments;
+  const after = first && (await reconfigure(ctx, { suspect: first.logletId })).chain;
+  if (after?.segments[0]?.end === end) return { end };
+  throw new DrError('E_CONTRADICTION', {
+    message: `Log ${ctx.logId} was filled up to ${end}, and went on at ${after?.segments[0]?.end ?? 'no position'}.`,
+  });
+}
+
+function mustBeOurs(chain: Chain, pointId: string): Chain {
+  const { logId, segments } = chain;
+  if (segments[0] !== undefined && isRestoredFrom(pointId, logId, segments[0].logletId)) return chain;
+  throw new DrError('E_EXISTS', {
+    message: `Log ${logId} exists already, and is not from this restore point. It was not changed.`,
+    hint: 'Restore into an empty cluster.',
+  });
+}
+
+function notEverywhere(logId: LogId, why: string): DrError {
+  return new DrError('E_UNREACHABLE', {
+    message: `The entries of log ${logId} could not be written to all servers that it was placed on: ${why}. The log does not exist yet; what was written stays, and is used by the next try.`,
+    hint: 'Start the servers that are named, and resume the run.',
+  });
+}
+
+export const restorePointKind: PlanKind<RestorePointPlan> = {
+  text: (plan, out) => restorePointText(plan, out.table),
+  refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
+  apply: async (plan, { cluster, journal }) => {
+    const repository = cluster.archive?.repository;
+    if (repository === undefined)
+      throw new DrError('E_CONFIG', { message: 'No repository is configured. Nothing was changed.' });
+    const point = mustBeNative(await new RestorePoints(repository).find(plan.point.id));
+    await applyRestorePoint({ cluster, repository, point, plan, journal });
+    const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
+    return { results: { restored }, text: pointRestoredText(plan), exit: EXIT.done };
+  },
+};
+
+/** A restore of a whole cluster as the person reads it who has to say yes. */
+function restorePointText(
+  plan: RestorePointPlan,
+  table: (head: readonly string[], rows: readonly (readonly string[])[]) => string,
+): string {
+  const { point, logs, createdLater } = plan;
+  const rows = logs.map(({ logId, from, end, bytes, state, laterTo }) => [
+    ...[logId, String(from), String(end), String(bytes)],
+    state !== 'to restore' ? 'restored already' : laterTo === undefined ? '' : `GONE: ${end} to ${laterTo}`,
+  ]);
+  return listOf(
+    titleOf(plan, `restore ${point.cluster.name} as it stood at ${pointTitle(point)}`),
+    `The point was made on ${momentText(point.at)}. What was appended later does not come back.`,
+    table(['log', 'from', 'end', 'bytes', 'later than the point'], rows),
+    createdLater.length > 0 && `GONE: logs created after the point: ${createdLater.join(', ')}`,
+    ...endingText({ ...plan, actions: [], problems: someOf(plan.problems) }),
+  ).join('\n');
+}
+
+function pointRestoredText({ cluster, logs, point }: RestorePointPlan): string {
+  return [
+    `OK: ${cluster.name} has the ${logs.length} logs of ${pointTitle(point)}, each up to its end there. They take appends.`,
+    'Next: `vlog-dr verify`',
+  ].join('\n');
+}

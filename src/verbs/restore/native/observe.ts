@@ -1,0 +1,204 @@
+import { coverageOf } from '../../../core/archive.ts';
+import type { Chain } from '../../../core/chain.ts';
+import { isPortError } from '../../../core/errors.ts';
+import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
+import { isRestoredFrom } from '../../../core/restorePoint.ts';
+import type { Cluster } from '../../../engines/native/cluster.ts';
+import { surveyServers } from '../../../log/client/reconfigure/provision.ts';
+import { LogArchive } from '../../../repository/data/LogArchive.ts';
+import type { Repository } from '../../../repository/Repository.ts';
+import { loggedIds } from '../../../repository/snapshots/read.ts';
+import type { NativePoint } from '../../../repository/snapshots/restorePoint.ts';
+import type { PointItem, PointRef, RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
+import { Lanes } from '../../../system/lanes.ts';
+import type { Reporter } from '../../../system/ports.ts';
+
+/** One log of a point, as the repository holds it. */
+export interface HeldLog {
+  readonly log: NativePoint['logs'][number];
+  readonly objects: number;
+  readonly bytes: number;
+  /** Why it cannot be restored. */
+  readonly problems: readonly string[];
+  /** Up to where the repository holds anything of the log. */
+  readonly heldTo: Position;
+}
+
+export interface PointLook {
+  readonly cluster: Pick<Cluster, 'clusterId' | 'name'>;
+  readonly repository: string;
+  readonly isSigned: boolean;
+  readonly point: NativePoint;
+  readonly logs: readonly HeldLog[];
+  /** Of the lost cluster, whatever the point has. */
+  readonly knownLogs: readonly LogId[];
+  readonly registers: ReadonlyMap<LogId, Chain>;
+  /** Loglets of these logs that the new servers hold, less what a restore of this point began. */
+  readonly strangers: readonly { readonly serverId: ServerId; readonly logId: LogId }[];
+  /** Where each loglet was activated, as far as servers answer. */
+  readonly activeOn: ReadonlyMap<LogletId, ReadonlySet<ServerId>>;
+  readonly servers: readonly ServerId[];
+  readonly complaints: string;
+}
+
+/** Logs looked at side by side. */
+const LANES = 8;
+
+/** Reads only: the names of objects, and every manifest. Bytes are checked where they are used. */
+export async function lookAtPoint(
+  cluster: Cluster,
+  repository: Repository,
+  point: NativePoint,
+): Promise<PointLook> {
+  const archive = new LogArchive({ repository, clusterId: point.cluster.id });
+  const stage = cluster.reporter.stage('looking at what the repository holds');
+  const logs = await inLanes(point.logs, (log) => heldLog(archive, log));
+  const knownLogs: LogId[] = [];
+  for await (const logId of loggedIds({ repository, clusterId: point.cluster.id })) knownLogs.push(logId);
+  stage.done(`${logs.length} logs`);
+  const registers = [...(await registersOf(cluster))];
+  const live = await surveyServers(cluster, cluster.clusterId);
+  return {
+    cluster,
+    repository: repository.url,
+    point,
+    logs,
+    knownLogs,
+    isSigned: repository.signed !== undefined,
+    registers: new Map(registers.flatMap(([id, chain]) => (chain === undefined ? [] : [[id, chain]]))),
+    ...(await heldOn(cluster, point)),
+    servers: live.candidates.map(({ serverId }) => serverId),
+    complaints: live.complaints,
+  };
+}
+
+/** Of every log that has one. */
+export async function registersOf({
+  metaStore,
+}: Pick<Cluster, 'metaStore'>): Promise<ReadonlyMap<LogId, Chain | undefined>> {
+  return new Map(await inLanes(await metaStore.list(), async (id) => [id, await metaStore.get(id)] as const));
+}
+
+/** What of one log is there, by names; a manifest must be sound, and its objects must be there. */
+export async function heldLog(archive: LogArchive, log: NativePoint['logs'][number]): Promise<HeldLog> {
+  const { logId, segments, end } = log;
+  const problems: string[] = [];
+  let [objects, bytes, heldTo] = [0, 0, end];
+  for (const { logletId, from, to, manifest } of segments) {
+    const there = await archive.objects(logId, logletId);
+    try {
+      const { objects: named } = await archive.manifest(manifest.key, manifest.digest);
+      const { used, gaps } = coverageOf(named, { from, to });
+      const names = new Set(there.map(({ sha256 }) => sha256));
+      const gone = used.filter(({ sha256 }) => !names.has(sha256));
+      objects += used.length;
+      bytes += used.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+      for (const one of [...gaps, ...gone])
+        problems.push(
+          `Positions ${one.from} to ${one.to} of log ${logId} are not in the repository any more.`,
+        );
+    } catch (error) {
+      if (!isPortError(error, 'corrupt', 'notFound')) throw error;
+      problems.push(`Positions ${from} to ${to} of log ${logId}: ${error.message}.`);
+    }
+  }
+  for await (const named of archive.names(logId))
+    if (named.kind === 'object' && named.object.to > heldTo) heldTo = named.object.to;
+  return { log, objects, bytes, problems, heldTo };
+}
+
+/** An empty register where servers hold a log is a lost one: a restore must not put another log beside it. */
+async function heldOn(
+  { logServers }: Cluster,
+  point: NativePoint,
+): Promise<Pick<PointLook, 'strangers' | 'activeOn'>> {
+  const wanted = new Set(point.logs.map(({ logId }) => logId));
+  const activeOn = new Map<LogletId, Set<ServerId>>();
+  const strangers = await Promise.all(
+    [...logServers.values()].map(async (server) => {
+      const { serverId } = server;
+      const logs = new Set<LogId>();
+      try {
+        for await (const item of server.inventory()) {
+          if (item.item !== 'loglet') continue;
+          const { descriptor, activatedAt, sealed } = item.state;
+          const { logId, logletId } = descriptor;
+          if (wanted.has(logId) && !isRestoredFrom(point.id, logId, logletId)) logs.add(logId);
+          if (activatedAt === undefined || sealed) continue;
+          activeOn.set(logletId, (activeOn.get(logletId) ?? new Set()).add(serverId));
+        }
+      } catch (error) {
+        if (!isPortError(error)) throw error;
+      }
+      return [...logs].map((logId) => ({ serverId, logId }));
+    }),
+  );
+  return { strangers: strangers.flat(), activeOn };
+}
+
+export async function inLanes<T, R>(all: readonly T[], work: (one: T) => Promise<R>): Promise<R[]> {
+  const lanes = new Lanes(LANES);
+  const results: R[] = [];
+  for (const [place, one] of all.entries())
+    await lanes.begin(async () => {
+      results[place] = await work(one);
+    });
+  await lanes.end();
+  return results;
+}
+
+export interface VerifiedPoint extends Pick<PointRef, 'id' | 'name' | 'at'> {
+  /** Read and held against their digests. */
+  readonly bytes: number;
+  /** Empty: it could be restored now. */
+  readonly problems: readonly string[];
+}
+
+/** Reads all that a point needs, every byte. What two points share is read once for each. */
+export async function verifyPoint(
+  points: RestorePoints,
+  ref: PointRef,
+  reporter: Reporter,
+): Promise<VerifiedPoint> {
+  const { id, name, at } = ref;
+  const stage = reporter.stage(`reading restore point ${name ?? id}`);
+  const item = await points.read(ref);
+  const found = await verifyItem(points, item);
+  stage.done(`${found.bytes} bytes`);
+  return { id, at, ...(name !== undefined && { name }), ...found };
+}
+
+async function verifyItem(
+  { repository }: RestorePoints,
+  item: PointItem,
+): Promise<Pick<VerifiedPoint, 'bytes' | 'problems'>> {
+  if ('problem' in item) return { bytes: 0, problems: [item.problem] };
+  const { point } = item;
+  if (point.engine !== 'native') return { bytes: 0, problems: ['It is of a Restate cluster.'] };
+  const archive = new LogArchive({ repository, clusterId: point.cluster.id });
+  const logs = await inLanes(point.logs, (log) => verifyLog(archive, log));
+  return {
+    bytes: logs.reduce((sum, { bytes }) => sum + bytes, 0),
+    problems: logs.flatMap(({ problems }) => problems),
+  };
+}
+
+async function verifyLog(archive: LogArchive, log: NativePoint['logs'][number]) {
+  const { problems } = await heldLog(archive, log);
+  let bytes = 0;
+  if (problems.length > 0) return { bytes, problems };
+  const damaged: string[] = [];
+  for (const { logletId, from, to, manifest } of log.segments) {
+    const { objects } = await archive.manifest(manifest.key, manifest.digest);
+    for (const object of coverageOf(objects, { from, to }).used) {
+      try {
+        await archive.readObject(log.logId, logletId, object);
+        bytes += object.sizeBytes;
+      } catch (error) {
+        if (!isPortError(error, 'corrupt', 'notFound')) throw error;
+        damaged.push(`Positions ${object.from} to ${object.to} of log ${log.logId}: ${error.message}.`);
+      }
+    }
+  }
+  return { bytes, problems: damaged };
+}

@@ -1,0 +1,157 @@
+import { z } from 'zod';
+import { lastSegment } from '../../../core/chain.ts';
+import {
+  type Frozen,
+  logIdSchema,
+  pointIdSchema,
+  positionSchema,
+  serverIdSchema,
+} from '../../../core/codec/common.ts';
+import type { LogId } from '../../../core/ids.ts';
+import { containsCommitQuorum, quorumSystem } from '../../../core/quorum.ts';
+import { isRestoredFrom } from '../../../core/restorePoint.ts';
+import { type PlanAction, planHead, plannedResult, withPlanId } from '../../../plans/plan.ts';
+import { listOf, unsignedAssumption } from '../../../plans/text.ts';
+import { pointNameSchema } from '../../../repository/snapshots/restorePoint.ts';
+import type { HeldLog, PointLook } from './observe.ts';
+
+const plannedLogSchema = z.strictObject({
+  logId: logIdSchema,
+  from: positionSchema,
+  end: positionSchema,
+  objects: z.number().int().min(0),
+  bytes: z.number().int().min(0),
+  /** `there`: an earlier run has restored it. `to go on`: it has, and the log takes no appends yet. */
+  state: z.enum(['to restore', 'to go on', 'there']),
+  /** The repository also holds entries from `end` up to here: later than the point, and not brought back. */
+  laterTo: positionSchema.exactOptional(),
+});
+
+/** `restore --to POINT`: all logs of a lost cluster, as they stood at one moment, into an empty one. */
+export const restorePointPlanSchema = z.strictObject({
+  ...planHead,
+  kind: z.literal('restore-point'),
+  command: z.literal('restore'),
+  repository: z.string(),
+  point: z.strictObject({
+    id: pointIdSchema,
+    name: pointNameSchema.exactOptional(),
+    at: z.number().int().min(0),
+    cluster: z.strictObject({ id: z.string(), name: z.string() }),
+  }),
+  /** Where the logs can go: servers of the new cluster that answer. */
+  servers: z.array(serverIdSchema),
+  logs: z.array(plannedLogSchema),
+  /** Logs of the lost cluster that were created after the point. */
+  createdLater: z.array(logIdSchema),
+});
+export type RestorePointPlan = Frozen<z.infer<typeof restorePointPlanSchema>>;
+
+export const restorePointResultSchema = plannedResult(restorePointPlanSchema.shape, {
+  restored: z.array(z.object({ logId: logIdSchema, from: positionSchema, end: positionSchema })),
+});
+
+/** What became of one log. */
+export const refilledStepSchema = z.object({ end: positionSchema });
+
+/** Names of steps, the same in the plan, in the journal and on a resume. */
+export const stepOf = (logId: LogId): string => `log ${logId}: restore`;
+
+/** Pure. All logs come back, or none: without one of them the others would lack causes of what they hold. */
+export function planRestorePoint(look: PointLook): RestorePointPlan {
+  const { cluster, point, repository, servers } = look;
+  const logs = look.logs.map((held) => plannedLog(look, held));
+  const problems = problemsOf(look);
+  const open = logs.filter(({ state }) => state !== 'there');
+  const decision = problems.length > 0 ? 'refuse' : open.length > 0 ? 'apply' : 'nothing to do';
+  const held = new Set(point.logs.map(({ logId }) => logId));
+  return withPlanId({
+    schemaVersion: 1 as const,
+    kind: 'restore-point' as const,
+    command: 'restore' as const,
+    cluster: { id: cluster.clusterId, name: cluster.name },
+    ...({ decision, problems, needs: [], given: [] } as const),
+    assumptions: decision === 'apply' ? [...ASSUMPTIONS, ...unsignedAssumption(look)] : [],
+    actions: decision === 'apply' ? open.map(actionOf) : [],
+    repository,
+    point: {
+      id: point.id,
+      at: point.at,
+      cluster: point.cluster,
+      ...(point.name !== undefined && { name: point.name }),
+    },
+    servers: [...servers],
+    logs,
+    createdLater: look.knownLogs.filter((logId) => !held.has(logId)),
+  });
+}
+
+const ASSUMPTIONS = [
+  'The lost cluster is gone, or nobody uses it any more: the restored one is another cluster, and the two know nothing of each other.',
+  'What applications keep outside the logs (snapshots, databases) is not later than the point.',
+];
+
+function plannedLog(look: PointLook, held: HeldLog): RestorePointPlan['logs'][number] {
+  const { log, objects, bytes, heldTo } = held;
+  const { logId, from, end } = log;
+  return {
+    logId,
+    from,
+    end,
+    objects,
+    bytes,
+    state: stateOf(look, logId),
+    ...(heldTo > end && { laterTo: heldTo }),
+  };
+}
+
+function stateOf({ registers, point, activeOn }: PointLook, logId: LogId) {
+  const chain = registers.get(logId);
+  const first = chain?.segments[0];
+  if (chain === undefined || first?.end === undefined || !isRestoredFrom(point.id, logId, first.logletId))
+    return 'to restore';
+  const { logletId, durability, nodeset } = lastSegment(chain);
+  const isActive = containsCommitQuorum(
+    quorumSystem(durability, nodeset),
+    activeOn.get(logletId) ?? new Set(),
+  );
+  return isActive ? 'there' : 'to go on';
+}
+
+function problemsOf({
+  cluster,
+  point,
+  logs,
+  registers,
+  strangers,
+  servers,
+  complaints,
+}: PointLook): string[] {
+  if (cluster.clusterId === point.cluster.id)
+    return [
+      'The configuration is of the cluster that the point was made of. A restored cluster is a new one, with an id of its own: servers and clients of the lost one that return must not mix with it.',
+    ];
+  const taken = point.logs.filter(({ logId }) => {
+    const first = registers.get(logId)?.segments[0];
+    return first !== undefined && !isRestoredFrom(point.id, logId, first.logletId);
+  });
+  const holders = new Set(
+    strangers.filter(({ logId }) => !registers.has(logId)).map(({ serverId }) => serverId),
+  );
+  return listOf(
+    taken.length > 0 &&
+      `The cluster has logs of the same names already: ${taken.map(({ logId }) => logId).join(', ')}.`,
+    holders.size > 0 &&
+      `${[...holders].join(', ')} hold loglets of these logs, and the MetaStore does not know them.`,
+    servers.length === 0 && `No server can take the logs${complaints && `: ${complaints}`}.`,
+    ...logs.flatMap(({ problems }) => problems),
+  );
+}
+
+function actionOf({ logId, from, end, bytes, state }: RestorePointPlan['logs'][number]): PlanAction {
+  const write = `Write the entries ${from} to ${end} of log ${logId} (${bytes} bytes) to new servers, then let it take appends from ${end} on.`;
+  return {
+    step: stepOf(logId),
+    says: state === 'to restore' ? write : `Let log ${logId} take appends: its entries are there.`,
+  };
+}

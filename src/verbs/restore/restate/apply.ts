@@ -1,0 +1,275 @@
+import { momentText } from '../../../cli/text.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
+import { DrError } from '../../../core/errors.ts';
+import { logsText } from '../../../core/logNames.ts';
+import { registersAtPoint } from '../../../core/restate/atPoint.ts';
+import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import { sameAddress } from '../../../core/restate/setEvidence.ts';
+import { CHAINS } from '../../../core/restate/values.ts';
+import { restateParts } from '../../../engines/connection.ts';
+import { keepSet, takeSet } from '../../../engines/restate/backup.ts';
+import type { NodePlace, RegisterKeep } from '../../../engines/restate/Cluster.ts';
+import { registerValue } from '../../../engines/restate/format/encode.ts';
+import { missingStepSchema, placeOf, until } from '../../../engines/restate/nodeControl.ts';
+import type { RestateParts } from '../../../engines/restate/observe.ts';
+import { beginWith } from '../../../engines/restate/partitionSnapshots.ts';
+import { freezeElections, mayPassWhileFilling } from '../../../engines/restate/patch.ts';
+import { findTail } from '../../../engines/restate/tails.ts';
+import { restatePoint } from '../../../engines/restorePoints.ts';
+import { type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import type { Journal } from '../../../plans/runs/journal.ts';
+import { endingText, listOf, notJoined, pointTitle, titleOf } from '../../../plans/text.ts';
+import type { Repository } from '../../../repository/Repository.ts';
+import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
+import type { Clock } from '../../../system/ports.ts';
+import { insist } from '../../../system/retry.ts';
+import { askForCopies, lackingText, setOf } from './copies.ts';
+import {
+  copiesStepSchema,
+  findFrozenElections,
+  type HeldLog,
+  hasCopy,
+  isPart,
+  keptAsStepSchema,
+  type Restored,
+  type RestoredLog,
+  type RestoreRegistersPlan,
+  restoredLogsStepSchema,
+  STEPS,
+} from './plan.ts';
+
+interface RestoreInput {
+  readonly parts: RestateParts;
+  readonly plan: RestoreRegistersPlan;
+  readonly point: RestatePoint;
+  readonly journal: Journal;
+  readonly keep: RegisterKeep;
+  readonly clock: Clock;
+  /** Where Restate keeps snapshots of its partitions. */
+  readonly partitionSnapshots?: Repository;
+}
+
+/** Nodes open their stores before they answer, and have much to open. */
+const FILLING = { forMs: 120_000, everyMs: 250 };
+
+/**
+ * A cluster begins again at a point. The order, and what each place in it survives:
+ *
+ *   1. stop       all nodes, before any is changed: a part of the old cluster must not go on.
+ *   2. set aside  of each copy, its part of the metadata store and the state of its partitions. They are of different moments, and
+ *                 later than the point. Logs stay as they are.
+ *   3. start      nodes wait for a metadata store. Until then they take no records, and tell what their logs hold.
+ *   4. check      every record up to the point is on some node. Else it ends here, with nothing written.
+ *      Where Restate keeps snapshots of partitions, it is pointed to those from before the point.
+ *   5. keep, fill the registers of the point, every log cut at its end, in a new segment that no copy has anything of.
+ *   6. join, back up  the log-servers still have what was left out. Whoever rebuilt the metadata from them alone would bring it back.
+ *   7. verify     partitions apply their logs up to the point, and answer calls.
+ *
+ * Killed anywhere it is resumed, or begun again with the same copies: nothing is deleted.
+ */
+async function applyRestateRestore(input: RestoreInput): Promise<Restored> {
+  const { plan, journal, keep, parts } = input;
+  await journal.step(STEPS.look, () => mustServeNobodyElse(input));
+  const { hands } = parts;
+  const onEach = async (
+    nodes: RestoreRegistersPlan['nodes'],
+    step: (name: string) => string,
+    run: (place: NodePlace) => Promise<void>,
+  ) => {
+    for (const { name } of nodes) await journal.step(step(name), () => run(placeOf(hands.places, name)));
+  };
+  await onEach(plan.nodes, STEPS.stop, (place) => hands.stop(place, 'at once'));
+  await onEach(plan.nodes.filter(hasCopy), STEPS.setAside, async (place) => {
+    await hands.setMetadataAside(place, journal.runId);
+    await hands.setPartitionsAside(place, journal.runId);
+  });
+  await onEach(plan.nodes.filter(isPart), STEPS.start, (place) => hands.start(place));
+  const held = await journal.step(STEPS.check, () => checkCopies(input), copiesStepSchema.parse);
+  if (plan.hasSnapshots) await journal.step(STEPS.snapshots, () => beginWithSnapshots(input));
+  const keptAs = await journal.step(STEPS.keep, () => keepRegisters(input, held), keptAsStepSchema.parse);
+  await journal.step(STEPS.fill, async () => {
+    const values = await keep.load(keptAs);
+    // A store that was provisioned a moment ago has no leader yet. Each write finds its own work.
+    await insist(input.clock, FILLING, () => parts.cluster.registers.fill(values), mayPassWhileFilling);
+  });
+  const missing = await journal.step(STEPS.join, () => awaitJoined(input), missingStepSchema.parse);
+  await journal.step(STEPS.backUp, () => backUp(input));
+  const logs = await journal.step(STEPS.verify, () => findTails(input), restoredLogsStepSchema.parse);
+  const frozen = findFrozenElections(setOf(input.point));
+  if (frozen.length > 0) await journal.step(STEPS.freeze, () => freezeElections(input, frozen));
+  const whole = held.map((log) => ({
+    ...log,
+    ...(logs.find((one) => one.logId === log.logId) ?? { writable: false }),
+  }));
+  return { logs: whole, missing, keptAs };
+}
+
+async function mustServeNobodyElse({ parts, plan }: RestoreInput): Promise<void> {
+  const nodes = await parts.cluster.look();
+  const serving = plan.nodes.filter(
+    ({ address, state }) => state !== 'serves' && answerAt(nodes, address)?.ident.node !== undefined,
+  );
+  if (serving.length === 0) return;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `${serving.map(({ name }) => name).join(', ')} serve calls now, and did not when this was planned. Nothing was changed.`,
+    hint: 'Plan again.',
+  });
+}
+
+/** A node that was started a moment ago may be too busy to answer in time. */
+const MOST_TRIES = 3;
+
+/** Every copy that is there is asked: one that does not answer may hold the only copy of a record. */
+async function checkCopies(input: RestoreInput): Promise<readonly HeldLog[]> {
+  const { parts, plan, point } = input;
+  const copies = plan.nodes.filter(hasCopy);
+  const addresses = copies.map(({ address }) => address);
+  await awaitAnswers(input, addresses);
+  const ask = () => askForCopies(parts.cluster, { point, copies, logs: plan.logs });
+  let { logs, silent } = await ask();
+  for (let tries = 1; silent.length > 0 && tries < MOST_TRIES; tries += 1) ({ logs, silent } = await ask());
+  const names = copies.filter(({ address }) => silent.includes(address)).map(({ name }) => name);
+  if (names.length > 0)
+    throw new DrError('E_UNREACHABLE', {
+      message: `${names.join(', ')} did not say what the logs there hold. No register was written; the nodes wait, and their logs are as they were.`,
+      hint: `Look at what the node itself says. If that copy cannot be used, plan again with \`--lost ${names[0]}\`.`,
+    });
+  const lacking = lackingText(logs);
+  if (lacking.length === 0) return logs;
+  throw new DrError('E_POSITIONS_LOST', {
+    message: `The copies lack records from before the point: ${lacking.join('; ')}. No register was written; the nodes wait, and their logs are as they were.`,
+    hint: 'A copy that was taken before the point lacks what came between. Put back copies that were taken after it, or choose an earlier point: `vlog-dr restore-point list`.',
+  });
+}
+
+async function awaitAnswers(input: RestoreInput, addresses: readonly string[]): Promise<void> {
+  await until(input, (nodes) => addresses.every((address) => answerAt(nodes, address) !== undefined));
+}
+
+async function beginWithSnapshots({ plan, partitionSnapshots, journal }: RestoreInput): Promise<void> {
+  if (partitionSnapshots === undefined) return;
+  await Promise.all(
+    plan.logs.map(({ logId: id, snapshot }) =>
+      beginWith(partitionSnapshots, {
+        partitionId: Number(id),
+        runId: journal.runId,
+        ...(snapshot !== undefined && { snapshot }),
+      }),
+    ),
+  );
+}
+
+async function keepRegisters({ plan, point, parts, keep, journal }: RestoreInput, held: readonly HeldLog[]) {
+  const set = setOf(point);
+  const evidence = {
+    configured: { name: parts.name, fingerprint: BigInt(point.cluster.fingerprint) },
+    sets: [set],
+    markers: [],
+    looks: [],
+    stored: new Map(),
+    stated: { plannedAt: plan.plannedAt },
+  };
+  const registers = registersAtPoint(evidence, new Map(held.map((log) => [Number(log.logId), log])));
+  const values = new Map(registers.map((register) => [register.key, registerValue(register)]));
+  return await keep.save(journal.runId, values);
+}
+
+async function awaitJoined(input: RestoreInput): Promise<string[]> {
+  const expected = input.plan.nodes.filter(isPart);
+  let missing: string[] = [];
+  await until(input, (nodes) => {
+    missing = expected
+      .filter(({ address }) => {
+        const ident = answerAt(nodes, address)?.ident;
+        return ident?.node === undefined || (ident.versions.get(CHAINS) ?? 0) === 0;
+      })
+      .map(({ name }) => name);
+    return missing.length === 0;
+  });
+  return missing;
+}
+
+async function backUp({ parts }: RestoreInput): Promise<void> {
+  const { cluster, backups, name, fingerprint } = parts;
+  if (backups === undefined) return;
+  const expected = { name, ...(fingerprint !== undefined && { fingerprint }) };
+  await keepSet({ cluster, backups, expected }, await takeSet(cluster, expected));
+}
+
+async function findTails({ parts, clock, plan }: RestoreInput): Promise<RestoredLog[]> {
+  return await Promise.all(plan.logs.map((log) => findTail({ parts, clock }, log)));
+}
+
+function answerAt(nodes: readonly NodeEvidence[], address: string) {
+  const answer = nodes.find((node) => sameAddress(node.address, address))?.answer;
+  return answer?.kind === 'answered' ? answer : undefined;
+}
+
+export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
+  text: restoreRegistersText,
+  refuseUnlessApplicable: (plan) =>
+    refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE'),
+  apply: async (plan, { connection, journal, keep }) => {
+    const { repository: _, ...found } = await restatePoint(connection, plan.point.id);
+    const { clock } = connection;
+    const restored = await applyRestateRestore({
+      ...found,
+      plan,
+      journal,
+      keep,
+      clock,
+      parts: restateParts(connection),
+    });
+    const isWhole = restored.missing.length === 0 && restored.logs.every(({ writable }) => writable);
+    return {
+      results: restored,
+      text: restoredRegistersText(plan, restored),
+      exit: isWhole ? EXIT.done : EXIT.attention,
+    };
+  },
+};
+
+const COPY = {
+  found: 'a copy of its volume is there',
+  told: 'on another host: a copy of its volume must be there',
+  missing: 'NO COPY: the cluster begins without it',
+  'not needed': 'has no logs, and starts with nothing',
+} as const;
+
+/** A restore of a whole cluster as the person reads it who has to say yes. */
+function restoreRegistersText(plan: RestoreRegistersPlan): string {
+  const { point, nodes, logs } = plan;
+  const at = momentText(point.at);
+  return [
+    titleOf(plan, `begin again at restore point ${pointTitle(point)}`),
+    `Everything comes back as it was on ${at}. What came later goes.`,
+    ...nodes.map(({ id, name, copy }) => `  ${name} (${id}): ${COPY[copy]}`),
+    ...logs.map(({ logId, from, end, snapshot }) => {
+      const begins = snapshot === undefined ? '' : `snapshot ${snapshot.id}, then `;
+      return `  partition ${logId}: ${begins}its log from ${from} to ${end}`;
+    }),
+    ...endingText(plan),
+  ].join('\n');
+}
+
+function restoredRegistersText({ point }: RestoreRegistersPlan, { logs, missing }: Restored): string {
+  const silent = logs.filter(({ writable }) => !writable);
+  const thin = logs.filter((log) => log.thin.length > 0).map(({ logId }) => logId);
+  return [
+    `${silent.length + missing.length === 0 ? 'OK' : 'WARN'}: the cluster is as it was on ${momentText(point.at)}.`,
+    ...logs.map(({ logId, end, later, writable, detail }) =>
+      [
+        `  log ${logId}: every record before ${end} is there${later > 0n ? `; ${later} later ones are left out` : ''}.`,
+        writable
+          ? `Partition ${logId} answers calls.`
+          : `Partition ${logId} DOES NOT ANSWER yet (${detail ?? 'no answer'}).`,
+      ].join(' '),
+    ),
+    ...listOf(
+      thin.length > 0 &&
+        `Some copies were missing or older than the point, so records of ${logsText(thin)} may be on one node only. Keep the copies until Restate has snapshots of these partitions.`,
+    ),
+    ...notJoined(missing),
+    'Next: `vlog-dr assess`',
+  ].join('\n');
+}

@@ -1,0 +1,313 @@
+import { z } from 'zod';
+import { momentText } from '../../../cli/text.ts';
+import {
+  type Frozen,
+  intervalSchema,
+  logIdSchema,
+  pointIdSchema,
+  positionSchema,
+  serverIdSchema,
+} from '../../../core/codec/common.ts';
+import { canExtend } from '../../../core/restate/endLog.ts';
+import { type OfflineMarker, STORE_KINDS, type StoreKind } from '../../../core/restate/evidence.ts';
+import type { FoundSet } from '../../../core/restate/sets.ts';
+import { type ClusterNode, serverIdOf } from '../../../core/restate/values.ts';
+import type { NodeHands } from '../../../engines/restate/Cluster.ts';
+import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
+import type { PartitionSnapshot } from '../../../engines/restate/format/partitionSnapshots.ts';
+import { actionsIn, type PlanAction, restateHead, withPlanId } from '../../../plans/plan.ts';
+import { listOf, unsignedAssumption } from '../../../plans/text.ts';
+import { pointNameSchema, type RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
+import { restateLogResultSchema } from '../../rebuild-metastore/restate/schema.ts';
+
+/** `restore --to POINT` of a Restate cluster whose nodes got copies of their volumes back. */
+export const restoreRegistersPlanSchema = z.strictObject({
+  ...restateHead,
+  kind: z.literal('restore-registers'),
+  point: z.strictObject({
+    id: pointIdSchema,
+    name: pointNameSchema.exactOptional(),
+    at: z.number().int().min(0),
+    repository: z.string(),
+  }),
+  store: z.enum(STORE_KINDS),
+  hands: z.enum(['tool', 'operator']),
+  /** What nobody remembers is put above every earlier recovery: it begins at this second. */
+  plannedAt: z.number().int().min(0),
+  nodes: z.array(
+    z.strictObject({
+      id: serverIdSchema,
+      name: z.string(),
+      address: z.string(),
+      /**
+       * `told`: on another host, so the operator says that it is there. `missing`: the cluster begins without this node. `not needed`:
+       * it has no logs, and starts with nothing.
+       */
+      copy: z.enum(['found', 'told', 'missing', 'not needed']),
+      /** As it answers now: it serves, or waits for a metadata store. */
+      state: z.enum(['serves', 'waits', 'silent']),
+    }),
+  ),
+  logs: z.array(
+    z.strictObject({
+      logId: logIdSchema,
+      /** Its partition applies the log from here on. */
+      from: positionSchema,
+      end: positionSchema,
+      /** What its partition begins with; else with its log. */
+      snapshot: z.strictObject({ id: z.string(), lsn: positionSchema, path: z.string() }).exactOptional(),
+    }),
+  ),
+  /** Restate keeps snapshots of partitions: later ones are passed over. */
+  hasSnapshots: z.boolean(),
+});
+export type RestoreRegistersPlan = Frozen<z.infer<typeof restoreRegistersPlanSchema>>;
+
+/** Where the registers lie that were written. */
+export const keptAsStepSchema = z.string();
+
+/** What the copies turned out to hold, as a journal keeps it. */
+export const copiesStepSchema = z.array(
+  z.object({
+    logId: logIdSchema,
+    end: positionSchema,
+    missing: z.array(intervalSchema),
+    later: positionSchema,
+    unused: z.number().int().min(0),
+    thin: z.array(z.object({ index: z.number().int(), nodeset: z.array(z.number().int()) })).default([]),
+  }),
+);
+export type HeldLog = Frozen<z.infer<typeof copiesStepSchema>>[number];
+
+/** One log, and the partition that lives on it, after the restore. */
+export const restoredLogsStepSchema = z.array(
+  restateLogResultSchema.pick({ logId: true, tail: true, writable: true, detail: true }),
+);
+export type RestoredLog = Frozen<z.infer<typeof restoredLogsStepSchema>>[number];
+
+/** What a restore came to. */
+export interface Restored {
+  readonly logs: readonly (HeldLog & Omit<RestoredLog, 'logId'>)[];
+  /** Nodes that did not join in time. */
+  readonly missing: readonly string[];
+  readonly keptAs: string;
+}
+
+export type PlannedNode = RestoreRegistersPlan['nodes'][number];
+
+export interface RestoreLook {
+  readonly point: RestatePoint;
+  readonly repository: string;
+  readonly isSigned: boolean;
+  readonly set: FoundSet;
+  readonly hands: NodeHands['hands'];
+  readonly nodes: readonly {
+    readonly node: ClusterNode;
+    /** Where it is now: a volume may come back on another host. */
+    readonly address: string;
+    readonly hasPlace: boolean;
+    readonly copy: PlannedNode['copy'];
+    readonly state: PlannedNode['state'];
+    readonly marker?: OfflineMarker;
+  }[];
+  readonly store: { readonly kind: StoreKind; readonly isEmpty: boolean };
+  /** By partition, what was the newest at the point and is still there. */
+  readonly snapshots: ReadonlyMap<number, PartitionSnapshot>;
+  readonly hasSnapshots: boolean;
+}
+
+/** What it takes to begin again at a point. Pure. */
+export function planRestore(
+  look: RestoreLook,
+  { plannedAt, acceptLoss }: { readonly plannedAt: number; readonly acceptLoss: ReadonlySet<string> },
+): RestoreRegistersPlan {
+  const { point, repository, hands, store } = look;
+  const problems = [
+    ...unplacedIn(look),
+    ...strangersIn(look),
+    ...tooFewIn(look),
+    ...trimmedIn(look),
+    ...takenIn(look),
+  ];
+  const serving = look.nodes.filter(({ state }) => state === 'serves').map(({ node }) => node.name);
+  const needs = serving.length > 0 ? ['--accept-loss all'] : [];
+  const given = needs.filter(() => acceptLoss.has('all'));
+  const body = {
+    schemaVersion: 1 as const,
+    kind: 'restore-registers' as const,
+    cluster: { id: point.cluster.fingerprint, name: point.cluster.name },
+    point: { id: point.id, ...(point.name !== undefined && { name: point.name }), at: point.at, repository },
+    store: store.kind,
+    hands,
+    plannedAt,
+    needs,
+    given,
+    nodes: look.nodes.map(({ node: { id, name }, address, copy, state }) => ({
+      id: serverIdOf(id),
+      name,
+      address,
+      copy,
+      state,
+    })),
+    logs: point.logs.map(({ logId, end }) => {
+      const snapshot = look.snapshots.get(Number(logId));
+      if (snapshot === undefined) return { logId, end, from: 1n };
+      return { logId, end, from: snapshot.lsn + 1n, snapshot };
+    }),
+    hasSnapshots: look.hasSnapshots,
+    decision: problems.length > 0 || needs.length > given.length ? ('refuse' as const) : ('apply' as const),
+    problems: listOf(
+      ...problems,
+      serving.length > 0 &&
+        `${serving.join(', ')} ${serving.length === 1 ? 'serves' : 'serve'} calls now. What the cluster has taken since the point would be gone.`,
+    ),
+    assumptions: assumptionsOf(look),
+  };
+  const actions = body.decision === 'apply' ? [...actionsOf(body), ...listFreezeActions(look.set)] : [];
+  return withPlanId({ ...body, actions });
+}
+
+function unplacedIn({ nodes }: RestoreLook): string[] {
+  const unplaced = nodes.filter(({ hasPlace }) => !hasPlace).map(({ node }) => node.name);
+  return listOf(
+    unplaced.length > 0 &&
+      `The configuration does not say where ${unplaced.join(', ')} ${unplaced.length === 1 ? 'is' : 'are'}. Add each node to \`nodes\`, with its name, address and dataDir.`,
+  );
+}
+
+function strangersIn({ nodes, point }: RestoreLook): string[] {
+  return nodes.flatMap(({ node, marker }) => {
+    if (marker === undefined) return [];
+    const { nodeId, fingerprint } = marker;
+    if (nodeId !== node.id && (nodeId !== undefined || node.roles.includes('log-server')))
+      return [
+        `The directory of ${node.name} is ${nodeId === undefined ? 'without logs' : `a copy of N${nodeId}`}, and ${node.name} is N${node.id}. Put back the copy of its own volume.`,
+      ];
+    return fingerprint === undefined || fingerprint === BigInt(point.cluster.fingerprint)
+      ? []
+      : [`The directory of ${node.name} is of another cluster (fingerprint ${fingerprint}).`];
+  });
+}
+
+function tooFewIn({ nodes, set }: RestoreLook): string[] {
+  const replication = set.chains?.defaultReplication ?? { node: 1 };
+  const all = nodes.map(({ node }) => node);
+  const there = nodes
+    .filter(({ copy, node }) => copy !== 'missing' && node.roles.includes('log-server'))
+    .map(({ node }) => node.id);
+  if (canExtend(replication, there, all)) return [];
+  const names = nodes.filter(({ copy }) => copy === 'missing').map(({ node }) => node.name);
+  return [
+    `There is no copy of ${names.join(', ')}. The other nodes are too few for ${formatReplication(replication)}: the cluster could take no records. Put back copies of more volumes.`,
+  ];
+}
+
+/** What was trimmed is in snapshots of the partition only. */
+export function trimmedIn({ set, snapshots }: RestoreLook): string[] {
+  const trimmed = [...(set.chains?.logs ?? [])].flatMap(([logId, segments]) => {
+    const begins = segments[0]?.base ?? 1n;
+    return begins > (snapshots.get(logId)?.lsn ?? 0n) + 1n ? [`log ${logId} begins at ${begins}`] : [];
+  });
+  return listOf(
+    trimmed.length > 0 &&
+      `Logs had been trimmed when the point was made (${trimmed.join(', ')}), and Restate does not retain the snapshots any more that its partitions had then. Choose a later point. For points to stay restorable, set \`worker.snapshots.num-retained\` in Restate’s configuration to as many snapshots as it makes while you keep a point.`,
+  );
+}
+
+function takenIn({ store }: RestoreLook): string[] {
+  if (store.kind === 'builtin' || store.isEmpty) return [];
+  return [
+    store.kind === 'etcd'
+      ? 'The etcd is not empty, or does not answer. Nodes that start would go on with what it holds: start an empty one on every address that the nodes’ configuration lists, and plan again.'
+      : 'The object store is not empty, or no node answers for it. Nodes that start would go on with what it holds: move those objects to another prefix, and plan again.',
+  ];
+}
+
+function assumptionsOf({ nodes, isSigned }: RestoreLook): string[] {
+  const missing = nodes.filter(({ copy }) => copy === 'missing').map(({ node }) => node.name);
+  return listOf(
+    'Every copy is of one moment of its volume, as snapshots of volumes are. Nothing is written before the copies were found to hold every record up to the point.',
+    'Nobody starts a node, and nobody runs `restatectl provision`, until this is done.',
+    ...unsignedAssumption({ isSigned }),
+    missing.length > 0 &&
+      `${missing.join(', ')} never ${missing.length === 1 ? 'comes' : 'come'} back with an old volume: it holds records that were given up.`,
+  );
+}
+
+/** Names of steps, the same in the plan, in the journal and on a resume. */
+export const STEPS = {
+  look: 'look again',
+  stop: (name: string) => `stop ${name}`,
+  setAside: (name: string) => `set aside ${name}`,
+  start: (name: string) => `start ${name}`,
+  check: 'check the copies',
+  snapshots: 'partition snapshots',
+  keep: 'keep',
+  fill: 'fill',
+  join: 'await the nodes',
+  backUp: 'back up',
+  verify: 'verify',
+  freeze: 'freeze elections',
+} as const;
+
+/** The leader elections that the operator had frozen at the point. A restore unfreezes them until each partition has a leader. */
+export function findFrozenElections({ epochs }: FoundSet): { partitionId: number; reason: string }[] {
+  return epochs.flatMap(({ partitionId, freeze }) =>
+    freeze === undefined ? [] : [{ partitionId, reason: freeze }],
+  );
+}
+
+/** Its volume is there, as it was at some moment after the point. */
+export function hasCopy({ copy }: Pick<PlannedNode, 'copy'>): boolean {
+  return copy === 'found' || copy === 'told';
+}
+
+/** The cluster begins with it: with a copy, or as a node that has no logs. */
+export function isPart({ copy }: Pick<PlannedNode, 'copy'>): boolean {
+  return copy !== 'missing';
+}
+
+function listFreezeActions(set: FoundSet): PlanAction[] {
+  const ids = findFrozenElections(set).map(({ partitionId }) => partitionId);
+  return actionsIn({
+    [STEPS.freeze]:
+      ids.length > 0 &&
+      `Freeze the leader election of partition ${ids.join(', ')} again. It is unfrozen until then, so that a leader can be elected.`,
+  });
+}
+
+/** In the order of `apply`. */
+function actionsOf({
+  nodes,
+  point,
+  store,
+  hasSnapshots,
+}: Pick<RestoreRegistersPlan, 'nodes' | 'point' | 'store' | 'hasSnapshots'>): PlanAction[] {
+  const aside = `${store === 'builtin' ? 'the metadata store and ' : ''}the state of partitions`;
+  return [
+    ...actionsIn({
+      [STEPS.look]: 'Go on only if no node serves calls that did not when this was planned.',
+    }),
+    ...nodes.map(({ name }) => ({ step: STEPS.stop(name), says: `Stop ${name}, if it runs.` })),
+    ...nodes.filter(hasCopy).map(({ name }) => ({
+      step: STEPS.setAside(name),
+      says: `Take ${aside} out of the copy of ${name}, and keep them beside it. Its logs stay.`,
+    })),
+    ...nodes.filter(isPart).map(({ name }) => ({
+      step: STEPS.start(name),
+      says: `Start ${name}: it waits for a metadata store.`,
+    })),
+    ...actionsIn({
+      [STEPS.check]: 'Go on only if the copies together hold every record up to the point.',
+      [STEPS.snapshots]:
+        hasSnapshots &&
+        'Have Restate begin its partitions with the snapshots from before the point, and keep its lists of now beside them. Nothing is deleted.',
+      [STEPS.keep]: 'Keep the registers to be written in a file that only you can read.',
+      [STEPS.fill]: `Write the registers of ${momentText(point.at)}. Each log ends where it ended then, and goes on in a new segment.`,
+      [STEPS.join]: 'Wait until every node has joined with these registers.',
+      [STEPS.backUp]:
+        'Back up these registers: the log-servers alone would tell of records that were left out.',
+      [STEPS.verify]: 'Call every partition as a client does, until it has applied its log and answers.',
+    }),
+  ];
+}

@@ -1,0 +1,159 @@
+import { EXIT } from '../../core/errorCatalogue.ts';
+import { DrError } from '../../core/errors.ts';
+import type { Observation } from '../../core/evidence.ts';
+import type { LogId, ServerId } from '../../core/ids.ts';
+import { logsText } from '../../core/logNames.ts';
+import { type Cluster, logContext, registerOf } from '../../engines/native/cluster.ts';
+import { agreed, askAll, describeReplies } from '../../log/client/askAll.ts';
+import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
+import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import { endingText, intervals, listOf, titleOf } from '../../plans/text.ts';
+import { lookAtRetire } from './observe.ts';
+import { losesMore, planRetire, type RetirePlan } from './plan.ts';
+
+/**
+ * Takes a server out of service (protocol §3). First the store, then the record: recorded while it still took part, a
+ * later recovery would count it out although it could hold a successor. Killed between: the store refuses everybody,
+ * and a recovery that cannot hear it says unproven until the record is made. So a log that fails keeps no other waiting.
+ */
+export async function applyRetire({ cluster, plan, journal }: Applying<RetirePlan>): Promise<LogId[]> {
+  await journal.step('check the plan', async () => {
+    await mustHold(cluster, plan);
+  });
+  if (plan.storeId !== undefined && !plan.alreadyRetired)
+    await journal.step('retire the store', () => retireStore(cluster, plan));
+  const logs = plan.logs.filter((log) => !log.recorded).map((log) => log.logId);
+  const failed = new Map<LogId, DrError>();
+  for (const logId of logs)
+    await journal
+      .step(`log ${logId}: record`, () => record(cluster, plan, logId))
+      .catch((error: unknown) => {
+        if (!(error instanceof DrError)) throw error;
+        failed.set(logId, error);
+      });
+  const [first] = failed.values();
+  if (first === undefined) return logs;
+  throw new DrError(first.code, {
+    message: `${plan.server} is out of service, and not recorded so in ${logsText([...failed.keys()])}: ${first.message}`,
+    hint: 'Remove the cause and resume the run. Until then, a recovery of these logs waits for that server.',
+    cause: first,
+  });
+}
+
+/** Resolves with what it rests on now. */
+async function mustHold(
+  cluster: Cluster,
+  plan: RetirePlan,
+  staying?: ReadonlySet<ServerId>,
+): Promise<Observation> {
+  const acceptLoss = new Set(plan.given.flatMap((flag) => flag.split(' ')[1] ?? []) as LogId[]);
+  const consent = { acceptLoss, destroyed: plan.destroyed };
+  const look = await lookAtRetire(cluster, plan.server, consent);
+  const now = planRetire({ ...look, ...(staying && { staying }) });
+  const holds = now.decision !== 'refuse' && now.stores.join() === plan.stores.join();
+  if (holds && !losesMore(now, plan)) return look.observation;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `What the plan to retire ${plan.server} rests on has changed. ${now.problems.join(' ')} Nothing was changed.`,
+  });
+}
+
+/**
+ * The order decides between two who retire each other's only other copy: first this server's count of pledges, then the
+ * others' pledges, then the look that rests on them. Of two such, one raises the other's count before it asks, or sees
+ * it retired.
+ */
+async function retireStore(cluster: Cluster, plan: RetirePlan): Promise<void> {
+  const { server: id, generation, storeId } = plan;
+  if (generation === undefined || storeId === undefined)
+    throw new Error(`a plan to retire ${id} names no store`);
+  const { servers } = await mustHold(cluster, plan);
+  const answer = servers.find(({ serverId }) => serverId === id)?.answer;
+  const pledged = answer?.kind === 'answered' ? answer.status.pledged : undefined;
+  const others = [...cluster.logServers.keys()].filter((other) => other !== id);
+  const staying = agreed(await askAll(cluster.logServers, others, (server) => server.pledge(generation)));
+  await mustHold(cluster, plan, staying);
+  const [reply] = await askAll(cluster.logServers, [id], (server) =>
+    server.retire(generation, storeId, pledged),
+  );
+  if (reply?.said === 'yes') return;
+  if (reply?.said === 'no' && reply.refusal.code === 'pledgedSince')
+    throw new DrError('E_PLAN_OUT_OF_DATE', {
+      message: `${id} was not retired: meanwhile it was given a loglet, or became the last to hold what another server had that is retired at the same time. It serves as before; no chain was changed.`,
+      hint: `Plan again, one server at a time; \`vlog-dr reconfigure LOG --exclude ${id} --apply\` takes a log off it.`,
+    });
+  if (reply?.said === 'no')
+    throw new DrError('E_PLAN_OUT_OF_DATE', {
+      message: `${id} was not retired: ${describeReplies([reply])}. No chain was changed.`,
+    });
+  throw new DrError('E_UNREACHABLE', {
+    message: `${id} was told that it is retired, and did not answer: it may be. No chain was changed.`,
+    hint: 'Resume the run once it answers.',
+  });
+}
+
+/** Each lost race means that another client went on, without the record: then once more. */
+const MAX_ROUNDS = 8;
+
+/** Only an *activated* loglet makes the record count; so a loglet that has it already is completed. */
+async function record(cluster: Cluster, plan: RetirePlan, logId: LogId): Promise<void> {
+  const ctx = logContext(cluster, logId);
+  for (let round = 0; round < MAX_ROUNDS; round += 1) {
+    const chain = await registerOf(cluster, logId);
+    if (plan.stores.every((store) => chain.retired.includes(store))) {
+      await complete(ctx);
+      return;
+    }
+    await reconfigure(ctx, { retire: plan.stores, exclude: [plan.server] });
+  }
+  throw new DrError('E_OUTCOME_UNKNOWN', {
+    message: `Log ${logId} kept being reconfigured by others, and ${plan.server} is not recorded as retired in it yet. The server itself refuses everybody; no entry was changed.`,
+    hint: 'Resume the run.',
+  });
+}
+
+export const retireKind: PlanKind<RetirePlan> = {
+  text: retireText,
+  refuseUnlessApplicable: (plan) =>
+    refuseByDecision(plan, 'E_STILL_NEEDED', (missing) => wayOn(plan, missing)),
+  apply: async (plan, { cluster, journal }) => {
+    const recordedIn = await applyRetire({ cluster, plan, journal });
+    const { server, stores } = plan;
+    return { results: { result: { server, stores, recordedIn } }, text: retiredText(plan), exit: EXIT.done };
+  },
+};
+
+/** The way that loses nothing first; then what would have to be true for the other one. */
+function wayOn({ server, needs }: RetirePlan, missing: readonly string[]): string {
+  const copies = `\`vlog-dr repair --replace ${server} --apply\` copies what only ${server} holds`;
+  const saves = needs.includes('--destroyed') ? `Start ${server}: ${copies}` : copies;
+  const otherwise = missing.includes('--destroyed')
+    ? `Only where every disk of ${server} is destroyed: ${missing.join(' ')}.`
+    : `To give those positions up: ${missing.join(' ')}.`;
+  return `${saves}; then plan again. ${otherwise}`;
+}
+
+/** A retirement as the person reads it who has to say yes. */
+function retireText(plan: RetirePlan): string {
+  return [
+    titleOf(plan, `take ${plan.server} out of service for good`),
+    `Stores: ${plan.stores.join(', ') || 'none known'}${plan.alreadyRetired ? '; it refuses every generation already' : ''}`,
+    ...plan.logs.map(logText),
+    ...endingText(plan),
+  ].join('\n');
+}
+
+function logText(log: RetirePlan['logs'][number]): string {
+  const facts = listOf(
+    log.recorded ? 'recorded' : 'not recorded yet',
+    log.inLastNodeset ? 'APPENDS TO IT' : 'does not append to it',
+    log.onlyHere.length > 0 && `ONLY HERE: ${intervals(log.onlyHere)}`,
+  );
+  return `  Log ${log.logId}: ${facts.join(', ')}`;
+}
+
+function retiredText(plan: RetirePlan): string {
+  return [
+    `${plan.server} is out of service, and every log says so: later recoveries need not wait for it.`,
+    'Next: take it out of the configuration.',
+  ].join('\n');
+}

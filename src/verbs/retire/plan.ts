@@ -1,0 +1,304 @@
+import { z } from 'zod';
+import { without } from '../../core/archive.ts';
+import { type Chain, lastSegment, type Segment } from '../../core/chain.ts';
+import {
+  type Frozen,
+  generationSchema,
+  logIdSchema,
+  logletIdSchema,
+  positionSchema,
+  serverIdSchema,
+  storeIdSchema,
+} from '../../core/codec/common.ts';
+import { canHostSuccessor, describeRule } from '../../core/durability.ts';
+import type { Copy, Observation, ServerAnswer } from '../../core/evidence.ts';
+import { compareGenerations, describeGeneration } from '../../core/generation.ts';
+import type { LogId, LogletId, Position, ServerId, StoreId } from '../../core/ids.ts';
+import { logsText } from '../../core/logNames.ts';
+import { type GenerationsSeen, generationsSeen, storesNamed } from '../../core/membership.ts';
+import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
+import { uncovered } from '../../core/reconstruct/segments.ts';
+import {
+  actionsIn,
+  actionsOfLog,
+  type PlanAction,
+  planHead,
+  plannedResult,
+  withPlanId,
+} from '../../plans/plan.ts';
+import { eitherOf, listOf, ranges } from '../../plans/text.ts';
+
+/** `retire SERVER`: takes a server out of service, so that later verdicts stay provable. */
+export const retirePlanSchema = z.strictObject({
+  ...planHead,
+  kind: z.literal('retire'),
+  server: serverIdSchema,
+  /** The store that answers; absent when the server is silent. */
+  storeId: storeIdSchema.exactOptional(),
+  generation: generationSchema.exactOptional(),
+  alreadyRetired: z.boolean(),
+  destroyed: z.boolean(),
+  /** Every store that was ever named for the server. */
+  stores: z.array(storeIdSchema),
+  logs: z.array(
+    z.strictObject({
+      logId: logIdSchema,
+      /** Whether the chain says already that these stores are out of service. */
+      recorded: z.boolean(),
+      inLastNodeset: z.boolean(),
+      pendingIn: z.array(logletIdSchema),
+      /** Positions of which no other server that answers has a copy. */
+      onlyHere: z.array(z.strictObject({ from: positionSchema, to: positionSchema })),
+    }),
+  ),
+});
+
+export type RetirePlan = Frozen<z.infer<typeof retirePlanSchema>>;
+
+export const retireResultSchema = plannedResult(retirePlanSchema.shape, {
+  result: z.object({
+    server: serverIdSchema,
+    stores: z.array(storeIdSchema),
+    recordedIn: z.array(logIdSchema),
+  }),
+});
+
+export interface RetireConsent {
+  readonly acceptLoss: ReadonlySet<LogId>;
+  /** The operator states that every disk this server ever had is destroyed. */
+  readonly destroyed: boolean;
+}
+
+export interface RetirePlanInput {
+  readonly observation: Observation;
+  readonly clusterName: string;
+  readonly server: ServerId;
+  readonly consent: RetireConsent;
+  /** Once servers have promised to stay, only their copies count. */
+  readonly staying?: ReadonlySet<ServerId>;
+}
+
+type LogView = RetirePlan['logs'][number];
+
+/** Whether a server can be taken out of service without harm to data or to later proofs (protocol §3). Pure. */
+export function planRetire(input: RetirePlanInput): RetirePlan {
+  const { observation, server, consent } = input;
+  const answer = observation.servers.find((one) => one.serverId === server)?.answer;
+  const seen = generationsSeen(observation);
+  const status = answer?.kind === 'answered' && !answer.offline ? answer.status : undefined;
+  const stores = storesToRecord(observation, server, answer, consent.destroyed);
+  const logs = observation.registers.map(({ chain }) => viewOf(input, chain, stores));
+  const needs = needsOf(logs, status === undefined);
+  const given = needs.filter((flag) =>
+    flag === '--destroyed' ? consent.destroyed : consent.acceptLoss.has(flag.split(' ')[1] as LogId),
+  );
+  const blockers = [
+    ...blockersOf(input, seen, logs),
+    ...withoutEnd(input, logs),
+    ...withoutPlace(input, logs),
+  ];
+  const isDone =
+    (status?.retired === true || (status === undefined && consent.destroyed)) &&
+    logs.every((log) => log.recorded);
+  const canApply = blockers.length === 0 && needs.length === given.length && stores.length > 0;
+  const decision = canApply && !isDone ? 'apply' : canApply ? 'nothing to do' : 'refuse';
+  const body: Omit<RetirePlan, 'planId' | 'actions'> = {
+    schemaVersion: 1,
+    kind: 'retire',
+    cluster: { id: observation.clusterId, name: input.clusterName },
+    decision,
+    problems: [...blockers, ...notices(input, { logs, stores, isSilent: status === undefined })],
+    needs,
+    given,
+    assumptions: consent.destroyed ? [`Every disk that ${server} ever had is destroyed.`] : [],
+    server,
+    ...(status && { storeId: status.storeId }),
+    ...(seen.generation && { generation: seen.generation }),
+    alreadyRetired: status?.retired === true,
+    destroyed: consent.destroyed,
+    stores,
+    logs,
+  };
+  return withPlanId({ ...body, actions: decision === 'apply' ? actionsOf(body) : [] });
+}
+
+/** Whether `now` would lose what `plan` did not say. */
+export function losesMore(now: RetirePlan, plan: RetirePlan): boolean {
+  return now.logs.some(({ logId, onlyHere }) => {
+    const said = plan.logs.find((log) => log.logId === logId)?.onlyHere ?? [];
+    return onlyHere.some((gap) => without(gap, said).length > 0);
+  });
+}
+
+/** An earlier disk of the server may still lie in a drawer: it counts only when it is stated to be destroyed. */
+function storesToRecord(
+  observation: Observation,
+  server: ServerId,
+  answer: ServerAnswer | undefined,
+  destroyed: boolean,
+): StoreId[] {
+  if (destroyed) return [...storesNamed(observation, server)].sort();
+  return answer === undefined || answer.kind === 'silent' ? [] : [answer.status.storeId];
+}
+
+function viewOf(input: RetirePlanInput, chain: Chain, stores: readonly StoreId[]): LogView {
+  const { observation, server } = input;
+  return {
+    logId: chain.logId,
+    recorded: stores.length > 0 && stores.every((store) => chain.retired.includes(store)),
+    inLastNodeset: lastSegment(chain).nodeset.some((member) => member.serverId === server),
+    pendingIn: pendingIn(observation, chain, server),
+    onlyHere: chain.segments.flatMap((segment) => onlyOn(input, chain, segment)),
+  };
+}
+
+/** Loglets that may yet become the last one. */
+function pendingIn(observation: Observation, chain: Chain, server: ServerId): LogletId[] {
+  const pending = new Set<LogletId>();
+  for (const { answer } of observation.servers) {
+    if (answer.kind !== 'answered') continue;
+    for (const { descriptor } of answer.loglets) {
+      if (descriptor.logId !== chain.logId || descriptor.index <= lastSegment(chain).index) continue;
+      if (compareGenerations(descriptor.generation, chain.generation) < 0) continue;
+      if (descriptor.nodeset.some((member) => member.serverId === server)) pending.add(descriptor.logletId);
+    }
+  }
+  return [...pending].sort();
+}
+
+function onlyOn(input: RetirePlanInput, chain: Chain, segment: Segment): { from: Position; to: Position }[] {
+  const { end, nodeset, copies: later = [] } = segment;
+  const isHolder = [...nodeset, ...later].some((member) => member.serverId === input.server);
+  if (end === undefined || !isHolder) return [];
+  const from = segment.start > chain.trimPoint ? segment.start : chain.trimPoint;
+  const copies = copiesOf(input, segment);
+  const isHere = ({ serverId }: Copy): boolean => serverId === input.server;
+  const elsewhere = copies.filter((copy) => !isHere(copy) && input.staying?.has(copy.serverId) !== false);
+  const archived = segment.archive?.spans ?? [];
+  // Unless it came back: then this server may be the only one that has it.
+  const givenUp = (segment.lost ?? []).flatMap((span) => uncovered(span, copies.filter(isHere)));
+  return uncovered({ from, to: end }, elsewhere).flatMap((gap) => without(gap, [...archived, ...givenUp]));
+}
+
+function copiesOf({ observation }: RetirePlanInput, segment: Segment): Copy[] {
+  return observation.servers.flatMap(({ serverId, answer }) => {
+    if (answer.kind !== 'answered' || answer.offline || answer.status.retired) return [];
+    const { storeId } = answer.status;
+    const isMember = segment.nodeset.some((member) => member.storeId === storeId);
+    return answer.loglets
+      .filter(({ descriptor, later }) => descriptor.logletId === segment.logletId && (isMember || later))
+      .map((state) => ({ serverId, storeId, offline: false, state }));
+  });
+}
+
+function needsOf(logs: readonly LogView[], isSilent: boolean): string[] {
+  const losing = logs.filter((log) => log.onlyHere.length > 0).map((log) => `--accept-loss ${log.logId}`);
+  return isSilent ? ['--destroyed', ...losing] : losing;
+}
+
+function blockersOf(
+  { observation, server }: RetirePlanInput,
+  { generation, registered }: GenerationsSeen,
+  logs: readonly LogView[],
+): string[] {
+  const unregistered = withoutRegister(observation, server);
+  const isUnfinished = generation && registered && compareGenerations(registered, generation) < 0;
+  return listOf(
+    !observation.registerReadable &&
+      'The MetaStore does not answer, so it is not known which logs use the server.',
+    unregistered.length > 0 &&
+      `${server} has entries of ${logsText(unregistered)}, whose register is missing or damaged: run \`vlog-dr rebuild-metastore --from-loglets --apply\` first.`,
+    isUnfinished &&
+      `A recovery raised generation ${describeGeneration(generation)} and is not finished: finish it first.`,
+    ...logs.flatMap(({ logId, inLastNodeset, pendingIn }) => {
+      const first = `run \`vlog-dr reconfigure ${logId} --exclude ${server} --apply\` first.`;
+      return listOf(
+        inLastNodeset && `Log ${logId} appends to ${server}: ${first}`,
+        pendingIn.length > 0 &&
+          `Loglet ${pendingIn.join(', ')} of log ${logId}, on ${server}, may yet be installed: ${first}`,
+      );
+    }),
+  );
+}
+
+/** Logs that the server takes part in, and of which no register tells what else has their entries. */
+function withoutRegister({ servers, registers }: Observation, server: ServerId): LogId[] {
+  const answer = servers.find(({ serverId }) => serverId === server)?.answer;
+  const used =
+    answer?.kind === 'answered' ? answer.loglets.filter((one) => one.activatedAt !== undefined) : [];
+  const registered = new Set(registers.map(({ logId }) => logId));
+  return [...new Set(used.map(({ descriptor }) => descriptor.logId))]
+    .filter((id) => !registered.has(id))
+    .sort();
+}
+
+/** The record goes into a new loglet, so the last one has to end. */
+function withoutEnd(input: RetirePlanInput, logs: readonly LogView[]): string[] {
+  const recorded = new Set(logs.filter((log) => log.recorded).map((log) => log.logId));
+  return input.observation.registers.flatMap(({ logId, chain }) => {
+    const last = lastSegment(chain);
+    const system = quorumSystem(last.durability, last.nodeset);
+    const answering = new Set(copiesOf(input, last).map((copy) => copy.serverId));
+    if (recorded.has(logId) || last.loss !== undefined || isSealQuorum(system, answering)) return [];
+    const settle = eitherOf(setsThatWouldSeal(system, answering));
+    return `Log ${logId} cannot record it: its last loglet cannot be sealed with the servers that answer. The return of any of these would settle it: ${settle}.`;
+  });
+}
+
+/** The record goes into a new loglet, and the log must be able to go on after that one too. */
+function withoutPlace({ observation, server }: RetirePlanInput, logs: readonly LogView[]): string[] {
+  const left = observation.servers.filter(
+    ({ serverId, answer }) =>
+      serverId !== server && answer.kind === 'answered' && !answer.offline && !answer.status.retired,
+  );
+  const recorded = new Set(logs.filter((log) => log.recorded).map((log) => log.logId));
+  return observation.registers
+    .filter(({ logId, chain }) => !recorded.has(logId) && !canHostSuccessor(chain.nextRules, left))
+    .map(
+      ({ logId, chain }) =>
+        `Without ${server} log ${logId} has no place for its next loglet: that must be ${chain.nextRules.map(describeRule).join(', or ')}. Start the servers that do not answer, or add another one, first.`,
+    );
+}
+
+function notices(
+  { observation, server, consent }: RetirePlanInput,
+  { logs, stores, isSilent }: { logs: readonly LogView[]; stores: readonly StoreId[]; isSilent: boolean },
+): string[] {
+  const earlier = [...storesNamed(observation, server)].filter((store) => !stores.includes(store));
+  // Nobody can copy from a silent server.
+  const helps = isSilent
+    ? `if ${server} is gone, they are lost with it.`
+    : `\`vlog-dr repair --replace ${server} --apply\` copies them.`;
+  return listOf(
+    isSilent &&
+      !consent.destroyed &&
+      `${server} does not answer, so it cannot be told to stop: start it, or give --destroyed if every disk it had is destroyed.`,
+    !isSilent &&
+      earlier.length > 0 &&
+      `Earlier disks of ${server} (${earlier.join(', ')}) are not recorded as gone unless --destroyed is given.`,
+    ...logs
+      .filter(({ onlyHere }) => onlyHere.length > 0)
+      .map(
+        ({ logId, onlyHere }) =>
+          `Of log ${logId}, positions ${ranges(onlyHere)} are on no other server that answers: ${helps}`,
+      ),
+  );
+}
+
+function actionsOf(plan: Omit<RetirePlan, 'planId' | 'actions'>): PlanAction[] {
+  const { server, storeId, alreadyRetired, logs } = plan;
+  const isToStop = storeId !== undefined && !alreadyRetired;
+  return [
+    ...actionsIn({
+      'retire the store': isToStop && `Tell ${server} to refuse every generation from now on, for good.`,
+    }),
+    ...logs.flatMap(({ logId, recorded }) =>
+      actionsOfLog(
+        logId,
+        actionsIn({
+          record: !recorded && `Go on with log ${logId} in a new loglet that records the store as gone.`,
+        }),
+      ),
+    ),
+  ];
+}

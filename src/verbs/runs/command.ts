@@ -1,0 +1,101 @@
+import { z } from 'zod';
+import type { Command, Output } from '../../cli/app.ts';
+import { durationText, momentText } from '../../cli/text.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
+import { DrError } from '../../core/errors.ts';
+import type { SavedPlan } from '../../plans/file.ts';
+import { applyPlan, type PlanApp, resumeRun, underReview } from '../../plans/flow.ts';
+import { runSummarySchema, stepReportSchema } from '../../plans/runs/journal.ts';
+import { stepsOf } from '../../plans/runs/store.ts';
+import { type AnyPlan, decodePlanFile, kindOf, runOf } from './savedPlans.ts';
+
+/** `runs list`: what was applied to this cluster from this machine, oldest first. */
+export const runsListCommand: Command<PlanApp> = async (app) => {
+  const config = await app.anyConfig();
+  const runs = await app.runs(config).list();
+  app.out.result({ runs }, () => {
+    if (runs.length === 0) return `Nothing was applied to ${config.cluster.name} from this machine.`;
+    return app.out.table(
+      ['run', 'command', 'started', 'state', 'steps'],
+      runs.map((one) => [
+        one.runId,
+        one.command,
+        one.startedAt === 0 ? '' : momentText(one.startedAt),
+        one.state,
+        `${one.stepsDone}/${one.stepsBegun}`,
+      ]),
+    );
+  });
+  return EXIT.done;
+};
+
+/** `runs resume ID`: goes on with a run that was killed or stopped. Steps that were done are not done again. */
+export const runsResumeCommand: Command<PlanApp> = async (app, [runId = '']) => {
+  const connection = await app.connectAny();
+  const { planJson } = await app.runs(connection.config).show(runId);
+  const kept = decodePlanFile(`The plan of run ${runId}`, planJson);
+  return resumeRun(app, connection, { kept, runId }, await kindOf(kept.plan));
+};
+
+/** `runs show ID`: who applied what, the steps and what became of each, and the plan as it was reviewed. */
+export const runsShowCommand: Command<PlanApp> = async (app, [runId = '']) => {
+  const { head, records, summary, planJson } = await app.runs(await app.anyConfig()).show(runId);
+  const steps = stepsOf(records);
+  const reviewed = await describeRunPlan(app, runId, planJson);
+  app.out.result({ run: summary, cluster: head.cluster, steps }, () =>
+    [
+      `${summary.command} of ${head.cluster.name}, ${summary.state}, started ${momentText(head.at)}${head.by === undefined ? '' : ` by ${head.by}`}`,
+      ...(head.consent === undefined ? [] : [CONSENTED[head.consent]]),
+      app.out.table(
+        ['step', 'outcome', 'took', 'message'],
+        steps.map(({ step, outcome, startedAt, finishedAt = startedAt, message = '' }) => [
+          step,
+          outcome,
+          durationText(finishedAt - startedAt),
+          message,
+        ]),
+      ),
+      '',
+      reviewed,
+    ].join('\n'),
+  );
+  return EXIT.done;
+};
+
+/** A journal is worth reading even if its plan is of another version of this tool, and is not understood. */
+export async function describeRunPlan({ out }: PlanApp, runId: string, planJson: string): Promise<string> {
+  try {
+    return await describeSavedPlan(decodePlanFile(`The plan of run ${runId}`, planJson), out);
+  } catch (error) {
+    if (!(error instanceof DrError)) throw error;
+    return error.message;
+  }
+}
+
+export async function describeSavedPlan({ plan, earlier }: SavedPlan<AnyPlan>, out: Output): Promise<string> {
+  const text = underReview((await kindOf(plan)).text(plan, out));
+  return earlier?.obsolete === undefined
+    ? text
+    : `${text}\n\nThis plan can no longer be applied. ${earlier.obsolete.reason}`;
+}
+
+const CONSENTED = {
+  typed: "The plan was shown, and the cluster's name was typed.",
+  yes: 'The ordinary question was answered beforehand, with --yes.',
+} as const;
+
+/** `apply FILE`: carries out a plan that was kept with `--plan-out`, here or on another machine. */
+export const applyCommand: Command<PlanApp> = async (app, [file = '']) => {
+  const kept = decodePlanFile(file, await app.readText(file));
+  const earlier = await runOf(app, kept.plan.planId);
+  const begun = earlier?.isDone === false ? { begun: earlier.runId } : {};
+  return applyPlan(app, await app.connectAny(), { ...kept, ...begun }, await kindOf(kept.plan));
+};
+
+export const runsResultSchema = z.object({ runs: z.array(runSummarySchema) });
+
+export const runResultSchema = z.object({
+  run: runSummarySchema,
+  cluster: z.object({ id: z.string(), name: z.string() }),
+  steps: z.array(stepReportSchema),
+});

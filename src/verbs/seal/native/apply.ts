@@ -1,0 +1,180 @@
+import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
+import { DrError, isPortError } from '../../../core/errors.ts';
+import { compareGenerations } from '../../../core/generation.ts';
+import type { ServerId } from '../../../core/ids.ts';
+import { inferTail, tailAcceptingLoss, tailAnswer } from '../../../core/tail.ts';
+import { logContext } from '../../../engines/native/cluster.ts';
+import { changeChain } from '../../../engines/native/currentRegister.ts';
+import { metaStoreFailed } from '../../../log/client/chainView.ts';
+import { logletOf } from '../../../log/client/loglets/loglets.ts';
+import { sealLast } from '../../../log/client/reconfigure/seal.ts';
+import { type Applying, exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
+import { missingFlags } from '../../../plans/plan.ts';
+import type { LogVerb } from '../../../plans/severalLogs/flow.ts';
+import { eitherOf, names } from '../../../plans/text.ts';
+import { lookAtSeal } from './observe.ts';
+import {
+  isLossAccepted,
+  placeText,
+  type SealLook,
+  type SealPlan,
+  type SealStep,
+  sealedText,
+  sealStepSchema,
+  sealSummary,
+  sealText,
+} from './plan.ts';
+
+/**
+ * Seals one loglet by force. The order, and what each place in it survives:
+ *
+ *   1. prove            the MetaStore takes writes: sealing is for good, and without it the log could not go on.
+ *   2. seal             on all who answer, and infer the tail. Killed: sealed again, with the same answers.
+ *   3. record the loss  beyond quorum only, before anything is built on the tail: whoever reconfigures, now or after
+ *                       a crash, starts the successor where the record says.
+ *   4. complete         every responder to the tail.
+ */
+export async function applySeal(input: Applying<SealPlan>): Promise<SealStep> {
+  const { journal, plan } = input;
+  if (plan.place === 'last' && plan.metaStore.writable)
+    await journal.step('prove the MetaStore', () => prove(input));
+  const sealed = await journal.step('seal', () => seal(input), sealStepSchema.parse);
+  if (plan.place !== 'last') return sealed;
+  const { lossFrom } = sealed;
+  if (lossFrom !== undefined)
+    await journal.step('record the loss', () => recordLoss(input, lossFrom, sealed.whole));
+  const complete = await journal.step('complete', () => completeTail(input), sealStepSchema.parse);
+  return { ...complete, ...(lossFrom !== undefined && { lossFrom }) };
+}
+
+async function prove({ cluster, plan }: Applying<SealPlan>): Promise<void> {
+  try {
+    await cluster.metaStore.proveWritable(plan.logId);
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    throw metaStoreFailed(error, 'Nothing was sealed.');
+  }
+}
+
+/** The loglet as it stands now; refuses when it is not what the plan was made for. */
+async function lookAgain({ cluster, plan }: Applying<SealPlan>): Promise<SealLook> {
+  const { logId, logletId } = plan;
+  const look = await lookAtSeal(cluster, { logId, logletId });
+  if (look.place === plan.place && compareGenerations(look.chain.generation, plan.generation) === 0)
+    return look;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `When it was planned, loglet ${logletId} was ${placeText(plan)} of log ${logId}, generation ${plan.generation.number}; now it is ${placeText(look)}, generation ${look.chain.generation.number}. Nothing was sealed by this plan.`,
+  });
+}
+
+async function seal(input: Applying<SealPlan>): Promise<SealStep> {
+  const { cluster, plan } = input;
+  const { chain, segment, place } = await lookAgain(input);
+  const { copies } = await logletOf(segment, cluster.logServers).seal(chain.generation);
+  const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
+  const whole = answers.map((answer) => answer.serverId);
+  const inferred = inferTail(segment, answers);
+  const base = { committed: segment.start, whole, underReplicated: false };
+  if (place !== 'last') return { ...base, tail: segment.end ?? plan.tail };
+  // On record in the chain: whoever continues the log starts there, also when silent servers are back by then.
+  if (segment.loss !== undefined) return { ...base, tail: segment.loss.from };
+  if (inferred.kind === 'tail') return { ...base, tail: inferred.tail, committed: inferred.committed };
+  if (!isLossAccepted(plan)) throw unsealable(plan, whole, inferred.wouldSettle);
+  mustLoseNoMore(plan, whole);
+  const reached = tailAcceptingLoss(segment, answers);
+  // What was trimmed was acknowledged: the log never goes on below it.
+  const lossFrom = reached > chain.trimPoint ? reached : chain.trimPoint;
+  return { ...base, tail: lossFrom, lossFrom };
+}
+
+/** What was accepted is the loss of what the servers had that were silent then. */
+function mustLoseNoMore({ members, logletId }: SealPlan, sealedOn: readonly ServerId[]): void {
+  const gone = members.filter(({ id, localTail }) => localTail !== undefined && !sealedOn.includes(id));
+  if (gone.length === 0) return;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `${names(gone.map(({ id }) => id))} went silent after this was planned: more may be lost than was accepted. Loglet ${logletId} is sealed on ${names(sealedOn)}; no loss was recorded.`,
+    hint: 'Bring them back and resume the run, or plan again.',
+  });
+}
+
+function unsealable(
+  plan: SealPlan,
+  sealedOn: readonly string[],
+  sets: readonly (readonly string[])[],
+): DrError {
+  return new DrError('E_UNSEALABLE', {
+    message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(sealedOn)}; that is no seal quorum, so entries may have been acknowledged on the silent servers alone. No entry and no register was changed. Any of these would settle it: ${eitherOf(sets)}.`,
+    context: { logletId: plan.logletId, wouldSettle: sets },
+  });
+}
+
+async function recordLoss(
+  { cluster, plan }: Applying<SealPlan>,
+  from: bigint,
+  sealedOn: readonly ServerId[],
+): Promise<void> {
+  await changeChain(cluster, plan.logId, {
+    truth: 'The loglet is sealed on those who answered; no loss was recorded.',
+    next: (chain) => {
+      const last = mustBeLast(chain, plan);
+      if (last.loss !== undefined) return undefined;
+      const silent = last.nodeset.map(({ serverId }) => serverId).filter((id) => !sealedOn.includes(id));
+      const loss = { from, fencedOutside: silent, reason: 'loss accepted by the operator' };
+      return { ...chain, segments: [...chain.segments.slice(0, -1), { ...last, loss }] };
+    },
+  });
+}
+
+function mustBeLast(chain: Chain, { logId, logletId }: SealPlan): Segment {
+  const last = lastSegment(chain);
+  if (last.logletId === logletId) return last;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `Another client has continued log ${logId} after loglet ${logletId}: its end was settled without accepting loss. Nothing was recorded.`,
+  });
+}
+
+async function completeTail(input: Applying<SealPlan>): Promise<SealStep> {
+  const { chain } = await lookAgain(input);
+  const sealed = await sealLast(logContext(input.cluster, input.plan.logId), chain);
+  if (sealed.sealed === 'closed')
+    throw new DrError('E_STALE_REGISTER', {
+      message: `Loglet ${input.plan.logletId} was closed in favour of ${sealed.successor}, which this chain does not have: the register is older than the log. The loglet was sealed before; nothing else was changed.`,
+    });
+  const { tail, committed, whole, underReplicated } = sealed;
+  return { tail, committed, whole: [...whole].sort(), underReplicated };
+}
+
+export const sealKind: LogVerb<SealPlan> = {
+  command: 'seal',
+  summary: sealSummary,
+  applyOne: async (input) => isClean(await applySeal(input)),
+  text: sealText,
+  exitOf: (plan) => (plan.sealable ? exitByDecision(plan) : EXIT.attention),
+  refuseUnlessApplicable,
+  apply: async (plan, { cluster, journal }) => {
+    const result = await applySeal({ cluster, plan, journal });
+    const { whole: sealedOn, ...rest } = result;
+    return {
+      results: { result: { logId: plan.logId, logletId: plan.logletId, sealedOn, ...rest } },
+      text: sealedText(plan, result),
+      exit: isClean(result) ? EXIT.done : EXIT.attention,
+    };
+  },
+};
+
+function refuseUnlessApplicable(plan: SealPlan): void {
+  const missing = missingFlags(plan);
+  if (plan.decision === 'refuse' && missing.includes('--metastore-down'))
+    throw new DrError('E_METASTORE_UNAVAILABLE', {
+      message: `${plan.problems.join(' ')} Nothing was changed.`,
+      hint: 'Bring the MetaStore back, or seal all the same with --metastore-down.',
+    });
+  if (plan.decision === 'refuse' && missing.length === 0 && plan.sealable)
+    throw new DrError('E_CONTRADICTION', { message: `${plan.problems.join(' ')} Nothing was changed.` });
+  refuseByDecision(plan, 'E_UNSEALABLE');
+}
+
+function isClean({ underReplicated, lossFrom }: SealStep): boolean {
+  return !underReplicated && lossFrom === undefined;
+}

@@ -1,0 +1,321 @@
+import { z } from 'zod';
+import { type Chain, endOfSegment, type Segment } from '../../../core/chain.ts';
+import {
+  durabilitySchema,
+  type Frozen,
+  generationSchema,
+  logIdSchema,
+  logletIdSchema,
+  nodesetSchema,
+  positionSchema,
+  serverIdSchema,
+  versionSchema,
+} from '../../../core/codec/common.ts';
+import { smallest } from '../../../core/compare.ts';
+import { describeDurability, describeRule } from '../../../core/durability.ts';
+import type { ClusterId, LogId, Position, ServerId } from '../../../core/ids.ts';
+import {
+  isSealQuorum,
+  lossesUntilUnsealable,
+  quorumSystem,
+  setsThatWouldSeal,
+} from '../../../core/quorum.ts';
+import {
+  committedLowerBound,
+  contradictionText,
+  foreseenAtSeal,
+  inferTail,
+  type TailAnswer,
+  tailAcceptingLoss,
+  tailAnswer,
+} from '../../../core/tail.ts';
+import { actionsIn, type PlanAction, planHead, plannedResult, withPlanId } from '../../../plans/plan.ts';
+import { eitherOf, endingText, listOf, names, settleText, titleOf } from '../../../plans/text.ts';
+
+/** `seal LOG`: ends appends to one loglet with the servers that answer. */
+export const sealPlanSchema = z.strictObject({
+  ...planHead,
+  kind: z.literal('seal'),
+  logId: logIdSchema,
+  logletId: logletIdSchema,
+  /** Of the loglet in its log. Only the last one's tail is completed: earlier ends are fixed by what follows them. */
+  place: z.enum(['last', 'earlier', 'not in the chain']),
+  index: z.number().int().min(0),
+  start: positionSchema,
+  nodeset: nodesetSchema,
+  durability: durabilitySchema,
+  generation: generationSchema,
+  /** The chain that this was planned on: its version, and who told it. */
+  chain: z.strictObject({
+    version: versionSchema,
+    from: z.enum(['the register', 'loglets and caches']),
+  }),
+  metaStore: z.strictObject({ writable: z.boolean(), detail: z.string().exactOptional() }),
+  members: z.array(
+    z.strictObject({
+      id: serverIdSchema,
+      state: z.enum(['open', 'sealed', 'silent', 'without a copy']),
+      localTail: positionSchema.exactOptional(),
+      /** Its tail before any repair; of a sealed copy. */
+      tailAtSeal: positionSchema.exactOptional(),
+      knownCommitted: positionSchema.exactOptional(),
+    }),
+  ),
+  sealable: z.boolean(),
+  /** How many more losses until it cannot be sealed any more; absent when no loss can do that. */
+  lossesUntilUnsealable: z.number().int().min(0).exactOptional(),
+  wouldSettle: z.array(z.array(serverIdSchema)),
+  /** Where the log would go on if nothing were appended any more; beyond quorum, where it goes on if loss is accepted. */
+  tail: positionSchema,
+  committed: positionSchema,
+});
+
+export type SealPlan = Frozen<z.infer<typeof sealPlanSchema>>;
+
+/** Results of steps, as a journal keeps them. */
+export const sealStepSchema = z.object({
+  tail: positionSchema,
+  committed: positionSchema,
+  whole: z.array(serverIdSchema),
+  underReplicated: z.boolean(),
+  /** Present when the operator accepted loss from there on. */
+  lossFrom: positionSchema.exactOptional(),
+});
+export type SealStep = Frozen<z.infer<typeof sealStepSchema>>;
+
+export const sealResultSchema = plannedResult(sealPlanSchema.shape, {
+  result: z.object({
+    logId: logIdSchema,
+    logletId: logletIdSchema,
+    tail: positionSchema,
+    committed: positionSchema,
+    sealedOn: z.array(serverIdSchema),
+    underReplicated: z.boolean(),
+    lossFrom: positionSchema.optional(),
+  }),
+});
+
+/** What is to be sealed, and how it stands. Values only: planning is a function of this. */
+export interface SealLook extends Pick<SealPlan, 'place' | 'metaStore' | 'members'> {
+  readonly chain: Chain;
+  readonly from: SealPlan['chain']['from'];
+  readonly segment: Segment;
+  /** Whether the servers that answer can hold the next loglet. */
+  readonly canGoOn: boolean;
+  /** What of the chain itself could not be shown. */
+  readonly doubts: readonly string[];
+}
+
+export interface SealConsent {
+  readonly acceptLoss: ReadonlySet<LogId>;
+  readonly metaStoreDown: boolean;
+}
+
+interface SealPlanInput {
+  readonly cluster: { readonly id: ClusterId; readonly name: string };
+  readonly situation: SealLook;
+  readonly consent: SealConsent;
+}
+
+/** What sealing a loglet with the servers that answer would do (protocol §3, §4). Pure. */
+export function planSeal({ cluster, situation, consent }: SealPlanInput): SealPlan {
+  const { chain, segment, place, metaStore, members } = situation;
+  const facts = factsOf(segment, members);
+  const needs = needsOf(situation, facts);
+  const given = needs.filter((flag) => isGiven(flag, chain.logId, consent));
+  const body: Omit<SealPlan, 'planId' | 'actions' | 'decision'> = {
+    schemaVersion: 1,
+    kind: 'seal',
+    cluster,
+    problems: problemsOf(situation, facts, consent),
+    needs,
+    given,
+    assumptions: assumptionsOf(situation, facts),
+    logId: chain.logId,
+    logletId: segment.logletId,
+    place,
+    index: segment.index,
+    start: segment.start,
+    nodeset: segment.nodeset,
+    durability: segment.durability,
+    generation: chain.generation,
+    chain: { version: chain.version, from: situation.from },
+    metaStore,
+    members,
+    sealable: facts.sealable,
+    ...(facts.losses !== undefined && { lossesUntilUnsealable: facts.losses }),
+    wouldSettle: facts.wouldSettle,
+    tail: facts.tail,
+    committed: facts.committed,
+  };
+  const decision = decide(situation, facts, { needs, given });
+  const actions = decision === 'apply' ? actionsOf(body) : [];
+  return withPlanId({ ...body, decision, actions });
+}
+
+interface Facts {
+  readonly answers: readonly TailAnswer[];
+  readonly sealable: boolean;
+  readonly losses: number | undefined;
+  readonly wouldSettle: readonly (readonly ServerId[])[];
+  readonly tail: Position;
+  readonly committed: Position;
+  readonly contradiction: string | undefined;
+}
+
+function factsOf(segment: Segment, members: SealLook['members']): Facts {
+  const answers = members.flatMap(({ id, localTail, knownCommitted, tailAtSeal }) =>
+    localTail === undefined || knownCommitted === undefined
+      ? []
+      : [tailAnswer(id, { localTail, knownCommitted, ...(tailAtSeal !== undefined && { tailAtSeal }) })],
+  );
+  const responders = new Set(answers.map((answer) => answer.serverId));
+  const system = quorumSystem(segment.durability, segment.nodeset);
+  const sealable = isSealQuorum(system, responders);
+  const inferred = inferTail(segment, foreseenAtSeal(answers));
+  const found = inferred.kind === 'tail' ? inferred.tail : tailAcceptingLoss(segment, answers);
+  const tail = endOfSegment(segment) ?? found;
+  const gap = inferred.kind === 'tail' ? inferred.contradiction : undefined;
+  return {
+    answers,
+    sealable,
+    losses: lossesUntilUnsealable(system, responders),
+    wouldSettle: sealable ? [] : setsThatWouldSeal(system, responders),
+    tail,
+    committed: smallest(tail, committedLowerBound(segment, answers)),
+    contradiction: gap && contradictionText(gap, `loglet ${segment.logletId}`),
+  };
+}
+
+export function isLossAccepted({ given }: Pick<SealPlan, 'given'>): boolean {
+  return given.some((flag) => flag.startsWith('--accept-loss'));
+}
+
+/** Beyond quorum the loss must be on record before a successor can start there. */
+function isBeyondQuorum({ place, segment }: SealLook, facts: Facts): boolean {
+  return place === 'last' && !facts.sealable && segment.loss === undefined;
+}
+
+function needsOf(situation: SealLook, facts: Facts): string[] {
+  return listOf(
+    situation.place === 'last' && !situation.metaStore.writable && '--metastore-down',
+    // Where the log could not go on after it, there is no reason to give anything up.
+    isBeyondQuorum(situation, facts) && situation.canGoOn && `--accept-loss ${situation.chain.logId}`,
+  );
+}
+
+function isGiven(flag: string, logId: LogId, consent: SealConsent): boolean {
+  return flag === '--metastore-down' ? consent.metaStoreDown : consent.acceptLoss.has(logId);
+}
+
+function decide(
+  situation: SealLook,
+  facts: Facts,
+  { needs, given }: { needs: readonly string[]; given: readonly string[] },
+): SealPlan['decision'] {
+  if (facts.contradiction !== undefined && situation.place === 'last') return 'refuse';
+  if (facts.answers.length === 0 || needs.length > given.length) return 'refuse';
+  if (isBeyondQuorum(situation, facts))
+    return situation.metaStore.writable && situation.canGoOn ? 'apply' : 'refuse';
+  const isWhole =
+    situation.place !== 'last' || facts.answers.every((answer) => answer.localTail >= facts.tail);
+  const isSealed = situation.members.every((member) => member.state !== 'open');
+  return isSealed && isWhole ? 'nothing to do' : 'apply';
+}
+
+function problemsOf(situation: SealLook, facts: Facts, consent: SealConsent): string[] {
+  const { chain, segment, place, metaStore, doubts } = situation;
+  const detail = metaStore.detail === undefined ? '' : ` (${metaStore.detail})`;
+  return listOf(
+    facts.contradiction,
+    facts.answers.length === 0 && `No server that answers has a copy of loglet ${segment.logletId}.`,
+    !facts.sealable &&
+      segment.loss === undefined &&
+      `Loglet ${segment.logletId} cannot be sealed: entries may have been acknowledged on silent servers alone. The return of any of these would settle it: ${eitherOf(facts.wouldSettle)}.`,
+    isBeyondQuorum(situation, facts) &&
+      !situation.canGoOn &&
+      `To accept a loss would not help: too few servers answer for the next loglet (${chain.nextRules.map(describeRule).join(', or ')}). Start more servers first.`,
+    place === 'last' &&
+      !metaStore.writable &&
+      `The MetaStore takes no writes${detail}: once sealed, the log takes no appends until the MetaStore is back and the log is reconfigured.`,
+    isBeyondQuorum(situation, facts) &&
+      !metaStore.writable &&
+      consent.acceptLoss.size > 0 &&
+      'A loss that is accepted must be recorded in the register, and it cannot be written.',
+    ...doubts,
+  );
+}
+
+function assumptionsOf(situation: SealLook, facts: Facts): string[] {
+  if (!isBeyondQuorum(situation, facts)) return [];
+  const silent = situation.members
+    .filter((member) => member.localTail === undefined)
+    .map((member) => member.id);
+  return [
+    `${silent.join(', ')} are cut off for good: they could go on acknowledging entries that this log will never have.`,
+  ];
+}
+
+function actionsOf(plan: Omit<SealPlan, 'planId' | 'actions' | 'decision'>): PlanAction[] {
+  const answering = plan.members.filter(({ localTail }) => localTail !== undefined).map(({ id }) => id);
+  const isLast = plan.place === 'last';
+  return actionsIn({
+    'prove the MetaStore': isLast && plan.metaStore.writable && 'Make sure that the MetaStore takes writes.',
+    seal: `Seal loglet ${plan.logletId} on ${answering.join(', ')}: it takes no appends any more.`,
+    'record the loss':
+      isLossAccepted(plan) &&
+      `Write into the chain that from ${plan.tail} on acknowledged entries may be missing.`,
+    complete: isLast && `Bring every one of them to the tail, ${plan.tail} as of now.`,
+  });
+}
+
+/** A seal as the person reads it who has to say yes. */
+export function sealText(plan: SealPlan): string {
+  return [
+    titleOf(plan, `seal loglet ${plan.logletId} of log ${plan.logId}`),
+    `It is ${placeText(plan)}, segment ${plan.index}, from ${plan.start} on (${describeDurability(plan.durability)}), as ${plan.chain.from} tell${plan.chain.from === 'the register' ? 's' : ''}.`,
+    ...plan.members.map(memberText),
+    plan.sealable ? marginText(plan) : 'NOT SEALABLE: silent servers may have acknowledged entries alone.',
+    `Its end, as of now: ${plan.tail}. Everything below ${plan.committed} is on a commit quorum.`,
+    ...(plan.tail > plan.committed && plan.sealable
+      ? [`Stored, perhaps never acknowledged, kept: ${plan.committed} to ${plan.tail}`]
+      : []),
+    `MetaStore: ${plan.metaStore.writable ? 'takes writes' : 'TAKES NO WRITES'}`,
+    ...endingText(plan),
+  ].join('\n');
+}
+
+export function placeText({ place }: Pick<SealPlan, 'place'>): string {
+  const texts = { last: 'the last loglet', earlier: 'an earlier loglet' };
+  return place === 'not in the chain' ? 'not part of the chain' : texts[place];
+}
+
+function memberText(member: SealPlan['members'][number]): string {
+  const tail = member.localTail === undefined ? '' : `, holds up to ${member.localTail}`;
+  return `  ${member.id}  ${member.state.toUpperCase()}${tail}`;
+}
+
+function marginText({ lossesUntilUnsealable: losses }: SealPlan): string {
+  if (losses === undefined) return 'Sealable, whatever else is lost.';
+  return `Sealable; ${losses} more ${losses === 1 ? 'loss' : 'losses'} until it is not.`;
+}
+
+export function sealedText(plan: SealPlan, step: SealStep): string {
+  if (plan.place !== 'last') return `Loglet ${plan.logletId} is sealed on ${names(step.whole)}.`;
+  return listOf(
+    `Loglet ${plan.logletId} is sealed; log ${plan.logId} ends at ${step.tail} and takes no appends.`,
+    `Held up to there by ${names(step.whole)}.`,
+    step.lossFrom !== undefined && `RECORDED: acknowledged entries from ${step.lossFrom} on may be missing.`,
+    ...(step.underReplicated ? ['UNDER-REPLICATED: these are fewer than a commit quorum.'] : []),
+    `Next: \`vlog-dr reconfigure ${plan.logId} --apply\`: the log takes appends again.`,
+  ).join('\n');
+}
+
+/** One line for a plan of several logs. It names no loglet, so that logs with the same plan share the line. */
+export function sealSummary({ sealable, decision, problems, logletId, wouldSettle, tail }: SealPlan): string {
+  if (!sealable)
+    return `entries may have been acknowledged on silent servers alone.${settleText(wouldSettle)} Without them the log ends at ${tail}. POSSIBLY LOST: from ${tail} on.`;
+  return decision === 'apply'
+    ? 'can be sealed. Nothing is lost by it.'
+    : `LEFT AS IT IS. ${problems.join(' ').replaceAll(`oglet ${logletId}`, 'oglet')}`;
+}

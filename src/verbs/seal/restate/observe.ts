@@ -1,0 +1,77 @@
+import { DrError, isPortError } from '../../../core/errors.ts';
+import { endOfLog } from '../../../core/restate/endLog.ts';
+import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import { sameAddress } from '../../../core/restate/setEvidence.ts';
+import { newestCopy } from '../../../core/restate/sets.ts';
+import { CHAINS, NODES, serverIdOf } from '../../../core/restate/values.ts';
+import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
+import { decodeSet, outdatedStore, thoseWhoTell } from '../../../engines/restate/look.ts';
+import type { RestateParts } from '../../../engines/restate/observe.ts';
+import type { EndLogSituation } from './plan.ts';
+
+/** How one log ends now, as the store and the log-servers that answer tell. Changes nothing. */
+export async function lookAtEnd({ cluster, name }: RestateParts, logId: number): Promise<EndLogSituation> {
+  const looks = await cluster.look();
+  const store = await readStore(cluster, looks);
+  const caches = looks.flatMap(({ address, answer }) =>
+    answer.kind === 'answered' ? [decodeSet('cache', address, answer.caches).set] : [],
+  );
+  const sets = [decodeSet('store', 'the store', store.registers).set, ...caches];
+  const nodes = newestCopy(NODES, sets)?.set.nodes;
+  const chains = newestCopy(CHAINS, sets)?.set.chains;
+  if (nodes === undefined || chains === undefined)
+    throw new DrError('E_METASTORE_LOST', {
+      message: `Neither the metadata store of ${name} nor a node shows its chains. Nothing was changed.`,
+      hint: 'Run `vlog-dr rebuild-metastore`.',
+    });
+  const segments = chains.logs.get(logId);
+  if (segments === undefined)
+    throw new DrError('E_UNKNOWN_LOG', { message: `The chains have no log ${logId}. Nothing was changed.` });
+  // By the id that it tells: people reach a node at other addresses than it advertises.
+  const there = new Map(
+    looks.flatMap(({ address, answer }) => {
+      if (answer.kind === 'silent') return [];
+      const known = nodes.nodes.find((node) => sameAddress(node.address, address));
+      const id = answer.ident.node?.id ?? known?.id;
+      return id === undefined ? [] : [[id, address] as const];
+    }),
+  );
+  const answering = new Set(there.keys());
+  const last = segments.findLast((segment) => segment.kind === 'replicated');
+  if (last?.kind !== 'replicated')
+    throw new DrError('E_UNKNOWN_LOG', {
+      message: `The chains have no loglet of log ${logId}. Nothing was changed.`,
+    });
+  const partitions = await cluster.partitions();
+  const partition = partitions?.find((one) => one.partitionId === logId);
+  const asked = [...there].flatMap(([id, address]) =>
+    last.nodeset.includes(id) ? [{ id: serverIdOf(id), address }] : [],
+  );
+  return {
+    logId,
+    segments,
+    answering,
+    chains,
+    last,
+    end: endOfLog(last, {
+      nodes: nodes.nodes,
+      answering: new Set(await thoseWhoTell(cluster, asked, [last.logletId])),
+    }),
+    store: { state: store.state, ...(store.detail !== undefined && { detail: store.detail }) },
+    fingerprint: nodes.fingerprint,
+    nodes: nodes.nodes,
+    ...(partition !== undefined && { partition }),
+  };
+}
+
+async function readStore({ registers }: RestateCluster, looks: readonly NodeEvidence[]) {
+  try {
+    const set = await registers.readAll();
+    const detail = outdatedStore(new Map([...set].map(([key, { version }]) => [key, version])), looks);
+    if (detail !== undefined && set.size > 0) return { state: 'lost' as const, registers: set, detail };
+    return { state: set.size === 0 ? ('empty' as const) : ('serves' as const), registers: set };
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    return { state: 'lost' as const, registers: new Map(), detail: error.message };
+  }
+}

@@ -1,0 +1,194 @@
+import { z } from 'zod';
+import { type Frozen, logIdSchema, positionSchema, serverIdSchema } from '../../../core/codec/common.ts';
+import { logId as asLogId } from '../../../core/ids.ts';
+import { canExtend, type EndOfLog } from '../../../core/restate/endLog.ts';
+import type { PartitionLook } from '../../../core/restate/evidence.ts';
+import { logletName } from '../../../core/restate/loglets.ts';
+import {
+  type Chains,
+  type ClusterNode,
+  nodeIdOf,
+  type Replication,
+  type Segment,
+  serverIdOf,
+} from '../../../core/restate/values.ts';
+import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
+import {
+  actionsIn,
+  type PlanAction,
+  replicationSchema,
+  restateHead,
+  withPlanId,
+} from '../../../plans/plan.ts';
+import { eitherOf, listOf } from '../../../plans/text.ts';
+
+export const endLogPlanSchema = z.strictObject({
+  ...restateHead,
+  kind: z.literal('end-log'),
+  command: z.enum(['seal', 'reconfigure']),
+  logId: logIdSchema,
+  store: z.strictObject({ state: z.enum(['serves', 'empty', 'lost']), detail: z.string().exactOptional() }),
+  last: z.strictObject({
+    index: z.number().int().min(0),
+    logletId: z.string(),
+    start: positionSchema,
+    /** The mark that the chain carries already: sealed, and not extended. */
+    sealedInChain: z.boolean(),
+    nodeset: z.array(serverIdSchema),
+    replication: z.string(),
+    responders: z.array(serverIdSchema),
+    silent: z.array(serverIdSchema),
+    /** `with risk`: only together with nodes that lost data. */
+    majority: z.enum(['yes', 'with risk', 'no']),
+    wouldSettle: z.array(z.array(serverIdSchema)),
+  }),
+  extension: z
+    .strictObject({
+      nodeset: z.array(serverIdSchema),
+      replication: replicationSchema,
+      sequencer: serverIdSchema,
+      /** The cluster's own settings ask for more than the nodes that are left can give. */
+      changesSettings: z.boolean(),
+    })
+    .exactOptional(),
+});
+export type EndLogPlan = Frozen<z.infer<typeof endLogPlanSchema>>;
+
+/** Results of steps, as a journal keeps them. */
+export const endedStepSchema = z.object({ lsn: positionSchema });
+export type Loglet = Extract<Segment, { readonly kind: 'replicated' }>;
+
+export interface EndLogSituation {
+  readonly logId: number;
+  readonly store: { readonly state: 'serves' | 'empty' | 'lost'; readonly detail?: string };
+  readonly fingerprint: bigint;
+  readonly nodes: readonly ClusterNode[];
+  readonly answering: ReadonlySet<number>;
+  readonly chains: Chains;
+  readonly segments: readonly Segment[];
+  /** The last loglet, whether a seal mark stands behind it or not. */
+  readonly last: Loglet;
+  readonly end: EndOfLog;
+  readonly partition?: PartitionLook;
+}
+
+export interface EndLogWish {
+  readonly replication?: Replication;
+  /** Exactly these nodes. */
+  readonly servers?: readonly string[];
+}
+
+interface EndLogPlanInput {
+  readonly command: EndLogPlan['command'];
+  readonly cluster: { readonly name: string };
+  readonly situation: EndLogSituation;
+  readonly wish: EndLogWish;
+}
+
+type Body = Omit<EndLogPlan, 'planId' | 'actions' | 'assumptions'>;
+
+/** How a log of Restate is ended, and goes on. Pure. */
+export function planEndLog(input: EndLogPlanInput): EndLogPlan {
+  const { situation, command, cluster } = input;
+  const { logId, end, last, segments } = situation;
+  const extension = command === 'reconfigure' ? extensionIn(input) : undefined;
+  const problems = problemsOf(input, extension);
+  const isMarked = segments.at(-1)?.kind === 'sealed';
+  const body: Body = {
+    schemaVersion: 1,
+    kind: 'end-log',
+    command,
+    cluster: { id: situation.fingerprint.toString(), name: cluster.name },
+    logId: asLogId(String(logId)),
+    store: situation.store,
+    last: {
+      index: last.index,
+      logletId: logletName(last.logletId),
+      start: last.base,
+      sealedInChain: isMarked,
+      nodeset: last.nodeset.map(serverIdOf),
+      replication: formatReplication(last.replication),
+      responders: last.nodeset.filter((id) => situation.answering.has(id)).map(serverIdOf),
+      silent: [...end.silent],
+      majority: end.majority,
+      wouldSettle: end.wouldSettle.map((set) => [...set]),
+    },
+    ...(extension !== undefined && { extension }),
+    needs: [],
+    given: [],
+    problems,
+    decision: problems.length > 0 ? 'refuse' : isMarked && command === 'seal' ? 'nothing to do' : 'apply',
+  };
+  const actions = body.decision === 'apply' ? actionsOf(body) : [];
+  return withPlanId({ ...body, actions, assumptions: [] });
+}
+
+function extensionIn(input: EndLogPlanInput): EndLogPlan['extension'] {
+  const { situation, wish } = input;
+  const wanted = (node: ClusterNode) =>
+    wish.servers === undefined || wish.servers.includes(node.name) || wish.servers.includes(`N${node.id}`);
+  const nodeset = situation.nodes
+    .filter((node) => node.roles.includes('log-server') && node.storageState === 'read-write' && wanted(node))
+    .map(({ id }) => id)
+    .filter((id) => situation.answering.has(id));
+  const usual = situation.chains.defaultReplication ?? situation.last.replication;
+  const leader = situation.partition?.leader?.id;
+  const sequencer = leader !== undefined && situation.answering.has(leader) ? leader : nodeset[0];
+  if (sequencer === undefined) return undefined;
+  // Restate ends a segment again at once that has less than its settings ask for.
+  const isTooMuch = !canExtend(usual, nodeset, situation.nodes);
+  return {
+    nodeset: nodeset.map(serverIdOf),
+    replication: wish.replication ?? usual,
+    sequencer: serverIdOf(sequencer),
+    changesSettings: wish.replication !== undefined && isTooMuch,
+  };
+}
+
+/** Whatever is named here refuses the plan. */
+function problemsOf(input: EndLogPlanInput, extension: EndLogPlan['extension']): string[] {
+  const { situation, command, wish } = input;
+  const { end, store, last, nodes } = situation;
+  const { nodeset = [], replication = {} } = extension ?? {};
+  const taken = nodes.filter(({ id }) => nodeset.includes(serverIdOf(id)));
+  const without = (wish.servers ?? []).filter(
+    (name) => !taken.some((node) => node.name === name || serverIdOf(node.id) === name),
+  );
+  const isExtended = command === 'reconfigure';
+  return listOf(
+    store.state !== 'serves' &&
+      `The metadata store ${store.state === 'empty' ? 'is empty' : `does not serve (${store.detail ?? 'no answer'})`}. Restate seals on the log-servers first and writes the chain second: sealed now, log ${situation.logId} would take no records until the store is back. Run \`vlog-dr rebuild-metastore\` first.`,
+    end.majority === 'no' &&
+      `Without ${end.silent.join(', ')} no f-majority of loglet ${logletName(last.logletId)} answers: they may have acknowledged records alone. The return of any of these would settle it: ${eitherOf(end.wouldSettle)}. If they are gone for good, \`vlog-dr rebuild-metastore --without-silent\` has one plan for all logs, and says what is lost.`,
+    isExtended &&
+      nodeset.length === 0 &&
+      'No log-server that may have the new segment answers: start one, or name others.',
+    isExtended &&
+      nodeset.length > 0 &&
+      without.length > 0 &&
+      `${without.join(', ')} cannot have the new segment: no log-server of that name answers and takes records.`,
+    isExtended &&
+      nodeset.length > 0 &&
+      !canExtend(replication, nodeset.map(nodeIdOf), nodes) &&
+      `${nodeset.join(', ')} cannot hold ${formatReplication(replication)}: start more log-servers, or lower it with \`--replication\`.`,
+  );
+}
+
+/** The steps of an apply in their order, in words for the person who says yes. */
+function actionsOf({ extension, last, logId, command }: Body): PlanAction[] {
+  const replication = extension && formatReplication(extension.replication);
+  return actionsIn({
+    'prove the store': 'Make sure that the metadata store takes writes.',
+    'change the settings':
+      extension?.changesSettings === true &&
+      `Set the replication of logs and partitions to ${replication}: Restate would end the new segment again if it could not have what its settings ask for.`,
+    seal:
+      !last.sealedInChain &&
+      command === 'seal' &&
+      `Seal loglet ${last.logletId}: log ${logId} ends there. Restate lets it go on in a new segment with its next record.`,
+    extend:
+      extension !== undefined &&
+      `Put a new segment behind it, on ${extension.nodeset.join(', ')} with ${replication}.`,
+    verify: extension !== undefined && 'Find the tail of the log: it takes records again.',
+  });
+}
