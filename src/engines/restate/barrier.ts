@@ -3,7 +3,7 @@ import type { RegisterSet } from '../../core/registerSet.ts';
 import { changedSince, standstill, withheld } from '../../core/restate/atPoint.ts';
 import { CHAINS, type Chains, type Replication } from '../../core/restate/values.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
-import { insist } from '../../system/retry.ts';
+import { retry } from '../../system/retry.ts';
 import type { RestateCluster } from './Cluster.ts';
 import { decodeChains } from './format/decode.ts';
 import { patchLogReplication } from './format/encode.ts';
@@ -142,7 +142,7 @@ async function releaseLeftBehind(deps: BarrierDeps): Promise<void> {
 /** Logs stand still until this is done: it is tried for as long as a person would. */
 async function release({ cluster, clock }: Parts, log: Replication): Promise<void> {
   try {
-    await insist(clock, { forMs: GOES_ON_MS, everyMs: LOOK_AGAIN_MS }, () => cluster.setReplication({ log }));
+    await retry(clock, { forMs: GOES_ON_MS, everyMs: LOOK_AGAIN_MS }, () => cluster.setReplication({ log }));
   } catch (cause) {
     throw isPortError(cause) ? notReleased(log, cause) : cause;
   }

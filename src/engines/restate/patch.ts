@@ -1,7 +1,7 @@
 import { isPortError, PortError } from '../../core/errors.ts';
 import { hold } from '../../core/restate/inspection.ts';
 import { CHAINS, EPOCH_PREFIX } from '../../core/restate/values.ts';
-import { insist } from '../../system/retry.ts';
+import { retry } from '../../system/retry.ts';
 import type { RestateCluster } from './Cluster.ts';
 import { decodeChains } from './format/decode.ts';
 import { patchChains, patchFreeze } from './format/encode.ts';
@@ -16,7 +16,7 @@ export async function patchRegister(
   lowestVersion = 0,
 ): Promise<void> {
   const { registers } = parts.cluster;
-  await insist(clock, RETRYING, async () => {
+  await retry(clock, RETRYING, async () => {
     const current = await registers.get(key);
     if (current !== undefined) {
       const version = Math.max(current.version + 1, lowestVersion);

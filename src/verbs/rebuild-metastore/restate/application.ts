@@ -7,7 +7,7 @@ import {
   type PendingCall,
   readStatuses,
 } from '../../../engines/restate/invocations.ts';
-import { insist } from '../../../system/retry.ts';
+import { retry } from '../../../system/retry.ts';
 import { checksInvocations, hasFillers, STEPS } from './actions.ts';
 import type { KeptInput } from './again.ts';
 import {
@@ -52,7 +52,7 @@ const QUERYING = { forMs: 20_000, everyMs: 500 };
 async function checkInvocations(messaging: Messaging): Promise<ApplicationResult> {
   const { parts, clock, plan } = messaging;
   try {
-    const pinned = await insist(clock, QUERYING, () => listPinnedToLostDeployments(parts.cluster));
+    const pinned = await retry(clock, QUERYING, () => listPinnedToLostDeployments(parts.cluster));
     const calls = hasFillers(plan) ? await settleCalls(messaging) : { resent: 0, unanswered: [] };
     if (hasFillers(plan)) await removeProbes(messaging);
     const stuck = [
@@ -89,13 +89,13 @@ async function settleCalls(
 ): Promise<{ readonly resent: number; readonly unanswered: readonly PendingCall[] }> {
   const { parts, clock, partitions } = messaging;
   const listPending = (): Promise<PendingCall[]> =>
-    insist(clock, QUERYING, () => listPendingCalls(parts.cluster));
+    retry(clock, QUERYING, () => listPendingCalls(parts.cluster));
   const pending = await listPending();
   await flush(
     messaging,
     pending.map(({ callerId, calleeId }) => [callerId, calleeId]),
   );
-  const statuses = await insist(clock, QUERYING, () =>
+  const statuses = await retry(clock, QUERYING, () =>
     readStatuses(
       parts.cluster,
       pending.map(({ calleeId }) => calleeId),

@@ -10,7 +10,7 @@ import { mayPassWhileFilling, rereadEpochs } from '../../../engines/restate/patc
 import { awaitHeard, findTail } from '../../../engines/restate/tails.ts';
 import type { RegisterStore } from '../../../log/RegisterStore.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { insist } from '../../../system/retry.ts';
+import { retry } from '../../../system/retry.ts';
 import type { RegistersApplyInput } from './again.ts';
 import { chainsVersion } from './plan.ts';
 import type { PlannedRegister, RegistersPlan, RestateLogResult } from './schema.ts';
@@ -73,7 +73,7 @@ export const TRY_AGAIN_MS = 250;
 export async function fillStore(store: RegisterStore, { plan, values, clock }: Filling): Promise<void> {
   const fill = () => (isEmpty(plan) ? store.fill(values) : replaceAll(store, plan, values));
   try {
-    await insist(clock, { forMs: FILL_MS, everyMs: TRY_AGAIN_MS }, fill, mayPassWhileFilling);
+    await retry(clock, { forMs: FILL_MS, everyMs: TRY_AGAIN_MS }, fill, mayPassWhileFilling);
   } catch (cause) {
     if (!isPortError(cause, 'conflict')) throw cause;
     const message = `The store was written to meanwhile: ${cause.message}.`;

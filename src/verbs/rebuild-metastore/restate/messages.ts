@@ -7,7 +7,7 @@ import { CHAINS, PARTITIONS, type PartitionTable, serverIdOf } from '../../../co
 import { encodeFiller, encodeProbe, encodeProbeRemoval } from '../../../engines/restate/format/commands.ts';
 import { listProbes, readStatuses } from '../../../engines/restate/invocations.ts';
 import { decodeSet } from '../../../engines/restate/look.ts';
-import { insist } from '../../../system/retry.ts';
+import { retry } from '../../../system/retry.ts';
 import type { KeptInput } from './again.ts';
 import type { MessageCheck } from './schema.ts';
 
@@ -57,7 +57,7 @@ export async function storeFillers(input: KeptInput): Promise<void> {
       try {
         for (const records of [...fillerBatches(sender, fillers.count), probes]) {
           const batch = { firstOffset, records, createdAt: Number(round) };
-          await insist(clock, RETRYING, () => access.store(address, loglet, batch), isTransient);
+          await retry(clock, RETRYING, () => access.store(address, loglet, batch), isTransient);
           firstOffset += BigInt(records.length);
         }
       } catch (error) {
@@ -65,7 +65,7 @@ export async function storeFillers(input: KeptInput): Promise<void> {
         if (isPortError(error, 'conflict')) continue;
         throw error;
       }
-      await insist(clock, RETRYING, () => access.seal(address, loglet, firstOffset), isTransient);
+      await retry(clock, RETRYING, () => access.seal(address, loglet, firstOffset), isTransient);
     }
   }
 }
@@ -158,7 +158,7 @@ async function awaitProbes(
   let deadline = clock.now() + PROBE_MS + Number(backlog) * MS_PER_FILLER;
   let isSent = false;
   for (;;) {
-    const arrived = await insist(clock, RETRYING, () => readStatuses(parts.cluster, ids));
+    const arrived = await retry(clock, RETRYING, () => readStatuses(parts.cluster, ids));
     if (!isSent && arrived.has(idOf(sender))) [isSent, deadline] = [true, clock.now() + STRAGGLER_MS];
     if (arrived.size === ids.length || (isSent && clock.now() > deadline))
       return receivers.filter((receiver) => !arrived.has(idOf(receiver)));
@@ -186,7 +186,7 @@ export async function append(
   partition: Partition,
   records: readonly NewRecord[],
 ): Promise<void> {
-  await insist(clock, RETRYING, async () => {
+  await retry(clock, RETRYING, async () => {
     const leader = (await parts.cluster.replicas())?.find(
       ({ partitionId, leads }) => partitionId === partition.id && leads,
     );

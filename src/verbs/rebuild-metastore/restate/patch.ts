@@ -5,7 +5,7 @@ import { decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { patchFeatures, patchNodes } from '../../../engines/restate/format/encode.ts';
 import { detectIdempotentSharding } from '../../../engines/restate/invocations.ts';
 import { patchRegister } from '../../../engines/restate/patch.ts';
-import { insist } from '../../../system/retry.ts';
+import { retry } from '../../../system/retry.ts';
 import type { KeptInput } from './again.ts';
 import type { FeatureCheck } from './schema.ts';
 
@@ -25,7 +25,7 @@ export async function checkFeatures(input: KeptInput): Promise<FeatureCheck> {
   const guessed = plan.guessedFeatures ?? [];
   let isSharded: boolean | undefined;
   try {
-    isSharded = await insist(clock, { forMs: 20_000, everyMs: 500 }, () =>
+    isSharded = await retry(clock, { forMs: 20_000, everyMs: 500 }, () =>
       detectIdempotentSharding(parts.cluster),
     );
   } catch (error) {

@@ -12,7 +12,7 @@ import type { PlanKind } from '../../../plans/flow.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
 import { endingText, listOf, titleOf } from '../../../plans/text.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { insist } from '../../../system/retry.ts';
+import { retry } from '../../../system/retry.ts';
 import { lookAtCopies } from './observe.ts';
 import {
   type CopiesResult,
@@ -64,7 +64,7 @@ async function applyCopies(input: Input): Promise<readonly CopiesResult[]> {
 
 /** Each step finds its own work, and the cluster changes the same registers meanwhile. */
 function until({ clock }: Input, act: () => Promise<void>): Promise<void> {
-  return insist(clock, { forMs: TRY_MS, everyMs: LOOK_AGAIN_MS }, act);
+  return retry(clock, { forMs: TRY_MS, everyMs: LOOK_AGAIN_MS }, act);
 }
 
 /** Until the store shows it: others write the same register. */

@@ -22,7 +22,7 @@ import { endingText, listOf, notJoined, pointTitle, titleOf } from '../../../pla
 import type { Repository } from '../../../repository/Repository.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { insist } from '../../../system/retry.ts';
+import { retry } from '../../../system/retry.ts';
 import { askForCopies, lackingText, setOf } from './copies.ts';
 import {
   copiesStepSchema,
@@ -90,7 +90,7 @@ async function applyRestateRestore(input: RestoreInput): Promise<Restored> {
   await journal.step(STEPS.fill, async () => {
     const values = await keep.load(keptAs);
     // A store that was provisioned a moment ago has no leader yet. Each write finds its own work.
-    await insist(input.clock, FILLING, () => parts.cluster.registers.fill(values), mayPassWhileFilling);
+    await retry(input.clock, FILLING, () => parts.cluster.registers.fill(values), mayPassWhileFilling);
   });
   const missing = await journal.step(STEPS.join, () => awaitJoined(input), missingStepSchema.parse);
   await journal.step(STEPS.backUp, () => backUp(input));

@@ -1,0 +1,39 @@
+import { expect, test, vi } from 'vitest';
+import { PortError } from '../../../src/core/errors.ts';
+import { pollUntil, retry } from '../../../src/system/retry.ts';
+import { VirtualClock } from '../../support/virtualClock.ts';
+
+const SCHEDULE = { forMs: 250, everyMs: 100 };
+const unavailable = new PortError('unavailable', { subject: 'test', message: 'down' });
+
+test('retry returns the first success', async () => {
+  const act = vi.fn().mockRejectedValueOnce(unavailable).mockResolvedValue('done');
+  expect(await retry(new VirtualClock(), SCHEDULE, act)).toBe('done');
+  expect(act).toHaveBeenCalledTimes(2);
+});
+
+test('retry makes one last attempt after the deadline, and throws its error', async () => {
+  const act = vi.fn().mockRejectedValue(unavailable);
+  await expect(retry(new VirtualClock(), SCHEDULE, act)).rejects.toBe(unavailable);
+  expect(act).toHaveBeenCalledTimes(4);
+});
+
+test('retry does not repeat after an error that is not retryable', async () => {
+  const act = vi.fn().mockRejectedValue(new TypeError('bug'));
+  await expect(retry(new VirtualClock(), SCHEDULE, act)).rejects.toThrow('bug');
+  expect(act).toHaveBeenCalledTimes(1);
+});
+
+test.each([
+  ['the first result that satisfies the condition', 2, 2],
+  ['the last result when the time is up', 100, 4],
+])('pollUntil returns %s', async (_, wanted, expected) => {
+  let count = 0;
+  const isDone = (result: number) => result === wanted;
+  expect(await pollUntil(new VirtualClock(), SCHEDULE, () => ++count, isDone)).toBe(expected);
+});
+
+test('pollUntil stops when its signal is aborted', async () => {
+  const schedule = { ...SCHEDULE, signal: AbortSignal.abort('interrupted') };
+  await expect(pollUntil(new VirtualClock(), schedule, () => false)).rejects.toBe('interrupted');
+});
