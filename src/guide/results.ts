@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { findingSchema } from '../core/findings/causes.ts';
+import { findingSchema, type ReportedFinding, type WithCommand } from '../core/findings/causes.ts';
 import { playbookSchema } from './format.ts';
 import { playbookEventSchema } from './progress.ts';
 
@@ -33,7 +33,7 @@ export const guideSchema = z.object({
   /** Runs of playbooks on this machine that were not finished. */
   open: z.array(z.object({ runId: z.string(), command: z.string(), startedAt: z.number() })),
 });
-export type Guidance = z.infer<typeof guideSchema>;
+export type Guidance = WithCommand<typeof guideSchema>;
 
 const entry = z.object({
   id: z.string(),
@@ -84,7 +84,9 @@ export const playbookRunResultSchema = z.object({
   /** What a look at the end still finds. */
   findings: z.array(findingSchema),
 });
-export type PlaybookRunResult = z.infer<typeof playbookRunResultSchema>;
+export type PlaybookRunResult = Omit<z.infer<typeof playbookRunResultSchema>, 'findings'> & {
+  findings: ReportedFinding[];
+};
 
 export const playbookAnswersSchema = z.object({
   playbook: z.string(),

@@ -2,7 +2,9 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { COMMAND_TABLE } from '../../src/commands.ts';
 import { ERROR_CATALOGUE } from '../../src/core/errorCatalogue.ts';
-import { EXPLAINED } from '../../src/core/findings/finding.ts';
+import { commandFor } from '../../src/core/findings/causes.ts';
+import { EXPLAINED, type FindingCode } from '../../src/core/findings/finding.ts';
+import { logId, serverId } from '../../src/core/ids.ts';
 import { commandsIn, mustBePasteable, problemOf } from '../support/printed.ts';
 
 /** What the program prints while it is tested is held to the same: see `test/support/printed.ts`. */
@@ -29,7 +31,10 @@ function inFile(file: string, commandsOf: (text: string) => readonly string[]): 
 }
 
 test('every command that the catalogues name is understood', () => {
-  const next = Object.values(EXPLAINED).flatMap((one) => one.next ?? []);
+  const next = (Object.keys(EXPLAINED) as FindingCode[]).flatMap(
+    (code) =>
+      commandFor({ code, message: '', logId: logId('1'), serverIds: [serverId('s1')] })?.toString() ?? [],
+  );
   const hints = Object.values(ERROR_CATALOGUE).flatMap(({ hint }) => commandsIn(hint));
   expect(next.length + hints.length).toBeGreaterThan(40);
   expect(complaints([...next, ...hints])).toEqual([]);

@@ -1,4 +1,5 @@
 import { toJson } from '../../src/core/codec/common.ts';
+import type { NextCommand } from '../../src/core/commandLine.ts';
 import { compareMoments } from '../../src/core/generation.ts';
 import type { LogId, Position } from '../../src/core/ids.ts';
 import type { ChainCache } from '../../src/log/MetaStore.ts';
@@ -36,14 +37,14 @@ export async function followAdvice(world: World, typist: Typist): Promise<Advise
   let last = await look(world, typist);
   for (let n = 0; n < MOST_COMMANDS; n += 1) {
     const { next } = last;
-    if (next === null || LOOKS_ONLY.test(next.command) || isUntrue(world, next.command))
+    if (next === null || LOOKS_ONLY.test(`${next.command}`) || isUntrue(world, next.command))
       return { end: 'nothing proposed', last };
     const state = stateOf(last);
     unchanged = state === before ? unchanged + 1 : 0;
     if (unchanged >= PATIENCE) return { end: 'the same again', last };
     before = state;
     world.story.tell(() => `${typist.name} is told ${next.because}, types: ${next.command}`);
-    await typed(world, typist, next.command);
+    await typed(world, typist, `${next.command}`);
     await pause(world, 100);
     last = await look(world, typist);
   }
@@ -54,8 +55,8 @@ export async function followAdvice(world: World, typist: Typist): Promise<Advise
 const LOOKS_ONLY = /^vlog-dr (doctor|verify|backups verify)$/;
 
 /** Nobody says that a repository is destroyed which only does not answer: he waits for it. */
-function isUntrue({ scenario }: World, command: string): boolean {
-  return command.includes('--repository-destroyed') && !scenario.repositoryGone;
+function isUntrue({ scenario }: World, command: NextCommand): boolean {
+  return command.args.includes('--repository-destroyed') && !scenario.repositoryGone;
 }
 
 async function look(world: World, typist: Typist): Promise<Assessment> {

@@ -1,10 +1,17 @@
+import { nextCommand } from '../../src/core/commandLine.ts';
 import { logId } from '../../src/core/ids.ts';
 import type { Assessment } from '../../src/verbs/assess/result.ts';
 
 /** An assessment that says this text in every place where one can say something of others. */
 export function saying(text: string): Assessment {
   const backup = { lastVersion: 7, behind: 1, ageSeconds: 60 };
-  const found = { severity: 'critical', code: text, message: text, playbook: text, next: text } as const;
+  const found = {
+    severity: 'critical',
+    code: text,
+    message: text,
+    playbook: text,
+    next: nextCommand(text),
+  } as const;
   const segment = {
     state: 'lost',
     index: 0,

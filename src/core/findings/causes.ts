@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema } from '../codec/common.ts';
-import { commandOn } from '../commandLine.ts';
+import { commandOn, type NextCommand } from '../commandLine.ts';
 import { grouped } from '../compare.ts';
 import { listed, logsText } from '../logNames.ts';
 import { EXPLAINED, type Finding, type FindingCode } from './finding.ts';
@@ -21,9 +21,13 @@ export const findingSchema = z.object({
   /** The sides of a fork, as `rebuild-metastore --choose-side` takes them. */
   sides: z.array(z.string()).exactOptional(),
 });
-type Reported = Omit<Frozen<z.infer<typeof findingSchema>>, 'logId' | 'logletId' | 'sides'> & {
-  readonly logId?: string;
+/** In memory, `next` is a value. It becomes the string of the schema when the document is printed. */
+export type WithCommand<Schema> = Omit<Frozen<z.infer<Schema>>, 'next'> & {
+  readonly next: NextCommand | null;
 };
+
+export type ReportedFinding = WithCommand<typeof findingSchema>;
+type Reported = Omit<ReportedFinding, 'logId' | 'logletId' | 'sides'> & { readonly logId?: string };
 
 /** One thing that is wrong, with all that it touches: sixty logs that lost one server are one entry. */
 export const causeSchema = z.object({
@@ -34,7 +38,7 @@ export const causeSchema = z.object({
   /** One command for all of these logs. */
   next: z.string().nullable(),
 });
-type Cause = Frozen<z.infer<typeof causeSchema>>;
+export type Cause = WithCommand<typeof causeSchema>;
 
 /** Findings by cause, in their order: worst first. A single finding keeps its own words. */
 export function causesOf(findings: readonly Reported[]): Cause[] {
@@ -68,11 +72,11 @@ export function verbFor({
   next,
   logId,
 }: Pick<Reported, 'next' | 'logId'>): 'reconfigure' | 'seal' | undefined {
-  if (logId === undefined) return undefined;
-  return (['reconfigure', 'seal'] as const).find((verb) => next === `vlog-dr ${verb} ${logId}`);
+  if (next?.args.length !== 1 || next.args[0] !== logId) return undefined;
+  return next.verb === 'reconfigure' || next.verb === 'seal' ? next.verb : undefined;
 }
 
-function commandForAll(group: readonly Reported[]): string | null {
+function commandForAll(group: readonly Reported[]): NextCommand | null {
   const first = group.find((one) => one.next !== null);
   const verb = first && verbFor(first);
   if (first === undefined || verb === undefined) return first?.next ?? null;
@@ -80,13 +84,8 @@ function commandForAll(group: readonly Reported[]): string | null {
   return commandOn(verb, distinct(logs));
 }
 
-/** The command that a finding asks for, as it is typed: with the log and the server that it is about. */
-export function commandFor(finding: Finding): string | null {
-  const { code, logId, serverIds } = finding;
-  const command = finding.next === undefined ? EXPLAINED[code].next : finding.next;
-  return (
-    command
-      ?.replace(/ LOG(?= |$)/, ` ${logId ?? 'LOG'}`)
-      .replace(/ SERVER(?= |$)/, ` ${serverIds?.[0] ?? 'SERVER'}`) ?? null
-  );
+/** The command of the finding itself, or else the one that the catalogue has for its code. */
+export function commandFor(finding: Finding): NextCommand | null {
+  const next = finding.next === undefined ? EXPLAINED[finding.code].next : finding.next;
+  return typeof next === 'function' ? next(finding) : (next ?? null);
 }

@@ -1,3 +1,4 @@
+import { type NextCommand, nextCommand } from '../commandLine.ts';
 import type { LogId, LogletId, ServerId } from '../ids.ts';
 import { capital } from '../logNames.ts';
 import type { Situation } from './situation.ts';
@@ -6,19 +7,17 @@ import type { Situation } from './situation.ts';
 export type Severity = 'critical' | 'warning' | 'info';
 
 /** One thing that is wrong, about one log, loglet or server. */
-export interface Finding {
+export interface Finding extends Subject {
   readonly code: FindingCode;
   /** Where it differs from what the code usually weighs. */
   readonly severity?: Severity;
   /** Where another playbook fits than the one that the code usually asks for. */
   readonly playbook?: string;
   /** Where another command helps than the one that the code usually asks for; `null`: none does. */
-  readonly next?: string | null;
+  readonly next?: NextCommand | null;
   /** Whole sentences: what is so, and what it means for the data. */
   readonly message: string;
-  readonly logId?: LogId;
   readonly logletId?: LogletId;
-  readonly serverIds?: readonly ServerId[];
   /** The sides of a fork, as `rebuild-metastore --choose-side` takes them. */
   readonly sides?: readonly string[];
 }
@@ -26,13 +25,21 @@ export interface Finding {
 /** Pure, and blind to all others. */
 export type Check = (situation: Situation) => Finding[];
 
+interface Subject {
+  readonly logId?: LogId;
+  readonly serverIds?: readonly ServerId[];
+}
+
+const REBUILD = nextCommand('rebuild-metastore', '--from-loglets');
+const reconfigureLog = ({ logId }: Subject): NextCommand => nextCommand('reconfigure', logId ?? '--all');
+
 /** What a code stands for, whoever it is about. */
 interface Explanation {
   readonly severity: Severity;
   /** The playbook that fits; absent when the next command is all there is to do. */
   readonly playbook?: string;
   /** What to run next; absent when nothing is to be done. */
-  readonly next?: string;
+  readonly next?: NextCommand | ((subject: Subject) => NextCommand);
   /** What is said of several at once; what differs between them is told by `assess --log`. */
   readonly many?: (of: {
     /** `logs 1–60`. */
@@ -48,44 +55,44 @@ interface Explanation {
  */
 const CODES = {
   // Before all that one of its logs lacks: it brings that.
-  RESTORE_UNFINISHED: { severity: 'critical', next: 'vlog-dr restore --to POINT' },
+  RESTORE_UNFINISHED: { severity: 'critical' },
   FORK: {
     severity: 'critical',
     playbook: 'split-brain',
-    next: 'vlog-dr rebuild-metastore --from-loglets',
+    next: REBUILD,
     many: ({ logs }) =>
       `Two control planes wrote different chains of ${logs}. Do not change anything on either side.`,
   },
   CONTRADICTION: {
     severity: 'critical',
     playbook: 'split-brain',
-    next: 'vlog-dr verify',
+    next: nextCommand('verify'),
     many: ({ logs }) => `What the servers hold contradicts the chains of ${logs}.`,
   },
   METASTORE_LOST: {
     severity: 'critical',
     playbook: 'metastore-lost',
-    next: 'vlog-dr rebuild-metastore --from-loglets',
+    next: REBUILD,
     many: ({ logs }) =>
       `The registers of ${logs} are empty, and their entries are there. No entry is gone with them; do not create the logs again.`,
   },
   METASTORE_STALE: {
     severity: 'critical',
     playbook: 'metastore-stale',
-    next: 'vlog-dr rebuild-metastore --from-loglets',
+    next: REBUILD,
     many: ({ logs }) =>
       `The MetaStore holds old chains of ${logs}: segments are missing in them. Do not reconfigure.`,
   },
   REGISTER_UNREADABLE: {
     severity: 'critical',
     playbook: 'metastore-lost',
-    next: 'vlog-dr rebuild-metastore --from-loglets',
+    next: REBUILD,
     many: ({ logs }) => `The chains of ${logs} are in the MetaStore and cannot be read.`,
   },
   METASTORE_UNREACHABLE: {
     severity: 'critical',
     playbook: 'metastore-majority-lost',
-    next: 'vlog-dr doctor',
+    next: nextCommand('doctor'),
   },
   SEGMENT_LOST: {
     severity: 'critical',
@@ -96,7 +103,7 @@ const CODES = {
   LOGLET_UNSEALABLE: {
     severity: 'critical',
     playbook: 'loglet-unsealable',
-    next: 'vlog-dr rebuild-metastore --from-loglets',
+    next: REBUILD,
     many: ({ logs, servers }) =>
       `Nobody can say where ${logs} end: ${servers} do not answer with their data, and entries may have been acknowledged there alone.`,
   },
@@ -110,28 +117,28 @@ const CODES = {
   WRONG_REPOSITORY: {
     severity: 'critical',
     playbook: 'repository-lost',
-    next: 'vlog-dr rebuild-metastore --repository-destroyed',
+    next: nextCommand('rebuild-metastore', '--repository-destroyed'),
     many: ({ logs }) =>
       `The repository that ${logs} require is not there. They cannot be reconfigured without it. Bring it back; if it is gone for good, release the logs from it.`,
   },
   LOG_STUCK_SEALED: {
     severity: 'critical',
     playbook: 'log-stuck',
-    next: 'vlog-dr reconfigure LOG',
+    next: reconfigureLog,
     many: ({ logs }) =>
       `${capital(logs)} take no appends: a reconfiguration was left half done. No entry is lost by it.`,
   },
   LOG_NOT_ACTIVATED: {
     severity: 'critical',
     playbook: 'log-stuck',
-    next: 'vlog-dr reconfigure LOG',
+    next: reconfigureLog,
     many: ({ logs }) =>
       `${capital(logs)} take no appends: a new loglet was installed and not activated. No entry is lost by it.`,
   },
   LOG_NOT_WRITABLE: {
     severity: 'critical',
     playbook: 'logservers-lost',
-    next: 'vlog-dr reconfigure LOG',
+    next: reconfigureLog,
     many: ({ logs, servers }) =>
       `${capital(logs)} take no appends: without ${servers}, too few servers are left for their last loglets.`,
   },
@@ -150,33 +157,33 @@ const CODES = {
   SEQUENCER_GONE: {
     severity: 'warning',
     playbook: 'log-stuck',
-    next: 'vlog-dr reconfigure LOG',
+    next: reconfigureLog,
     many: ({ logs }) =>
       `${capital(logs)} take no appends: their sequencers are gone. A reconfiguration makes new ones; a client that appends does it by itself.`,
   },
   DESCRIPTORS_DIFFER: {
     severity: 'critical',
     playbook: 'split-brain',
-    next: 'vlog-dr verify',
+    next: nextCommand('verify'),
     many: ({ logs }) => `Servers hold different descriptors of loglets of ${logs}.`,
   },
   ENTRIES_CORRUPT: {
     severity: 'warning',
     playbook: 'entries-corrupt',
-    next: 'vlog-dr repair',
+    next: nextCommand('repair'),
     many: ({ logs, servers }) => `Entries of ${logs} are damaged on ${servers}.`,
   },
   RECORDS_DAMAGED: {
     severity: 'warning',
     playbook: 'entries-corrupt',
-    next: 'vlog-dr repair',
+    next: nextCommand('repair'),
     many: ({ servers }) =>
       `${servers} hold damaged records. They are not used, and they weaken every proof that rests on these servers.`,
   },
   LOGLET_ONE_LOSS_FROM_UNSEALABLE: {
     severity: 'warning',
     playbook: 'logservers-lost',
-    next: 'vlog-dr reconfigure LOG',
+    next: reconfigureLog,
     many: ({ logs }) => `One more lost server can leave nobody who knows where ${logs} end.`,
   },
   SERVER_UNREACHABLE: {
@@ -198,19 +205,19 @@ const CODES = {
   SERVER_STALE: {
     severity: 'warning',
     playbook: 'server-returned',
-    next: 'vlog-dr fence',
+    next: nextCommand('fence'),
     many: ({ servers }) => `${servers} missed a recovery. An old control plane could still use them.`,
   },
   SERVER_UNADMITTED: {
     severity: 'warning',
     playbook: 'server-returned',
-    next: 'vlog-dr admit SERVER',
+    next: ({ serverIds = [] }) => nextCommand('admit', ...serverIds),
     many: ({ servers }) =>
       `${servers} answer with new, empty disks, and take nothing until they are admitted.`,
   },
   GIVEN_UP_SERVED: {
     severity: 'warning',
-    next: 'vlog-dr repair',
+    next: nextCommand('repair'),
     many: ({ logs, servers }) =>
       `${servers} came back with entries of ${logs} that were given up, and still serve them to clients with an older chain.`,
   },
@@ -220,44 +227,44 @@ const CODES = {
   },
   WRONG_CLUSTER: {
     severity: 'warning',
-    next: 'vlog-dr doctor',
+    next: nextCommand('doctor'),
     many: ({ servers }) => `At the addresses of ${servers} servers of another cluster answer.`,
   },
   SEGMENT_UNDER_REPLICATED: {
     severity: 'warning',
     playbook: 'under-replicated',
-    next: 'vlog-dr repair',
+    next: nextCommand('repair'),
     many: ({ logs }) => `Sealed segments of ${logs} have fewer whole copies than they should.`,
   },
   RECOVERY_NOT_VERIFIED: {
     severity: 'warning',
     playbook: 'under-replicated',
-    next: 'vlog-dr verify --apply',
+    next: nextCommand('verify', '--apply'),
     many: ({ logs }) =>
       `The recovery of ${logs} is not verified: nothing may be trimmed until it is. Appends and reads go on.`,
   },
   METASTORE_FILLING: { severity: 'warning' },
-  METASTORE_DEGRADED: { severity: 'warning', next: 'vlog-dr doctor' },
+  METASTORE_DEGRADED: { severity: 'warning', next: nextCommand('doctor') },
   SNAPSHOT_BROKEN: {
     severity: 'warning',
     playbook: 'repository-lost',
-    next: 'vlog-dr backups verify',
+    next: nextCommand('backups verify'),
     many: () => 'Backups are damaged. Until sound ones are written, the repository proves less.',
   },
-  UNSIGNED_OBJECTS: { severity: 'warning', next: 'vlog-dr keys list' },
+  UNSIGNED_OBJECTS: { severity: 'warning', next: nextCommand('keys list') },
   REPOSITORY_UNREACHABLE: {
     severity: 'warning',
     playbook: 'repository-lost',
-    next: 'vlog-dr doctor',
+    next: nextCommand('doctor'),
   },
   BACKUP_MISSING: {
     severity: 'warning',
-    next: 'vlog-dr backup',
+    next: nextCommand('backup'),
     many: ({ logs }) => `The repository holds no backup of the chains of ${logs}.`,
   },
   BACKUP_BEHIND: {
     severity: 'warning',
-    next: 'vlog-dr backup',
+    next: nextCommand('backup'),
     many: ({ logs }) =>
       `The backups of ${logs} are older than the chains. A recovery from backups alone would miss what was added since.`,
   },

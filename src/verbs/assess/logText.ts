@@ -26,9 +26,16 @@ function dataText({ data, segments, trimPoint }: AssessedLog): string[] {
   return [`  Entries in the repository: ${held}; ${data.whole} of ${segments.length} segments whole.`];
 }
 
-function takingText({ taking }: AssessedLog): string {
-  if (!taking.startsWith('nothing: ')) return `takes ${taking}`;
-  return `takes no appends (${taking.slice('nothing: '.length)})`;
+/** The keys are the released values of `taking`. */
+const TAKING: Readonly<Record<string, string>> = {
+  'nothing: sealed': 'no appends (sealed)',
+  'nothing: not activated': 'no appends (not activated)',
+  'nothing: members missing': 'no appends (members missing)',
+  'nothing: its last loglet is not known': 'no appends (its last loglet is not known)',
+};
+
+export function takingText({ taking }: AssessedLog): string {
+  return `takes ${TAKING[taking] ?? taking}`;
 }
 
 function tailText({ tail, tailKind, tailIfSealed }: AssessedLog): string {

@@ -1,7 +1,8 @@
 import { z } from 'zod';
 import { metaStoreHealthSchema } from '../../core/codec/chain.ts';
 import { type Frozen, generationSchema, logIdSchema, positionSchema } from '../../core/codec/common.ts';
-import { causeSchema, findingSchema } from '../../core/findings/causes.ts';
+import type { NextCommand } from '../../core/commandLine.ts';
+import { type Cause, causeSchema, findingSchema, type ReportedFinding } from '../../core/findings/causes.ts';
 
 /** As its engine names it: Restate has names of its own for nodes and loglets. */
 const logletName = z.string();
@@ -149,7 +150,16 @@ export const assessmentSchema = z.object({
   verdict: z.enum(['ok', 'attention', 'unreachable']),
 });
 
-export type Assessment = Frozen<z.infer<typeof assessmentSchema>>;
+export interface Assessment
+  extends Omit<Frozen<z.infer<typeof assessmentSchema>>, 'findings' | 'causes' | 'next'> {
+  readonly findings: readonly ReportedFinding[];
+  readonly causes: readonly Cause[];
+  readonly next: {
+    readonly command: NextCommand;
+    readonly playbook: string | null;
+    readonly because: string;
+  } | null;
+}
 export type AssessedLog = Assessment['logs'][number];
 export type AssessedServer = Assessment['logServers'][number];
-export type ReportedFinding = Assessment['findings'][number];
+export type { ReportedFinding };

@@ -128,7 +128,7 @@ function nextText(assessment: Assessment): string {
   const command = `\`${next.command}\`${playbook}`;
   // More copies of what is left are good, and no answer to what only the silent servers can mend.
   const isSecond =
-    next.command.includes(' --replace ') && findings.some(({ severity }) => severity === 'critical');
+    next.command.args.includes('--replace') && findings.some(({ severity }) => severity === 'critical');
   return isSecond ? `Next: bring back the servers named above. Meanwhile: ${command}` : `Next: ${command}`;
 }
 

@@ -2,6 +2,7 @@ import type { Cli, Clusters, Command, Files } from '../../cli/app.ts';
 import { acceptedLogs, type Options, usageError } from '../../cli/options.ts';
 import { type Span, union } from '../../core/archive.ts';
 import type { Segment } from '../../core/chain.ts';
+import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import { isLost } from '../../core/findings/checks/segments.ts';
@@ -194,7 +195,7 @@ function withNext(problem: VerifyProblem, problems: readonly VerifyProblem[]): V
   if (losses.length === 0) return problem;
   return {
     ...problem,
-    next: losses.every(isAcceptable) ? `vlog-dr verify --apply --accept-loss ${logId}` : null,
+    next: losses.every(isAcceptable) ? nextCommand('verify', '--apply', '--accept-loss', logId) : null,
   };
 }
 
@@ -245,7 +246,7 @@ function nameOf(generation: Generation, version: number): string {
 }
 
 function backupProblem(logId: LogId, message: string): VerifyProblem {
-  return { weighs: 'risk', kind: 'backup', logId, message, next: 'vlog-dr backups verify' };
+  return { weighs: 'risk', kind: 'backup', logId, message, next: nextCommand('backups verify') };
 }
 
 interface Found {

@@ -1,5 +1,6 @@
 import { positionsIn, type Span, within, without } from '../../core/archive.ts';
 import type { Chain, Segment } from '../../core/chain.ts';
+import { nextCommand } from '../../core/commandLine.ts';
 import { isDescribedBy } from '../../core/descriptor.ts';
 import { isPortError, type PortError } from '../../core/errors.ts';
 import type { LogSituation, Situation } from '../../core/findings/situation.ts';
@@ -116,7 +117,7 @@ function dataProblems(
       message: `${serverId} holds damaged entries of ${where}: ${counted(positions)}. They are not served.`,
       servers: [serverId],
       positions,
-      next: 'vlog-dr repair',
+      next: nextCommand('repair'),
     });
   }
   for (const [serverId, why] of compared.stopped)
@@ -185,7 +186,7 @@ function descriptorProblems({ logId, register }: LogSituation, facts: LogletFact
       logletId: facts.logletId,
       servers,
       message: `The descriptor of ${facts.logletId} on ${listed(servers)} is not what the register of log ${logId} says of segment ${facts.index}. These copies are not used.`,
-      next: 'vlog-dr assess',
+      next: nextCommand('assess'),
     },
   ];
 }
@@ -203,7 +204,7 @@ function openProblems({ logId }: LogSituation, facts: LogletFacts): VerifyProble
       logletId: facts.logletId,
       servers,
       message: `${listed(servers)} ${servers.length === 1 ? 'does' : 'do'} not know that segment ${facts.index} of log ${logId} has ended.`,
-      next: 'vlog-dr repair',
+      next: nextCommand('repair'),
     },
   ];
 }

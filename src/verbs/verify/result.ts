@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { folded } from '../../cli/text.ts';
 import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/common.ts';
-import { causesOf, findingSchema } from '../../core/findings/causes.ts';
+import { causesOf, findingSchema, type WithCommand } from '../../core/findings/causes.ts';
 import type { FindingCode } from '../../core/findings/finding.ts';
 import { capital, logsText } from '../../core/logNames.ts';
 import { intervals, listOf, SEVERITY_WORD } from '../../plans/text.ts';
@@ -66,8 +66,10 @@ export const verificationSchema = z.object({
   ),
 });
 
-export type Verification = Frozen<z.infer<typeof verificationSchema>>;
-export type VerifyProblem = Verification['problems'][number];
+export type VerifyProblem = WithCommand<typeof problemSchema>;
+export type Verification = Omit<Frozen<z.infer<typeof verificationSchema>>, 'problems'> & {
+  readonly problems: readonly VerifyProblem[];
+};
 
 /** Findings about the data, and what they weigh here; the others are about taking appends, which verifying is not. */
 const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = {
@@ -108,9 +110,8 @@ export function problemsIn(findings: readonly ReportedFinding[]): VerifyProblem[
     // What is only worth knowing is no problem of the data, but for a loss that somebody accepted.
     if (weighs === undefined || (weighs !== 'note' && severity === 'info')) return [];
     // To verify is what was just done.
-    return [
-      { ...about, weighs, kind: 'finding', code, severity, next: next === 'vlog-dr verify' ? null : next },
-    ];
+    const isRepeat = next?.verb === 'verify' && next.args.length === 0;
+    return [{ ...about, weighs, kind: 'finding', code, severity, next: isRepeat ? null : next }];
   });
 }
 

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { chainDigest, extendChain, identityOf } from '../../../src/core/chain.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
+import { nextCommand } from '../../../src/core/commandLine.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { serverId } from '../../../src/core/ids.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
@@ -184,8 +185,8 @@ describe('servers', () => {
       s5: 'stale',
     });
     const next = assessment.findings.map((one) => one.next);
-    expect(next).toContain('vlog-dr fence');
-    expect(next).toContain('vlog-dr admit s4');
+    expect(next).toContainEqual(nextCommand('fence'));
+    expect(next).toContainEqual(nextCommand('admit', 's4'));
   });
 
   it('of another cluster are told apart; when all are, the configuration is wrong', async () => {
@@ -329,7 +330,7 @@ describe('data', () => {
     server.disk.damage(first.logletId, 1n);
     await server.read({ logletId: first.logletId, from: 1n, to: 2n, uncommitted: true });
     const finding = (await assessed(cluster)).findings.find((one) => one.code === 'ENTRIES_CORRUPT');
-    expect(finding).toMatchObject({ servers: [member.serverId], next: 'vlog-dr repair' });
+    expect(finding).toMatchObject({ servers: [member.serverId], next: nextCommand('repair') });
   });
 });
 
@@ -368,7 +369,7 @@ describe('backups', () => {
     const assessment = await assessed(cluster);
     expect(assessment.backup).toMatchObject({ lastVersion: 2, behind: 1 });
     expect(assessment.findings).toContainEqual(
-      expect.objectContaining({ code: 'BACKUP_BEHIND', next: 'vlog-dr backup' }),
+      expect.objectContaining({ code: 'BACKUP_BEHIND', next: nextCommand('backup') }),
     );
   });
 
@@ -386,7 +387,7 @@ describe('the chain', () => {
     const chain = await register(cluster);
     await cluster.metaStore.compareAndSet(LOG, identityOf(chain), { ...chain, version: 2, frozen: true });
     const finding = (await assessed(cluster)).findings.find((one) => one.code === 'RECOVERY_NOT_VERIFIED');
-    expect(finding?.next).toBe('vlog-dr verify --apply');
+    expect(finding?.next).toEqual(nextCommand('verify', '--apply'));
   });
 
   it('tells of loss that an operator accepted', async () => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { identityOf } from '../../../src/core/chain.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
+import { nextCommand } from '../../../src/core/commandLine.ts';
 import type { LogServer } from '../../../src/log/LogServer.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
@@ -95,7 +96,7 @@ describe('a copy', () => {
     const result = await verified(cluster);
     expect(result.verdict).toBe('risk');
     expect(result.problems).toMatchObject([
-      { weighs: 'risk', kind: 'damaged', servers: [servers[0]?.serverId], next: 'vlog-dr repair' },
+      { weighs: 'risk', kind: 'damaged', servers: [servers[0]?.serverId], next: nextCommand('repair') },
     ]);
   });
 
@@ -242,9 +243,9 @@ describe('the chain', () => {
     const first = await verified(cluster, { release: true });
     expect(first).toMatchObject({ verdict: 'loss', released: [] });
     expect((await register(cluster)).frozen).toBe(true);
-    const next = 'vlog-dr verify --apply --accept-loss 1';
+    const next = nextCommand('verify', '--apply', '--accept-loss', '1');
     expect(first.problems).toContainEqual(expect.objectContaining({ code: 'RECOVERY_NOT_VERIFIED', next }));
-    expect((await assess(operationsOn(cluster))).next?.command).toBe(next);
+    expect((await assess(operationsOn(cluster))).next?.command).toEqual(next);
 
     const acceptLoss = () => new Set([LOG]);
     expect(await verified(cluster, { acceptLoss })).toMatchObject({ released: [] });
@@ -265,7 +266,7 @@ describe('the chain', () => {
       return verified(cluster);
     };
     await lose(5n);
-    const next = 'vlog-dr verify --apply --accept-loss 1';
+    const next = nextCommand('verify', '--apply', '--accept-loss', '1');
     expect((await assess(ops)).next).toMatchObject({ because: 'SEGMENT_LOST', command: next });
     const accepting = { release: true, acceptLoss: () => new Set([LOG]) };
     const result = await verified(cluster, accepting);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { commandOn, consentFlags } from '../../../src/core/commandLine.ts';
+import { commandOn, consentFlags, nextCommand } from '../../../src/core/commandLine.ts';
 import { logId } from '../../../src/core/ids.ts';
 import { byName, logsText } from '../../../src/core/logNames.ts';
 import { appendCommand } from '../../../src/core/reconstruct/holdings.ts';
@@ -23,8 +23,8 @@ it('the order of names is one, whatever they look like', () => {
 });
 
 it('one command, and one consent, for many logs', () => {
-  expect(commandOn('reconfigure', ['1', '2'])).toBe('vlog-dr reconfigure 1 2');
-  expect(commandOn('seal', ['1', '2', '3', '4', '5'])).toBe('vlog-dr seal --all');
+  expect(commandOn('reconfigure', ['1', '2'])).toEqual(nextCommand('reconfigure', '1', '2'));
+  expect(commandOn('seal', ['1', '2', '3', '4', '5'])).toEqual(nextCommand('seal', '--all'));
   const needs = [1, 2, 3, 4, 5].map((log) => `--accept-loss ${log}`);
   expect(consentFlags([...needs, '--accept-unproven 1'])).toEqual([
     '--accept-loss all',
@@ -37,7 +37,7 @@ it('one command, and one consent, for many logs', () => {
 
 it('up to four logs are typed one by one', () => {
   const logs = ['1', '2', '3', '4'];
-  expect(commandOn('seal', logs)).toBe('vlog-dr seal 1 2 3 4');
+  expect(commandOn('seal', logs)).toEqual(nextCommand('seal', '1', '2', '3', '4'));
   const needs = logs.map((log) => `--accept-loss ${log}`);
   expect(consentFlags(needs)).toEqual(needs);
 });

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { identityOf } from '../../../src/core/chain.ts';
+import { nextCommand } from '../../../src/core/commandLine.ts';
 import { situationOf } from '../../../src/core/findings/situation.ts';
 import { lookAt } from '../../../src/engines/native/clusterState.ts';
 import { findHeld, heldLines, type Written } from '../../../src/engines/native/heldEntries.ts';
@@ -55,7 +56,10 @@ test.each([1n, 0n])(
     await cluster.client().append(payloads('d'));
     sleeper?.restart();
     const ops = operationsOn(cluster);
-    expect((await assess(ops)).next).toMatchObject({ command: 'vlog-dr repair', because: 'GIVEN_UP_SERVED' });
+    expect((await assess(ops)).next).toMatchObject({
+      command: nextCommand('repair'),
+      because: 'GIVEN_UP_SERVED',
+    });
     const plan = planRepair({ cluster: { id: ops.clusterId, name: ops.name }, look: await lookAt(ops) });
     const { journal } = memoryJournal({ runId: ops.random.ulid(), clock: ops.clock });
     expect(await applyRepair({ cluster: ops, plan, journal })).toMatchObject({ failed: [] });

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { type Chain, lastSegment } from '../../../src/core/chain.ts';
+import { nextCommand } from '../../../src/core/commandLine.ts';
 import { logId, type ServerId } from '../../../src/core/ids.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { proveRegisters } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
@@ -23,7 +24,7 @@ it('a damaged register is written again by a rebuild, and holds up no other log'
   expect(findings[0]).toMatchObject({
     code: 'REGISTER_UNREADABLE',
     logId: '1',
-    next: 'vlog-dr rebuild-metastore --from-loglets',
+    next: nextCommand('rebuild-metastore', '--from-loglets'),
   });
 
   // Nobody can tell what a server has of a log without a register.

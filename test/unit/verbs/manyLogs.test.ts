@@ -129,7 +129,7 @@ it('sequencers that found out that their loglets are sealed: `--all` finds the l
   await Promise.all(logs.map((log) => log.append(payloads('a')).catch(() => undefined)));
   cluster.server('s3').restart();
   const { next, findings } = await assess(ops);
-  expect(next?.command).toBe('vlog-dr reconfigure --all');
+  expect(next?.command.toString()).toBe('vlog-dr reconfigure --all');
   const named = findings
     .filter(({ next }) => next?.startsWith('vlog-dr reconfigure'))
     .map(({ logId }) => logId);

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { lastSegment } from '../../../src/core/chain.ts';
+import { nextCommand } from '../../../src/core/commandLine.ts';
 import { firstWords } from '../../../src/guide/firstWords.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
@@ -16,9 +17,9 @@ describe('the next command', () => {
     const { logletId } = lastSegment(await client.chain());
     member?.disk.damage(logletId, 1n);
     await member?.read({ logletId, from: 1n, to: 2n, uncommitted: true }).catch(() => undefined);
-    expect(await next(cluster)).toBe('vlog-dr reconfigure 1');
+    expect(await next(cluster)).toEqual(nextCommand('reconfigure', '1'));
     await client.reconfigure();
-    expect(await next(cluster)).toBe('vlog-dr repair');
+    expect(await next(cluster)).toEqual(nextCommand('repair'));
   });
 
   it('new disks are admitted before anything else is made of them', async () => {
@@ -29,7 +30,7 @@ describe('the next command', () => {
       cluster.server(name).wipe();
       cluster.server(name).restart();
     }
-    expect(await next(cluster)).toBe('vlog-dr admit s1');
+    expect(await next(cluster)).toEqual(nextCommand('admit', 's1'));
   });
 
   it('is none where only servers that return can help', async () => {
@@ -48,7 +49,7 @@ describe('the next command', () => {
     for await (const key of cluster.repository.list('')) await cluster.repository.delete(key);
     // Also where a reconfiguration is needed: it would fail.
     (await cluster.sequencer()).restart();
-    expect(await next(cluster)).toBe('vlog-dr rebuild-metastore --repository-destroyed');
+    expect(await next(cluster)).toEqual(nextCommand('rebuild-metastore', '--repository-destroyed'));
   });
 
   it.each([0, 1, 2])(
@@ -64,7 +65,7 @@ describe('the next command', () => {
       expect(assessment.logs[0]?.writable).toBe(false);
       expect(assessment.next).toMatchObject({
         because: 'SEQUENCER_GONE',
-        command: `vlog-dr reconfigure ${LOG}`,
+        command: nextCommand('reconfigure', LOG),
       });
     },
   );

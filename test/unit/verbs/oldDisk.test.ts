@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { nextCommand } from '../../../src/core/commandLine.ts';
 import type { Durability } from '../../../src/core/durability.ts';
 import type { ServerId } from '../../../src/core/ids.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
@@ -43,9 +44,9 @@ it('a disk put back from an older copy: the server that lacks entries is named, 
   );
 
   cluster.server(victim).kill();
-  expect((await assess(ops)).next?.command).toBe(`vlog-dr reconfigure ${LOG}`);
+  expect((await assess(ops)).next?.command).toEqual(nextCommand('reconfigure', LOG));
   await cluster.client().reconfigure();
   expect(await texts(cluster.client())).toEqual(['a', 'b', 'c', 'd', 'e']);
   cluster.server(victim).restart();
-  expect((await assess(ops)).next?.command).toBe('vlog-dr repair');
+  expect((await assess(ops)).next?.command).toEqual(nextCommand('repair'));
 });

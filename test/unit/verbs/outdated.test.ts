@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Chain } from '../../../src/core/chain.ts';
+import { nextCommand } from '../../../src/core/commandLine.ts';
 import { FIRST_GENERATION, type Generation } from '../../../src/core/generation.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
@@ -47,7 +48,7 @@ describe('a register that a later recovery locked out', () => {
       code: 'METASTORE_STALE',
       severity: 'critical',
       logId: '1',
-      next: 'vlog-dr rebuild-metastore --from-loglets',
+      next: nextCommand('rebuild-metastore', '--from-loglets'),
     });
     expect(await rebuild(ops)).toMatchObject([{ verdict: 'proven', writable: true }]);
     expect(await codes(ops)).toEqual([]);
@@ -185,7 +186,7 @@ test('the beginning of a log comes back with its servers: a rebuild is proposed,
   // As a recovery leaves it that heard nothing of the first segment.
   const chain = await registerIn(cluster);
   await putBack(cluster, { ...chain, segments: chain.segments.slice(1) });
-  expect((await assess(ops)).next?.command).toBe('vlog-dr rebuild-metastore --from-loglets');
+  expect((await assess(ops)).next?.command).toEqual(nextCommand('rebuild-metastore', '--from-loglets'));
   await rebuild(ops);
   expect(await codes(ops)).toEqual([]);
   expect(await texts(cluster.client())).toEqual(['a', 'b']);

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { nextCommand } from '../../../src/core/commandLine.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
@@ -55,7 +56,7 @@ test('it is a finding, whose command releases the log', async () => {
   expect(findings[0]).toMatchObject({
     code: 'WRONG_REPOSITORY',
     severity: 'critical',
-    next: 'vlog-dr rebuild-metastore --repository-destroyed',
+    next: nextCommand('rebuild-metastore', '--repository-destroyed'),
   });
 });
 

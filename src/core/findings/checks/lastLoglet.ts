@@ -1,4 +1,5 @@
 import { lastSegment } from '../../chain.ts';
+import { nextCommand } from '../../commandLine.ts';
 import { canHostSuccessor, describeRule } from '../../durability.ts';
 import type { ObservedServer } from '../../evidence.ts';
 import type { LogId } from '../../ids.ts';
@@ -115,7 +116,7 @@ const logletUnsealable: Check = ({ logs }) =>
         logletId: last.facts.logletId,
         serverIds: last.missing,
         // With a copy and a register left, the loss can be recorded without touching the other logs.
-        ...(last.live.length > 0 && register !== undefined && { next: 'vlog-dr seal LOG' }),
+        ...(last.live.length > 0 && register !== undefined && { next: nextCommand('seal', logId) }),
         message: `The last loglet of log ${logId} cannot be sealed: ${listed(last.missing)} ${last.missing.length === 1 ? 'does' : 'do'} not answer with its data, and entries may have been acknowledged there alone. The return of any of these would settle it: ${setsOf(last).join(', or ')}.`,
       },
     ];

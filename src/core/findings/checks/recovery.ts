@@ -1,4 +1,5 @@
 import type { Chain } from '../../chain.ts';
+import { nextCommand } from '../../commandLine.ts';
 import type { LogId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
 import { liveMembers } from '../../reconstruct/candidates.ts';
@@ -33,7 +34,7 @@ const abandoned: Check = ({ logs }) =>
         serverIds: facts.copies.map((copy) => copy.serverId),
       };
       if (held === undefined) return { ...finding, message: `${said} Its entries are kept and not served.` };
-      const dismiss = `vlog-dr log dismiss ${logId} --loglet ${logletId}`;
+      const dismiss = nextCommand('log dismiss', logId, '--loglet', logletId);
       return {
         ...finding,
         severity: isAccepted(facts, register) ? ('warning' as const) : ('critical' as const),

@@ -1,5 +1,5 @@
 import { positionsIn, type Span, within, without } from '../../archive.ts';
-import { consentFlags } from '../../commandLine.ts';
+import { consentArgs, type NextCommand, nextCommand } from '../../commandLine.ts';
 import { largest } from '../../compare.ts';
 import type { ServerId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
@@ -44,7 +44,7 @@ const entriesCorrupt: Check = ({ logs }) =>
             logletId: facts.logletId,
             serverIds: [serverId],
             // Copies are repaired below a final end only.
-            ...(facts === log.rebuilt.end?.tip && { next: 'vlog-dr reconfigure LOG' }),
+            ...(facts === log.rebuilt.end?.tip && { next: nextCommand('reconfigure', log.logId) }),
             message: `${serverId} holds ${damaged} of segment ${facts.index} of log ${log.logId}, the first at ${first.from}. ${others(log, corrupt)}`,
           },
         ];
@@ -93,10 +93,10 @@ export function isLost({ wouldReturn, accepted }: MissingInterval): boolean {
 }
 
 /** One command for all logs that lost something: each of them named, or `all`. */
-export function acceptingLosses(logs: readonly LogSituation[]): string {
+export function acceptingLosses(logs: readonly LogSituation[]): NextCommand {
   const losing = logs.filter((log) => log.register !== undefined && gapsOf(log, isLost) !== undefined);
-  const consents = consentFlags(losing.map(({ logId }) => `--accept-loss ${logId}`));
-  return ['vlog-dr verify --apply', ...consents].join(' ');
+  const consents = consentArgs(losing.map(({ logId }) => `--accept-loss ${logId}`));
+  return nextCommand('verify', '--apply', ...consents);
 }
 
 /** One line for each log: a long chain on a lost server would otherwise fill the page. */
@@ -136,7 +136,7 @@ function whatHelps(situation: Situation, log: LogSituation) {
   const silent = silentHolders(situation, log);
   if (silent.length > 0 && adds(silent))
     return {
-      next: `vlog-dr repair --replace ${silent.join(',')}`,
+      next: nextCommand('repair', '--replace', silent.join(',')),
       because: ` If ${listed(silent)} ${silent.length === 1 ? 'does' : 'do'} not return soon, other servers can take the copies.`,
     };
   return { next: null, because: ' No other server can take a copy now.' };

@@ -1,3 +1,4 @@
+import { nextCommand } from '../../commandLine.ts';
 import type { ObservedServer } from '../../evidence.ts';
 import { describeGeneration, type Generation } from '../../generation.ts';
 import type { ServerId } from '../../ids.ts';
@@ -83,7 +84,7 @@ const recordsDamaged: Check = (situation) => {
     if (answer.kind !== 'answered' || answer.damaged.length === 0) return [];
     const [first] = answer.damaged;
     const isHealable = healable.has(serverId);
-    const cure = state === 'stale' ? 'vlog-dr fence' : 'vlog-dr repair';
+    const cure = nextCommand(state === 'stale' ? 'fence' : 'repair');
     return [
       {
         code: 'RECORDS_DAMAGED',

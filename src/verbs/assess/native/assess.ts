@@ -1,4 +1,5 @@
 import { coverageOf } from '../../../core/archive.ts';
+import { nextCommand } from '../../../core/commandLine.ts';
 import { isLost } from '../../../core/findings/checks/segments.ts';
 import type { Finding, FindingCode } from '../../../core/findings/finding.ts';
 import type { LogId } from '../../../core/ids.ts';
@@ -62,7 +63,7 @@ async function withRestore(
   return findings.map((finding) => {
     const { code, logId } = finding;
     const isHeld = code === 'SEGMENT_LOST' && logId !== undefined && held.has(logId);
-    return isHeld ? { ...finding, next: `vlog-dr restore ${logId}` } : finding;
+    return isHeld ? { ...finding, next: nextCommand('restore', logId) } : finding;
   });
 }
 

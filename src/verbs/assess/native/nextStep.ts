@@ -1,5 +1,5 @@
 import { lastSegment } from '../../../core/chain.ts';
-import { commandOn } from '../../../core/commandLine.ts';
+import { commandOn, type NextCommand } from '../../../core/commandLine.ts';
 import { canHostSuccessor } from '../../../core/durability.ts';
 import { commandFor, verbFor } from '../../../core/findings/causes.ts';
 import { isFull } from '../../../core/findings/checks/metaStore.ts';
@@ -20,7 +20,7 @@ import type { Assessment } from '../result.ts';
 
 interface Proposal {
   readonly finding: Finding;
-  readonly command: string;
+  readonly command: NextCommand;
 }
 
 type HasWork = (cluster: Cluster, situation: Situation, proposal: Proposal) => boolean;
@@ -40,20 +40,20 @@ type HasWork = (cluster: Cluster, situation: Situation, proposal: Proposal) => b
  *
  * A command is proposed only where its own plan has something to do: what is proposed changes something.
  */
-const ORDER: readonly (readonly [command: string, hasWork: HasWork])[] = [
+const ORDER: readonly (readonly [verb: string, hasWork: HasWork, flag?: string])[] = [
   ['admit', canAdmit],
   ['fence', (cluster, { observation }) => isToDo(planFence({ observation, clusterName: cluster.name }))],
-  ['restore --to', always],
+  ['restore', always, '--to'],
   ['repair', (_, situation) => damagedDescriptors(situation).length > 0],
   ['rebuild-metastore', canRebuild],
   ['seal', always],
   ['reconfigure', canReconfigure],
   ['repair', canRepair],
   ['restore', always],
-  ['verify --apply', canRelease],
+  ['verify', canRelease, '--apply'],
   ['log dismiss', always],
   ['backup', always],
-  ['backups', always],
+  ['backups verify', always],
   ['doctor', always],
   ['verify', always],
 ];
@@ -69,12 +69,13 @@ export function nextStep(
     const command = severityOf(finding) === 'info' ? null : commandFor(finding);
     return command === null ? [] : [{ finding, command }];
   });
-  for (const [verb, hasWork] of ORDER) {
+  for (const [verb, hasWork, flag] of ORDER) {
     const tried = new Set<string>();
     for (const proposal of proposals) {
       const { finding, command } = proposal;
-      if (!`${command} `.startsWith(`vlog-dr ${verb} `) || tried.has(command)) continue;
-      tried.add(command);
+      if (command.verb !== verb || (flag !== undefined && !command.args.includes(flag))) continue;
+      if (tried.has(command.args.join())) continue;
+      tried.add(command.args.join());
       if (hasWork(cluster, situation, proposal))
         return {
           command: forAll(proposal, proposals, (one) => hasWork(cluster, situation, one)),
@@ -91,7 +92,7 @@ function forAll(
   { finding, command }: Proposal,
   proposals: readonly Proposal[],
   hasWork: (proposal: Proposal) => boolean,
-): string {
+): NextCommand {
   const verb = verbFor({ ...finding, next: command });
   if (verb === undefined) return command;
   const same = proposals.filter(
@@ -125,13 +126,14 @@ function canRelease(_: Cluster, situation: Situation, { finding }: Proposal): bo
 
 /** With the silent servers that the command names: their copies are made elsewhere. */
 function canRepair({ clusterId: id, name }: Cluster, look: Situation, { command }: Proposal): boolean {
-  const replace = (/--replace (\S+)/.exec(command)?.[1]?.split(',') ?? []) as ServerId[];
+  const replace = (command.args.find((_, index, args) => args[index - 1] === '--replace')?.split(',') ??
+    []) as ServerId[];
   return isToDo(planRepair({ cluster: { id, name }, look, replace }));
 }
 
 /** Also a refusal is worth reading: it says whose return, or which consent, would settle it. */
 function canRebuild(cluster: Cluster, { observation }: Situation, { command }: Proposal): boolean {
-  const repositoryDestroyed = command.includes('--repository-destroyed');
+  const repositoryDestroyed = command.args.includes('--repository-destroyed');
   return isRebuildNeeded({
     observation,
     clusterName: cluster.name,

@@ -1,3 +1,4 @@
+import { nextCommand } from '../../../core/commandLine.ts';
 import { isPortError } from '../../../core/errors.ts';
 import type { Finding, FindingCode } from '../../../core/findings/finding.ts';
 import type { Situation } from '../../../core/findings/situation.ts';
@@ -34,7 +35,7 @@ export async function withUnfinishedRestore(
     open.push({
       code: 'RESTORE_UNFINISHED',
       message: `The restore of point ${point} is not finished: ${logsText(logs)} of it ${logs.length === 1 ? 'is' : 'are'} not there yet. Logs that can be seen are whole.`,
-      next: `vlog-dr restore --to ${point}`,
+      next: nextCommand('restore', '--to', point),
     });
   }
   const others = findings.filter(

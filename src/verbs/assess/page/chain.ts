@@ -69,12 +69,13 @@ const KEPT_AT_ENDS = 4;
 
 export function partsOf({ segments }: Pick<AssessedLog, 'segments'>): Part[] {
   const parts: Part[] = [];
+  let first = 0;
   for (const [place, { index, state, start: from, end: to }] of segments.entries()) {
     const isBetween = place > 1 && place < segments.length - KEPT_AT_ENDS && segments.length > MOST_PARTS;
     const before = parts.at(-1);
-    const [first] = before?.name.split(' … ') ?? [];
     const isFolded = isBetween && state === 'sealed' && before?.state === 'sealed';
     if (isFolded) parts.pop();
+    else first = index;
     parts.push({
       name: isFolded ? `${first} … ${index}` : `${index}`,
       from: isFolded ? before.from : from,

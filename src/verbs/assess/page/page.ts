@@ -1,6 +1,7 @@
 import { durationText, momentText } from '../../../cli/text.ts';
 import { serviceOf } from '../../../core/findings/service.ts';
 import { intervals, names, versionsText } from '../../../plans/text.ts';
+import { takingText } from '../logText.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
 import { chainFigure } from './chain.ts';
 import { html, inline, Markup } from './markup.ts';
@@ -160,12 +161,9 @@ function partitionsTable({ partitions = [] }: Assessment): Markup {
 
 function logSection(log: AssessedLog, { logServers }: Assessment): Markup {
   const tail = log.tail === null ? 'Its tail is not known.' : `Its tail is ${log.tail}.`;
-  const takes = log.writable
-    ? 'It takes appends.'
-    : `It takes no appends: ${log.taking.replace(/^nothing: /, '')}.`;
   return section(
     `Log ${log.logId}`,
-    html`<p class="note ${log.writable ? 'good' : 'bad'}">${inline(`${takes} ${tail}`)}</p>\n`,
+    html`<p class="note ${log.writable ? 'good' : 'bad'}">${inline(`It ${takingText(log)}. ${tail}`)}</p>\n`,
     chainFigure(log),
     copiesTable(log, logServers),
     html`<ul>${marginItems(log).map(item)}</ul>\n`,

@@ -35,17 +35,26 @@ export async function assessRestate(parts: RestateParts, clock: Clock): Promise<
   for (;;) {
     const seen = await lookOnce(parts, clock);
     const now = clock.now();
-    const passing = seen.findings.filter((finding) => mayPass(finding, seen));
-    for (const finding of passing.filter(({ message }) => !firstSeenAt.has(message))) {
-      firstSeenAt.set(finding.message, now);
+    const passing = new Map(
+      seen.findings.filter((one) => mayPass(one, seen)).map((one) => [findingKey(one, seen), one]),
+    );
+    for (const [key, finding] of passing) {
+      if (firstSeenAt.has(key)) continue;
+      firstSeenAt.set(key, now);
       callIfSealed(parts, finding);
     }
     // From the end of the first look on, which can take longer than that where there are many logs.
     deadline ??= now + PATIENCE_MS;
-    const haveLasted = passing.every(({ message }) => now - (firstSeenAt.get(message) ?? now) > PASSING_MS);
+    const haveLasted = [...passing.keys()].every((key) => now - (firstSeenAt.get(key) ?? now) > PASSING_MS);
     if (haveLasted || now > deadline) return seen;
     await clock.sleep(LOOK_AGAIN_MS);
   }
+}
+
+/** A finding counts as new if its log has reached another loglet, or if the store that lags has changed. */
+function findingKey({ code, logId, servers }: ReportedFinding, { logs, metaStore }: Assessment): string {
+  const loglet = logs.find((log) => log.logId === logId)?.segments.at(-1)?.logletId;
+  return JSON.stringify([code, logId, servers, loglet, code === 'METASTORE_STALE' && metaStore.registers]);
 }
 
 /**

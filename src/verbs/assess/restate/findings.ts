@@ -1,3 +1,4 @@
+import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { fillingFound } from '../../../core/findings/checks/metaStore.ts';
 import { EXPLAINED, type FindingCode, type Severity } from '../../../core/findings/finding.ts';
 import { worstFirst } from '../../../core/findings/findings.ts';
@@ -31,7 +32,7 @@ interface Found {
   readonly message: string;
   readonly severity?: Severity;
   readonly playbook?: string;
-  readonly next?: string;
+  readonly next?: NextCommand;
   readonly logId?: AssessedLog['logId'];
   readonly servers?: readonly string[];
 }
@@ -47,8 +48,8 @@ export function findingsOf(facts: Facts): ReportedFinding[] {
     .sort(worstFirst);
 }
 
-const REBUILD = 'vlog-dr rebuild-metastore';
-const BACKUP = 'vlog-dr backup --follow';
+const REBUILD = nextCommand('rebuild-metastore');
+const BACKUP = nextCommand('backup', '--follow');
 const LOST_SERVERS = 'restate-logserver-lost';
 const LOG_STUCK = 'restate-log-stuck';
 
@@ -131,7 +132,7 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
         logId,
         servers: silentIn(last),
         message: `Log ${logId} cannot be ended: ${whoAnswers(last)}. With replication ${last.durability}, records may be on the others alone. Bring one back. If they are gone for good, all logs can go on without them in one plan, which says what is lost.`,
-        next: `${REBUILD} --without-silent`,
+        next: nextCommand('rebuild-metastore', '--without-silent'),
       })),
 
   SEGMENTS_WITHHELD: ({ isWithheld }) =>
@@ -139,7 +140,7 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
       ? {
           message:
             'A restore point is being made, or was broken off: until it is done, no log gets a new segment, and logs that are sealed take no records. It takes seconds. If it stays so, the command lets them go on.',
-          next: 'vlog-dr restore-point release',
+          next: nextCommand('restore-point release'),
         }
       : undefined,
 
@@ -148,7 +149,7 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
       playbook: LOG_STUCK,
       logId,
       message: `Log ${logId} takes no records: its last loglet ${segments.at(-1)?.logletId ?? ''} is sealed, and its chain goes no further. No record is lost by it.`,
-      next: `vlog-dr reconfigure ${logId}`,
+      next: nextCommand('reconfigure', logId),
     })),
 
   LOG_NOT_WRITABLE: (facts) =>
@@ -164,11 +165,11 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
           ? {
               severity: 'warning' as const,
               message: `Nobody tells whether log ${logId} takes records: its nodes answer too slowly. Look again.`,
-              next: 'vlog-dr assess',
+              next: nextCommand('assess'),
             }
           : {
               message: `Log ${logId} takes no records: without ${listed(servers)}, too few nodes are left for its last loglet. It can go on in a new one.`,
-              next: `vlog-dr reconfigure ${logId}`,
+              next: nextCommand('reconfigure', logId),
             }),
       };
     }),
@@ -209,7 +210,7 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
   SEGMENT_UNDER_REPLICATED: ({ copies: { now, before }, logServers, isWithheld, waiting }) => {
     const lost = logServers.filter(({ node }) => node?.storage === 'disabled').map(({ id }) => id);
     if (isWithheld || lost.length === 0) return undefined;
-    const advice = { playbook: 'restate-fewer-copies', next: 'vlog-dr repair' };
+    const advice = { playbook: 'restate-fewer-copies', next: nextCommand('repair') };
     if (now >= before)
       return waiting.map(({ partitionId, node }) => ({
         ...advice,

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { type NextCommand, nextCommand } from '../../../../src/core/commandLine.ts';
 import { causesOf, verbFor } from '../../../../src/core/findings/causes.ts';
 
 type Reported = Parameters<typeof causesOf>[0][number];
@@ -13,7 +14,7 @@ const reported = (difference: Partial<Reported>): Reported => ({
 });
 
 test('findings of one code and one severity are one cause, with all that they touch', () => {
-  const advice = { playbook: 'entries-corrupt', next: 'vlog-dr repair' };
+  const advice = { playbook: 'entries-corrupt', next: nextCommand('repair') };
   const causes = causesOf([
     reported({ severity: 'critical', logId: '7' }),
     reported({ ...advice, logId: '1', servers: ['s3', 's2'] }),
@@ -65,23 +66,27 @@ describe('the message of a cause', () => {
 });
 
 describe('the command of a cause', () => {
-  test.each<[string, (string | null)[], string | null]>([
+  test.each<[string, (NextCommand | null)[], NextCommand | null]>([
     ['is none where no finding has one', [null, null], null],
-    ['is the first that a finding has', [null, 'vlog-dr repair', 'vlog-dr verify'], 'vlog-dr repair'],
+    [
+      'is the first that a finding has',
+      [null, nextCommand('repair'), nextCommand('verify')],
+      nextCommand('repair'),
+    ],
     [
       'names the logs that ask for the same verb, and no other',
-      [null, 'vlog-dr seal 1', 'vlog-dr reconfigure 2', 'vlog-dr seal 3'],
-      'vlog-dr seal 1 3',
+      [null, nextCommand('seal', '1'), nextCommand('reconfigure', '2'), nextCommand('seal', '3')],
+      nextCommand('seal', '1', '3'),
     ],
     [
       'is for all logs where they are too many to type',
-      [0, 1, 2, 3, 4].map((log) => `vlog-dr reconfigure ${log}`),
-      'vlog-dr reconfigure --all',
+      [0, 1, 2, 3, 4].map((log) => nextCommand('reconfigure', `${log}`)),
+      nextCommand('reconfigure', '--all'),
     ],
     [
       'is not merged with others where it has options',
-      ['vlog-dr seal 0 --accept-loss 0', 'vlog-dr seal 1'],
-      'vlog-dr seal 0 --accept-loss 0',
+      [nextCommand('seal', '0', '--accept-loss', '0'), nextCommand('seal', '1')],
+      nextCommand('seal', '0', '--accept-loss', '0'),
     ],
   ])('%s', (_, commands, next) => {
     const findings = commands.map((command, log) => reported({ logId: `${log}`, next: command }));
@@ -89,7 +94,7 @@ describe('the command of a cause', () => {
   });
 
   test('has a verb to share only where it is about the log of its finding', () => {
-    const next = 'vlog-dr seal undefined';
+    const next = nextCommand('seal', 'undefined');
     expect(verbFor({ next, logId: 'undefined' })).toBe('seal');
     expect(verbFor({ next, logId: 'orders' })).toBeUndefined();
     expect(verbFor({ next })).toBeUndefined();

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { severityOf } from '../../../../src/core/findings/findings.ts';
 import { situationOf, withRefused } from '../../../../src/core/findings/situation.ts';
 import { logletId } from '../../../../src/core/ids.ts';
@@ -132,7 +133,7 @@ describe('a loglet that cannot be sealed', () => {
   test('is left to `seal` only while a copy and the register are there', () => {
     const next = (world: World) => foundAs('LOGLET_UNSEALABLE', world).map((one) => one.next);
     const world = without('s2', 's3');
-    expect(next(world)).toEqual(['vlog-dr seal LOG']);
+    expect(next(world)).toEqual([nextCommand('seal', 'orders')]);
     world.register = undefined;
     expect(next(world)).toEqual([undefined]);
     expect(next(without('s1', 's2', 's3'))).toEqual([undefined]);

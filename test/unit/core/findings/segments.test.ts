@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { spanAt } from '../../../../src/core/archive.ts';
+import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { acceptingLosses } from '../../../../src/core/findings/checks/segments.ts';
 import { situationOf } from '../../../../src/core/findings/situation.ts';
 import { logId, logletId, serverId } from '../../../../src/core/ids.ts';
@@ -15,7 +16,7 @@ test('the command that accepts losses names the logs that lost something, and no
   const [losing] = situationOf(look(world)).logs;
   if (healthy === undefined || losing === undefined) throw new Error('no log');
   const logs = [losing, { ...healthy, logId: logId('healthy') }];
-  expect(acceptingLosses(logs)).toBe('vlog-dr verify --apply --accept-loss orders');
+  expect(acceptingLosses(logs)).toEqual(nextCommand('verify', '--apply', '--accept-loss', 'orders'));
 });
 
 test('what copies hold behind the end that they were closed at is given to nobody: it is lost, and no repair is proposed', () => {
@@ -116,7 +117,7 @@ describe('positions that only silent servers held', () => {
   test('can be given up only where a register records it', () => {
     const world = held(['s1', 's2', 's3']);
     expect(foundAs('SEGMENT_LOST', world)).toMatchObject([
-      { next: 'vlog-dr verify --apply --accept-loss orders' },
+      { next: nextCommand('verify', '--apply', '--accept-loss', 'orders') },
     ]);
     world.register = undefined;
     expect(foundAs('SEGMENT_LOST', world)).toMatchObject([{ next: null }]);
@@ -189,7 +190,7 @@ describe('segments with too few copies', () => {
     const world = ended(1, 5);
     world.silence(...silent);
     expect(thin(world)).toMatchObject([
-      { next: `vlog-dr repair --replace ${silent.join(',')}`, message: expect.stringContaining(said) },
+      { next: nextCommand('repair', '--replace', silent.join(',')), message: expect.stringContaining(said) },
     ]);
   });
 
@@ -201,7 +202,7 @@ describe('segments with too few copies', () => {
     world.reconfigure('D', { on: ['s1'] });
     world.server('s2').loglets.set(logletId('C'), { ...world.state('s4', 'C'), later: true });
     world.silence('s3', 's4');
-    expect(thin(world)).toMatchObject([{ next: 'vlog-dr repair --replace s3' }]);
+    expect(thin(world)).toMatchObject([{ next: nextCommand('repair', '--replace', 's3') }]);
   });
 
   test('are helped by no command while no other server can take a copy', () => {

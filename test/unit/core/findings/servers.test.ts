@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { damagedDescriptors } from '../../../../src/core/findings/checks/servers.ts';
 import { severityOf } from '../../../../src/core/findings/findings.ts';
 import { type Look, situationOf } from '../../../../src/core/findings/situation.ts';
@@ -142,7 +143,7 @@ describe('a damaged descriptor on s3', () => {
     const world = healthyWorld();
     expect(healing(world)).toEqual([['s3', ['s1', 's2']]]);
     expect(foundAs('RECORDS_DAMAGED', world, damaged(world))).toMatchObject([
-      { next: 'vlog-dr repair', message: expect.not.stringContaining('new disk') },
+      { next: nextCommand('repair'), message: expect.not.stringContaining('new disk') },
     ]);
   });
 
@@ -167,7 +168,7 @@ describe('a damaged descriptor on s3', () => {
     world.server('s1').generation = generation(2);
     expect(healing(world)).toEqual([]);
     expect(foundAs('RECORDS_DAMAGED', world, damaged(world))).toMatchObject([
-      { next: 'vlog-dr fence', message: expect.not.stringContaining('new disk') },
+      { next: nextCommand('fence'), message: expect.not.stringContaining('new disk') },
     ]);
   });
 });

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { canonicalJson } from '../../../../src/core/canonical.ts';
 import type { Chain } from '../../../../src/core/chain.ts';
 import { crc32c } from '../../../../src/core/codec/common.ts';
+import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { serverId } from '../../../../src/core/ids.ts';
 import { backupData } from '../../../../src/engines/native/backupData.ts';
@@ -284,7 +285,7 @@ test('lost positions that the repository has are restored before anybody is aske
   await verify(cluster);
   expect((await assess(cluster)).next).toMatchObject({
     because: 'SEGMENT_LOST',
-    command: 'vlog-dr restore 1',
+    command: nextCommand('restore', '1'),
   });
   await restored(scene, accepting);
   expect(await read(scene, { to: 2n })).toEqual(['e0', 'e1']);

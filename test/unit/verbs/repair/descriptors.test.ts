@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { lastSegment } from '../../../../src/core/chain.ts';
+import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { serverId } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { lookAt } from '../../../../src/engines/native/clusterState.ts';
@@ -30,7 +31,7 @@ test('a copy whose descriptor is damaged gets it back from another one, and is w
 
   const sick = await assess(ops);
   expect(sick.findings.map(({ code }) => code)).toContain('RECORDS_DAMAGED');
-  expect(sick.next?.command).toBe('vlog-dr repair');
+  expect(sick.next?.command).toEqual(nextCommand('repair'));
   const { plan, result } = await repair(ops);
   // Nothing is copied for a copy that is only waiting for its descriptor.
   expect(plan).toMatchObject({ logs: [], descriptors: [{ server: 's2', logletId, sources: ['s1', 's3'] }] });
@@ -48,9 +49,9 @@ test('the last loglet too, also where the register is lost: the copy tells again
   const { logletId } = lastSegment(await client.chain());
   cluster.server('s1').disk.descriptors.delete(logletId);
   const ops = operationsOn(cluster, { metaStore: new MemoryMetaStore() });
-  expect((await assess(ops)).next?.command).toBe('vlog-dr repair');
+  expect((await assess(ops)).next?.command).toEqual(nextCommand('repair'));
   expect((await repair(ops)).result.failed).toEqual([]);
-  expect((await assess(ops)).next?.command).toBe('vlog-dr rebuild-metastore --from-loglets');
+  expect((await assess(ops)).next?.command).toEqual(nextCommand('rebuild-metastore', '--from-loglets'));
 });
 
 test('a copy whose descriptor is damaged is sealed with the others, though it cannot say so', async () => {

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { zoneOf } from '../../../../src/core/durability.ts';
 import { NO_EVIDENCE } from '../../../../src/core/evidence.ts';
 import { type ServerId, serverId } from '../../../../src/core/ids.ts';
@@ -78,7 +79,10 @@ async function admit(ops: Cluster, id: string): Promise<void> {
 async function followAdvice(cluster: TestCluster, ops: Cluster): Promise<string[]> {
   const done: string[] = [];
   for (let next = (await assess(ops)).next; next !== null; next = (await assess(ops)).next) {
-    const [, verb = '', name = ''] = next.command.split(' ');
+    const {
+      verb,
+      args: [name = ''],
+    } = next.command;
     expect(done, 'the same again').not.toContain(verb);
     done.push(verb);
     if (verb === 'admit') await admit(ops, name);
@@ -147,7 +151,7 @@ test('a server that is only silent is waited for, and replaced when it is named'
     left: [{ because: 'it does not answer' }],
   });
   const [finding] = (await assess(ops)).findings.filter(({ code }) => code === 'SEGMENT_UNDER_REPLICATED');
-  expect(finding?.next).toBe(`vlog-dr repair --replace ${gone.serverId}`);
+  expect(finding?.next).toEqual(nextCommand('repair', '--replace', gone.serverId));
   await repair(ops, gone.serverId);
   expect(await codes(ops)).toEqual(['SERVER_UNREACHABLE']);
   for (const { serverId: id } of others) cluster.server(id).kill();

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { toJson } from '../../../../src/core/codec/common.ts';
+import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { withheld } from '../../../../src/core/restate/atPoint.ts';
 import type { NodeHands, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
@@ -47,12 +48,12 @@ describe('assess, of a Restate cluster', () => {
     const cluster = { ...standingCluster({ held: HELD, tail: 10n }), copies: slow };
     const { findings } = await assessRestate({ name: 'lab', cluster, hands }, new VirtualClock());
     expect(findings.filter(({ severity }) => severity === 'critical')).toEqual([]);
-    const untold = { code: 'LOG_NOT_WRITABLE', next: 'vlog-dr assess' };
+    const untold = { code: 'LOG_NOT_WRITABLE', next: nextCommand('assess') };
     expect(findings).toContainEqual(expect.objectContaining(untold));
   });
 
   test.each([
-    ['stays before records of a lost node: a finding', { lost: 3 }, Infinity, ['vlog-dr repair']],
+    ['stays before records of a lost node: a finding', { lost: 3 }, Infinity, [nextCommand('repair')]],
     ['gets past them in a moment: none', { lost: 3 }, 1_000, []],
     ['is slow where no node was lost: none', {}, Infinity, []],
   ])('a copy of a partition that %s', async (_, standing, caughtUpAfter, advice) => {
@@ -103,9 +104,13 @@ describe('assess, of a Restate cluster', () => {
 
   test('a log that was sealed and has no successor is stuck, and the next command finishes it', async () => {
     const { assessment } = await assess({ state: 'sealed' });
-    const stuck = { code: 'LOG_STUCK_SEALED', playbook: 'restate-log-stuck', next: 'vlog-dr reconfigure 0' };
+    const stuck = {
+      code: 'LOG_STUCK_SEALED',
+      playbook: 'restate-log-stuck',
+      next: nextCommand('reconfigure', '0'),
+    };
     expect(assessment.findings[0]).toMatchObject(stuck);
-    expect(assessment.next?.command).toBe('vlog-dr reconfigure 0');
+    expect(assessment.next?.command).toEqual(nextCommand('reconfigure', '0'));
   });
 
   test('a log that its new leader has sealed and not yet extended is well', async () => {
@@ -168,7 +173,7 @@ describe('assess, of a Restate cluster', () => {
     const { findings } = await assess({ replication: withheld(REPLICATION) });
     expect(findings[0]).toMatchObject({
       code: 'SEGMENTS_WITHHELD',
-      next: 'vlog-dr restore-point release',
+      next: nextCommand('restore-point release'),
     });
   });
 

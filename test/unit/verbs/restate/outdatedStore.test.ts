@@ -56,7 +56,7 @@ describe.each<[string, RegisterSet, string]>([
     const { cluster } = clusterOn(store);
     const { findings, next } = await assessRestate({ name: 'lab', cluster, hands }, new VirtualClock());
     expect(findings[0]).toMatchObject({ code: 'METASTORE_STALE', message: expect.stringContaining(says) });
-    expect(next?.command).toBe('vlog-dr rebuild-metastore');
+    expect(next?.command.toString()).toBe('vlog-dr rebuild-metastore');
     const situation = await lookAtEnd({ name: 'lab', cluster, hands }, 0);
     const plan = planEndLog({ command: 'reconfigure', cluster: { name: 'lab' }, situation, wish: {} });
     expect([plan.decision, plan.problems.join()]).toEqual(['refuse', expect.stringContaining(says)]);

@@ -137,9 +137,11 @@ test('a restore killed at any call and run again ends the same, and shows no hal
       );
     const there = (await world.metaStore.list()).length;
     const goesOn = `vlog-dr restore --to ${point.id}`;
-    expect(findings.some(({ code }) => code === 'RESTORE_UNFINISHED')).toBe(next?.command === goesOn);
-    if (there === 1) expect(next?.command).toBe(goesOn);
-    else expect(next?.command ?? goesOn).toContain(there === 0 ? goesOn : 'vlog-dr re');
+    expect(findings.some(({ code }) => code === 'RESTORE_UNFINISHED')).toBe(
+      next?.command.toString() === goesOn,
+    );
+    if (there === 1) expect(next?.command.toString()).toBe(goesOn);
+    else expect(next?.command.toString() ?? goesOn).toContain(there === 0 ? goesOn : 'vlog-dr re');
     // Whatever can be seen is whole, and any client lets it go on.
     for (const log of await world.metaStore.list()) {
       await append(world, log, 'early');
