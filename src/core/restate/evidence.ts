@@ -1,3 +1,4 @@
+import type { ScopedCopies } from '../durability.ts';
 import type { RegisterSet } from '../registerSet.ts';
 
 /** Where a cluster keeps its registers: in its nodes, or where they all write to. */
@@ -20,6 +21,8 @@ export interface NodeIdent {
   readonly roles: readonly string[];
   /** The engine's own word for its part of the built-in metadata store: `MEMBER`, `AWAITING_PROVISIONING`, … */
   readonly metadataServer: string;
+  /** Present if its log-server has stopped storing records after a write error. It still answers for the records that it has. */
+  readonly isStorageFailed?: true;
   /** Versions of its cached registers, by their names; 0 and absent alike mean none. */
   readonly versions: ReadonlyMap<string, number>;
 }
@@ -91,6 +94,10 @@ export interface NodeSettings {
   readonly store?: StoreKind;
   /** Addresses of the etcd that holds them; empty where there is none. */
   readonly etcd: readonly string[];
+  /** The addresses at which it looks for the built-in metadata store. */
+  readonly metadataAddresses?: readonly string[];
+  /** The copies that its configuration file asks for. Restate reads this only when a cluster is provisioned. */
+  readonly defaultReplication?: ScopedCopies;
   /** When logs are trimmed, such as `replica-set-only`. Absent if the node uses the default. */
   readonly durabilityMode?: string;
   /** Present if the log-server writes its newest records outside the node's directory. */
@@ -118,6 +125,9 @@ export interface OfflineMarker {
   readonly partitions?: readonly number[];
 }
 
+/** Why a running node does not answer us: it rejected our credentials, or the TLS handshake failed. */
+export type AccessFailure = 'credentials' | 'tls';
+
 /** One node by its address, and everything that it alone could tell. A silent one is evidence of nothing. */
 export interface NodeEvidence {
   readonly address: string;
@@ -128,5 +138,5 @@ export interface NodeEvidence {
         /** Its cached copies: lost when it restarts; never those of the partitions' epochs. */
         readonly caches: RegisterSet;
       }
-    | { readonly kind: 'silent'; readonly reason: string };
+    | { readonly kind: 'silent'; readonly reason: string; readonly accessFailure?: AccessFailure };
 }

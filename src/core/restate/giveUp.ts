@@ -6,6 +6,7 @@ import { readsOurRecords } from './records.ts';
 import { asEpoch, asMade, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
 import { epochAbove, guessedVersion, newestCopy, versionAbove } from './sets.ts';
 import { appliedBy, findHolders, type Survivors, shortenLog } from './shortenLog.ts';
+import { objectToGivingUp } from './signsOfLife.ts';
 import {
   CHAINS,
   type ClusterNode,
@@ -28,6 +29,12 @@ import {
 export function withoutLost(rebuilt: RebuiltSet, evidence: SetEvidence): RebuiltSet {
   if (evidence.stated.lost === undefined) return rebuilt;
   const survivors = findSurvivors(rebuilt, evidence);
+  const silent = rebuilt.nodes.filter(({ id }) => survivors.lost.has(id));
+  const objections = objectToGivingUp(silent, evidence.signsOfLife ?? []).map(
+    (message): Problem => ({ weighs: 'contradiction', message }),
+  );
+  // The plan then states no loss, because none has happened.
+  if (objections.length > 0) return { ...rebuilt, problems: [...rebuilt.problems, ...objections] };
   const logs = rebuilt.logs.map((log) => (isWhole(log, survivors) ? log : shortenLog(log, survivors)));
   const nodes = rebuilt.nodes.map((node) =>
     survivors.lost.has(node.id) ? { ...node, storageState: 'disabled' as const } : node,

@@ -12,6 +12,7 @@ import { HOLD_REASON } from './inspection.ts';
 import type { SurveyedLoss } from './lossSurvey.ts';
 import type { IdentityEvidence, NodeLook } from './nodeTable.ts';
 import { type FoundRegister, type FoundSet, guessedVersion, newestCopy, versionAbove } from './sets.ts';
+import type { SignOfLife } from './signsOfLife.ts';
 import {
   type Chains,
   type ClusterNode,
@@ -28,6 +29,8 @@ export interface SetEvidence extends IdentityEvidence {
   readonly looks: readonly NodeLook[];
   /** What each log-server that answered stored, by its address. */
   readonly stored: ReadonlyMap<string, readonly StoredLoglet[]>;
+  /** Of the nodes that do not answer this machine. */
+  readonly signsOfLife?: readonly SignOfLife[];
   readonly partitions?: readonly PartitionLook[];
   /** What partition stores have applied, the epoch of the last leader included. */
   readonly replicas?: readonly ReplicaLook[];

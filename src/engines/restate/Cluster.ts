@@ -11,6 +11,7 @@ import type {
   SequencerLook,
 } from '../../core/restate/evidence.ts';
 import type { NewRecord, StoredRecord } from '../../core/restate/records.ts';
+import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
 import type { Loglet, Replication, Value } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 
@@ -64,6 +65,12 @@ export interface RestateCluster {
 
   /** Asks every address of the configuration, and those that the nodes' own caches name. Never throws for a silent one. */
   look(): Promise<readonly NodeEvidence[]>;
+
+  /** Asks one address that `look` does not know. The node is not used for anything else. */
+  lookAt(address: string): Promise<NodeEvidence>;
+
+  /** Evidence that nodes which are silent in `looks` are running. Takes a few seconds if a node has only just stopped. */
+  signsOfLife(looks: readonly NodeEvidence[]): Promise<readonly SignOfLife[]>;
 
   /** What one log-server stored of these loglets. Answered also before it has joined a cluster. */
   copies(address: string, logletIds: readonly bigint[]): Promise<readonly ScatteredCopy[]>;

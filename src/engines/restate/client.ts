@@ -2,6 +2,7 @@ import { connect } from 'node:net';
 import { type ChannelCredentials, Client, credentials, status } from '@grpc/grpc-js';
 import type { PackageDefinition, ServiceDefinition } from '@grpc/proto-loader';
 import { NotOffered, PortError, type PortFailure } from '../../core/errors.ts';
+import type { AccessFailure } from '../../core/restate/evidence.ts';
 import { type Method, reflect } from './reflection.ts';
 
 export interface RestateClientOptions {
@@ -209,6 +210,16 @@ export function translate(
     message: details,
     cause: error,
   });
+}
+
+/** grpc-js reports a failed handshake as an unavailable server, and gives OpenSSL's reason only as text. */
+const TLS_FAILURE = /certificate|SSL routines|ERR_TLS_|ERR_SSL_/i;
+
+/** Distinguishes a server that refuses us from one that does not answer. */
+export function classifyAccessFailure({ cause }: PortError): AccessFailure | undefined {
+  if (!isGrpcFailure(cause)) return undefined;
+  if (cause.code === status.UNAUTHENTICATED || cause.code === status.PERMISSION_DENIED) return 'credentials';
+  return cause.code === status.UNAVAILABLE && TLS_FAILURE.test(cause.details) ? 'tls' : undefined;
 }
 
 /** Whether something listens at a node's address. */

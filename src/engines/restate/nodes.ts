@@ -3,7 +3,7 @@ import { isPortError, PortError } from '../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../core/registerSet.ts';
 import type { NodeEvidence, NodeIdent } from '../../core/restate/evidence.ts';
 import { CHAINS, NODES, PARTITIONS, SCHEMA } from '../../core/restate/values.ts';
-import type { RestateClient } from './client.ts';
+import { classifyAccessFailure, type RestateClient } from './client.ts';
 import { decodeNodes } from './format/decode.ts';
 import { decodeValue } from './format/flexbuffers.ts';
 
@@ -13,6 +13,7 @@ interface IdentReply {
   readonly cluster_name: string;
   readonly roles: readonly string[];
   readonly metadata_server_status: string;
+  readonly log_server_status?: string;
   readonly nodes_config_version: number;
   readonly logs_version: number;
   readonly schema_version: number;
@@ -37,6 +38,7 @@ async function identOf(client: RestateClient, address: string): Promise<NodeIden
       : { node: { id: reply.node_id.id, generation: reply.node_id.generation } }),
     roles: reply.roles,
     metadataServer: reply.metadata_server_status.replace(/^MetadataServerStatus_/, ''),
+    ...(reply.log_server_status?.endsWith('FAILSAFE') && { isStorageFailed: true }),
     versions: new Map([
       [NODES, reply.nodes_config_version],
       [CHAINS, reply.logs_version],
@@ -69,7 +71,11 @@ export async function evidenceOf(client: RestateClient, address: string): Promis
     return { address, answer: { kind: 'answered', ident, caches } };
   } catch (error) {
     if (!isPortError(error)) throw error;
-    return { address, answer: { kind: 'silent', reason: error.message } };
+    const accessFailure = classifyAccessFailure(error);
+    return {
+      address,
+      answer: { kind: 'silent', reason: error.message, ...(accessFailure && { accessFailure }) },
+    };
   }
 }
 

@@ -74,11 +74,12 @@ export async function observeRestate(
   const store = remains?.chosen?.contents
     ? { ...ownStore, registers: remains.chosen.contents.registers }
     : ownStore;
-  const [partitions, replicas, sequencers, markers] = await Promise.all([
+  const [partitions, replicas, sequencers, markers, signsOfLife] = await Promise.all([
     cluster.partitions(),
     cluster.replicas(),
     cluster.sequencers(),
     observeMarkers(hands, extra.dataDirs),
+    cluster.signsOfLife(nodes),
   ]);
   const looks = looksOf({ nodes, places: hands.places, markers, stated: extra.stated.nodes });
   const live = [...storesOf(ownStore, remains, nodes), ...cachesOf(nodes, looks)];
@@ -103,6 +104,7 @@ export async function observeRestate(
     markers: marked,
     looks,
     stored,
+    signsOfLife,
     ...(partitions !== undefined && { partitions }),
     ...(replicas !== undefined && { replicas }),
     ...(sequencers !== undefined && { sequencers }),

@@ -10,9 +10,11 @@ import type {
   ScatteredCopy,
   SequencerLook,
 } from '../../core/restate/evidence.ts';
+import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
 import { CHAINS } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 import { Lanes } from '../../system/lanes.ts';
+import { systemClock } from '../../system/machine.ts';
 import { withMethods } from '../../system/ports.ts';
 import { queryAdmin } from './adminApi.ts';
 import { BuiltinStore } from './builtinStore.ts';
@@ -21,10 +23,12 @@ import { RestateClient, type RestateClientOptions } from './client.ts';
 import { adminAddresses, askAsClient, viewOfClients } from './clientView.ts';
 import { Fabric } from './fabric/fabric.ts';
 import { formatReplication } from './format/flexbuffers.ts';
+import { findSignsOfLife, type LivenessDeps } from './liveness.ts';
 import { NodeRegisters } from './nodeRegisters.ts';
 import { addressesIn, answering, askDefaultFeatures, evidenceOf, normalAddress, onceEach } from './nodes.ts';
 import {
   askTables,
+  listAliveNodes,
   nodeSettings,
   partitionLooks,
   type Query,
@@ -110,6 +114,20 @@ export class GrpcRestateCluster implements RestateCluster {
     const nodes = onceEach([...seen.values()]);
     this.#others = new Set(this.#known().filter((known) => nodes.every(({ address }) => address !== known)));
     return nodes;
+  }
+
+  lookAt(address: string): Promise<NodeEvidence> {
+    return evidenceOf(this.#client, normalAddress(address));
+  }
+
+  signsOfLife(looks: readonly NodeEvidence[]): Promise<readonly SignOfLife[]> {
+    const deps: LivenessDeps = {
+      aliveAccordingTo: (address) => listAliveNodes(this.#client, address),
+      copies: (address, logletIds) => this.copies(address, logletIds),
+      settings: () => this.settings(),
+      clock: systemClock,
+    };
+    return findSignsOfLife(deps, looks);
   }
 
   async copies(address: string, logletIds: readonly bigint[]): Promise<readonly ScatteredCopy[]> {

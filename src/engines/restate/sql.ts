@@ -9,7 +9,7 @@ import type {
 } from '../../core/restate/evidence.ts';
 import { logletIdOf } from '../../core/restate/loglets.ts';
 import type { RestateClient } from './client.ts';
-import { parseIncarnation } from './format/flexbuffers.ts';
+import { parseIncarnation, parseReplication } from './format/flexbuffers.ts';
 import { answering } from './nodes.ts';
 
 type Row = Readonly<Record<string, unknown>>;
@@ -53,6 +53,14 @@ async function queryAt(
     if (!isPortError(error)) throw error;
     return undefined;
   }
+}
+
+/** The nodes that the failure detector of the node at `address` does not consider dead. */
+export async function listAliveNodes(client: RestateClient, address: string): Promise<number[] | undefined> {
+  const rows = await queryAt(client, address, 'SELECT * FROM nodes');
+  return rows?.flatMap(({ state, plain_node_id: id }) =>
+    ['alive', 'failing-over'].includes(textOf(state).toLowerCase()) ? nodeNumber(textOf(id)) : [],
+  );
 }
 
 export async function partitionLooks(query: Query): Promise<readonly PartitionLook[] | undefined> {
@@ -104,6 +112,7 @@ export async function sequencerLooks(query: Query): Promise<readonly SequencerLo
 
 const SETTINGS = [
   'base-dir',
+  'default-replication',
   'metadata-client.type',
   'metadata-client.addresses',
   'worker.durability-mode',
@@ -128,6 +137,7 @@ export async function nodeSettings(query: Query): Promise<readonly NodeSettings[
       nodes.set(id, (nodes.get(id) ?? new Map()).set(textOf(row.key), textOf(row.value)));
   return [...nodes].map(([nodeId, settings]) => {
     const store = STORES[settings.get('metadata-client.type') ?? ''];
+    const addresses = listed(settings.get('metadata-client.addresses'));
     return {
       nodeId,
       ...present('baseDir', settings.get('base-dir')),
@@ -135,7 +145,9 @@ export async function nodeSettings(query: Query): Promise<readonly NodeSettings[
       ...present('durabilityMode', settings.get('worker.durability-mode')),
       ...present('logWalDir', settings.get('log-server.rocksdb-wal-dir')),
       ...(settings.get('log-server.in-memory') === 'true' && { isLogInMemory: true as const }),
-      etcd: store === 'etcd' ? listed(settings.get('metadata-client.addresses')) : [],
+      ...present('defaultReplication', parseReplication(settings.get('default-replication') ?? '')),
+      ...(store === 'builtin' && { metadataAddresses: addresses }),
+      etcd: store === 'etcd' ? addresses : [],
     };
   });
 }

@@ -2,6 +2,7 @@ import { PortError } from '../../../src/core/errors.ts';
 import type { RegisterSet } from '../../../src/core/registerSet.ts';
 import type { DigestRange, NodeEvidence } from '../../../src/core/restate/evidence.ts';
 import { logletIdOf } from '../../../src/core/restate/loglets.ts';
+import type { SignOfLife } from '../../../src/core/restate/signsOfLife.ts';
 import { CHAINS, NODES, type Replication } from '../../../src/core/restate/values.ts';
 import type { RestateCluster } from '../../../src/engines/restate/Cluster.ts';
 import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';
@@ -23,6 +24,7 @@ export interface Standing {
   readonly lost?: number;
   /** Nodes that answer, and have not joined. */
   readonly waiting?: readonly number[];
+  readonly signsOfLife?: readonly SignOfLife[];
 }
 
 const IDS = [1, 2, 3];
@@ -54,6 +56,7 @@ export function standingCluster({
   replication,
   lost,
   waiting = [],
+  signsOfLife = [],
 }: Standing): RestateCluster {
   const registers = registersOfThree(replication, lost);
   const gone = (subject: string) => new PortError('unavailable', { subject, message: 'connection refused' });
@@ -97,6 +100,7 @@ export function standingCluster({
       health: async () => ({ health, members }),
     },
     look: async () => IDS.map(evidenceOf),
+    signsOfLife: async () => signsOfLife,
     copies: async (address: string, ids: readonly bigint[]) =>
       ids.map((id) => {
         const last = heldAt(address).at(-1)?.to ?? 0n;

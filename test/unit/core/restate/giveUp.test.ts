@@ -44,6 +44,16 @@ function goneOn(stored: readonly StoredLoglet[], given: Partial<SetEvidence> = {
 
 const WHOLE = held(0, 'sealed 11/11', [1n, 11n]);
 
+test('refuses to give up a node that shows a sign of life, and states no loss', () => {
+  const { set, says, verdict } = goneOn([WHOLE, held(1, 'open 9/7', [1n, 9n])], {
+    signsOfLife: [{ nodeId: 3, sign: 'gossip' }],
+  });
+  expect(verdict).toBe('contradiction');
+  expect(says).toContain('n3 cannot be given up, because other nodes report it alive');
+  expect(set.logs[0]?.lost).toEqual([]);
+  expect(set.nodes.map(({ storageState }) => storageState)).not.toContain('disabled');
+});
+
 describe('two of three nodes are gone for good', () => {
   test('the log goes on behind what is known to be acknowledged, on the node that is left', () => {
     const { last, set } = goneOn([WHOLE, held(1, 'open 9/7', [1n, 9n])]);
