@@ -1,3 +1,4 @@
+import type { NextCommand } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
@@ -10,6 +11,7 @@ import type { MetaStore } from '../log/MetaStore.ts';
 import type { Repository } from '../repository/Repository.ts';
 import type { Clock, ClockReading, Metric, Prompter, Random, Reporter } from '../system/ports.ts';
 import { type Options, usageError } from './options.ts';
+import type { Advice } from './text.ts';
 
 /** Flags that every command takes. */
 interface GlobalFlags {
@@ -22,12 +24,16 @@ interface GlobalFlags {
 export interface Output {
   /** Everything is told one by one, however much it is. */
   readonly isVerbose: boolean;
-  /** The result of a command: one JSON document with `--json`, else the text. Of several, the first that fits the screen. */
-  result(value: object, text: () => string | readonly string[]): void;
+  /** Prints one JSON document with `--json`. Otherwise prints the first text that fits the screen, followed by `next`. */
+  result(value: object, text: () => string | readonly string[], next?: Advice): void;
   /** One of many, for commands that follow: one JSON document per line, or one line of text. */
   line(value: object, text: string): void;
   /** One of many looks: a screen that is drawn over the last one where the terminal can do that, else as `line`. */
-  look(value: object, text: { readonly line: string; readonly screen: string | readonly string[] }): void;
+  look(
+    value: object,
+    text: { readonly line: string; readonly screen: string | readonly string[] },
+    next: Advice,
+  ): void;
   /** Bytes as they are; only for commands whose result is data. Resolves when the reader has taken them. */
   bytes(chunk: Uint8Array | string): Promise<void>;
   /** Columns of text, as wide as the terminal. */
@@ -76,7 +82,7 @@ interface MetricsLaunch {
 
 /** The command line as it was typed: what is printed as the next command is for the same cluster, and can be pasted. */
 export interface Typed {
-  readonly line: string;
+  readonly command: NextCommand;
   /** Each flag that says which cluster is meant, with its value. */
   readonly cluster: readonly (readonly [flag: string, value: string])[];
   /** `--playbooks` with each directory: an own playbook may stand in the place of a shipped one. */

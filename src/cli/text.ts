@@ -1,3 +1,4 @@
+import type { NextCommand } from '../core/commandLine.ts';
 /** `12 ms`, `1.2 s`, `3 min 20 s`, `2 h 5 min`: as exact as a reader needs it. */
 export function durationText(ms: number): string {
   if (ms < 1_000) return `${Math.round(ms)} ms`;
@@ -42,4 +43,15 @@ export function wrapped(
 /** Text in lines of at most 80 columns. A command in backticks is never broken, however long: it is there to be pasted. */
 export function folded(text: string, label: string, indent = ' '.repeat(label.length)): string[] {
   return wrapped(text.match(/`[^`]*`\S*|\S+/g) ?? [], { label, indent, width: WIDTH });
+}
+
+/** What the operator should do after a command: one command, or a sentence if there is more to say. */
+export type Advice = NextCommand | string;
+
+export function adviceText(next: Advice): string {
+  return typeof next === 'string' ? next : `\`${next}\``;
+}
+
+export function withNext(text: string, next: Advice | undefined): string {
+  return next === undefined ? text : `${text}\nNext: ${adviceText(next)}`;
 }

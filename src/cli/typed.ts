@@ -1,6 +1,7 @@
-import { shellText } from '../core/commandLine.ts';
+import { type NextCommand, nextCommand, shellText } from '../core/commandLine.ts';
 import type { Cli, Typed } from './app.ts';
 import { GLOBAL_OPTIONS } from './program.ts';
+import { adviceText } from './text.ts';
 
 /** Flags by which a cluster is chosen, and where what was begun on it is written down. */
 const NAMES_CLUSTER = new Set([
@@ -19,7 +20,7 @@ const TAKES_VALUE = new Set([
 export function typedIn(argv: readonly string[]): Typed {
   const words: string[] = [];
   const given: [flag: string, value: string][] = [];
-  let command: string | undefined;
+  let verb: string | undefined;
   for (let place = 0; place < argv.length; place += 1) {
     const word = argv[place] ?? '';
     const [flag = ''] = word.split('=', 1);
@@ -27,23 +28,39 @@ export function typedIn(argv: readonly string[]): Typed {
     const takesNext = !isJoined && TAKES_VALUE.has(flag);
     const value = isJoined ? word.slice(flag.length + 1) : (argv[place + 1] ?? '');
     if (takesNext) place += 1;
-    if (!word.startsWith('-')) command ??= word;
+    if (verb === undefined && !word.startsWith('-')) {
+      verb = word;
+      continue;
+    }
     // The plan is in that file already, and a file is never written over.
     if (flag === '--plan-out') continue;
     words.push(...(takesNext ? [word, value] : [word]));
     given.push([flag, value]);
   }
-  const line = shellText(['vlog-dr', ...words]);
+  const command = nextCommand(verb ?? '', ...words);
   const playbooks = given.filter(([flag]) => flag === '--playbooks');
   // `sandbox up --metastore etcd` names a kind, and no address.
-  if (command !== 'sandbox')
-    return { line, playbooks, cluster: given.filter(([flag]) => NAMES_CLUSTER.has(flag)) };
+  if (verb !== 'sandbox')
+    return { command, playbooks, cluster: given.filter(([flag]) => NAMES_CLUSTER.has(flag)) };
   const dir = given.findLast(([flag]) => flag === '--dir')?.[1];
-  if (dir === undefined) return { line, playbooks, cluster: [] };
-  return { line, playbooks, cluster: [['--config', `${dir.replace(/\/$/, '')}/vlog-dr.yaml`]], sandbox: dir };
+  if (dir === undefined) return { command, playbooks, cluster: [] };
+  return {
+    command,
+    playbooks,
+    cluster: [['--config', `${dir.replace(/\/$/, '')}/vlog-dr.yaml`]],
+    sandbox: dir,
+  };
 }
 
-/** Between backticks, or alone in a line behind a prompt. */
+/** The command line that was typed, with more arguments. A playbook step has none, because the playbook says what comes next. */
+export function sameCommand(typed: Typed | undefined, ...args: readonly string[]): NextCommand | undefined {
+  return typed && nextCommand(typed.command.verb, ...typed.command.args, ...args);
+}
+
+/**
+ * Messages are stored in plans and journals, and users write playbooks, so a command in a sentence has to be text. It is marked by
+ * backticks, or by a `$` prompt on a line of its own. Only the marked command is read, never the sentence around it.
+ */
 const COMMANDS = /(?<=`)vlog-dr [^`\n]+(?=`)|(?<=^\s*\$ )vlog-dr .+$/gm;
 /** They are about no cluster of a configuration. */
 const OF_NO_CLUSTER =
@@ -52,7 +69,7 @@ const OF_NO_CLUSTER =
 const TAKES_PLAYBOOKS = /^vlog-dr (?:guide|playbook (?:list|show|run|resume))\b/;
 
 /** A text whose commands have the flags that this command line had: each can be pasted as it is. */
-export function pasteable(text: string, { cluster, playbooks, sandbox }: Omit<Typed, 'line'>): string {
+export function pasteable(text: string, { cluster, playbooks, sandbox }: Omit<Typed, 'command'>): string {
   if (cluster.length + playbooks.length === 0) return text;
   return text.replace(COMMANDS, (command) => {
     if (OF_NO_CLUSTER.test(command)) return command;
@@ -66,21 +83,17 @@ export function pasteable(text: string, { cluster, playbooks, sandbox }: Omit<Ty
 
 type Voices = Pick<Cli, 'out' | 'reporter' | 'prompter'>;
 
-/** A plan does not know how it was asked for; whoever reads it pastes the next command. */
-function asTyped(text: string, { line }: Typed): string {
-  return text.replace(/the same command with (.*)$/gm, (_, flags) => `\`${line} ${flags}\``);
-}
-
 /** The same, and whatever they say is `pasteable`: results, notes, and questions. */
 export function sayingPasteable({ out, reporter, prompter }: Voices, typed: Typed): Voices {
-  const told = (text: string) => pasteable(asTyped(text, typed), typed);
+  const told = (text: string) => pasteable(text, typed);
   return {
     out: {
       ...out,
-      result: (value, text) => out.result(value, () => [text()].flat().map(told)),
+      result: (value, text, next) =>
+        out.result(value, () => [text()].flat().map(told), next && told(adviceText(next))),
       line: (value, text) => out.line(value, told(text)),
-      look: (value, { line, screen }) =>
-        out.look(value, { line: told(line), screen: [screen].flat().map(told) }),
+      look: (value, { line, screen }, next) =>
+        out.look(value, { line: told(line), screen: [screen].flat().map(told) }, told(adviceText(next))),
     },
     reporter: {
       ...reporter,

@@ -1,5 +1,6 @@
 import type { Command } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
+import type { Advice } from '../cli/text.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import type { App } from '../verbs/app.ts';
 
@@ -14,8 +15,8 @@ export function mapDocuments(app: App, change: (document: object) => object): Ap
     ...app,
     out: {
       ...out,
-      result: (value, text) => out.result(change(value), text),
-      look: (value, text) => out.look(change(value), text),
+      result: (value, ...rest) => out.result(change(value), ...rest),
+      look: (value, ...rest) => out.look(change(value), ...rest),
     },
   };
 }
@@ -24,6 +25,7 @@ export interface Captured<Document> {
   readonly exit: ExitCode;
   readonly document: Document;
   readonly text: string;
+  readonly next: Advice | undefined;
 }
 
 /** Runs a command and returns its result instead of printing it. */
@@ -34,8 +36,8 @@ export async function capture<Document extends object>(
   options: Options,
 ): Promise<Captured<Document>> {
   let printed: Omit<Captured<Document>, 'exit'> | undefined;
-  const result: App['out']['result'] = (document, text) => {
-    printed = { document: document as Document, text: [text()].flat()[0] ?? '' };
+  const result: App['out']['result'] = (document, text, next) => {
+    printed = { document: document as Document, text: [text()].flat()[0] ?? '', next };
   };
   const exit = await command({ ...app, out: { ...app.out, result } }, args, options);
   if (printed === undefined) throw new Error('the command printed no result');

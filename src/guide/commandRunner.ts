@@ -3,7 +3,6 @@ import { type Invocation, parseCommandLine, runInvocation } from '../cli/program
 import { shellText } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
-import { underReview } from '../plans/flow.ts';
 import type { Prompter, Reporter } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
 import { assessAny } from '../verbs/assess/command.ts';
@@ -70,11 +69,12 @@ export function createHands(app: App, options: Options, onResult?: (document: ob
     let ran: Omit<Ran, 'exit'> = { document: {}, text: '' };
     const out: App['out'] = {
       ...app.out,
+      // The command's own advice is dropped, because the playbook says what comes next.
       result: (document, text) => {
         onResult?.(document);
         // What scrolls here is read a page at a time: all of it is shown.
         const [all = ''] = [text()].flat();
-        ran = { document, text: underReview(all.trimEnd()) };
+        ran = { document, text: all.trimEnd() };
       },
     };
     const flags = { ...app.flags, json: false, yes: false };

@@ -1,8 +1,17 @@
-import { type Cli, type Clusters, confirmApply, type Files, type Output, type Stores } from '../cli/app.ts';
+import {
+  type Cli,
+  type Clusters,
+  confirmApply,
+  type Files,
+  type Output,
+  type Stores,
+  type Typed,
+} from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
-import { pasteable } from '../cli/typed.ts';
+import { type Advice, adviceText } from '../cli/text.ts';
+import { pasteable, sameCommand } from '../cli/typed.ts';
 import { isPassedStep, upgradeStepResult } from '../compat/formats/plans.ts';
-import { consentFlags, shellText } from '../core/commandLine.ts';
+import { consentArgs, consentFlags, nextCommand, shellText } from '../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
@@ -56,12 +65,16 @@ export type PartsOf<P extends Plan> = P['kind'] extends RestateKind ? RestatePla
 export interface Applied {
   readonly results: object;
   readonly text: string;
+  /** `assess` if absent. */
+  readonly next?: Advice | undefined;
   readonly exit: ExitCode;
 }
 
 /** What a kind of plan knows of itself; one for each command that makes plans. */
 export interface PlanKind<P extends Plan> {
   text(plan: P, out: Output): string;
+  /** What to do with a plan that was only shown, if its decision does not determine that. */
+  next?(plan: P, typed: Typed): Advice | undefined;
   /** How the command ends when nothing is applied, where the plan's decision does not say it. */
   exitOf?(plan: P): ExitCode;
   /** Throws when the plan says itself that it may not be applied. Nothing has been changed then. */
@@ -83,6 +96,15 @@ export function refuseByDecision(
     ...(missing.length > 0 && { hint: hintFor(consentFlags(missing)) }),
     context: { needs: missing },
   });
+}
+
+/** Proposes the typed command with `--apply`, and with the consents that the plan lacks. */
+export function nextByDecision(plan: Plan, typed: Typed): Advice | undefined {
+  if (!('needs' in plan) || plan.decision === 'nothing to do') return undefined;
+  const consents = consentArgs(missingFlags(plan));
+  return plan.decision === 'apply' || consents.length > 0
+    ? sameCommand(typed, ...consents, '--apply')
+    : undefined;
 }
 
 export function exitByDecision(plan: Plan): ExitCode {
@@ -116,7 +138,8 @@ export async function finishPlan<P extends Plan>(
     app.reporter.note(`The plan is in ${file}: \`vlog-dr apply ${shellText([file])}\` carries it out.`);
   }
   if (options.flag('apply')) return applyPlan(app, connection, kept, kind);
-  app.out.result({ ...plan, evidence, applied: false }, () => kind.text(plan, app.out));
+  const next = app.typed && (kind.next ?? nextByDecision)(plan, app.typed);
+  app.out.result({ ...plan, evidence, applied: false }, () => `${kind.text(plan, app.out)}\n`, next);
   return (kind.exitOf ?? exitByDecision)(plan);
 }
 
@@ -129,7 +152,7 @@ export async function applyPlan<P extends Plan>(
 ): Promise<ExitCode> {
   const { plan } = kept;
   mustBeThisCluster(connection, plan);
-  app.reporter.note(underReview(kind.text(plan, app.out)));
+  app.reporter.note(kind.text(plan, app.out));
   refuseIfObsolete(kept);
   kind.refuseUnlessApplicable(plan);
   if (!hasWork(plan)) {
@@ -143,11 +166,6 @@ export async function applyPlan<P extends Plan>(
   return print(app, await carryOut(app, connection, { kept, kind, run }));
 }
 
-/** Without its last line, `Next: …`: that is being done. */
-export function underReview(text: string): string {
-  return text.replace(/\n+Next: [^\n]*$/, '');
-}
-
 /** Goes on with a run that was killed or stopped. It was consented to when it was begun. */
 export async function resumeRun<P extends Plan>(
   app: PlanApp,
@@ -157,7 +175,7 @@ export async function resumeRun<P extends Plan>(
 ): Promise<ExitCode> {
   const { plan } = kept;
   mustBeThisCluster(connection, plan);
-  app.reporter.note(underReview(kind.text(plan, app.out)));
+  app.reporter.note(kind.text(plan, app.out));
   refuseIfObsolete(kept);
   const run = await app.runs(connection.config).resume(runId);
   return print(app, await carryOut(app, connection, { kept, kind, run }));
@@ -167,11 +185,12 @@ export async function resumeRun<P extends Plan>(
 interface Done {
   readonly document: object;
   readonly text: string;
+  readonly next: Advice;
   readonly exit: ExitCode;
 }
 
-function print(app: PlanApp, { document, text, exit }: Done): ExitCode {
-  app.out.result(document, () => (/Next: /.test(text) ? text : `${text}\nNext: \`vlog-dr assess\``));
+function print(app: PlanApp, { document, text, next, exit }: Done): ExitCode {
+  app.out.result(document, () => text, next);
   return exit;
 }
 
@@ -222,14 +241,20 @@ async function carryOut<P extends Plan>(
   const { runId } = run;
   const steps = run.journal.report();
   const document = { ...kept.plan, applied: true, runId, steps, ...applied.results };
-  return { document, text: textAfter(applied.text, kept.evidence), exit: applied.exit };
+  return { document, ...textAfter(applied, kept.evidence), exit: applied.exit };
 }
 
 /** What was filled is not the configured MetaStore: the next commands would ask the old one. */
-function textAfter(text: string, { into }: EvidenceOptions): string {
-  if (into === undefined) return text;
-  const next = pasteable(text, { cluster: [['--metastore', into]], playbooks: [] });
-  return `${next}\nThe logs are in ${into} now: put it into the configuration, here and of every client.`;
+function textAfter(
+  { text, next = nextCommand('assess') }: Applied,
+  { into }: EvidenceOptions,
+): Pick<Done, 'text' | 'next'> {
+  if (into === undefined) return { text, next };
+  const flags = { cluster: [['--metastore', into] as const], playbooks: [] };
+  return {
+    text: `${pasteable(text, flags)}\nThe logs are in ${into} now: put it into the configuration, here and of every client.`,
+    next: pasteable(adviceText(next), flags),
+  };
 }
 
 /** Nothing was done, and the plan will not hold another time: there is nothing to go on with. */

@@ -105,12 +105,7 @@ export function titleOf(plan: DecidedPlan, what: string): string {
   return `Plan ${plan.planId.slice(0, 12)} for ${plan.cluster.name}: ${what}`;
 }
 
-/** What is printed becomes the whole command line where that is known (`cli/typed.ts`). */
-export function sameWith(flags: readonly string[]): string {
-  return `the same command with ${[...flags, '--apply'].join(' ')}`;
-}
-
-/** Why it may not be done as it stands, what will be done, and what to type next. */
+/** Why it may not be done as it stands, and what will be done. */
 export function endingText(plan: DecidedPlan): string[] {
   const missing = consentFlags(missingFlags(plan));
   const isRefused = plan.decision === 'refuse' && missing.length > 0;
@@ -119,10 +114,7 @@ export function endingText(plan: DecidedPlan): string[] {
     missing.length > 0 && `Applied only with: ${missing.join(' ')}`,
     ...actionsText(plan),
     ...(plan.decision === 'nothing to do' ? ['', 'No action is needed.'] : []),
-    ...(plan.decision === 'apply' ? ['', `Next: ${sameWith([])}`] : []),
-    ...(isRefused
-      ? ['', 'Bring back what would settle it, or accept the risk.', `Next: ${sameWith(missing)}`]
-      : []),
+    ...(isRefused ? ['', 'Bring back what would settle it, or accept the risk.'] : []),
   );
 }
 

@@ -1,6 +1,8 @@
+import { withNext } from '../../src/cli/text.ts';
 import { nextCommand } from '../../src/core/commandLine.ts';
 import { logId } from '../../src/core/ids.ts';
 import type { Assessment } from '../../src/verbs/assess/result.ts';
+import { assessText, nextAfterAssess } from '../../src/verbs/assess/text.ts';
 
 /** An assessment that says this text in every place where one can say something of others. */
 export function saying(text: string): Assessment {
@@ -67,4 +69,9 @@ export function saying(text: string): Assessment {
     next: null,
     verdict: 'attention',
   };
+}
+
+/** The assessment as `assess` prints it, with its advice. */
+export function printedAssessment(assessment: Assessment): string {
+  return withNext(assessText(assessment), nextAfterAssess(assessment));
 }

@@ -3,6 +3,7 @@ import type { Ora } from 'ora';
 import { toJson, toJsonPieces } from '../../core/codec/common.ts';
 import type { Reporter } from '../../system/ports.ts';
 import type { Output } from '../app.ts';
+import { type Advice, withNext } from '../text.ts';
 import { fitted, marked, paint, type Terminal, textTable, widthOf } from './terminal.ts';
 
 /** Every document says which version of its schema it has. */
@@ -27,9 +28,10 @@ function redrawn(screen: string): string {
 function cutTo(
   { rows, columns }: { readonly rows: number; readonly columns: number },
   screen: string,
+  keptLines: number,
 ): string {
   const lines = screen.split('\n');
-  const next = lines.splice(lines.findLastIndex((line) => line.startsWith('Next:')));
+  const next = lines.splice(-keptLines);
   const room = rows - 1 - heightOf(next, columns);
   const cut = lines.map((line) => line.slice(0, columns));
   const shown = cut.length <= room ? cut : [...cut.slice(0, Math.max(0, room - 1)), '…'];
@@ -41,8 +43,12 @@ function heightOf(lines: readonly string[], columns: number): number {
 }
 
 /** The first that leaves a row for the prompt; the last one, where none does. */
-function firstThatFits(texts: string | readonly string[], terminal: Terminal): string {
-  const screens = [texts].flat().map((text) => fitted(text.trimEnd(), terminal));
+function firstThatFits(
+  texts: string | readonly string[],
+  next: Advice | undefined,
+  terminal: Terminal,
+): string {
+  const screens = [texts].flat().map((text) => fitted(withNext(text, next).trimEnd(), terminal));
   const { rows = Number.POSITIVE_INFINITY, columns } = terminal;
   return screens.find((screen) => heightOf(screen.split('\n'), columns) < rows) ?? screens.at(-1) ?? '';
 }
@@ -55,14 +61,14 @@ export function createOutput(
   let hasScreen = false;
   return {
     isVerbose,
-    result: (value, text) => {
+    result: (value, text, next) => {
       if (isJson) writeDocument(stdout, value);
-      else stdout.write(`${marked(terminal, firstThatFits(text(), terminal))}\n`);
+      else stdout.write(`${marked(terminal, firstThatFits(text(), next, terminal))}\n`);
     },
     line: (value, text) => {
       stdout.write(isJson ? document(value) : `${fitted(text, terminal)}\n`);
     },
-    look: (value, { line, screen }) => {
+    look: (value, { line, screen }, next) => {
       if (isJson) stdout.write(document(value));
       else if (terminal.rows === undefined) stdout.write(`${marked(terminal, line)}\n`);
       else {
@@ -70,7 +76,9 @@ export function createOutput(
         if (!hasScreen) stdout.write('\n'.repeat(terminal.rows));
         hasScreen = true;
         const { rows, columns } = terminal;
-        stdout.write(redrawn(marked(terminal, cutTo({ rows, columns }, firstThatFits(screen, terminal)))));
+        const nextLines = fitted(withNext('', next).trimStart(), terminal).split('\n').length;
+        const shown = cutTo({ rows, columns }, firstThatFits(screen, next, terminal), nextLines);
+        stdout.write(redrawn(marked(terminal, shown)));
       }
     },
     bytes: async (chunk) => {

@@ -25,7 +25,7 @@ export const withVerifyFields: Wrapper = (current) => async (app, args, options)
   // The registers are read first, because `--probe` adds segments that were not checked.
   const { set } = await readRegisters(cluster);
   const shared = { ...app, connectAny: async () => connection };
-  const { exit, document, text } = await capture<Verification>(current, shared, args, options);
+  const { exit, document, text, next } = await capture<Verification>(current, shared, args, options);
   const { nodes, chains } = decodeSet('store', 'the store', set).set;
   const request = { cluster, problems: document.problems, isProbed: options.flag('probe') };
   const [looks, partitions, logs] = await Promise.all([
@@ -36,7 +36,7 @@ export const withVerifyFields: Wrapper = (current) => async (app, args, options)
     ),
   ]);
   const described = looks.map((look) => describeNode(look, set, nodes?.nodes ?? []));
-  app.out.result({ ...document, nodes: described, logs, partitions }, () => text);
+  app.out.result({ ...document, nodes: described, logs, partitions }, () => text, next);
   return exit;
 };
 

@@ -1,6 +1,6 @@
 import { logIdOf, type Options, usageError } from '../../cli/options.ts';
 import { lastSegment, type Segment } from '../../core/chain.ts';
-import { consentFlags } from '../../core/commandLine.ts';
+import { commandOn, consentFlags } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import { commandFor, verbFor } from '../../core/findings/causes.ts';
@@ -218,9 +218,16 @@ export function severalLogsKind<P extends LogPlan>(verb: LogVerb<P>): PlanKind<S
       const isWhole =
         results.every(({ outcome }) => outcome === 'done') &&
         results.length === plan.logs.length + plan.unplanned.length;
+      const sealed = results.flatMap(({ logId, outcome }) =>
+        plan.command === 'seal' && outcome !== 'failed' ? [logId] : [],
+      );
       return {
         results: { results },
         text: severalDoneText(plan, results),
+        next:
+          sealed.length > 0
+            ? `\`${commandOn('reconfigure', sealed)} --apply\`: these logs take appends again.`
+            : undefined,
         exit: isWhole ? EXIT.done : EXIT.attention,
       };
     },

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema } from '../../core/codec/common.ts';
-import { commandOn, consentFlags } from '../../core/commandLine.ts';
+import { consentFlags } from '../../core/commandLine.ts';
 import type { LogId } from '../../core/ids.ts';
 import { capital, logsText } from '../../core/logNames.ts';
 import { actionsOfLog, type Decision, type Plan, planHead, withPlanId } from '../plan.ts';
@@ -106,18 +106,11 @@ export function severalDoneText(plan: SeveralLogsPlan, results: readonly Several
   const [well, attention, failed] = [of('done'), of('attention'), of('failed')];
   const left = [...plan.logs.filter((part) => part.decision === 'refuse'), ...plan.unplanned];
   const isSeal = plan.command === 'seal';
-  const sealed = [...well, ...attention];
   return listOf(
     well.length > 0 && `Done: ${names(well)} ${isSeal ? 'sealed' : 'reconfigured'}.`,
     attention.length > 0 &&
       `${capital(names(attention))}: ${isSeal ? (plan.given.length > 0 ? 'sealed, with the loss that you accepted' : 'sealed, with fewer copies than it should have') : 'another client was quicker, and its loglet is not what was asked for'}.`,
     ...byLogs(failed.map(({ logId, message = '' }) => ({ logId, text: `NOT DONE. ${message}` }))),
     left.length > 0 && `Left as before: ${names(left)}.`,
-    isSeal && sealed.length > 0
-      ? `Next: \`${commandOn(
-          'reconfigure',
-          sealed.map(({ logId }) => logId),
-        )} --apply\`: these logs take appends again.`
-      : 'Next: `vlog-dr assess`',
   ).join('\n');
 }

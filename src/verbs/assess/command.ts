@@ -6,7 +6,7 @@ import { restateParts } from '../../engines/connection.ts';
 import { assess } from './native/assess.ts';
 import { assessRestate } from './restate/assess.ts';
 import type { Assessment } from './result.ts';
-import { assessLine, assessTexts } from './text.ts';
+import { assessLine, assessTexts, nextAfterAssess } from './text.ts';
 import { seenSince, type Watched, watchTexts } from './watch.ts';
 import { openWebhook } from './webhook.ts';
 
@@ -32,7 +32,7 @@ export const assessCommand: Command<Cli & Files & Clusters & Endpoints> = async 
     app.reporter.note(`The report is in ${page}.`);
   }
   const detail = { isVerbose: options.flag('verbose'), ...(log !== undefined && { log }) };
-  app.out.result(assessment, () => assessTexts(assessment, detail));
+  app.out.result(assessment, () => assessTexts(assessment, detail), nextAfterAssess(assessment));
   return exitOf(assessment);
 };
 
@@ -59,7 +59,7 @@ async function watch(
     const assessment = await assessAny(connection);
     seen = seenSince(seen, assessment, troubles.splice(0));
     const screen = watchTexts(seen, intervalMs / 1_000);
-    app.out.look(assessment, { line: assessLine(assessment), screen });
+    app.out.look(assessment, { line: assessLine(assessment), screen }, nextAfterAssess(assessment));
     seen.news.forEach(webhook);
     await app.clock.sleep(intervalMs, app.signal);
   }

@@ -24,7 +24,7 @@ export function assessTexts(assessment: Assessment, detail: Detail = {}): string
   return [detail, ...shorter].map((one) => assessText(assessment, one));
 }
 
-/** An assessment for people: what can be done with the logs now, what is wrong, the cluster, the next command. */
+/** An assessment for people: what can be done with the logs now, what is wrong, and the cluster. */
 export function assessText(assessment: Assessment, detail: Detail = {}): string {
   const { cluster, logs } = assessment;
   const isLeftOut = (part: (typeof GIVES_WAY)[number]) => GIVES_WAY.indexOf(part) < (detail.without ?? 0);
@@ -44,7 +44,6 @@ export function assessText(assessment: Assessment, detail: Detail = {}): string 
     ...(isLeftOut('notes') ? [] : noted(told)),
     '',
     shown.length === 0 && logs.length > 0 && moreText(assessment, detail),
-    nextText(assessment),
   ).join('\n');
 }
 
@@ -116,29 +115,29 @@ function noted(told: readonly Told[]): string[] {
 }
 
 /** The worst finding that a command answers decides what comes next. */
-function nextText(assessment: Assessment): string {
+export function nextAfterAssess(assessment: Assessment): string {
   const { next, verdict, cluster, findings } = assessment;
-  if (verdict === 'ok') return 'Next: nothing to do.';
+  if (verdict === 'ok') return 'nothing to do.';
   if (verdict === 'unreachable')
-    return `Next: check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.`;
+    return `check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.`;
   if (next === null && findings.some(({ code }) => code === 'METASTORE_FILLING'))
-    return 'Next: make room in the MetaStore, as said above, and assess again.';
+    return 'make room in the MetaStore, as said above, and assess again.';
   if (next === null) return withoutCommand(assessment);
   const playbook = next.playbook === null ? '' : ` (playbook ${next.playbook})`;
   const command = `\`${next.command}\`${playbook}`;
   // More copies of what is left are good, and no answer to what only the silent servers can mend.
   const isSecond =
     next.command.args.includes('--replace') && findings.some(({ severity }) => severity === 'critical');
-  return isSecond ? `Next: bring back the servers named above. Meanwhile: ${command}` : `Next: ${command}`;
+  return isSecond ? `bring back the servers named above. Meanwhile: ${command}` : command;
 }
 
 /** A server that never returns is waited for until an operator says so: nobody else can know. */
 function withoutCommand({ logServers, cluster, findings }: Assessment): string {
   const silent = logServers.find(({ state }) => state === 'unreachable');
-  if (silent === undefined) return 'Next: no command can do more now.';
+  if (silent === undefined) return 'no command can do more now.';
   const playbook = findings.find((one) => one.playbook !== null)?.playbook ?? null;
   const leads = playbook === null ? '' : ` (playbook ${playbook})`;
   const retire =
     cluster.engine === 'native' ? ` If ${silent.id} is gone for good: \`vlog-dr retire ${silent.id}\`.` : '';
-  return `Next: bring back the servers named above, and assess again${leads}.${retire}`;
+  return `bring back the servers named above, and assess again${leads}.${retire}`;
 }

@@ -1,4 +1,5 @@
 import { type Cli, type Clusters, type Command, confirmApply } from '../../cli/app.ts';
+import { sameCommand } from '../../cli/typed.ts';
 import type { Chain } from '../../core/chain.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
@@ -37,20 +38,21 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
   const result = isConfirmed
     ? await applyPrune(deps, plan, archive)
     : describePrune(plan, { applied: false });
-  app.out.result(result, () => {
-    const rows = result.logs.map((log) => [
-      log.logId,
-      String(log.kept),
-      String(log.deleted.length + (log.data?.length ?? 0)),
-      log.skipped ?? '',
-    ]);
-    const said =
-      count === 0
-        ? 'There is nothing to delete.'
-        : 'Nothing was deleted. Next: the same command with --confirm';
-    const next = result.applied ? '' : `\n${said}`;
-    return `${app.out.table(['log', 'kept', result.applied ? 'deleted' : 'to delete', ''], rows)}${next}`;
-  });
+  app.out.result(
+    result,
+    () => {
+      const rows = result.logs.map((log) => [
+        log.logId,
+        String(log.kept),
+        String(log.deleted.length + (log.data?.length ?? 0)),
+        log.skipped ?? '',
+      ]);
+      const said = count === 0 ? 'There is nothing to delete.' : 'Nothing was deleted.';
+      const ending = result.applied ? '' : `\n${said}`;
+      return `${app.out.table(['log', 'kept', result.applied ? 'deleted' : 'to delete', ''], rows)}${ending}`;
+    },
+    result.applied || count === 0 ? undefined : sameCommand(app.typed, '--confirm'),
+  );
   return EXIT.done;
 };
 

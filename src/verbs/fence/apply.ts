@@ -59,7 +59,14 @@ export const fenceKind: PlanKind<FencePlan> = {
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_STALE_GENERATION'),
   apply: async (plan, { cluster, journal }) => {
     const result = await applyFence({ cluster, plan, journal });
-    return { results: { result }, text: fencedText(plan, result), exit: exitOf(plan) };
+    return {
+      results: { result },
+      text: fencedText(plan, result),
+      next: plan.servers.some(({ state }) => state === 'silent')
+        ? '`vlog-dr fence --apply` when the silent servers return, or --watch.'
+        : undefined,
+      exit: exitOf(plan),
+    };
   },
 };
 

@@ -1,10 +1,11 @@
 import { type Command, confirmApply } from '../../cli/app.ts';
+import { withNext } from '../../cli/text.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { NO_EVIDENCE } from '../../core/evidence.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { finishPlan, hasWork, type PlanApp, runPlan } from '../../plans/flow.ts';
+import { finishPlan, hasWork, nextByDecision, type PlanApp, runPlan } from '../../plans/flow.ts';
 import { fenceKind } from './apply.ts';
 import { type FencePlan, planFence } from './plan.ts';
 
@@ -39,7 +40,8 @@ export async function watch(
     const plan = await planNow(connection);
     if (plan.planId !== said) {
       said = plan.planId;
-      app.out.line({ ...plan, applied: false }, fenceKind.text(plan, app.out));
+      const next = apply ? undefined : app.typed && nextByDecision(plan, app.typed);
+      app.out.line({ ...plan, applied: false }, withNext(fenceKind.text(plan, app.out), next));
     }
     if (apply && hasWork(plan))
       try {

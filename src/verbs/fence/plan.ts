@@ -254,7 +254,6 @@ export function fencedText(
   return listOf(
     `Under generation ${describeGeneration(plan.generation)} now: ${names(result.fenced)}.`,
     result.sealedOn.length > 0 && `Set aside loglets on ${names(result.sealedOn)}: kept, never served.`,
-    silent.length > 0 &&
-      `NOT FENCED: ${names(silent)} did not answer. Next: \`vlog-dr fence --apply\` when they return, or --watch.`,
+    silent.length > 0 && `NOT FENCED: ${names(silent)} did not answer.`,
   ).join('\n');
 }

@@ -19,7 +19,7 @@ import {
   refuseUnlessApplicable,
 } from '../rebuild-metastore/native/apply.ts';
 import type { LogResult } from '../rebuild-metastore/native/schema.ts';
-import { rebuildText, resultLines } from '../rebuild-metastore/native/text.ts';
+import { rebuildLines, resultLines } from '../rebuild-metastore/native/text.ts';
 import { type ForceNewClusterPlan, logResultsSchema, survivorChainsSchema } from './schema.ts';
 
 /**
@@ -137,6 +137,7 @@ export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
     return {
       results: { results, health, moved, durationMs },
       text: forcedText(plan, forced),
+      next: '`vlog-dr verify`, and `vlog-dr fence` when silent LogServers return.',
       exit: isWhole ? EXIT.done : EXIT.attention,
     };
   },
@@ -222,8 +223,10 @@ function placementText({ placement }: ForceNewClusterPlan): string[] {
 function reconcileText({ rebuild, start }: ForceNewClusterPlan): string[] {
   if (start === 'running' && rebuild.logs.every((log) => log.decision === 'nothing to do'))
     return ['Its registers are right.'];
-  const [, ...lines] = rebuildText({ ...rebuild, actions: [], assumptions: [] }).split('\n');
-  return ['Its registers, held against the loglets:', ...lines.filter((line) => !/^Next: /.test(line))];
+  return [
+    'Its registers, held against the loglets:',
+    ...rebuildLines({ ...rebuild, actions: [], assumptions: [] }),
+  ];
 }
 
 interface ForcedCluster {
@@ -244,6 +247,5 @@ function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
     ...result.moved.flatMap(({ name, movedTo }) =>
       movedTo === undefined ? [] : [`The old data of ${name} is kept in ${movedTo}; never start it again.`],
     ),
-    'Next: `vlog-dr verify`, and `vlog-dr fence` when silent LogServers return.',
   ].join('\n');
 }

@@ -1,7 +1,15 @@
 import { z } from 'zod';
-import { type Cli, type Clusters, type Command, confirmApply, type Endpoints } from '../../cli/app.ts';
+import {
+  type Cli,
+  type Clusters,
+  type Command,
+  confirmApply,
+  type Endpoints,
+  type Typed,
+} from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
-import { momentText } from '../../cli/text.ts';
+import { type Advice, momentText } from '../../cli/text.ts';
+import { sameCommand } from '../../cli/typed.ts';
 import { sha256 } from '../../core/canonical.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { isPortError } from '../../core/errors.ts';
@@ -56,7 +64,7 @@ export const keysRevokeCommand: Command<Cli & Clusters & Endpoints> = async (
     });
   }
   const result: KeysRevoked = { repository: signers.raw.url, revoked, kept, unused, applied };
-  app.out.result(result, () => textOf(result));
+  app.out.result(result, () => textOf(result), nextStep(result, app.typed));
   return EXIT.done;
 };
 
@@ -150,13 +158,18 @@ function nameOf(revoked: string): string {
   return revoked === UNSIGNED ? 'a signature' : revoked;
 }
 
+function nextStep({ revoked, kept, applied }: KeysRevoked, typed: Typed | undefined): Advice | undefined {
+  if (!applied) return kept === 0 ? undefined : sameCommand(typed, '--confirm');
+  return revoked === UNSIGNED
+    ? undefined
+    : `take ${revoked} out of \`repository.keys.trusted\` on every machine`;
+}
+
 function textOf({ revoked, kept, unused, applied }: KeysRevoked): string {
   const left = unused.map(({ name, problem }) => `  not kept: ${name}. ${problem}`);
-  const done =
-    revoked === UNSIGNED ? '' : `\nNext: take ${revoked} out of \`repository.keys.trusted\` on every machine`;
   return [
-    `${kept} objects ${applied ? 'stay' : 'would stay'} believed without ${nameOf(revoked)}.${applied ? done : ''}`,
+    `${kept} objects ${applied ? 'stay' : 'would stay'} believed without ${nameOf(revoked)}.`,
     ...left,
-    ...(applied || kept === 0 ? [] : ['Nothing was changed. Next: the same command with --confirm']),
+    ...(applied || kept === 0 ? [] : ['Nothing was changed.']),
   ].join('\n');
 }

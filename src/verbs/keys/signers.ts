@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Cli, Clusters, Command, Endpoints } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
+import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import type { AnyConfig, RepositoryConfig } from '../../engines/config/config.ts';
 import { decryptedRepository, readKeys } from '../../engines/signing.ts';
@@ -70,7 +71,11 @@ async function placesOf(config: AnyConfig, raw: Repository): Promise<string[]> {
 export const keysListCommand: Command<Cli & Clusters & Endpoints> = async (app) => {
   const signers = await openSigners(app);
   const result = await listKeys(signers);
-  app.out.result(result, () => textOf(app.out.table, result));
+  app.out.result(
+    result,
+    () => textOf(app.out.table, result),
+    result.isSigned ? undefined : nextCommand('keys create'),
+  );
   return result.isSigned && result.unused.length > 0 ? EXIT.attention : EXIT.done;
 };
 
@@ -107,7 +112,7 @@ function textOf(
   { repository, isSigned, keys, recipients, kept, unused }: KeysList,
 ): string {
   if (!isSigned)
-    return `${repository} is unsigned: whoever may write to it can write evidence. It holds ${unused.length} objects of this cluster.\nNext: \`vlog-dr keys create\``;
+    return `${repository} is unsigned: whoever may write to it can write evidence. It holds ${unused.length} objects of this cluster.`;
   const rows = [
     ...keys.map(({ key, role, objects }) => [
       key,

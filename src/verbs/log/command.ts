@@ -1,5 +1,6 @@
 import { type Command, confirmApply } from '../../cli/app.ts';
 import { logIdOf, usageError } from '../../cli/options.ts';
+import { sameCommand } from '../../cli/typed.ts';
 import type { Span } from '../../core/archive.ts';
 import { type Entry, lastSegment } from '../../core/chain.ts';
 import { describeEntry } from '../../core/codec/exportedEntry.ts';
@@ -126,10 +127,13 @@ export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options
   const { trimPoint: before } = await log.mustBeTrimmable(trimPoint);
   const drops = trimPoint > before ? trimPoint - before : 0n;
   if (!options.flag('apply')) {
-    app.out.result({ logId: name, trimPoint, before, applied: false }, () =>
-      drops === 0n
-        ? `Log ${name} is trimmed to ${before} already.`
-        : `Would give up ${drops} entries of log ${name}, ${before}–${trimPoint - 1n}, for good. Nothing was changed.\nNext: the same command with --apply`,
+    app.out.result(
+      { logId: name, trimPoint, before, applied: false },
+      () =>
+        drops === 0n
+          ? `Log ${name} is trimmed to ${before} already.`
+          : `Would give up ${drops} entries of log ${name}, ${before}–${trimPoint - 1n}, for good. Nothing was changed.`,
+      drops === 0n ? undefined : sameCommand(app.typed, '--apply'),
     );
     return EXIT.done;
   }

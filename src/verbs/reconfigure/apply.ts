@@ -92,6 +92,7 @@ export const reconfigureKind: LogVerb<ReconfigurePlan> = {
     return {
       results: { result },
       text: reconfiguredText(plan, result),
+      next: result.asWished ? undefined : 'the same command again.',
       exit: result.asWished ? EXIT.done : EXIT.attention,
     };
   },

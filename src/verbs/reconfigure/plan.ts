@@ -168,12 +168,9 @@ export function reconfiguredText(
 ): string {
   const where = nodesetText(result.nodeset, result.durability);
   const first = `Log ${plan.logId}: version ${result.version}, ${result.segments} segments. Appends go on from ${result.start} in loglet ${result.logletId} on ${where}.`;
-  if (result.asWished) return first;
-  return [
-    first,
-    'ATTENTION: another client was quicker, and its loglet is not what was asked for.',
-    'Next: the same command again.',
-  ].join('\n');
+  return result.asWished
+    ? first
+    : `${first}\nATTENTION: another client was quicker, and its loglet is not what was asked for.`;
 }
 
 /** The same servers are the same line, in whatever order they were chosen. */
@@ -186,6 +183,6 @@ export function reconfigureSummary({ decision, successor, last, problems }: Reco
   if (decision === 'apply' && successor !== undefined)
     return `a new last loglet on ${nodesetText(inOrder(successor.nodeset), successor.durability)}.`;
   return last.sealable
-    ? `LEFT AS IT IS. ${problems.join(' ').replaceAll(`loglet ${last.logletId}`, 'its last loglet')}`
+    ? `LEFT AS IT IS. ${problems.join(' ')}`
     : `LEFT AS IT IS: nobody who answers knows where it ends.${settleText(last.wouldSettle)}`;
 }

@@ -1,6 +1,7 @@
 import type { Cli, Clusters, Command, Servers } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { durationText, momentText } from '../../cli/text.ts';
+import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
@@ -18,7 +19,11 @@ import { pointCreatedText, pointShownText, pointsVerifiedText } from './results.
 export const restorePointCreateCommand: Command<Cli & Clusters & Servers> = async (app, _, options) => {
   const name = nameIn(options);
   const created = await createPoint(app, await app.connectAny({ create: true }), name);
-  app.out.result(created, () => pointCreatedText(created));
+  app.out.result(
+    created,
+    () => pointCreatedText(created),
+    nextCommand('restore-point verify', created.name ?? created.id),
+  );
   return EXIT.done;
 };
 

@@ -65,7 +65,6 @@ export function pointCreatedText(point: PointCreated): string {
     tries > 1 && `It took ${tries} tries until all logs stood still at once.`,
     `It is in ${repository}.`,
     ...warnings.map((warning) => `WARN: ${warning}`),
-    `Next: \`vlog-dr restore-point verify ${point.name ?? point.id}\``,
   ).join('\n');
 }
 

@@ -118,7 +118,12 @@ export const retireKind: PlanKind<RetirePlan> = {
   apply: async (plan, { cluster, journal }) => {
     const recordedIn = await applyRetire({ cluster, plan, journal });
     const { server, stores } = plan;
-    return { results: { result: { server, stores, recordedIn } }, text: retiredText(plan), exit: EXIT.done };
+    return {
+      results: { result: { server, stores, recordedIn } },
+      text: retiredText(plan),
+      next: 'take it out of the configuration.',
+      exit: EXIT.done,
+    };
   },
 };
 
@@ -152,8 +157,5 @@ function logText(log: RetirePlan['logs'][number]): string {
 }
 
 function retiredText(plan: RetirePlan): string {
-  return [
-    `${plan.server} is out of service, and every log says so: later recoveries need not wait for it.`,
-    'Next: take it out of the configuration.',
-  ].join('\n');
+  return `${plan.server} is out of service, and every log says so: later recoveries need not wait for it.`;
 }

@@ -4,7 +4,7 @@ import { durationText, momentText } from '../../cli/text.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { SavedPlan } from '../../plans/file.ts';
-import { applyPlan, type PlanApp, resumeRun, underReview } from '../../plans/flow.ts';
+import { applyPlan, type PlanApp, resumeRun } from '../../plans/flow.ts';
 import { runSummarySchema, stepReportSchema } from '../../plans/runs/journal.ts';
 import { stepsOf } from '../../plans/runs/store.ts';
 import { type AnyPlan, decodePlanFile, kindOf, runOf } from './savedPlans.ts';
@@ -73,7 +73,7 @@ export async function describeRunPlan({ out }: PlanApp, runId: string, planJson:
 }
 
 export async function describeSavedPlan({ plan, earlier }: SavedPlan<AnyPlan>, out: Output): Promise<string> {
-  const text = underReview((await kindOf(plan)).text(plan, out));
+  const text = (await kindOf(plan)).text(plan, out);
   return earlier?.obsolete === undefined
     ? text
     : `${text}\n\nThis plan can no longer be applied. ${earlier.obsolete.reason}`;

@@ -25,6 +25,7 @@ import { type LogCheck, verifyLog } from './log.ts';
 import { type RestateVerifyRequest, verifyRestate } from './restate.ts';
 import {
   heaviestFirst,
+  nextAfterVerify,
   problemsIn,
   type Verification,
   type VerifyProblem,
@@ -52,7 +53,7 @@ async function verifyAll(app: Cli & Files & Clusters, options: Options): Promise
     connection.engine === 'restate'
       ? await verifyRestate(restateRequest(connection, options))
       : await verify(connection.cluster, { release, acceptLoss: (logs) => acceptedLogs(losses, logs) });
-  app.out.result(result, () => verifyText(result));
+  app.out.result(result, () => verifyText(result), nextAfterVerify(result));
   return VERDICT_EXIT[result.verdict];
 }
 

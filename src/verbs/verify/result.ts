@@ -1,6 +1,7 @@
 import { z } from 'zod';
-import { folded } from '../../cli/text.ts';
+import { type Advice, folded } from '../../cli/text.ts';
 import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/common.ts';
+import { nextCommand } from '../../core/commandLine.ts';
 import { causesOf, findingSchema, type WithCommand } from '../../core/findings/causes.ts';
 import type { FindingCode } from '../../core/findings/finding.ts';
 import { capital, logsText } from '../../core/logNames.ts';
@@ -150,7 +151,6 @@ export function verifyText(result: Verification): string {
         `Log ${logId}: its chain says now that you go on without ${intervals(positions)}.`,
     ),
     '',
-    nextText(result),
   ).join('\n');
 }
 
@@ -221,9 +221,8 @@ function sizeText(bytes: number): string {
   return bytes < 10_000_000 ? `${Math.round(bytes / 1_000)} kB` : `${Math.round(bytes / 1_000_000)} MB`;
 }
 
-function nextText({ verdict, problems }: Verification): string {
-  if (verdict === 'unreachable') return 'Next: `vlog-dr assess`';
+export function nextAfterVerify({ verdict, problems }: Verification): Advice {
+  if (verdict === 'unreachable') return nextCommand('assess');
   const first = [...found(problems), ...problems].find((problem) => problem.next !== null);
-  if (first?.next != null) return `Next: \`${first.next}\``;
-  return verdict === 'ok' ? 'Next: nothing to do.' : 'Next: `vlog-dr assess`';
+  return first?.next ?? (verdict === 'ok' ? 'nothing to do.' : nextCommand('assess'));
 }

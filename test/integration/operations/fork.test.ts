@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { typedIn } from '../../../src/cli/typed.ts';
 import type { Chain } from '../../../src/core/chain.ts';
 import { exportedPayload } from '../../../src/core/codec/exportedEntry.ts';
 import { DrError } from '../../../src/core/errors.ts';
@@ -12,7 +13,7 @@ import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { applyDismiss, planDismiss } from '../../../src/verbs/log/dismissal.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/plan.ts';
-import { rebuildText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
+import { nextForRebuild } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
@@ -191,9 +192,7 @@ describe('a second log has forked too, and only the copy knows of one side', () 
   });
 
   it('the command that chooses its side keeps the choice for the first log', async () => {
-    const next = rebuildText(await choosing(sides.right))
-      .split('\n')
-      .at(-1);
+    const next = nextForRebuild(await choosing(sides.right), typedIn(['rebuild-metastore']));
     expect(next).toContain(`--choose-side 1=${sides.right} --choose-side 2=`);
   });
 

@@ -6,7 +6,7 @@ import type { LogServer } from '../../../src/log/LogServer.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { verify } from '../../../src/verbs/verify/command.ts';
-import { verificationSchema, verifyText } from '../../../src/verbs/verify/result.ts';
+import { nextAfterVerify, verificationSchema } from '../../../src/verbs/verify/result.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts, type World } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
 import type { MemoryLogServer } from '../../support/memory/logServer.ts';
@@ -275,7 +275,7 @@ describe('the chain', () => {
       accepted: [{ logId: LOG, positions: [{ from: 5n, to: 6n }] }],
       problems: [{ weighs: 'note', code: 'LOSS_RECORDED' }],
     });
-    expect(verifyText(result)).toContain('Next: nothing to do.');
+    expect(nextAfterVerify(result)).toBe('nothing to do.');
     expect((await register(cluster)).segments[1]?.lost).toEqual([{ from: 5n, to: 6n }]);
     const after = await assess(ops);
     expect(after).toMatchObject({ verdict: 'ok', next: null });

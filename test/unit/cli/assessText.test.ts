@@ -2,15 +2,17 @@ import { PassThrough } from 'node:stream';
 import { expect, it } from 'vitest';
 import { createOutput } from '../../../src/cli/terminal/output.ts';
 import { terminalOf } from '../../../src/cli/terminal/terminal.ts';
+import { withNext } from '../../../src/cli/text.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { lookAt } from '../../../src/engines/native/clusterState.ts';
 import type { MetaStore } from '../../../src/log/MetaStore.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
-import { assessLine, assessText, assessTexts } from '../../../src/verbs/assess/text.ts';
+import { assessLine, assessTexts, nextAfterAssess } from '../../../src/verbs/assess/text.ts';
 import { repairText } from '../../../src/verbs/repair/native/apply.ts';
 import { planRepair } from '../../../src/verbs/repair/native/plan.ts';
 import { verify } from '../../../src/verbs/verify/command.ts';
-import { verifyText } from '../../../src/verbs/verify/result.ts';
+import { nextAfterVerify, verifyText } from '../../../src/verbs/verify/result.ts';
+import { printedAssessment } from '../../support/assessment.ts';
 import { payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
@@ -26,7 +28,7 @@ async function grown(segments: number, servers = 5) {
 
 it('a healthy cluster, a long chain abridged', async () => {
   const { ops } = await grown(9);
-  expect(assessText(await assess(ops))).toMatchInlineSnapshot(`
+  expect(printedAssessment(await assess(ops))).toMatchInlineSnapshot(`
     "test: OK. Log 1 takes appends, and positions 0 to 18 can be read.
 
     MetaStore   OK    memory, generation 1
@@ -53,7 +55,7 @@ it('a lost MetaStore and a dead server: the worst first, the next command last',
   const { cluster, ops } = await grown(3);
   cluster.metaStore.lose();
   cluster.server('s2').kill();
-  const text = assessText(await assess(ops));
+  const text = printedAssessment(await assess(ops));
   expect(text).toMatchInlineSnapshot(`
     "test: CRITICAL. Log 1 takes no appends, but positions 0 to 4 can be read. There
     may be more on silent servers. This holds for clients that are already running.
@@ -104,7 +106,7 @@ it('on a terminal it fits the screen: the first sentence stays, and the next com
       isJson: false,
       isVerbose: false,
     });
-    out.result(assessment, () => assessTexts(assessment, detail));
+    out.result(assessment, () => assessTexts(assessment, detail), nextAfterAssess(assessment));
     return String(stdout.read()).trimEnd().split('\n');
   };
   for (const rows of [16, 20, 24, 30]) {
@@ -123,7 +125,7 @@ it('a MetaStore that does not answer may only be stopped: that is asked first', 
   const silent = () => Promise.reject(new PortError('unavailable', { subject: 'list', message: 'refused' }));
   const { description } = ops.metaStore;
   const metaStore: MetaStore = { ...ops.metaStore, description, list: silent, get: silent, health: silent };
-  const text = assessText(await assess({ ...ops, metaStore }));
+  const text = printedAssessment(await assess({ ...ops, metaStore }));
   expect(text).toMatch(/METASTORE_UNREACHABLE: [^.]+\.\s+Is\s+it\s+only\s+stopped/);
   expect(text).toMatch(/^MetaStore {3}CRITICAL {2}memory, generation 1, does not answer$/m);
 });
@@ -134,7 +136,8 @@ it('what was read back, and what is wrong with it', async () => {
   const [member] = segment?.nodeset ?? [];
   if (segment === undefined || member === undefined) throw new Error('no segment');
   cluster.server(member.serverId).disk.damage(segment.logletId, 1n);
-  expect(verifyText(await verify(ops))).toMatchInlineSnapshot(`
+  const verified = await verify(ops);
+  expect(withNext(verifyText(verified), nextAfterVerify(verified))).toMatchInlineSnapshot(`
     "test: ATTENTION, nothing is lost, and something is to be done
     Read 11 entries (11 B) of 6 copies: 4 positions of 2 segments in 1 log.
     Held against each other: 6 descriptors, 0 snapshots.
@@ -148,9 +151,7 @@ it('what was read back, and what is wrong with it', async () => {
     "Plan PLAN for test: repair 1 segment
 
     What will be done:
-      1. Replace 1 damaged entries in segment 0 of log 1 on s1, from s2, s3.
-
-    Next: the same command with --apply"
+      1. Replace 1 damaged entries in segment 0 of log 1 on s1, from s2, s3."
   `);
 });
 
@@ -160,7 +161,7 @@ it('what only silent servers can mend is asked of them, and copies of the rest a
   await cluster.client().reconfigure();
   const { findings } = await assess(ops);
   expect(findings.map(({ code }) => code)).toContain('SEGMENT_UNREADABLE');
-  expect(assessText(await assess(ops))).toMatch(
+  expect(printedAssessment(await assess(ops))).toMatch(
     /Next: bring back the servers named above\. Meanwhile: `vlog-dr repair --replace /,
   );
 });
@@ -170,7 +171,7 @@ it('a server that is gone for good is not waited for for ever: the command that 
   const { nodeset = [] } = (await cluster.client().chain()).segments[0] ?? {};
   const spare = [...ops.logServers.keys()].find((id) => !nodeset.some(({ serverId }) => serverId === id));
   cluster.server(spare ?? '').kill();
-  expect(assessText(await assess(ops))).toMatch(
+  expect(printedAssessment(await assess(ops))).toMatch(
     new RegExp(`Next: bring back .* If ${spare} is gone for good: \`vlog-dr retire ${spare}\`\\.$`),
   );
 });

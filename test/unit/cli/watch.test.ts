@@ -37,9 +37,9 @@ test('a screen is drawn over the last one, and never scrolls; elsewhere each loo
       isVerbose: false,
     });
     const rows = Array.from({ length: 9 }, (_, row) => `row ${row}`);
-    const screen = ['x'.repeat(30), ...rows, `Next: ${'y'.repeat(20)}`].join('\n');
-    out.look({}, { line: 'a line', screen });
-    out.look({}, { line: 'a line', screen });
+    const screen = ['x'.repeat(30), ...rows].join('\n');
+    out.look({}, { line: 'a line', screen }, 'y'.repeat(20));
+    out.look({}, { line: 'a line', screen }, 'y'.repeat(20));
     return String(stdout.read());
   };
   const [, first = '', second = ''] = written({ isTTY: true, columns: 20, rows: 6 }).split('\u001b[H');

@@ -5,12 +5,12 @@ import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { applySeveral, logsThatNeed, planEach } from '../../../src/plans/severalLogs/flow.ts';
 import { planSeveral, severalDoneText, severalLogsText } from '../../../src/plans/severalLogs/plan.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
-import { assessText } from '../../../src/verbs/assess/text.ts';
 import { proveRegisters } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { isAsWished, reconfigureKind } from '../../../src/verbs/reconfigure/apply.ts';
 import { lookAtReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { planReconfigure } from '../../../src/verbs/reconfigure/plan.ts';
+import { printedAssessment } from '../../support/assessment.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
@@ -33,7 +33,7 @@ it('one dead server: what is found, planned and done fits on two screens, and on
   const { cluster, ops } = await clusterOf(LOGS);
   cluster.server('s1').kill();
   const assessment = await assess(ops);
-  expect(assessText(assessment)).toMatchInlineSnapshot(`
+  expect(printedAssessment(assessment)).toMatchInlineSnapshot(`
     "test: CRITICAL. 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …) take no appends; the
     other 30 do. Everything can be read.
       CRITICAL LOG_NOT_WRITABLE: 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …) take no
@@ -64,16 +64,13 @@ it('one dead server: what is found, planned and done fits on two screens, and on
     30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): a new last loglet on s3,s4,s5 (all).
 
     What will be done:
-      1. 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): end the last loglet, and go on in a new one
-
-    Next: the same command with --apply"
+      1. 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): end the last loglet, and go on in a new one"
   `);
   const { journal } = memoryJournal({ runId: 'run', clock: cluster.clock });
   const results = await applySeveral(reconfigureKind, { cluster: ops, plan, journal });
-  expect(severalDoneText(plan, results)).toMatchInlineSnapshot(`
-    "Done: 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …) reconfigured.
-    Next: \`vlog-dr assess\`"
-  `);
+  expect(severalDoneText(plan, results)).toMatchInlineSnapshot(
+    `"Done: 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …) reconfigured."`,
+  );
   expect(journal.report().map(({ step }) => step)).toContain(`log ${LOGS - 1}: reconfigure`);
   expect((await assess(ops)).logs.every((log) => log.writable)).toBe(true);
   expect(await logsThatNeed(ops, 'reconfigure')).toEqual([]);
@@ -100,7 +97,7 @@ it('a lost MetaStore: one write proves that it takes others, and each chain is k
 it('a lost MetaStore: one plan that names its logs', async () => {
   const { cluster, ops } = await clusterOf(LOGS);
   cluster.metaStore.lose();
-  expect(linesIn(assessText(await assess(ops)))).toBeLessThan(TWO_SCREENS);
+  expect(linesIn(printedAssessment(await assess(ops)))).toBeLessThan(TWO_SCREENS);
   const plan = await planned(ops, { into: cluster.metaStore });
   expect(plan.actions.length).toBeGreaterThan(3 * LOGS);
   expect(linesIn(rebuildText(plan))).toBeLessThan(TWO_SCREENS);
@@ -130,9 +127,7 @@ it('sequencers that found out that their loglets are sealed: `--all` finds the l
   cluster.server('s3').restart();
   const { next, findings } = await assess(ops);
   expect(next?.command.toString()).toBe('vlog-dr reconfigure --all');
-  const named = findings
-    .filter(({ next }) => next?.startsWith('vlog-dr reconfigure'))
-    .map(({ logId }) => logId);
+  const named = findings.filter(({ next }) => next?.verb === 'reconfigure').map(({ logId }) => logId);
   expect(await logsThatNeed(ops, 'reconfigure')).toEqual([...new Set(named)].sort());
 });
 

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { typedIn } from '../../../src/cli/typed.ts';
 import type { Chain } from '../../../src/core/chain.ts';
 import { logId, type ServerId } from '../../../src/core/ids.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { rebuildKind } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
-import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
+import { nextForRebuild, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
 import { CLUSTER_ID, payloads, TestCluster, texts, type World } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
@@ -46,7 +47,9 @@ describe('a log that cannot be rebuilt keeps no other without a register', () =>
     expect(plan.assumptions.join()).toContain(
       `The other side of a fork could be on ${[one, other].sort().join(' and ')}.`,
     );
-    expect(rebuildText(plan)).toMatch(/^Next: for all but logs .*, the same command with --apply$/m);
+    expect(nextForRebuild(plan, typedIn(['rebuild-metastore']))).toMatch(
+      /^for all but logs .*, `vlog-dr rebuild-metastore --apply`$/,
+    );
     expect(rebuildKind.exitOf?.(plan)).toBe(3);
     const results = await applied(ops, plan, { into });
     expect(results.every(({ writable }) => writable)).toBe(true);

@@ -15,16 +15,22 @@ import { consentOf } from './consent.ts';
 import { fingerprintOf, type PlanInput, planRebuild } from './plan.ts';
 import { type ApplyInput, restoreLog, writeOtherSides } from './restoreLog.ts';
 import { type LogPlan, type LogResult, planSchema, type RebuildPlan, type WrittenFile } from './schema.ts';
-import { rebuildText, restoredText } from './text.ts';
+import { nextAfterRebuild, nextForRebuild, rebuildText, restoredText } from './text.ts';
 
 export const rebuildKind: PlanKind<RebuildPlan> = {
   text: (plan, { isVerbose }) => rebuildText(plan, isVerbose),
+  next: nextForRebuild,
   exitOf: exitOfRebuild,
   refuseUnlessApplicable,
   apply: async (plan, parts): Promise<Applied> => {
     await proveRegisters(plan, parts.into);
     const results = await applyRebuild({ ...parts, plan });
-    return { results: { results }, text: restoredText(plan, results), exit: appliedExit(plan, results) };
+    return {
+      results: { results },
+      text: restoredText(plan, results),
+      next: nextAfterRebuild(plan),
+      exit: appliedExit(plan, results),
+    };
   },
 };
 

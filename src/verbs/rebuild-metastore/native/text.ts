@@ -1,5 +1,8 @@
+import type { Typed } from '../../../cli/app.ts';
+import type { Advice } from '../../../cli/text.ts';
+import { sameCommand } from '../../../cli/typed.ts';
 import { within, without } from '../../../core/archive.ts';
-import { consentFlags } from '../../../core/commandLine.ts';
+import { consentArgs } from '../../../core/commandLine.ts';
 import type { Interval } from '../../../core/evidence.ts';
 import { describeGeneration } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
@@ -16,7 +19,6 @@ import {
   MOST_IN_FULL,
   names,
   nodesetText,
-  sameWith,
   someOf,
 } from '../../../plans/text.ts';
 import type { LogPlan, LogResult, RebuildPlan, WrittenFile } from './schema.ts';
@@ -25,10 +27,14 @@ type Segment = LogPlan['segments'][number];
 
 /** A rebuild as the person reads it who has to say yes. */
 export function rebuildText(plan: RebuildPlan, isVerbose = false): string {
+  const title = `Plan ${plan.planId.slice(0, 12)}: rebuild the MetaStore of ${plan.cluster.name} as generation ${describeGeneration(plan.generation)}`;
+  return [title, ...rebuildLines(plan, isVerbose)].join('\n');
+}
+
+export function rebuildLines(plan: RebuildPlan, isVerbose = false): string[] {
   const isRight = plan.logs.every((log) => log.decision === 'nothing to do');
   const isIdle = plan.logs.every(({ decision }) => decision !== 'install' && decision !== 'refuse');
   return [
-    `Plan ${plan.planId.slice(0, 12)}: rebuild the MetaStore of ${plan.cluster.name} as generation ${describeGeneration(plan.generation)}`,
     ...serversText(plan),
     ...someOf(plan.rejectedEvidence.map((line) => `Not used: ${line}`)),
     ...(isVerbose || plan.logs.length <= MOST_IN_FULL
@@ -37,8 +43,7 @@ export function rebuildText(plan: RebuildPlan, isVerbose = false): string {
     ...(isIdle
       ? ['', isRight ? 'Every register is right: no action is needed.' : 'There is no register to write.']
       : actionsText(plan)),
-    ...nextText(plan, isIdle),
-  ].join('\n');
+  ];
 }
 
 function serversText({ servers }: RebuildPlan): string[] {
@@ -197,16 +202,14 @@ function lossText(log: LogPlan): string[] {
   );
 }
 
-function nextText(plan: RebuildPlan, isIdle: boolean): string[] {
-  if (isIdle) return [];
-  return ['', `Next: ${nextStep(plan)}`];
-}
-
-function nextStep({ logs, consent }: RebuildPlan): string {
+export function nextForRebuild({ logs, consent }: RebuildPlan, typed: Typed): Advice | undefined {
   const left = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
   const refused = logs.filter(({ decision }) => decision === 'refuse');
-  if (refused.length === 0)
-    return left.length === 0 ? sameWith([]) : `for all but ${logsText(left)}, ${sameWith([])}`;
+  if (refused.length === 0) {
+    if (!logs.some(({ decision }) => decision === 'install')) return undefined;
+    const apply = sameCommand(typed, '--apply');
+    return left.length === 0 ? apply : `for all but ${logsText(left)}, \`${apply}\``;
+  }
   const forked = logs.find((log) => log.problems.some(({ kind }) => kind === 'fork'));
   const [side] = forked?.sides ?? [];
   if (forked !== undefined && side !== undefined) {
@@ -219,10 +222,10 @@ function nextStep({ logs, consent }: RebuildPlan): string {
   }
   if (logs.some((log) => log.verdict === 'contradiction'))
     return 'change nothing, wipe nothing, and find out which side is right: `vlog-dr playbook run split-brain`';
-  const needs = consentFlags(refused.flatMap((log) => log.needs));
+  const needs = consentArgs(refused.flatMap((log) => log.needs));
   return needs.length === 0
     ? 'bring back what would settle it'
-    : `bring back what would settle it, or accept what is named above: ${sameWith(needs)}`;
+    : `bring back what would settle it, or accept what is named above: \`${sameCommand(typed, ...needs, '--apply')}\``;
 }
 
 /** Servers may be missing for a new segment, or the repository that the log requires. */
@@ -243,7 +246,6 @@ export function restoredText(plan: RebuildPlan, results: readonly LogResult[]): 
     `${plan.cluster.name} is rebuilt as generation ${describeGeneration(plan.generation)}${but}.`,
     ...resultLines(plan, results),
     ...results.flatMap((log) => ('failed' in log ? [] : otherSideText(log.logId, log.otherSide))),
-    `Next: ${afterwards(plan)}`,
   ].join('\n');
 }
 
@@ -266,7 +268,7 @@ export function resultLines({ logs }: RebuildPlan, results: readonly LogResult[]
 }
 
 /** A log that was released from a lost repository is bound to the new one by its next reconfiguration. */
-function afterwards({ logs, consent }: RebuildPlan): string {
+export function nextAfterRebuild({ logs, consent }: RebuildPlan): string {
   const released = consent.repositoryDestroyed
     ? logs.filter((log) => log.repositoryMissing !== undefined).map((log) => log.logId)
     : [];

@@ -105,6 +105,9 @@ export const registersKind: PlanKind<RegistersPlan> = {
       // What was written, and lost, not what was foreseen.
       results: { registers: done.registers, logs: done.logs, ...applied },
       text: writtenText(done, applied),
+      next: applied.results.every(({ writable }) => writable)
+        ? '`vlog-dr verify`, and `vlog-dr backup`: a backup has what no log-server knows.'
+        : '`vlog-dr assess` tells why, and what to run. The registers stay as they were written.',
       exit: isWhole && isClear(done) ? EXIT.done : EXIT.attention,
     };
   },
@@ -191,7 +194,7 @@ function epochsTogether(registers: RegistersPlan['registers']): string[] {
   const isEpoch = ({ key }: { readonly key: string }) => key.startsWith(EPOCH_PREFIX);
   const epochs = registers.filter(isEpoch).map((register) => ({
     logId: register.key.slice(EPOCH_PREFIX.length),
-    text: registerText(register).replace(/^.*?: /, 'leader epoch, '),
+    text: `leader epoch, ${versionText(register)}`,
   }));
   return [...registers.filter((one) => !isEpoch(one)).map(registerText), ...byLogs(epochs, '  ')];
 }
@@ -213,11 +216,13 @@ function plainTogether(logs: readonly RestateLogPlan[]): string[] {
   ];
 }
 
-function registerText({ key, version, from, action, before }: RegistersPlan['registers'][number]): string {
+function registerText(register: RegistersPlan['registers'][number]): string {
+  return `  ${register.key}: ${versionText(register)}`;
+}
+
+function versionText({ version, from, action, before }: RegistersPlan['registers'][number]): string {
   const was = before === null ? 'nothing there' : `version ${before} there`;
-  return action === 'keep'
-    ? `  ${key}: version ${version} is right`
-    : `  ${key}: version ${version} from ${from} (${was})`;
+  return action === 'keep' ? `version ${version} is right` : `version ${version} from ${from} (${was})`;
 }
 
 /** Of many logs without their segments. */
@@ -266,8 +271,5 @@ function writtenText(plan: RegistersPlan, applied: Omit<RegistersApplied, 'plan'
     ),
     ...describeApplication(applied),
     ...notJoined(applied.missing),
-    applied.results.every(({ writable }) => writable)
-      ? 'Next: `vlog-dr verify`, and `vlog-dr backup`: a backup has what no log-server knows.'
-      : 'Next: `vlog-dr assess` tells why, and what to run. The registers stay as they were written.',
   ].join('\n');
 }

@@ -1,5 +1,6 @@
 import { positionsIn } from '../../../core/archive.ts';
 import type { Chain, Segment } from '../../../core/chain.ts';
+import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { logsText } from '../../../core/logNames.ts';
@@ -233,12 +234,11 @@ function silentText({ left, replace }: RepairPlan): string[] {
 }
 
 function repairedText(result: Repaired): string {
-  const { added, healed, failed, left, again } = result;
+  const { added, healed, failed, left } = result;
   return [
     `${failed.length === 0 ? 'OK' : 'WARN'}: ${added} entries added, ${healed} damaged entries replaced.`,
     ...someOf(failed.map(({ step, message }) => `  WARN ${step}: ${message}`)),
     ...leftText(left),
-    again ? 'Next: `vlog-dr repair`: there is more to do.' : 'Next: `vlog-dr verify`',
   ].join('\n');
 }
 
@@ -267,7 +267,12 @@ export const repairKind: PlanKind<RepairPlan> = {
   apply: async (plan, { cluster, journal }) => {
     const result = await applyRepair({ cluster, plan, journal });
     const isWhole = result.failed.length === 0 && result.left.length === 0 && !result.again;
-    return { results: { result }, text: repairedText(result), exit: isWhole ? EXIT.done : EXIT.attention };
+    return {
+      results: { result },
+      text: repairedText(result),
+      next: result.again ? '`vlog-dr repair`: there is more to do.' : nextCommand('verify'),
+      exit: isWhole ? EXIT.done : EXIT.attention,
+    };
   },
 };
 

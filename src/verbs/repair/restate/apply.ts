@@ -1,3 +1,4 @@
+import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { CHAINS, type Chains, NODES } from '../../../core/restate/values.ts';
@@ -185,8 +186,12 @@ export const restateRepairKind: PlanKind<RestateRepairPlan> = {
     const text = [
       `${copies.length - short.length} of ${copies.length} partitions and their logs have ${formatReplication(plan.replication)}.`,
       ...short.map(({ partition, problems }) => `  WARN partition ${partition}: ${problems.join(' ')}`),
-      short.length === 0 ? 'Next: `vlog-dr backup`' : 'Next: `vlog-dr assess`',
     ].join('\n');
-    return { results: { copies }, text, exit: short.length === 0 ? EXIT.done : EXIT.attention };
+    return {
+      results: { copies },
+      text,
+      next: nextCommand(short.length === 0 ? 'backup' : 'assess'),
+      exit: short.length === 0 ? EXIT.done : EXIT.attention,
+    };
   },
 };

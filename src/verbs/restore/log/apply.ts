@@ -1,6 +1,7 @@
 import { coverageOfAll, type Span, union, without } from '../../../core/archive.ts';
 import { canonicalJson } from '../../../core/canonical.ts';
 import { type AcceptedLoss, type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
+import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import { sameGeneration } from '../../../core/generation.ts';
@@ -246,6 +247,7 @@ export const restoreKind: PlanKind<RestorePlan> = {
     return {
       results: { result },
       text: restoredText(plan, done),
+      next: nextCommand('verify'),
       exit: isWhole ? EXIT.done : EXIT.attention,
     };
   },
@@ -293,6 +295,5 @@ function restoredText(
     `${plan.verdict === 'whole' ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(held)} from ${plan.repository.url}, since version ${done.version}.`,
     left.length > 0 && `RECORDED: ${intervals(left)} may be missing.`,
     done.extended && 'The log goes on in a new loglet.',
-    'Next: `vlog-dr verify`',
   ).join('\n');
 }

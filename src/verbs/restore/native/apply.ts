@@ -1,5 +1,6 @@
 import { momentText } from '../../../cli/text.ts';
 import type { Chain, Entry } from '../../../core/chain.ts';
+import { nextCommand } from '../../../core/commandLine.ts';
 import { smallest } from '../../../core/compare.ts';
 import { type Descriptor, segmentOf } from '../../../core/descriptor.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
@@ -232,7 +233,12 @@ export const restorePointKind: PlanKind<RestorePointPlan> = {
     const point = mustBeNative(await new RestorePoints(repository).find(plan.point.id));
     await applyRestorePoint({ cluster, repository, point, plan, journal });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
-    return { results: { restored }, text: pointRestoredText(plan), exit: EXIT.done };
+    return {
+      results: { restored },
+      text: pointRestoredText(plan),
+      next: nextCommand('verify'),
+      exit: EXIT.done,
+    };
   },
 };
 
@@ -256,8 +262,5 @@ function restorePointText(
 }
 
 function pointRestoredText({ cluster, logs, point }: RestorePointPlan): string {
-  return [
-    `OK: ${cluster.name} has the ${logs.length} logs of ${pointTitle(point)}, each up to its end there. They take appends.`,
-    'Next: `vlog-dr verify`',
-  ].join('\n');
+  return `OK: ${cluster.name} has the ${logs.length} logs of ${pointTitle(point)}, each up to its end there. They take appends.`;
 }

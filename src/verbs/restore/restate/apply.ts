@@ -270,6 +270,5 @@ function restoredRegistersText({ point }: RestoreRegistersPlan, { logs, missing 
         `Some copies were missing or older than the point, so records of ${logsText(thin)} may be on one node only. Keep the copies until Restate has snapshots of these partitions.`,
     ),
     ...notJoined(missing),
-    'Next: `vlog-dr assess`',
   ].join('\n');
 }

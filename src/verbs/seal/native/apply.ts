@@ -1,4 +1,5 @@
 import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
+import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { compareGenerations } from '../../../core/generation.ts';
@@ -158,6 +159,10 @@ export const sealKind: LogVerb<SealPlan> = {
     return {
       results: { result: { logId: plan.logId, logletId: plan.logletId, sealedOn, ...rest } },
       text: sealedText(plan, result),
+      next:
+        plan.place === 'last'
+          ? `\`${nextCommand('reconfigure', plan.logId, '--apply')}\`: the log takes appends again.`
+          : undefined,
       exit: isClean(result) ? EXIT.done : EXIT.attention,
     };
   },

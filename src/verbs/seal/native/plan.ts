@@ -307,15 +307,14 @@ export function sealedText(plan: SealPlan, step: SealStep): string {
     `Held up to there by ${names(step.whole)}.`,
     step.lossFrom !== undefined && `RECORDED: acknowledged entries from ${step.lossFrom} on may be missing.`,
     ...(step.underReplicated ? ['UNDER-REPLICATED: these are fewer than a commit quorum.'] : []),
-    `Next: \`vlog-dr reconfigure ${plan.logId} --apply\`: the log takes appends again.`,
   ).join('\n');
 }
 
-/** One line for a plan of several logs. It names no loglet, so that logs with the same plan share the line. */
-export function sealSummary({ sealable, decision, problems, logletId, wouldSettle, tail }: SealPlan): string {
+/** One line for a plan of several logs. Logs with the same plan share the line. */
+export function sealSummary({ sealable, decision, problems, wouldSettle, tail }: SealPlan): string {
   if (!sealable)
     return `entries may have been acknowledged on silent servers alone.${settleText(wouldSettle)} Without them the log ends at ${tail}. POSSIBLY LOST: from ${tail} on.`;
   return decision === 'apply'
     ? 'can be sealed. Nothing is lost by it.'
-    : `LEFT AS IT IS. ${problems.join(' ').replaceAll(`oglet ${logletId}`, 'oglet')}`;
+    : `LEFT AS IT IS. ${problems.join(' ')}`;
 }

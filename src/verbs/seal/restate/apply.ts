@@ -117,10 +117,7 @@ function endLogText(plan: EndLogPlan): string {
 
 function endedText(plan: EndLogPlan, { tail, writable, detail }: LogTail): string {
   if (plan.command === 'seal')
-    return [
-      `Log ${plan.logId} was ended at ${tail ?? 'where the chain says'}. It goes on in a new segment with its next record.`,
-      'Next: `vlog-dr assess`: it shows whether it does.',
-    ].join('\n');
+    return `Log ${plan.logId} was ended at ${tail ?? 'where the chain says'}. It goes on in a new segment with its next record.`;
   return writable
     ? `Log ${plan.logId} takes records again; its tail is ${tail}.`
     : `Log ${plan.logId} TAKES NO RECORDS yet (${detail ?? 'no answer'}).`;
