@@ -85,6 +85,7 @@ export function firstDescriptor(
 ): Descriptor {
   const choice = chooseNodeset({
     candidates: live.candidates,
+    configuredRules: ctx.policy.nextRules,
     durability: ctx.policy.durability,
     firm: true,
     size: ctx.policy.nodesetSize,

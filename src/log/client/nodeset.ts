@@ -27,6 +27,8 @@ interface NodesetOptions {
   readonly candidates: readonly Candidate[];
   /** What the predecessor allows. Absent for a log's first loglet. */
   readonly rules?: readonly SuccessorRule[];
+  /** For a log's first loglet: the configured rules. It must meet the one for its durability policy, if there is one. */
+  readonly configuredRules?: readonly SuccessorRule[];
   /** Wanted; one that the rules forbid gives way to the first that they allow, unless it is `firm`. */
   readonly durability: Durability;
   readonly firm: boolean;
@@ -99,8 +101,11 @@ interface Attempt {
   readonly rule?: SuccessorRule;
 }
 
-function attemptsOf({ rules, durability, firm }: NodesetOptions): Attempt[] {
-  if (rules === undefined) return [{ durability }];
+function attemptsOf({ rules, configuredRules = [], durability, firm }: NodesetOptions): Attempt[] {
+  if (rules === undefined) {
+    const own = configuredRules.filter((rule) => sameDurability(rule.durability, durability));
+    return own.length === 0 ? [{ durability }] : own.map((rule) => ({ durability, rule }));
+  }
   const allowed = rules.map((rule) => ({ durability: rule.durability, rule }));
   const wanted = allowed.filter((one) => sameDurability(one.durability, durability));
   return firm ? wanted : [...wanted, ...allowed.filter((one) => !wanted.includes(one))];
@@ -113,7 +118,8 @@ function problemsOf(options: NodesetOptions, attempt: Attempt, members: readonly
   const problems = durabilityProblems(durability, members);
   if (problems.length > 0 || rule === undefined) return problems;
   if (isAdmissible([rule], { durability, nodeset: members.map(memberOf) })) return [];
-  return [`The last loglet allows ${describeRule(rule)}, and ${members.length} can be used.`];
+  const source = options.rules === undefined ? 'The configuration requires' : 'The last loglet allows';
+  return [`${source} ${describeRule(rule)}, and ${members.length} can be used.`];
 }
 
 function pickMembers(options: NodesetOptions, attempt: Attempt): readonly Candidate[] {
