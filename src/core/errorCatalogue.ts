@@ -57,6 +57,16 @@ export const ERROR_CATALOGUE = {
     exit: EXIT.refused,
     hint: 'Check `--config` and the addresses in it.',
   },
+  E_METASTORE_SPLIT: {
+    title: 'The MetaStore is split into several clusters',
+    exit: EXIT.refused,
+    hint: '`vlog-dr assess` lists the clusters. Stop the members of the outdated one, or remove their endpoints from the configuration.',
+  },
+  E_SERVER_ALIVE: {
+    title: 'The server is running',
+    exit: EXIT.refused,
+    hint: 'Run `vlog-dr doctor`, and correct the address, network path or credentials. To give the server up anyway, stop its process first.',
+  },
   E_DENIED: {
     title: 'Access was denied',
     exit: EXIT.usage,

@@ -6,6 +6,8 @@ import type { Generation } from './generation.ts';
 import type { ClusterId, LogId, Position, ServerId, StoreId } from './ids.ts';
 import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from './logletState.ts';
 
+export type AccessFailure = 'credentials' | 'tls';
+
 /** What a server told us when it was asked for everything it knows. */
 export type ServerAnswer =
   | {
@@ -17,7 +19,12 @@ export type ServerAnswer =
       readonly loglets: readonly LogletState[];
       readonly damaged: readonly DamagedRecord[];
     }
-  | { readonly kind: 'silent'; readonly detail: string }
+  | {
+      readonly kind: 'silent';
+      readonly detail: string;
+      /** The server is running, but it rejected our credentials, or the TLS handshake failed. */
+      readonly accessFailure?: AccessFailure;
+    }
   /** A formatted store without a generation: its disk is new, it knows nothing and proves nothing. */
   | { readonly kind: 'unadmitted'; readonly status: ServerStatus }
   | { readonly kind: 'other cluster'; readonly status: ServerStatus };

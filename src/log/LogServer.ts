@@ -30,6 +30,8 @@ export type SealedLoglet = Frozen<z.infer<typeof sealedLogletSchema>>;
 export type PausedLoglet = Frozen<z.infer<typeof pausedLogletSchema>>;
 /** Of consecutive entries. */
 export type EntriesDigest = JsonReply<'digest'>;
+/** A server that another server could reach. */
+export type ReachedPeer = JsonReply<'reachPeers'>['peers'][number];
 /** What became of an append that reached the sequencer. Positions are consecutive from `from`. */
 export type AppendOutcome = Frozen<z.infer<typeof appendOutcomeSchema>>;
 
@@ -44,6 +46,9 @@ export interface LogServer {
 
   /** Answered by every store, also one without a generation. */
   status(): Promise<ServerStatus>;
+
+  /** Which of these peers this server can reach. It contacts only addresses from its own configuration. */
+  reachPeers(serverIds: readonly ServerId[]): Promise<readonly ReachedPeer[]>;
 
   /**
    * Takes the generation if it is greater than the one held (or the same). From then on control calls of smaller

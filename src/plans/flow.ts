@@ -19,6 +19,7 @@ import { type AnyConfig, clusterIdIn, isOfCluster } from '../engines/config/conf
 import type { AnyConnection, RestateConnection } from '../engines/connection.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/MetaStoreAdmin.ts';
 import type { Cluster } from '../engines/native/cluster.ts';
+import { assertOneCluster } from '../engines/native/liveness.ts';
 import type { ExtraEvidence } from '../engines/native/observe.ts';
 import type { RegisterKeep } from '../engines/restate/Cluster.ts';
 import type { MetaStore } from '../log/MetaStore.ts';
@@ -159,6 +160,7 @@ export async function applyPlan<P extends Plan>(
     app.out.result({ ...plan, applied: false }, () => 'Nothing was changed.');
     return (kind.exitOf ?? exitByDecision)(plan);
   }
+  if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
   const consent = await confirmApply(app, connection.config.cluster, sentenceOf(plan.actions.length));
   if (begun === undefined) return print(app, await runPlan(app, connection, { ...kept, consent }, kind));
   app.reporter.note(`It was begun in run ${begun}, and goes on there.`);
@@ -177,6 +179,7 @@ export async function resumeRun<P extends Plan>(
   mustBeThisCluster(connection, plan);
   app.reporter.note(kind.text(plan, app.out));
   refuseIfObsolete(kept);
+  if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
   const run = await app.runs(connection.config).resume(runId);
   return print(app, await carryOut(app, connection, { kept, kind, run }));
 }

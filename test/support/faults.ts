@@ -48,12 +48,22 @@ export class Life {
     if (this.#left < -1 || !this.#lastHappens) return died();
     const done = call();
     if (!(done instanceof Promise)) return died();
-    return done.then(died);
+    return done.then(() => died());
   }
 }
 
+/** The same port, with every call failing. */
+export function failingWith<T extends object>(port: T, error: Error): T {
+  return around(port, () => {
+    const failed = died(error) as Promise<never>;
+    // A caller that iterates never awaits the promise itself.
+    failed.catch(() => undefined);
+    return failed;
+  });
+}
+
 /** As a port's calls fail: a promise that rejects, which is an iterable that fails as well. */
-function died(): unknown {
-  const rejected = Promise.reject(new Killed());
+function died(error: Error = new Killed()): unknown {
+  const rejected = Promise.reject(error);
   return Object.assign(rejected, { [Symbol.asyncIterator]: () => ({ next: () => rejected }) });
 }

@@ -140,6 +140,11 @@ export const metaStoreHealthSchema = z.strictObject({
       detail: z.string().exactOptional(),
       /** What it has left for registers; absent while there is enough, or it does not tell. */
       room: roomSchema.exactOptional(),
+      /** etcd only: the id of the etcd cluster that this member belongs to, and its current revision. */
+      clusterId: z.string().exactOptional(),
+      revision: z.string().exactOptional(),
+      /** etcd only: `false` if the configuration names this endpoint and etcd's member list does not. */
+      isMember: z.literal(false).exactOptional(),
     }),
   ),
 });

@@ -1,6 +1,7 @@
 import { descriptorDigest } from '../../core/descriptor.ts';
 import { isPortError, reasonOf } from '../../core/errors.ts';
 import type {
+  AccessFailure,
   ChainEvidence,
   RejectedEvidence,
   RepositoryEvidence,
@@ -14,6 +15,7 @@ import type { SnapshotDocument } from '../../repository/snapshots/format.ts';
 import { describeRef } from '../../repository/snapshots/read.ts';
 import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';
 import { Lanes } from '../../system/lanes.ts';
+import { codesOf, tlsFailure } from '../../system/network.ts';
 import type { Cluster } from './cluster.ts';
 
 /**
@@ -29,8 +31,15 @@ export async function readInventory(
     return await collect(clusterId, inventory(), offline);
   } catch (error) {
     if (!isPortError(error)) throw error;
-    return { kind: 'silent', detail: error.message };
+    const accessFailure = classifyAccessFailure(error);
+    return { kind: 'silent', detail: error.message, ...(accessFailure && { accessFailure }) };
   }
+}
+
+/** Tells a server that refuses us from one that does not answer. */
+export function classifyAccessFailure(error: unknown): AccessFailure | undefined {
+  if (!isPortError(error, 'denied')) return undefined;
+  return tlsFailure(codesOf(error)) === undefined ? 'credentials' : 'tls';
 }
 
 async function collect(

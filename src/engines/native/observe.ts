@@ -56,7 +56,10 @@ export async function observe(
     Promise.all(
       [...cluster.logServers].map(
         async ([id, server]) =>
-          [id, await readInventory(cluster.clusterId, () => server.inventory(query))] as const,
+          [
+            id,
+            answerFrom(id, await readInventory(cluster.clusterId, () => server.inventory(query))),
+          ] as const,
       ),
     ),
     Promise.all(
@@ -94,6 +97,12 @@ export async function observe(
     registers: registers.chains.map(({ chain }) => ({ logId: chain.logId, chain })),
     registerReadable: registers.readable,
   };
+}
+
+/** If another server of this cluster answers at an address, the configured server has not been heard, and must not count as a witness. */
+function answerFrom(serverId: ServerId, answer: ServerAnswer): ServerAnswer {
+  if (answer.kind !== 'answered' || answer.status.serverId === serverId) return answer;
+  return { kind: 'silent', detail: `its configured address belongs to ${answer.status.serverId}` };
 }
 
 /** One server of another cluster is a finding. Where all that answer are of another cluster, the configuration is wrong. */

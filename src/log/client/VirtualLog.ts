@@ -5,7 +5,14 @@ import type { ChainCache } from '../MetaStore.ts';
 import { type AppendOptions, type FinalEnd, finalEnd } from './append.ts';
 import { AppendLane, type AppendResult } from './appendLane.ts';
 import { ChainView, followed } from './chainView.ts';
-import { type CheckTailOptions, checkTail, type Tail, type Unread, unreadFrom } from './checkTail.ts';
+import {
+  assertTailObservable,
+  type CheckTailOptions,
+  checkTail,
+  type Tail,
+  type Unread,
+  unreadFrom,
+} from './checkTail.ts';
 import { DEFAULT_PATIENCE, type LogContext, type Patience } from './context.ts';
 import { type CreateLogRequest, createLog, mustBeOnNoServer } from './createLog.ts';
 import { type ReadOptions, read, readToEnd, readWhole } from './read.ts';
@@ -101,6 +108,11 @@ export class VirtualLog {
 
   checkTail(options: CheckTailOptions = {}): Promise<Tail> {
     return checkTail(this.#ctx, options);
+  }
+
+  /** Throws if no server of the last loglet answers: the tail is unknown then. */
+  assertTailObservable(): Promise<void> {
+    return assertTailObservable(this.#ctx);
   }
 
   /** The chain, where `trim` would be done; throws as it would. Changes nothing. */

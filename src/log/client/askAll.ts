@@ -1,4 +1,4 @@
-import { isPortError, NotOffered, type PortError } from '../../core/errors.ts';
+import { isPortError, NotOffered, type PortError, reasonOf } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import type { Answer, LogServer, Refusal } from '../LogServer.ts';
 
@@ -51,6 +51,8 @@ function describeReply(reply: Reply<unknown>): string | undefined {
   if (reply.said === 'yes') return undefined;
   if (reply.said === 'no') return `${reply.serverId} ${REFUSED[reply.refusal.code]}`;
   if (reply.error instanceof NotOffered) return `${reply.serverId} must be upgraded first`;
+  if (isPortError(reply.error, 'denied'))
+    return `access to ${reply.serverId} failed: ${reasonOf(reply.error).slice(0, -1)}`;
   return reply.error === undefined
     ? `${reply.serverId} has no address in the configuration`
     : `${reply.serverId} does not answer`;

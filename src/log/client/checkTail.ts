@@ -2,6 +2,7 @@ import { type Chain, lastSegment, type Segment, segmentAt } from '../../core/cha
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { Position, ServerId } from '../../core/ids.ts';
 import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
+import { describeReplies } from './askAll.ts';
 import { type LogContext, pause } from './context.ts';
 import { determinedTail, isKnownActive, showsUnsealed } from './finality.ts';
 import { logletOf } from './loglets/loglets.ts';
@@ -35,6 +36,19 @@ export async function checkTail(ctx: LogContext, { finish = false }: CheckTailOp
     if (round > 0) await pause(ctx, round);
   }
   return finish ? boundary(ctx) : { kind: 'lowerBound', tail: await determinedTail(ctx, chain) };
+}
+
+/** Throws if no server of the last loglet answers with its copy. A lower bound then says nothing about where the log ends. */
+export async function assertTailObservable(ctx: LogContext): Promise<void> {
+  const last = lastSegment(await ctx.view.usable());
+  if (last.loss !== undefined) return;
+  const { copies, replies } = await logletOf(last, ctx.logServers).states();
+  if (copies.length > 0) return;
+  const isDenied = replies.some((reply) => reply.said === 'nothing' && isPortError(reply.error, 'denied'));
+  throw new DrError(isDenied ? 'E_DENIED' : 'E_UNREACHABLE', {
+    message: `The tail of log ${ctx.logId} is unknown, because no server of its last loglet answered with its copy (${describeReplies(replies)}). Nothing was changed.`,
+    context: { logId: ctx.logId },
+  });
 }
 
 /**

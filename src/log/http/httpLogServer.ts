@@ -50,7 +50,7 @@ interface HttpLogServerOptions extends Omit<TransportOptions, 'requestTimeoutMs'
 }
 
 const LOGLETS_REMEMBERED = 256;
-const READS: ReadonlySet<JsonCall> = new Set<JsonCall>(['states', 'digest']);
+const READS: ReadonlySet<JsonCall> = new Set<JsonCall>(['states', 'digest', 'reachPeers']);
 
 /** The client of `serve logserver`. */
 export class HttpLogServer implements LogServer {
@@ -98,6 +98,11 @@ export class HttpLogServer implements LogServer {
 
   status(): Promise<ServerStatus> {
     return this.#statuses.ask(null);
+  }
+
+  async reachPeers(serverIds: readonly ServerId[]): ReturnType<LogServer['reachPeers']> {
+    const answer = await this.#json('reachPeers', { serverIds });
+    return answer.ok ? answer.value.peers : [];
   }
 
   adopt(generation: Generation): Promise<Answer<ServerStatus>> {

@@ -17,6 +17,7 @@ import type {
   InventoryItem,
   LogServer,
   PausedLoglet,
+  ReachedPeer,
   Refusal,
   SealedLoglet,
 } from '../LogServer.ts';
@@ -30,6 +31,9 @@ import { Sequencers } from './sequencers.ts';
 import type { LogStore, ServerRecord } from './store.ts';
 
 type InventoryQuery = NonNullable<Parameters<LogServer['inventory']>[0]>;
+
+/** Shorter than a client's timeout, so that a hung peer does not make this server look unreachable too. */
+const PEER_TIMEOUT_MS = 1_000;
 
 export interface NodeOptions {
   readonly store: LogStore;
@@ -52,11 +56,13 @@ export class LogServerNode implements LogServer {
   readonly #commands: GroupCommit;
   readonly #software: string;
   readonly #clock: Clock;
+  readonly #connect: NodeOptions['connect'];
 
   constructor(options: NodeOptions) {
     this.#store = options.store;
     this.#software = options.software;
     this.#clock = options.clock;
+    this.#connect = options.connect;
     this.serverId = options.store.server().serverId;
     this.incarnation = incarnation(options.random.uuid());
     this.#commands = new GroupCommit(options.store, options.observe);
@@ -78,6 +84,19 @@ export class LogServerNode implements LogServer {
 
   async status(): Promise<ServerStatus> {
     return this.#statusOf(this.#store.server());
+  }
+
+  async reachPeers(serverIds: readonly ServerId[]): Promise<ReachedPeer[]> {
+    const reached: ReachedPeer[] = [];
+    const asked = [...new Set(serverIds)].map(async (peer) => {
+      const status = await this.#connect(peer)?.status();
+      if (status?.serverId === peer)
+        reached.push({ serverId: peer, storeId: status.storeId, clusterId: status.clusterId });
+    });
+    const done = new AbortController();
+    await Promise.race([Promise.allSettled(asked), this.#clock.sleep(PEER_TIMEOUT_MS, done.signal)]);
+    done.abort();
+    return [...reached];
   }
 
   async adopt(generation: Generation): Promise<Answer<ServerStatus>> {
@@ -233,7 +252,8 @@ export class LogServerNode implements LogServer {
   }
 
   #statusOf({ nextCopy: _, ...server }: ServerRecord): ServerStatus {
-    const room = this.#store.room();
+    // After a failed commit the store takes no entries either. Clients of every release keep new loglets off a store without room.
+    const room = this.failure === undefined ? this.#store.room() : 'none';
     return {
       incarnation: this.incarnation,
       software: this.#software,

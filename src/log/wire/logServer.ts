@@ -7,6 +7,7 @@ import {
   logIdSchema,
   logletIdSchema,
   positionSchema,
+  serverIdSchema,
   spanSchema,
   storeIdSchema,
   versionSchema,
@@ -189,6 +190,14 @@ export const JSON_CALLS = {
     summary: 'The states of some loglets.',
     body: z.strictObject({ logletIds }),
     reply: sealedLoglets,
+  },
+  reachPeers: {
+    role: 'monitor',
+    summary: 'Ask these configured peers for their status, and list those that answer within a second.',
+    body: z.strictObject({ serverIds: z.array(serverIdSchema).max(10_000) }),
+    reply: z.strictObject({
+      peers: z.array(serverStatusSchema.pick({ serverId: true, storeId: true, clusterId: true })),
+    }),
   },
   digest: {
     role: 'read',

@@ -8,7 +8,7 @@ import {
 } from '../../core/generation.ts';
 import { recoveryId } from '../../core/ids.ts';
 import type { MemberLook, MetaStoreAdmin, SurvivorPlace } from '../../engines/MetaStoreAdmin.ts';
-import type { Cluster } from '../../engines/native/cluster.ts';
+import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../engines/native/observe.ts';
 import { type FoundSurvivor, readSurvivors } from '../../engines/survivors.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
@@ -57,7 +57,10 @@ function chainsOf(survivors: readonly FoundSurvivor[]): ChainEvidence[] {
   );
 }
 
-/** Several may serve when an old majority has come back: the highest generation is the cluster. */
+/**
+ * Several clusters serve if an old majority has come back, or if a member was restored from a snapshot by itself. The one with the highest
+ * generation is chosen, then the one with the newer chains, then the one with more members.
+ */
 async function servingCluster(
   { reporter }: Cluster,
   admin: MetaStoreAdmin,
@@ -71,24 +74,27 @@ async function servingCluster(
       const group = serving.filter(({ clusterId }) => clusterId === id);
       const registers = admin.registers(group);
       try {
-        return { group, generation: await greatestIn(registers) };
+        const chains = await readRegisters(registers);
+        return { group, chains, generation: greatestGeneration(chains.map(({ generation }) => generation)) };
       } finally {
         await registers.close();
       }
     }),
   );
-  groups.sort((a, b) => compareGenerations(b.generation ?? NONE, a.generation ?? NONE));
+  groups.sort(
+    (a, b) =>
+      compareGenerations(b.generation ?? NONE, a.generation ?? NONE) ||
+      countNewer(b.chains, a.chains) - countNewer(a.chains, b.chains) ||
+      b.group.length - a.group.length,
+  );
   const [newest] = groups;
-  reporter.warn(`${ids.length} clusters answer at the configured addresses: the old one has come back.`);
+  reporter.warn(
+    `${ids.length} clusters answer at the configured addresses. This plan uses the most recent one.`,
+  );
   return newest?.group ?? [];
 }
 
 const NONE: Generation = { number: 0, recoveryId: recoveryId('00000000000000000000000000') };
-
-async function greatestIn(registers: MetaStore): Promise<Generation | undefined> {
-  const chains = await Promise.all((await registers.list()).map((logId) => registers.get(logId)));
-  return greatestGeneration(chains.flatMap((chain) => (chain === undefined ? [] : [chain.generation])));
-}
 
 type Registers = Pick<MetaStore, 'list' | 'get'>;
 
@@ -130,8 +136,12 @@ function chooseSurvivor(survivors: readonly FoundSurvivor[]): FoundSurvivor | un
 
 /** Of how many logs `one` has a newer chain than `other`. */
 function newerChains(one: FoundSurvivor, other: FoundSurvivor): number {
-  const others = new Map((other.contents?.chains ?? []).map((chain) => [chain.logId, chain]));
-  return (one.contents?.chains ?? []).filter((chain) => isNewer(chain, others.get(chain.logId))).length;
+  return countNewer(one.contents?.chains ?? [], other.contents?.chains ?? []);
+}
+
+function countNewer(chains: readonly Chain[], than: readonly Chain[]): number {
+  const others = new Map(than.map((chain) => [chain.logId, chain]));
+  return chains.filter((chain) => isNewer(chain, others.get(chain.logId))).length;
 }
 
 function isNewer(chain: Chain, than: Chain | undefined): boolean {

@@ -12,6 +12,7 @@ import { openLog } from '../../engines/connection.ts';
 import { newLogIn } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
 import { findHeld, heldLines, type Written } from '../../engines/native/heldEntries.ts';
+import { assertOneCluster } from '../../engines/native/liveness.ts';
 import { type Unread, unreadText } from '../../log/client/checkTail.ts';
 import type { VirtualLog } from '../../log/client/VirtualLog.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
@@ -105,7 +106,9 @@ async function printLine(app: PlanApp, { position, payload }: Entry, withPositio
 
 /** `log tail LOG`: the exclusive end of the log. Changes nothing: without its sequencer it says a lower bound. */
 export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
-  const { tail, kind } = await openLog(await app.connect(), logIdOf(name)).checkTail();
+  const log = openLog(await app.connect(), logIdOf(name));
+  const { tail, kind } = await log.checkTail();
+  if (kind === 'lowerBound') await log.assertTailObservable();
   app.out.result({ logId: name, tail, kind }, () => {
     if (kind === 'lowerBound')
       app.reporter.warn(
@@ -123,6 +126,7 @@ export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options
   const connection = await app.connect();
   // What is trimmed by an old register is deleted by mistake.
   await currentRegister(connection.cluster, logIdOf(name));
+  if (options.flag('apply')) await assertOneCluster(connection.cluster);
   const log = openLog(connection, logIdOf(name));
   const { trimPoint: before } = await log.mustBeTrimmable(trimPoint);
   const drops = trimPoint > before ? trimPoint - before : 0n;

@@ -4,6 +4,7 @@ import type { Observation } from '../../core/evidence.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
 import { type Cluster, logContext, registerOf } from '../../engines/native/cluster.ts';
+import { assertNotAlive } from '../../engines/native/liveness.ts';
 import { agreed, askAll, describeReplies } from '../../log/client/askAll.ts';
 import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
@@ -19,6 +20,11 @@ import { losesMore, planRetire, type RetirePlan } from './plan.ts';
 export async function applyRetire({ cluster, plan, journal }: Applying<RetirePlan>): Promise<LogId[]> {
   await journal.step('check the plan', async () => {
     await mustHold(cluster, plan);
+    if (plan.destroyed)
+      await assertNotAlive(
+        cluster,
+        plan.stores.map((storeId) => ({ serverId: plan.server, storeId })),
+      );
   });
   if (plan.storeId !== undefined && !plan.alreadyRetired)
     await journal.step('retire the store', () => retireStore(cluster, plan));

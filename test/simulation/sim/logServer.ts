@@ -53,6 +53,10 @@ export function logServerSeenBy(
         from,
         parts.elapsed,
       ),
+    reachPeers: (serverIds) =>
+      network.call(from, to, { what: 'reachPeers', timeoutMs: 2 * CONTROL_TIMEOUT_MS }, () =>
+        server.reachPeers(serverIds),
+      ),
     adopt: (generation) => control(`adopt ${generation.number}`, () => server.adopt(generation)),
     admit: (...args) => control('admit', () => server.admit(...args)),
     pledge: (...args) => control('pledge', () => server.pledge(...args)),

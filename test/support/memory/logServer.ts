@@ -116,6 +116,8 @@ export class MemoryLogServer implements LogServer {
   }
 
   status: LogServer['status'] = () => this.#call('status', (node) => node.status());
+  reachPeers: LogServer['reachPeers'] = (...args) =>
+    this.#call('reachPeers', (node) => node.reachPeers(...args));
   adopt: LogServer['adopt'] = (...args) => this.#call('adopt', (node) => node.adopt(...args));
   admit: LogServer['admit'] = (...args) => this.#call('admit', (node) => node.admit(...args));
   pledge: LogServer['pledge'] = (...args) => this.#call('pledge', (node) => node.pledge(...args));

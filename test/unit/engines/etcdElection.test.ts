@@ -58,3 +58,29 @@ describe('members that answer without a leader', () => {
     expect(mayServeElsewhere({ members: looks('alone', 'alone', 'silent'), start: 'running' })).toEqual([]);
   });
 });
+
+describe("a majority is counted from etcd's own member list", () => {
+  const peerUrl = (number: number): string => `http://m${number}:2380`;
+
+  /** m1 answers without a leader and lists `voters` members. The other configured members are silent. */
+  function mayServe(configured: number, voters: number, ended: readonly number[] = []): string[] {
+    const peers = Array.from({ length: voters }, (_, index) => peerUrl(index + 1));
+    const planned = Array.from({ length: configured }, (_, index) => ({
+      name: `m${index + 1}`,
+      clientUrl: `http://m${index + 1}:2379`,
+      peerUrl: peerUrl(index + 1),
+      old: false,
+      ...(index === 0 ? { state: 'alone' as const, peers } : { state: 'silent' as const }),
+      ...(ended.includes(index + 1) && { ended: true as const }),
+    }));
+    return mayServeElsewhere({ members: planned, start: 'survivor' }).map(({ name }) => name);
+  }
+
+  test('when the configuration names members that were removed', () => {
+    expect(mayServe(5, 3, [4, 5])).toEqual(['m2', 'm3']);
+  });
+
+  test('when etcd has members that the configuration lacks', () => {
+    expect(mayServe(3, 5, [2])).toEqual(['m3', peerUrl(4), peerUrl(5)]);
+  });
+});

@@ -125,7 +125,9 @@ export async function surveyServers(
     value: await server.status(),
   }));
   const own = replies
-    .flatMap((reply) => (reply.said === 'yes' ? [reply.value] : []))
+    .flatMap((reply) =>
+      reply.said === 'yes' && reply.value.serverId === reply.serverId ? [reply.value] : [],
+    )
     .filter((status) => status.clusterId === clusterId)
     .sort((a, b) => (a.serverId < b.serverId ? -1 : 1));
   const said = describeReplies(replies);

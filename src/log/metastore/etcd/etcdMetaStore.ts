@@ -24,6 +24,8 @@ const MAX_REQUEST_BYTES = 1_572_864;
 const AROUND_BYTES = 8 * 1024;
 /** What one reconfiguration may add: the largest nodeset, with long names. */
 const ROOM_BYTES = 64 * 1024;
+/** The next segment, and the few pages by which the probe itself may grow etcd's database. */
+const QUOTA_MARGIN_BYTES = 32 * 1024;
 
 /** Registers in etcd (3.4 and later), over its JSON gateway: one key for each log. See docs/formats.md. */
 export class EtcdMetaStore implements MetaStore {
@@ -78,8 +80,9 @@ export class EtcdMetaStore implements MetaStore {
     return translated(`prove writable ${logId}`, async () => {
       const { written, cluster } = await this.#registers.readForChange(logId);
       this.#registers.checkCluster(cluster, this.#options.clusterId);
-      this.#mustFit(logId, Buffer.byteLength(written?.text ?? ''), ROOM_BYTES);
-      await this.#registers.probe(logId);
+      const sizeBytes = Buffer.byteLength(written?.text ?? '');
+      this.#mustFit(logId, sizeBytes, ROOM_BYTES);
+      await this.#registers.probe(logId, sizeBytes + QUOTA_MARGIN_BYTES);
       this.#registers.decode(logId, written);
     });
   }

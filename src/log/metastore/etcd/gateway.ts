@@ -3,6 +3,7 @@ import { Agent } from 'undici';
 import { z } from 'zod';
 import { decodeJson } from '../../../core/codec/chain.ts';
 import { EtcdError, noAnswer, refusal } from './failures.ts';
+import { SplitGuard } from './split.ts';
 
 export interface GatewayOptions {
   readonly endpoints: readonly string[];
@@ -33,6 +34,7 @@ const ELECTION_PAUSE_MS = 100;
 export class EtcdGateway {
   readonly #options: GatewayOptions;
   readonly #agent: Agent;
+  readonly #splitGuard: SplitGuard;
   /** Place of the endpoint that answered last. */
   #preferred = 0;
   #token: Promise<string> | undefined;
@@ -47,10 +49,14 @@ export class EtcdGateway {
       bodyTimeout: requestTimeoutMs,
       maxResponseSize: REPLY_BYTES,
     });
+    this.#splitGuard = new SplitGuard(
+      options.endpoints,
+      async (endpoint) => (await this.ask(endpoint, STATUS, {})).header.cluster_id,
+    );
   }
 
   /**
-   * Harmless to repeat: members are asked until one answers, or a majority was silent. Members that answer without a
+   * Harmless to repeat: members are asked until one answers. Members that answer without a
    * leader are electing one, and are asked again for as long as one request may take: an election is no disaster.
    */
   async read<Request, Reply>(call: Call<Request, Reply>, request: NoInfer<Request>): Promise<Reply> {
@@ -73,10 +79,22 @@ export class EtcdGateway {
 
   /** Another member is asked only when the one before did certainly nothing. */
   async change<Request, Reply>(call: Call<Request, Reply>, request: NoInfer<Request>): Promise<Reply> {
+    await this.#splitGuard.assertOneCluster();
     return await this.#failOver(
       (endpoint) => this.ask(endpoint, call, request),
       (error) => error.effect === 'notDone',
     );
+  }
+
+  /** A member's database quota in bytes, or 0 if it is unknown. Before etcd 3.6, only its metrics contain it. */
+  async readQuota(endpoint: string): Promise<bigint> {
+    const signal = AbortSignal.timeout(this.#options.requestTimeoutMs);
+    const metrics = await this.#agent
+      .request({ origin: endpoint, path: '/metrics', method: 'GET', signal })
+      .then(({ body }) => body.text())
+      .catch(() => '');
+    const bytes = Number(/^etcd_server_quota_backend_bytes (\S+)$/m.exec(metrics)?.[1]);
+    return Number.isSafeInteger(bytes) && bytes > 0 ? BigInt(bytes) : 0n;
   }
 
   async close(): Promise<void> {
@@ -88,7 +106,6 @@ export class EtcdGateway {
     mayGoOn: (error: EtcdError) => boolean,
   ): Promise<T> {
     const { endpoints } = this.#options;
-    let silent = 0;
     const first = this.#preferred;
     let failure: EtcdError | undefined;
     for (let place = first; place < first + endpoints.length; place += 1) {
@@ -103,12 +120,40 @@ export class EtcdGateway {
         if (!mayGoOn(error)) throw error;
         // Of several, the one that says more than "unreachable".
         if (failure === undefined || error.reason !== 'unreachable') failure = error;
-        // Each costs a time-out; of a majority one answers while etcd works at all.
-        silent += error.effect === 'lost' ? 1 : 0;
-        if (silent * 2 > endpoints.length) break;
+        // Each further endpoint could cost another timeout. None can be skipped: etcd may have members that are not configured.
+        if (error.effect === 'lost')
+          return await this.#askRemaining(attempt, {
+            from: place + 1,
+            to: first + endpoints.length,
+            failure,
+          });
       }
     }
     throw failure ?? new EtcdError('notDone', 'unreachable', 'no endpoint is configured');
+  }
+
+  /** Asks the endpoints at the positions `from` to `to` (exclusive) concurrently. Only reads get here. */
+  async #askRemaining<T>(
+    attempt: (endpoint: string) => Promise<T>,
+    { from, to, failure }: { readonly from: number; readonly to: number; readonly failure: EtcdError },
+  ): Promise<T> {
+    const attempts = Array.from({ length: to - from }, async (_, offset) => ({
+      place: from + offset,
+      answer: await attempt(this.#endpointAt(from + offset)),
+    }));
+    try {
+      const { place, answer } = await Promise.any(attempts);
+      this.#preferred = place % this.#options.endpoints.length;
+      return answer;
+    } catch (error) {
+      const errors: unknown[] = error instanceof AggregateError ? error.errors : [error];
+      const aboutRequest = errors.find((one) => !(one instanceof EtcdError) || isAboutTheRequest(one));
+      throw (
+        aboutRequest ??
+        errors.find((one) => one instanceof EtcdError && one.reason !== 'unreachable') ??
+        failure
+      );
+    }
   }
 
   #endpointAt(place: number): string {
@@ -226,10 +271,7 @@ const compare = z.union([
   z.strictObject({ key: base64, target: z.literal('VALUE'), result: z.literal('EQUAL'), value: base64 }),
   z.strictObject({ key: base64, target: z.literal('VERSION'), result: z.literal('LESS'), version: int64 }),
 ]);
-const put = z.union([
-  z.strictObject({ key: base64, value: base64 }),
-  z.strictObject({ key: base64, ignore_value: z.literal(true) }),
-]);
+const put = z.strictObject({ key: base64, value: base64 });
 const operation = z.union([
   z.strictObject({ request_range: rangeRequest }),
   z.strictObject({ request_put: put }),
@@ -267,7 +309,7 @@ export const txnReply = z.object({
 });
 const authenticateReply = z.object({ token: z.string().min(1) });
 export const statusReply = z.object({
-  header: z.object({ member_id: z.string() }),
+  header: z.object({ cluster_id: z.string(), member_id: z.string(), revision: number }),
   version: z.string(),
   leader: z.string().default('0'),
   /** Alarms that stand: `memberID:1 alarm:NOSPACE`. */
@@ -276,6 +318,7 @@ export const statusReply = z.object({
   /** Since 3.6. */
   dbSizeQuota: number,
 });
+export const STATUS = { path: '/v3/maintenance/status', request: emptyRequest, reply: statusReply };
 export const memberListReply = z.object({
   members: z
     .array(

@@ -3,73 +3,99 @@ import { messageOf } from '../../../core/errors.ts';
 import type { Room } from '../../../core/logletState.ts';
 import { roomIn } from '../../../system/files.ts';
 import type { MetaStoreHealth } from '../../MetaStore.ts';
-import { type EtcdGateway, emptyRequest, memberListReply, statusReply } from './gateway.ts';
+import { type EtcdGateway, emptyRequest, memberListReply, STATUS, type statusReply } from './gateway.ts';
 
-const STATUS = { path: '/v3/maintenance/status', request: emptyRequest, reply: statusReply };
 const MEMBERS = { path: '/v3/cluster/member/list', request: emptyRequest, reply: memberListReply };
 
-interface Heard {
-  readonly endpoint: string;
+type Member = MetaStoreHealth['members'][number];
+type ListedMember = z.infer<typeof memberListReply>['members'][number];
+
+interface Answer extends Omit<Member, 'id'> {
   /** etcd's own id of the member; absent when it did not answer. */
   readonly memberId?: string;
-  readonly state: 'ok' | 'unreachable';
   readonly detail: string;
-  readonly room?: Room;
 }
 
-/** Every member that the cluster or the configuration names, each asked itself; and whether a read goes through. */
+/** Asks every member that etcd or the configuration names, and checks whether a linearizable read succeeds. */
 export async function healthOf(
   gateway: EtcdGateway,
   endpoints: readonly string[],
   read: () => Promise<unknown>,
 ): Promise<MetaStoreHealth> {
-  const [heard, listed, problem] = await Promise.all([
+  const [configured, problem] = await Promise.all([
     Promise.all(endpoints.map((endpoint) => ask(gateway, endpoint))),
-    gateway.read(MEMBERS, {}).catch(() => ({ members: [] })),
     read().then(
       () => undefined,
       (error: unknown) => messageOf(error),
     ),
   ]);
-  const { members: known } = listed;
-  const isHeard = (id: string, urls: readonly string[]) =>
-    heard.some(({ memberId, endpoint }) => memberId === id || urls.includes(endpoint));
+  const listed = await listMembers(gateway, configured);
   const others = await Promise.all(
-    known
-      .filter(({ ID, clientURLs }) => !isHeard(ID, clientURLs))
-      .map(async ({ ID, clientURLs: [url] }): Promise<Heard> => {
+    listed
+      .filter((member) => !configured.some((answer) => isAnswerOf(member, answer)))
+      .map(async ({ ID, clientURLs: [url] }): Promise<Answer> => {
         if (url !== undefined) return { memberId: ID, ...(await ask(gateway, url)) };
         return { endpoint: '', memberId: ID, state: 'unreachable', detail: 'it never started' };
       }),
   );
-  const nameOf = ({ memberId, endpoint }: Heard) =>
-    known.find(({ ID, clientURLs }) => ID === memberId || clientURLs.includes(endpoint))?.name || endpoint;
-  const members = [...heard, ...others].map((one) => ({
-    id: nameOf(one),
-    endpoint: one.endpoint,
-    state: one.state,
-    ...(one.room && { room: one.room }),
-    detail: problem === undefined || one.state !== 'ok' ? one.detail : `${one.detail}; ${problem}`,
-  }));
+  const members = [...configured, ...others].map((answer): Member => {
+    const { memberId: _, detail, ...rest } = answer;
+    const member = listed.find((one) => isAnswerOf(one, answer));
+    const isStray = listed.length > 0 && member === undefined;
+    return {
+      id: member?.name || answer.endpoint,
+      ...rest,
+      ...(isStray && { isMember: false }),
+      detail: [
+        detail,
+        ...(isStray ? ["it is not in etcd's member list"] : []),
+        ...(problem !== undefined && answer.state === 'ok' ? [problem] : []),
+      ].join('; '),
+    };
+  });
   const isWhole = members.every(({ state }) => state === 'ok');
   return { health: problem !== undefined ? 'lost' : isWhole ? 'ok' : 'degraded', members };
 }
 
-async function ask(gateway: EtcdGateway, endpoint: string): Promise<Heard> {
+function isAnswerOf({ ID, clientURLs }: ListedMember, { memberId, endpoint }: Answer): boolean {
+  return ID === memberId || clientURLs.includes(endpoint);
+}
+
+/** The member list of each etcd cluster that answered. Normally there is one. */
+async function listMembers(gateway: EtcdGateway, answers: readonly Answer[]): Promise<ListedMember[]> {
+  const clusterIds = new Set(answers.flatMap(({ clusterId }) => clusterId ?? []));
+  const lists = [...clusterIds].map((id) => {
+    const members = answers.filter(({ clusterId }) => clusterId === id);
+    return Promise.any(members.map(({ endpoint }) => gateway.ask(endpoint, MEMBERS, {}))).then(
+      (reply) => reply.members,
+      () => [],
+    );
+  });
+  return (await Promise.all(lists)).flat();
+}
+
+async function ask(gateway: EtcdGateway, endpoint: string): Promise<Answer> {
   try {
     const status = await gateway.ask(endpoint, STATUS, {});
     const { header, version, leader } = status;
-    const room = roomOf(status);
-    const detail = `etcd ${version}${leader === '0' ? ', without a leader' : ''}`;
-    return { endpoint, memberId: header.member_id, state: 'ok', detail, ...(room && { room }) };
+    const room = roomOf(status, status.dbSizeQuota || (await gateway.readQuota(endpoint)));
+    return {
+      endpoint,
+      memberId: header.member_id,
+      clusterId: header.cluster_id,
+      revision: String(header.revision),
+      state: 'ok',
+      detail: `etcd ${version}${leader === '0' ? ', without a leader' : ''}`,
+      ...(room && { room }),
+    };
   } catch (error) {
     return { endpoint, state: 'unreachable', detail: messageOf(error) };
   }
 }
 
-/** etcd takes no writes once its database has reached a limit, whatever its disk has. Before 3.6 it does not tell which. */
-function roomOf({ errors, dbSize, dbSizeQuota }: z.infer<typeof statusReply>): Room | undefined {
+/** etcd refuses writes once its database reaches the quota, however much room its disk has. A quota of 0 is unknown. */
+function roomOf({ errors, dbSize }: z.infer<typeof statusReply>, quota: bigint): Room | undefined {
   if (errors.some((alarm) => alarm.includes('NOSPACE'))) return 'none';
-  if (dbSizeQuota === 0n) return undefined;
-  return roomIn({ free: Number(dbSizeQuota - dbSize), all: Number(dbSizeQuota) });
+  if (quota === 0n) return undefined;
+  return roomIn({ free: Number(quota - dbSize), all: Number(quota) });
 }

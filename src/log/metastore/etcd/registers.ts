@@ -136,12 +136,15 @@ export class EtcdRegisters {
     return succeeded;
   }
 
-  /** A write through the majority that also needs the right to write this register, and leaves it alone. */
-  async probe(logId: LogId): Promise<void> {
+  /**
+   * A write through the majority that also needs the right to write this register, and leaves it alone. The comparison is never true, but
+   * etcd charges the larger branch of a transaction to its quota. So the probe fails if a value of `sizeBytes` would not fit.
+   */
+  async probe(logId: LogId, sizeBytes: number): Promise<void> {
     const key = encodeText(this.keys.register(logId));
     await this.#gateway.change(TXN, {
       compare: [{ key, target: 'VERSION', result: 'LESS', version: '0' }],
-      success: [{ request_put: { key, ignore_value: true } }],
+      success: [{ request_put: { key, value: encodeText(' '.repeat(sizeBytes)) } }],
       failure: [{ request_put: { key: encodeText(this.keys.probe), value: encodeText('a probe') } }],
     });
   }

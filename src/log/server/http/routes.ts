@@ -135,6 +135,10 @@ const CALLS: Calls = {
   trim: (node, { generation, logId, trimPoint }) => node.trim(generation, logId, trimPoint),
   drop: (node, { generation, logletId }) => node.drop(generation, logletId),
   states: async (node, { logletIds }) => answered(await node.states(logletIds)),
+  reachPeers: async (node, { serverIds }) => ({
+    ok: true,
+    value: { peers: await node.reachPeers(serverIds) },
+  }),
   digest: (node, request) => node.digest(request),
   pause: async (node, { pauseId, logletIds, forMs }) => answered(await node.pause(pauseId, logletIds, forMs)),
   resume: async (node, { pauseId, logletIds }) => answered(await node.resume(pauseId, logletIds)),

@@ -74,7 +74,7 @@ function placeOf({ name, clientUrl, peerUrl, dataDir, location, tls }: MemberLoo
 }
 
 export function describeMember(member: MemberLook, serving: readonly MemberLook[]): PlannedMember {
-  const { state, clusterId, memberId, revision, detail, ended } = member;
+  const { state, clusterId, memberId, revision, detail, ended, peers } = member;
   const current = serving[0]?.clusterId;
   return {
     ...placeOf(member),
@@ -85,6 +85,7 @@ export function describeMember(member: MemberLook, serving: readonly MemberLook[
     ...(revision !== undefined && { revision }),
     ...(ended !== undefined && { ended }),
     ...(detail !== undefined && { detail }),
+    ...(peers.length > 0 && { peers }),
   };
 }
 
@@ -115,11 +116,29 @@ export const OLD_METASTORE_DESTROYED = '--old-metastore-destroyed';
 export function mayServeElsewhere({
   members,
   start,
-}: Pick<NewMetaStore, 'members' | 'start'>): readonly PlannedMember[] {
+}: Pick<NewMetaStore, 'members' | 'start'>): readonly Voter[] {
   if (start === 'running') return [];
-  const silent = members.filter(({ state, ended }) => state === 'silent' && ended !== true);
-  const leaderless = members.filter(({ state }) => state === 'alone');
-  return [silent, leaderless].find((some) => isMajority(some.length, members.length)) ?? [];
+  const voters = listVoters(members);
+  const silent = voters.filter(({ state, ended }) => state === 'silent' && ended !== true);
+  const leaderless = voters.filter(({ state }) => state === 'alone');
+  return [silent, leaderless].find((some) => isMajority(some.length, voters.length)) ?? [];
+}
+
+type Voter = Pick<PlannedMember, 'name' | 'state' | 'ended'>;
+
+/**
+ * The voting members according to etcd's own member list. The configuration may name more or fewer, and is used only if no member
+ * answers, or if its peer URLs are not the ones that etcd knows.
+ */
+function listVoters(members: readonly PlannedMember[]): readonly Voter[] {
+  const answering = members.filter(({ peers }) => peers !== undefined);
+  const peerUrls = new Set(answering.flatMap(({ peers = [] }) => peers));
+  if (answering.length === 0 || answering.some(({ peerUrl }) => !peerUrls.has(peerUrl))) return members;
+  const unconfigured = [...peerUrls].filter((url) => !members.some(({ peerUrl }) => peerUrl === url));
+  return [
+    ...members.filter(({ peerUrl }) => peerUrls.has(peerUrl)),
+    ...unconfigured.map((url): Voter => ({ name: url, state: 'silent' })),
+  ];
 }
 
 function livingMajority(made: NewMetaStore): string[] {

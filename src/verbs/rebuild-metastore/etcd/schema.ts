@@ -13,6 +13,8 @@ export const plannedMemberSchema = z.strictObject({
   memberId: z.string().exactOptional(),
   revision: z.string().exactOptional(),
   detail: z.string().exactOptional(),
+  /** The peer URLs of the voting members, from this member's own member list. */
+  peers: z.array(z.string()).exactOptional(),
 });
 
 /** What survived of a MetaStore, whatever its registers hold. */

@@ -5,6 +5,7 @@ import { describeGeneration, greatestGeneration } from '../../../core/generation
 import { type LogId, recoveryId } from '../../../core/ids.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
+import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import { observe } from '../../../engines/native/observe.ts';
 import { askAll, describeReplies } from '../../../log/client/askAll.ts';
 import type { MetaStore } from '../../../log/MetaStore.ts';
@@ -134,6 +135,11 @@ async function mustStillHold(input: ApplyInput): Promise<void> {
   const again = await planAgain(input, { renew: true });
   if (fingerprintOf(again, plan) !== fingerprintOf(plan))
     throw outOfDate(plan, again, 'Nothing was changed.');
+  const givenUp = plan.logs.filter((log) => log.decision === 'install' && log.lastSegment === 'unsealable');
+  await assertNotAlive(
+    input.cluster,
+    givenUp.flatMap(({ segments }) => segments.at(-1)?.nodeset ?? []),
+  );
 }
 
 async function planAgain(

@@ -8,6 +8,7 @@ import { sameGeneration } from '../../../core/generation.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { type Cluster, logContext, registerOf } from '../../../engines/native/cluster.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
+import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import type { LogContext } from '../../../log/client/context.ts';
 import { logletOf } from '../../../log/client/loglets/loglets.ts';
 import { read } from '../../../log/client/read.ts';
@@ -91,6 +92,7 @@ async function mustStillBeLost(
 ): Promise<void> {
   const last = lastSegment(await registerOf(cluster, plan.logId));
   if (last.logletId !== logletId || last.loss !== undefined) return;
+  await assertNotAlive(cluster, last.nodeset);
   const { copies } = await logletOf(last, cluster.logServers).states();
   const answering = new Set(copies.map(({ serverId }) => serverId));
   const isSealable = isSealQuorum(quorumSystem(last.durability, last.nodeset), answering);

@@ -7,6 +7,7 @@ import type { ServerId } from '../../../core/ids.ts';
 import { inferTail, tailAcceptingLoss, tailAnswer } from '../../../core/tail.ts';
 import { logContext } from '../../../engines/native/cluster.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
+import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
 import { logletOf } from '../../../log/client/loglets/loglets.ts';
 import { sealLast } from '../../../log/client/reconfigure/seal.ts';
@@ -72,6 +73,7 @@ async function lookAgain({ cluster, plan }: Applying<SealPlan>): Promise<SealLoo
 async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   const { cluster, plan } = input;
   const { chain, segment, place } = await lookAgain(input);
+  if (isLossAccepted(plan) && segment.loss === undefined) await assertNotAlive(cluster, segment.nodeset);
   const { copies } = await logletOf(segment, cluster.logServers).seal(chain.generation);
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const whole = answers.map((answer) => answer.serverId);

@@ -1,0 +1,98 @@
+import { DrError, isPortError } from '../../core/errors.ts';
+import type { ServerId, StoreId } from '../../core/ids.ts';
+import type { ServerStatus } from '../../core/logletState.ts';
+import { listed } from '../../core/logNames.ts';
+import { askAll, type Reply } from '../../log/client/askAll.ts';
+import type { Cluster } from './cluster.ts';
+
+/** A server that other servers can reach. */
+export interface Sighting {
+  readonly storeId: StoreId;
+  readonly seenBy: readonly ServerId[];
+}
+
+/** Asks the `witnesses` which of the `unreachable` servers they can reach. A server of an earlier release cannot answer this. */
+export async function findSightings(
+  { logServers, clusterId }: Pick<Cluster, 'logServers' | 'clusterId'>,
+  { unreachable, witnesses }: Record<'unreachable' | 'witnesses', readonly ServerId[]>,
+): Promise<Map<ServerId, Sighting>> {
+  const sightings = new Map<ServerId, Sighting>();
+  if (unreachable.length === 0) return sightings;
+  const replies = await askAll(logServers, witnesses, async (server) => ({
+    ok: true,
+    value: await server.reachPeers(unreachable),
+  }));
+  for (const reply of replies) {
+    for (const peer of reply.said === 'yes' ? reply.value : []) {
+      if (peer.clusterId !== clusterId) continue;
+      const seenBy = [...(sightings.get(peer.serverId)?.seenBy ?? []), reply.serverId];
+      sightings.set(peer.serverId, { storeId: peer.storeId, seenBy });
+    }
+  }
+  return sightings;
+}
+
+/**
+ * Throws `E_SERVER_ALIVE` if a store that is about to be given up is demonstrably running: another server reaches it, or its address
+ * rejects our credentials. A server that runs on a new disk is no obstacle, because the old store is gone.
+ */
+export async function assertNotAlive(
+  cluster: Pick<Cluster, 'logServers' | 'clusterId'>,
+  stores: readonly { readonly serverId: ServerId; readonly storeId: StoreId }[],
+): Promise<void> {
+  if (stores.length === 0) return;
+  const replies = await askStatus(cluster.logServers);
+  const witnesses = replies.flatMap((reply) =>
+    reply.said === 'yes' && reply.value.serverId === reply.serverId ? reply.serverId : [],
+  );
+  const unreachable = [...new Set(stores.map(({ serverId }) => serverId))].filter(
+    (id) => !witnesses.includes(id),
+  );
+  const sightings = await findSightings(cluster, { unreachable, witnesses });
+  const alive = unreachable.flatMap((serverId) => {
+    const reply = replies.find((one) => one.serverId === serverId);
+    if (reply?.said === 'nothing' && isPortError(reply.error, 'denied'))
+      return { serverId, proof: `${serverId} is running, but access to it failed (${reply.error.message}).` };
+    const sighting = sightings.get(serverId);
+    if (sighting === undefined || !stores.some(({ storeId }) => storeId === sighting.storeId)) return [];
+    return {
+      serverId,
+      proof: `${serverId} is running with its data: ${listed(sighting.seenBy)} can reach it.`,
+    };
+  });
+  if (alive.length === 0) return;
+  throw new DrError('E_SERVER_ALIVE', {
+    message: `${alive.map(({ proof }) => proof).join(' ')} A running server is not given up. No loss was recorded.`,
+    context: { servers: alive.map(({ serverId }) => serverId) },
+  });
+}
+
+/** Throws `E_WRONG_CLUSTER` if a configured address belongs to another cluster. The operator has to settle that before anything is changed. */
+export async function assertOneCluster({
+  logServers,
+  clusterId,
+}: Pick<Cluster, 'logServers' | 'clusterId'>): Promise<void> {
+  const replies = await askStatus(logServers);
+  const foreign = replies.flatMap((reply) =>
+    reply.said === 'yes' && reply.value.clusterId !== clusterId
+      ? { serverId: reply.serverId, found: reply.value.clusterId }
+      : [],
+  );
+  const [first] = foreign;
+  if (first === undefined) return;
+  const addresses = foreign.map(
+    ({ serverId, found }) => `The address of ${serverId} belongs to cluster ${found}.`,
+  );
+  throw new DrError('E_WRONG_CLUSTER', {
+    message: `${addresses.join(' ')} The configuration is for cluster ${clusterId}. Nothing was changed.`,
+    hint: 'Correct these addresses in the configuration, remove them from it, or stop the servers that answer there.',
+    context: { found: first.found, configured: clusterId },
+  });
+}
+
+function askStatus(logServers: Cluster['logServers']): Promise<Reply<ServerStatus>[]> {
+  return askAll(logServers, logServers.keys(), async (server) => ({
+    ok: true,
+    value: await server.status(),
+  }));
+}
