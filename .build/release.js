@@ -30,6 +30,12 @@ const NODE = {
   },
 };
 const DEBIAN_NAMES = { x64: 'amd64', arm64: 'arm64' };
+/** Each systemd unit, and its file in docs/operations. */
+const UNITS = {
+  'vlog-dr-backup.service': 'backup-follow.service',
+  'vlog-dr-logserver.service': 'vlog-dr-logserver.service',
+  'vlog-dr-metastore.service': 'vlog-dr-metastore.service',
+};
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const WORK = join(ROOT, '.cache', 'release');
@@ -118,8 +124,8 @@ function debianPackage(tree, architecture) {
   cpSync(join(tree, 'share'), join(root, 'usr/share'), { recursive: true });
   put('usr/bin/vlog-dr', '#!/bin/sh\nexec /usr/lib/vlog-dr/bin/vlog-dr "$@"\n');
   chmodSync(join(root, 'usr/bin/vlog-dr'), 0o755);
-  const unit = readFileSync(join(ROOT, 'docs/operations/backup-follow.service'), 'utf8');
-  put('usr/lib/systemd/system/vlog-dr-backup.service', unit);
+  for (const [unit, source] of Object.entries(UNITS))
+    put(`usr/lib/systemd/system/${unit}`, readFileSync(join(ROOT, 'docs/operations', source)));
   put('usr/share/doc/vlog-dr/copyright', readFileSync(join(ROOT, 'LICENSE')));
   put(
     'DEBIAN/control',

@@ -1,28 +1,24 @@
-/**
- * The client library: what `import` of `vlog-dr` gives. This file is the whole of what others see, and stands alone: the
- * package's types are made from it.
- *
- * Positions are `bigint`. What fails is a `LogError`, and says what is true of the log then.
- */
+// The public API of the `vlog-dr` package. This file imports nothing, because the package's type declarations and
+// docs/reference/library.md are generated from it.
 
 export interface ConnectOptions {
-  /** The configuration file. Without it the one that the `vlog-dr` command would take: `VLOG_DR_CONFIG`, `./vlog-dr.yaml`, … */
+  /** The path of the configuration file. By default it is found as the `vlog-dr` command finds it. */
   readonly config?: string;
-  /** Which cluster, where the file describes several. */
+  /** The name of the cluster, if the file describes several. */
   readonly cluster?: string;
-  /** Told what is worth knowing while everything goes on: a repository that does not answer, a chain that cannot be cached. */
+  /** Called with problems that do not fail a call, such as an unreachable repository or a chain that cannot be cached. */
   readonly onWarning?: (message: string) => void;
 }
 
-/** Reads the configuration. Asks the cluster for nothing: that it is there shows with the first call. */
+/** Reads the configuration. It does not contact the cluster, so connection errors appear at the first call. */
 export declare function connect(options?: ConnectOptions): Promise<Cluster>;
 
 export interface Cluster extends AsyncDisposable {
-  /** The client of one log. Keep it: what one client appends stands in the log in the order of its calls. */
+  /** Returns a client for one log. Keep and reuse it: the entries of one client appear in the log in the order of its calls. */
   log(name: string): Log;
-  /** Makes a log that never was. Refused where anything is known of one with that name. */
+  /** Creates a log. Fails if the cluster has any trace of a log with that name. */
   createLog(name: string): Promise<Log>;
-  /** Waits for calls that were made, and ends followers. Calls made later are refused. */
+  /** Waits for pending calls, and ends all followers. Later calls are refused. */
   close(): Promise<void>;
 }
 
@@ -32,53 +28,53 @@ export interface Entry {
 }
 
 export interface ReadOptions {
-  /** Inclusive. The first entry that was not trimmed when absent. */
+  /** The first position to read. Defaults to the first entry that has not been trimmed. */
   readonly from?: bigint;
-  /** Exclusive. The end of the log when absent. */
+  /** The position at which to stop, exclusive. Defaults to the end of the log. */
   readonly to?: bigint;
 }
 
 export interface FollowOptions {
-  /** Inclusive. The first entry that was not trimmed when absent. */
+  /** The first position to read. Defaults to the first entry that has not been trimmed. */
   readonly from?: bigint;
-  /** Ends the loop, without an error. */
+  /** Ends the iteration without an error. */
   readonly signal?: AbortSignal;
 }
 
 export interface ReconfigureOptions {
-  /** The servers of the new loglet; chosen by the configured policy when absent. */
+  /** The servers of the new loglet. By default the configured policy chooses them. */
   readonly servers?: readonly string[];
-  /** Servers that are not to be among them. */
+  /** Servers that the new loglet must not use. */
   readonly exclude?: readonly string[];
 }
 
 export interface Log {
   readonly name: string;
   /**
-   * Resolves with its position when the entry is durable. Goes on while the MetaStore is down, and past servers that die.
-   * `E_APPEND_FAILED`: it is certainly not in the log. `E_OUTCOME_UNKNOWN`: it may be; appended again it may stand there twice.
+   * Resolves with the entry's position once it is durable. Appends continue while the MetaStore is down, and when servers fail.
+   * After `E_APPEND_FAILED` the entry is certainly not in the log. After `E_OUTCOME_UNKNOWN` it may be, so a retry can duplicate it.
    */
   append(entry: Uint8Array | string): Promise<bigint>;
   /**
-   * Entries in order, without gaps, to the end of the log as it is found; an entry that was given stays. `E_UNREACHABLE`: there may
-   * be more, on servers that do not answer.
+   * Yields entries in order and without gaps, up to the current end of the log. An entry that has been returned never disappears.
+   * Throws `E_UNREACHABLE` if unreachable servers may have more entries.
    */
   read(options?: ReadOptions): AsyncIterable<Entry>;
-  /** As `read`, and then every entry that comes, until the signal. */
+  /** Like `read`, but then waits for new entries until the signal is aborted. */
   follow(options?: FollowOptions): AsyncIterable<Entry>;
-  /** The position behind the last entry. Everything that was acknowledged before the call lies below it. */
+  /** Returns the position after the last entry. Every entry that was acknowledged before the call is below it. */
   checkTail(): Promise<bigint>;
-  /** Gives up everything below a position, for good. */
+  /** Permanently deletes all entries below a position. */
   trim(before: bigint): Promise<void>;
-  /** Ends the last loglet and goes on in a new one: to move a log, or away from a slow server. Appends wait meanwhile. */
+  /** Seals the last loglet and continues in a new one, for example to leave a slow server. Appends wait in the meantime. */
   reconfigure(options?: ReconfigureOptions): Promise<void>;
 }
 
-/** What every call may throw. `code` never changes its meaning: docs/errors.md lists all. */
+/** The error that any call may throw. The meaning of a `code` never changes; docs/errors.md lists them all. */
 export interface LogError extends Error {
   readonly code: string;
-  /** What to do next. */
+  /** The suggested next step. */
   readonly hint: string;
-  /** Values for programs. */
+  /** Details for programs. */
   readonly context: Readonly<Record<string, unknown>>;
 }

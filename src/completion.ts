@@ -1,6 +1,6 @@
 import type { Command, CommandSpec, CommandTable } from './cli/app.ts';
 import { type Options, usageError } from './cli/options.ts';
-import { exitCodesText, GLOBAL_OPTIONS } from './cli/program.ts';
+import { describeCommand, exitCodesText, GLOBAL_OPTIONS } from './cli/program.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { logId } from './core/ids.ts';
 import { idOf } from './engines/backups.ts';
@@ -146,24 +146,32 @@ function manPage({ commands }: CommandTable, version: string): string {
     '.SH SYNOPSIS',
     '\\fBvlog\\-dr\\fR \\fICOMMAND\\fR [\\fIOPTIONS\\fR]',
     '.SH DESCRIPTION',
-    'Something wrong? \\fBvlog\\-dr guide\\fR looks at the cluster, says what is wrong, and leads you through it.',
-    'Nothing is changed before you have seen a plan and agreed to it.',
+    '\\fBvlog\\-dr guide\\fR assesses the cluster, reports what is wrong, and walks you through the recovery.',
+    'A recovery changes nothing until you have seen its plan and confirmed it.',
     '.SH COMMANDS',
-    ...commands.flatMap(({ path, args = '', summary, options = [] }) => [
-      `.SS ${plain(`vlog-dr ${path} ${args}`.trim())}`,
-      plain(summary),
-      ...items(options),
-    ]),
+    ...commands.flatMap(manSection),
     '.SH OPTIONS OF EVERY COMMAND',
     ...items(GLOBAL_OPTIONS),
     '.SH ENVIRONMENT',
     ...items(Object.values(ENVIRONMENT)),
     '.SH FILES',
-    ...items([['./vlog-dr.yaml, ~/.config/vlog-dr/config.yaml', 'the configuration, where none is named']]),
+    ...items([['./vlog-dr.yaml, ~/.config/vlog-dr/config.yaml', 'the default configuration files']]),
     '.SH EXIT STATUS',
     plain(exitCodesText()),
   ];
   return `${page.join('\n')}\n`;
+}
+
+function manSection(spec: CommandSpec): string[] {
+  const { path, args = '', options = [], examples = [] } = spec;
+  return [
+    `.SS ${plain(`vlog-dr ${path} ${args}`.trim())}`,
+    plain(describeCommand(spec)),
+    ...items(options),
+    '.PP\nExamples:\n.RS\n.nf',
+    ...examples.map(plain),
+    '.fi\n.RE',
+  ];
 }
 
 function items(pairs: readonly (readonly [what: string, says: string, ...rest: unknown[]])[]): string[] {

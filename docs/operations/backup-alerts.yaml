@@ -1,4 +1,4 @@
-# Rules for Prometheus. `severity: page` is for now, `ticket` for the working day.
+# Rules for Prometheus. `severity: page` is urgent; `ticket` can wait for the next working day.
 groups:
   - name: vlog-dr-backup
     rules:
@@ -7,12 +7,12 @@ groups:
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: No follower is scraped. Chains are not backed up, and nobody watches the MetaStore.
+          summary: No follower is being scraped. Chains may not be backed up, and the MetaStore is not monitored.
       - alert: VlogDrMetaStoreLostOrSetBack
         expr: vlog_dr_alarms{kind=~"lost|backwards|diverged|fenced"} > 0
         labels: { severity: page }
         annotations:
-          summary: "The MetaStore and the backup are two histories ({{ $labels.kind }})."
+          summary: "The MetaStore contradicts the backup ({{ $labels.kind }})."
           action: Write nothing to this cluster. Run `vlog-dr assess`; do not create a log again.
       - alert: VlogDrNotBackedUp
         expr: vlog_dr_behind_seconds > 300
@@ -24,19 +24,19 @@ groups:
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: The repository takes no snapshots. Under `mode required`, reconfigurations stop.
+          summary: The repository is not accepting snapshots. Under `mode required`, reconfigurations stop.
       - alert: VlogDrNoRestorePoint
         expr: vlog_dr_alarms{kind="restorePointFailing"} > 0
         for: 15m
         labels: { severity: page }
         annotations:
-          summary: No restore point is made. Should the whole cluster be lost, all that was appended since the newest one is lost too.
+          summary: Restore points are failing. If the whole cluster is lost, so is everything appended since the newest point.
       - alert: VlogDrMetaStoreUnwell
         expr: vlog_dr_metastore_health < 2
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: The MetaStore is degraded (1), or lost or silent (0). Appends go on; reconfigurations may not.
+          summary: The MetaStore is degraded (1), or lost or unreachable (0). Appends continue, but reconfigurations may fail.
       - alert: VlogDrMetaStoreFilling
         expr: vlog_dr_metastore_has_room < 1
         for: 5m
@@ -44,7 +44,7 @@ groups:
         annotations:
           summary: The MetaStore has little room left, or none. Once it is full, no log can be reconfigured.
           action: "`vlog-dr assess` says how to make room."
-      # Of etcd itself: before 3.6 it tells nobody else how full it may be.
+      # Uses etcd's own metrics, because before 3.6 its API does not report the quota.
       - alert: EtcdFilling
         expr: etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.8
         for: 5m
@@ -69,12 +69,12 @@ groups:
         expr: vlog_dr_alarms{kind=~"twoWriters|repositoryUnsafe"} > 0
         labels: { severity: ticket }
         annotations:
-          summary: "The bucket does not keep its promises ({{ $labels.kind }}): no recovery may rest on its fence."
+          summary: "The bucket does not enforce create-if-absent ({{ $labels.kind }}), so a recovery cannot use it as a fence."
       - alert: VlogDrGap
         expr: increase(vlog_dr_gaps_total[1h]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "Versions of log {{ $labels.log }} are gone for good. Let the MetaStore keep more history than a follower is ever down."
+          summary: "Versions of log {{ $labels.log }} were compacted before they were backed up. Keep MetaStore history for longer than any follower outage."
   - name: vlog-dr-logserver
     rules:
       - alert: VlogDrDiskFilling
@@ -88,7 +88,7 @@ groups:
         expr: vlog_dr_logserver_has_room == 0
         labels: { severity: page }
         annotations:
-          summary: "The disk of LogServer {{ $labels.instance }} is full. Logs go on without it while their rules allow it."
+          summary: "The disk of LogServer {{ $labels.instance }} is full. Logs continue on other servers if their rules allow it."
       - alert: VlogDrServerFailed
         expr: vlog_dr_logserver_healthy == 0
         labels: { severity: page }

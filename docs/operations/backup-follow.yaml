@@ -14,7 +14,7 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "9464"
     spec:
-      # It ends after the snapshot in hand.
+      # The follower finishes its current snapshot before it exits.
       terminationGracePeriodSeconds: 90
       securityContext: { runAsNonRoot: true, runAsUser: 65534, fsGroup: 65534 }
       containers:
@@ -30,7 +30,7 @@ spec:
             - secretRef: { name: vlog-dr-repository } # AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
           ports:
             - { name: metrics, containerPort: 9464 }
-          # No liveness probe on /health: a MetaStore that is down is no reason to kill what watches it.
+          # No liveness probe on /health: the follower should keep running while the MetaStore is down.
           readinessProbe:
             httpGet: { path: /health, port: metrics }
             periodSeconds: 10

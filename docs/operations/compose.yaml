@@ -1,4 +1,4 @@
-# The follower and, on demand, everything else:
+# Runs the follower, and any other command on demand:
 #   docker compose up -d follow
 #   docker compose run --rm vlog-dr guide
 x-vlog-dr: &vlog-dr
@@ -15,7 +15,7 @@ services:
     <<: *vlog-dr
     command: [backup, --follow, --metrics-port=9464, --metrics-host=0.0.0.0, --json]
     restart: unless-stopped
-    # It ends after the snapshot in hand.
+    # The follower finishes its current snapshot before it exits.
     stop_grace_period: 90s
     ports: ["127.0.0.1:9464:9464"]
   vlog-dr:

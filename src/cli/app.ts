@@ -190,7 +190,12 @@ export interface CommandSpec<A = never> {
   readonly path: string;
   /** As commander writes them: `<LOG>`, `[ID]`, `<ID...>`. */
   readonly args?: string;
+  /** One line for lists of commands, in lower case and without a full stop. */
   readonly summary: string;
+  /** Full sentences that follow the summary in the command's own help. A test requires them unless the command is hidden. */
+  readonly description?: string;
+  /** Complete command lines. The same test requires at least one. */
+  readonly examples?: readonly string[];
   /** flags, description, and `repeat` for an option that may be given several times. */
   readonly options?: readonly (readonly [flags: string, text: string, repeat?: 'repeat'])[];
   /** Options of earlier releases. They are accepted, but left out of the help, the manual and completions. */
@@ -204,8 +209,8 @@ export interface CommandSpec<A = never> {
 
 /** Of every command that plans before it acts. */
 export const PLAN_OPTIONS: NonNullable<CommandSpec['options']> = [
-  ['--plan-out <FILE>', 'keep the plan in a new file, for `vlog-dr apply FILE`'],
-  ['--apply', 'carry the plan out, after showing it and asking'],
+  ['--plan-out <FILE>', 'save the plan to a new file, for `vlog-dr apply FILE`'],
+  ['--apply', 'apply the plan, after showing it and asking for confirmation'],
 ];
 
 /** Every command there is. Commands that list or run others are given it: none imports another by way of it. */

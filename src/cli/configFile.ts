@@ -45,13 +45,13 @@ export async function loadAnyConfig(
 
 /** Files of credentials that the command line or the environment names. */
 export function credentialsIn(
-  { tokenFile }: Readonly<Record<string, unknown>>,
+  { tokenFile, caFile }: Readonly<Record<string, unknown>>,
   env: Environment,
 ): Record<keyof CredentialFiles, string | undefined> {
   const said = (name: keyof CredentialFiles) => env[ENVIRONMENT[name][0]] || undefined;
   return {
     tokenFile: typeof tokenFile === 'string' ? tokenFile : said('tokenFile'),
-    caFile: said('caFile'),
+    caFile: typeof caFile === 'string' ? caFile : said('caFile'),
     certFile: said('certFile'),
     keyFile: said('keyFile'),
   };

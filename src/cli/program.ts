@@ -6,18 +6,18 @@ import { flagOf, Options, usageError } from './options.ts';
 
 /** Flags of every command, before or after its name. */
 export const GLOBAL_OPTIONS: readonly (readonly [flags: string, text: string])[] = [
-  ['--config <FILE>', 'configuration (default: ./vlog-dr.yaml)'],
-  ['--cluster <NAME>', 'which cluster, where the file describes several'],
-  ['--state-dir <DIR>', 'journals, plans and locks of this machine'],
-  ['--chain-cache <DIR>', 'chains that this client read last: appends go on while the MetaStore is down'],
-  ['--repository <URL>', 's3://bucket/prefix or file:///dir'],
-  ['--metastore <URL>', 'another MetaStore than the configured one'],
-  ['--request-timeout <MS>', 'how long one server may take to answer'],
-  ['--token-file <FILE>', 'bearer token for the servers'],
-  ['--json', 'one JSON document on stdout'],
-  ['--yes', 'answer the ordinary question with yes; never accepts loss'],
-  ['--no-input', 'never ask; fail and name the flag that would have answered'],
-  ['--verbose', 'causes and stacks of errors'],
+  ['--config <FILE>', 'the configuration file (default: ./vlog-dr.yaml)'],
+  ['--cluster <NAME>', 'the cluster to use, if the file describes several'],
+  ['--state-dir <DIR>', 'the directory for journals, plans and locks'],
+  ['--chain-cache <DIR>', 'the directory for cached chains, which allow appends while the MetaStore is down'],
+  ['--repository <URL>', 'the backup repository: s3://bucket/prefix or file:///dir'],
+  ['--metastore <URL>', 'use this MetaStore instead of the configured one'],
+  ['--request-timeout <MS>', 'the timeout for each request to a server'],
+  ['--token-file <FILE>', 'the file with the bearer token for the servers'],
+  ['--json', 'print the result as JSON'],
+  ['--yes', 'skip the confirmation prompt; this never accepts a loss or another risk'],
+  ['--no-input', 'never prompt; fail and name the missing flag instead'],
+  ['--verbose', 'show more detail, including the causes and stacks of errors'],
 ];
 
 export interface Invocation<A> {
@@ -105,7 +105,9 @@ function declare<A>(parent: Command, spec: CommandSpec<A>, found: (invocation: I
   const command = parent.command(spec.args === undefined ? name : `${name} ${spec.args}`, {
     hidden: spec.hidden === true,
   });
-  command.description(spec.summary);
+  command.summary(spec.summary).description(describeCommand(spec));
+  if (spec.examples !== undefined)
+    command.addHelpText('after', ['\nExamples:', ...spec.examples].join('\n  '));
   const { options = [], hiddenOptions = [] } = spec;
   for (const declared of [...options, ...hiddenOptions]) {
     const [flags, text, repeat] = declared;
@@ -122,6 +124,12 @@ function declare<A>(parent: Command, spec: CommandSpec<A>, found: (invocation: I
     const args = command.processedArgs.flat().filter((arg): arg is string => typeof arg === 'string');
     found({ spec, args, options: new Options(values), values });
   });
+}
+
+/** The summary as a sentence, followed by the description. */
+export function describeCommand({ summary, description }: CommandSpec): string {
+  const sentence = `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`;
+  return description === undefined ? sentence : `${sentence} ${description}`;
 }
 
 function usageFrom(error: CommanderError, complaint: string): DrError {
@@ -145,7 +153,7 @@ export function exitCodesText(): string {
     `${EXIT.usage} usage or configuration`,
     `${EXIT.attention} done, attention needed`,
     `${EXIT.refused} refused for safety`,
-    `${EXIT.unreachable} not enough reachable`,
+    `${EXIT.unreachable} too few servers reachable`,
     `${EXIT.locked} locked by another run`,
     `${EXIT.interrupted} interrupted`,
   ].join(' · ');

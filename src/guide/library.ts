@@ -87,6 +87,7 @@ const NOT_GIVEN = [
     (flag) => !['--request-timeout', '--no-input', '--verbose'].includes(flag),
   ),
   ...['--plan-out', '--watch', '--follow', '--into', '--from-metastore', '--heartbeat-url', '--webhook-file'],
+  '--ca-file',
 ];
 
 /** Asks commander itself, so that a playbook takes exactly what the command line takes. */

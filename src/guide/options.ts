@@ -3,64 +3,86 @@ import type { App } from '../verbs/app.ts';
 
 const OWN_PLAYBOOKS = [
   '--playbooks <DIR>',
-  'playbooks of your own, besides those of the program',
+  'a directory with your own playbooks; may be repeated',
   'repeat',
 ] as const;
 
 export const guide: readonly CommandSpec<App>[] = [
   {
     path: 'guide',
-    summary: 'says what is wrong and what still works, and leads through the recovery that fits',
+    summary: 'report what is wrong, and walk through the recovery',
+    description:
+      'Assesses the cluster, proposes the matching playbook, and runs it step by step. It shows each plan before it changes anything. Without a terminal, it only prints its proposal.',
+    examples: ['vlog-dr guide'],
     options: [OWN_PLAYBOOKS],
     load: async () => (await import('./guide.ts')).guideCommand,
   },
   {
     path: 'playbook list',
-    summary: 'the guided recoveries that there are',
+    summary: 'list the playbooks',
+    description: 'Lists the built-in playbooks and your own.',
+    examples: ['vlog-dr playbook list'],
     options: [OWN_PLAYBOOKS],
     load: async () => (await import('./commands.ts')).playbookListCommand,
   },
   {
     path: 'playbook show',
     args: '<ID>',
-    summary: 'all of a playbook, to be read before it is needed',
+    summary: 'print a playbook',
+    description: 'Prints every step, question and command, so that you can read the procedure in advance.',
+    examples: ['vlog-dr playbook show metastore-lost'],
     options: [OWN_PLAYBOOKS],
     load: async () => (await import('./commands.ts')).playbookShowCommand,
   },
   {
     path: 'playbook run',
     args: '<ID>',
-    summary: 'lead through a recovery, step by step; refused where it is not for what is seen',
+    summary: 'run a playbook step by step',
+    description:
+      "Refuses if the playbook does not apply to the cluster's current state. Every answer and step is journaled, so an interrupted run can be resumed.",
+    examples: [
+      'vlog-dr playbook run metastore-lost --dry-run',
+      'vlog-dr playbook run metastore-lost --answers answers.yaml --no-input',
+    ],
     options: [
       OWN_PLAYBOOKS,
-      ['--answers <FILE>', 'what a person would answer (see docs/playbooks.md)'],
-      ['--dry-run', 'only plan: nothing is applied'],
+      ['--answers <FILE>', 'read the answers from this file (see docs/playbooks.md)'],
+      ['--dry-run', 'only plan; change nothing'],
     ],
     load: async () => (await import('./commands.ts')).playbookRunCommand,
   },
   {
     path: 'playbook resume',
     args: '<ID>',
-    summary: 'go on with a run of a playbook, at the same step',
-    options: [OWN_PLAYBOOKS, ['--answers <FILE>', 'what a person would answer (see docs/playbooks.md)']],
+    summary: 'resume an interrupted playbook run',
+    description:
+      'Continues at the step at which the run stopped, with the playbook as it was when the run started.',
+    examples: ['vlog-dr playbook resume "$RUN_ID"'],
+    options: [OWN_PLAYBOOKS, ['--answers <FILE>', 'read the answers from this file (see docs/playbooks.md)']],
     load: async () => (await import('./commands.ts')).playbookResumeCommand,
   },
   {
     path: 'playbook report',
     args: '<ID>',
-    summary: 'who was asked what, what was done, on what evidence, what is left',
+    summary: 'print the report of a playbook run',
+    description: 'Prints the questions, answers, actions and remaining tasks as Markdown.',
+    examples: ['vlog-dr playbook report "$RUN_ID" > report.md'],
     load: async () => (await import('./commands.ts')).playbookReportCommand,
   },
   {
     path: 'playbook answers',
     args: '<ID>',
-    summary: 'what was answered in a run, as a file for --answers',
+    summary: 'print the answers of a playbook run',
+    description: 'The output is a file that `playbook run --answers` accepts.',
+    examples: ['vlog-dr playbook answers "$RUN_ID" > answers.yaml'],
     load: async () => (await import('./commands.ts')).playbookAnswersCommand,
   },
   {
     path: 'playbook lint',
     args: '<FILE...>',
-    summary: 'check playbooks of your own: files or directories, everything that is wrong at once',
+    summary: 'check your own playbooks',
+    description: 'Checks files or directories, and reports every problem with its location.',
+    examples: ['vlog-dr playbook lint my-playbooks/'],
     load: async () => (await import('./commands.ts')).playbookLintCommand,
   },
 ];

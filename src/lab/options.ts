@@ -1,43 +1,56 @@
 import type { CommandSpec } from '../cli/app.ts';
 import type { App } from '../verbs/app.ts';
 
+const DIR = ['--dir <DIR>', 'the directory of the sandbox'] as const;
+
 export const drill: readonly CommandSpec<App>[] = [
   {
     path: 'drill list',
-    summary: 'the disasters that can be tried',
+    summary: 'list the drill scenarios',
+    description: 'Lists each disaster that can be rehearsed, with the playbook that recovers from it.',
+    examples: ['vlog-dr drill list'],
     load: async () => (await import('./drill/commands.ts')).drillListCommand,
   },
   {
     path: 'drill run',
     args: '<SCENARIO>',
-    summary: 'a real cluster, a disaster, the recovery, the checks; prints RTO, RPO and verdict',
+    summary: 'rehearse a disaster on a temporary cluster',
+    description:
+      'Starts a cluster under load, causes the disaster, runs the playbook, and reads every acknowledged entry back. It prints the recovery time (RTO), the loss (RPO) and the verdict. Your own cluster is not involved.',
+    examples: ['vlog-dr drill run lost-metastore', 'vlog-dr drill run lost-zone --seed 1 --report drills/'],
     options: [
-      ['--report <DIR>', 'keep the result and a report there'],
-      ['--seed <N>', 'what varies is varied the same way again'],
-      ['--metastore <KIND>', 'file (default; builtin for Restate) or etcd: three real members'],
-      ['--repo <URL>', 'with a backup repository, in the path of every reconfiguration'],
-      ['--keep', 'keep the directory of the cluster'],
+      ['--report <DIR>', 'save the result and a report in this directory'],
+      ['--seed <N>', "the seed for the drill's random choices"],
+      ['--metastore <KIND>', 'file (default; builtin for Restate), or etcd with three members'],
+      ['--repo <URL>', 'require a snapshot in this repository for every reconfiguration'],
+      ['--keep', "keep the cluster's directory"],
     ],
     endsItself: true,
     load: async () => (await import('./drill/commands.ts')).drillRunCommand,
   },
   {
     path: 'drill shadow',
-    summary: 'what a rebuild of this cluster would make now, beside it and without touching it',
+    summary: 'test whether your cluster could be rebuilt now',
+    description:
+      'Rebuilds the chains from the live LogServers into a temporary MetaStore, and compares them with the real registers. It changes nothing in the cluster.',
+    examples: ['vlog-dr drill shadow'],
     load: async () => (await import('./drill/commands.ts')).drillShadowCommand,
   },
 ];
 
 /** A verb that does one thing to some processes of a sandbox. */
-function onMembers(verb: 'kill' | 'pause' | 'resume' | 'start' | 'wipe', summary: string): CommandSpec<App> {
+function onMembers(
+  verb: 'kill' | 'pause' | 'resume' | 'start' | 'wipe',
+  summary: string,
+  description: string,
+): CommandSpec<App> {
   return {
     path: `sandbox ${verb}`,
     args: '[ID...]',
     summary,
-    options: [
-      ['--dir <DIR>', 'the sandbox'],
-      ['--zone <ZONE>', 'all LogServers of this zone'],
-    ],
+    description,
+    examples: [`vlog-dr sandbox ${verb} s1 s2 --dir lab`],
+    options: [DIR, ['--zone <ZONE>', 'all LogServers of this zone']],
     load: async () => (await import('./sandbox/commands.ts'))[verb],
   };
 }
@@ -45,113 +58,141 @@ function onMembers(verb: 'kill' | 'pause' | 'resume' | 'start' | 'wipe', summary
 export const sandbox: readonly CommandSpec<App>[] = [
   {
     path: 'sandbox up',
-    summary: 'start a cluster of real processes on this machine, in the background',
+    summary: 'start a local cluster in the background',
+    description:
+      'Starts real server processes on this machine, and writes DIR/vlog-dr.yaml. Pass that file to any other command with --config.',
+    examples: ['vlog-dr sandbox up --dir lab', 'vlog-dr sandbox up --dir lab --driver restate --logs 3'],
     options: [
-      ['--dir <DIR>', 'where it lives; made if it is not there'],
-      [
-        '--driver <KIND>',
-        'native (default) or restate: real Restate nodes, with counters and a bank deployed',
-      ],
-      ['--servers <N>', 'LogServers (default: 5), or Restate nodes (default: 3)'],
-      ['--zones <N>', 'zones that they are spread over (default: 1)'],
-      ['--logs <N>', 'logs to create (default: 1); 0 to restore others into it'],
+      ['--dir <DIR>', 'the directory of the sandbox; created if necessary'],
+      ['--driver <KIND>', 'native (default), or restate for real Restate nodes with test services'],
+      ['--servers <N>', 'the number of LogServers (default: 5) or Restate nodes (default: 3)'],
+      ['--zones <N>', 'the number of zones to spread the servers over (default: 1)'],
+      ['--logs <N>', 'the number of logs to create (default: 1); use 0 to restore into the sandbox'],
       ['--durability <POLICY>', 'all, majority, count:K, spread:zone=Z,copies=K (default: all)'],
-      ['--nodeset-size <N>', 'servers of one loglet (default: 3)'],
+      ['--nodeset-size <N>', 'the number of servers of each loglet (default: 3)'],
       [
         '--min-nodeset-size <N>',
-        'the fewest that a successor may have (default: a majority of all servers, at most the nodeset)',
+        'the minimum size of a new loglet (default: a majority of all servers, at most --nodeset-size)',
       ],
-      ['--metastore <KIND>', 'file (default; builtin for Restate) or etcd: three real members'],
-      ['--metadata-nodes <N>', 'Restate: so many nodes that hold its own metadata store and nothing else'],
-      ['--repo <URL>', 'backup repository: file:///dir or s3://bucket/prefix'],
+      ['--metastore <KIND>', 'file (default; builtin for Restate), or etcd with three members'],
+      ['--metadata-nodes <N>', 'Restate: the number of dedicated metadata nodes'],
+      ['--repo <URL>', 'the backup repository: file:///dir or s3://bucket/prefix'],
       ['--repo-mode <MODE>', 'required, best-effort (default) or off'],
-      ['--repo-endpoint <URL>', 'address of an S3-compatible store; implies path style'],
-      ['--repo-region <REGION>', 'its region'],
+      ['--repo-endpoint <URL>', 'the address of an S3-compatible store; implies path-style requests'],
+      ['--repo-region <REGION>', 'the region of the bucket'],
     ],
     endsItself: true,
     load: async () => (await import('./sandbox/commands.ts')).sandboxUpCommand,
   },
   {
     path: 'sandbox status',
-    summary: 'which processes run, where, with which pids',
-    options: [['--dir <DIR>', 'the sandbox']],
+    summary: "list the sandbox's processes",
+    description: 'Shows the state, address, pid and data directory of each process.',
+    examples: ['vlog-dr sandbox status --dir lab'],
+    options: [DIR],
     load: async () => (await import('./sandbox/commands.ts')).status,
   },
   {
     path: 'sandbox load',
-    summary: 'append numbered entries and record the acknowledged ones in DIR/acked.jsonl',
+    summary: 'append test entries, and record the acknowledged ones',
+    description:
+      'Appends numbered entries, and records each acknowledgement in DIR/acked.jsonl for `verify --acked`. On Restate, it calls the test services instead.',
+    examples: ['vlog-dr sandbox load --dir lab --entries 2000 --reconfigure-every 500'],
     options: [
-      ['--dir <DIR>', 'the sandbox'],
-      ['--log <LOG>', 'which log (default: 1)'],
-      ['--entries <N>', 'how many (default: 1000)'],
-      ['--size <BYTES>', 'size of each (default: 100)'],
-      ['--reconfigure-every <N>', 'make a new loglet after so many entries'],
-      ['--forever', 'until killed or interrupted'],
+      DIR,
+      ['--log <LOG>', 'the log to append to (default: 1)'],
+      ['--entries <N>', 'the number of entries (default: 1000)'],
+      ['--size <BYTES>', 'the size of each entry (default: 100)'],
+      ['--reconfigure-every <N>', 'start a new loglet after every N entries'],
+      ['--forever', 'keep appending until interrupted'],
       ['--bank', 'Restate: make payments between partitions instead of adding to counters'],
-      ['--check', 'Restate: compare the counters, or the bank, with what the callers were told'],
+      ['--check', 'Restate: compare the counters, or the bank, with the acknowledged calls'],
     ],
     endsItself: true,
     load: async () => (await import('./sandbox/commands.ts')).sandboxLoadCommand,
   },
-  onMembers('kill', 'kill processes with SIGKILL'),
-  onMembers('pause', 'stop processes with SIGSTOP: they keep their connections and answer nothing'),
-  onMembers('resume', 'let paused processes go on (SIGCONT)'),
-  onMembers('start', 'start stopped processes on the addresses they had'),
+  onMembers(
+    'kill',
+    'kill processes with SIGKILL',
+    'Simulates a crash. The data is kept, and `sandbox start` restarts the processes.',
+  ),
+  onMembers(
+    'pause',
+    'freeze processes with SIGSTOP',
+    'Simulates a hang. The processes keep their connections but do not respond.',
+  ),
+  onMembers(
+    'resume',
+    'resume paused processes with SIGCONT',
+    'The processes continue from where `sandbox pause` froze them.',
+  ),
+  onMembers(
+    'start',
+    'restart stopped processes',
+    'Each process uses its previous address. A wiped LogServer gets a new store, which you must admit.',
+  ),
   {
     path: 'sandbox replace',
     args: '<ID> <NEW>',
-    summary: 'Restate: a node is gone for good, and an empty one with a new name is started for it',
-    options: [['--dir <DIR>', 'the sandbox']],
+    summary: 'Restate: destroy a node, and start an empty one with a new name',
+    description: 'Simulates the permanent loss of a node and the arrival of its replacement.',
+    examples: ['vlog-dr sandbox replace n3 n4 --dir lab'],
+    options: [DIR],
     load: async () => (await import('./sandbox/commands.ts')).replace,
   },
-  onMembers('wipe', 'kill processes and delete their data, as a replaced disk would'),
+  onMembers('wipe', 'kill processes and delete their data', 'Simulates the loss of a disk.'),
   {
     path: 'sandbox lose-metastore',
-    summary: 'kill the MetaStore, delete its data, start an empty one on the same address',
+    summary: 'kill the MetaStore and delete its data',
+    description:
+      'By default, it then starts an empty MetaStore at the same address, as an orchestrator would.',
+    examples: ['vlog-dr sandbox lose-metastore --dir lab'],
     options: [
-      ['--dir <DIR>', 'the sandbox'],
-      ['--stay-down', 'start none'],
-      ['--keep <N>', 'so many members go on with their data (default: 0)'],
-      ['--restore-copy', 'it comes back as old as the copy made by `copy-metastore`'],
+      DIR,
+      ['--stay-down', 'do not start an empty MetaStore'],
+      ['--keep <N>', 'leave N members running with their data (default: 0)'],
+      ['--restore-copy', 'restart the MetaStore from the copy that `copy-metastore` made'],
     ],
     load: async () => (await import('./sandbox/commands.ts')).lose,
   },
   {
     path: 'sandbox copy-metastore',
-    summary: 'put a copy of the registers aside, as an old backup; or serve it as a second control plane',
-    options: [
-      ['--dir <DIR>', 'the sandbox'],
-      ['--serve', 'on an address of its own, with a configuration of its own'],
-    ],
+    summary: "copy the MetaStore's registers",
+    description:
+      'Saves a copy that `lose-metastore --restore-copy` can restore as an old backup. With --serve, the copy runs as a second control plane.',
+    examples: ['vlog-dr sandbox copy-metastore --dir lab'],
+    options: [DIR, ['--serve', 'serve the copy at its own address, with its own configuration']],
     load: async () => (await import('./sandbox/commands.ts')).copy,
   },
   {
     path: 'sandbox corrupt',
     args: '<ID>',
-    summary: 'flip bits in entries on the disk of a LogServer, as a bad disk would',
+    summary: "damage entries on a LogServer's disk",
+    description:
+      'Flips bits in stored entries, as a bad disk would. `verify` finds the damage, and `repair` fixes it.',
+    examples: ['vlog-dr sandbox corrupt s1 --entries 3 --dir lab'],
     options: [
-      ['--dir <DIR>', 'the sandbox'],
-      ['--log <LOG>', 'which log (default: 1)'],
-      ['--entries <N>', 'how many, the oldest first (default: 1)'],
+      DIR,
+      ['--log <LOG>', 'the log to damage (default: 1)'],
+      ['--entries <N>', 'the number of entries, starting with the oldest (default: 1)'],
     ],
     load: async () => (await import('./sandbox/commands.ts')).corrupt,
   },
   {
     path: 'sandbox strand',
-    summary: 'leave a reconfiguration half done: the last loglet sealed, its successor not installed',
-    options: [
-      ['--dir <DIR>', 'the sandbox'],
-      ['--log <LOG>', 'which log (default: 1)'],
-    ],
+    summary: 'leave a reconfiguration unfinished',
+    description:
+      'Seals the last loglet without installing a successor, as if a client had crashed at that step.',
+    examples: ['vlog-dr sandbox strand --dir lab'],
+    options: [DIR, ['--log <LOG>', 'the log to seal (default: 1)']],
     load: async () => (await import('./sandbox/commands.ts')).strand,
   },
   {
     path: 'sandbox down',
-    summary: 'stop everything; data stays',
-    options: [
-      ['--dir <DIR>', 'the sandbox'],
-      ['--delete', 'delete the directory too'],
-    ],
+    summary: 'stop the sandbox',
+    description: 'Stops all its processes. The data is kept unless you pass --delete.',
+    examples: ['vlog-dr sandbox down --dir lab --delete'],
+    options: [DIR, ['--delete', 'also delete the directory']],
     load: async () => (await import('./sandbox/commands.ts')).down,
   },
 ];

@@ -46,7 +46,7 @@ test('what is no id of a snapshot is said to be none', async () => {
 
 test('a new key is named so that the configuration finds it', async () => {
   const beside = await run('keys', 'create', '--out', join(dir, 'here/keys.pem'));
-  expect(beside.stdout).toContain('file: keys.pem}');
+  expect(beside.stdout).toContain('file: keys.pem\n');
   const elsewhere = await run('keys', 'create', '--out', join(dir, 'safe/keys.pem'));
-  expect(elsewhere.stdout).toContain(`file: ${dir}/safe/keys.pem}`);
+  expect(elsewhere.stdout).toContain(`file: ${dir}/safe/keys.pem\n`);
 });

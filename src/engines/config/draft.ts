@@ -1,34 +1,56 @@
 import { stringify } from 'yaml';
 import type { parseMetaStore } from './normalize.ts';
-import type { ClusterConfigInput, RestateConfigInput } from './schema.ts';
+import type { ClusterConfigInput, RepositoryConfigInput, RestateConfigInput } from './schema.ts';
 
 export type DraftServer = ClusterConfigInput['logServers'][number];
 
-/** Text of a new configuration. Says what it leaves to the defaults, so that a reader finds it. */
+/** The files with which a client authenticates itself and verifies the servers. */
+export type DraftCredentials = Pick<ClusterConfigInput, 'tokenFile' | 'caFile'>;
+
+const DEFAULTS = `# durability: all           # majority, count:2, spread:zone=2,copies=3, any-of:a+b,a+c
+# nodesetSize: 5            # the number of servers of each loglet
+# minNodesetSize: 3         # the smallest number of servers that a new loglet may have
+# minZones: 0
+# timeouts: {requestMs: 5000, appendMs: 15000, suspectMs: 3000}
+`;
+
+/** The repository comes last in a draft, so that the lines of `draftKeys` can be appended to the file. */
+function draftRepository(url: string | undefined): string {
+  return url === undefined ? '' : stringify({ repository: { url } });
+}
+
+/** Lines for the `repository:` section. With `isNew`, they include the `keys:` line; otherwise they continue that section. */
+export function draftKeys(
+  keys: Partial<NonNullable<RepositoryConfigInput['keys']>>,
+  { isNew }: { readonly isNew: boolean },
+): string[] {
+  const lines = stringify({ repository: { keys } }, { lineWidth: 0 }).trimEnd().split('\n');
+  return lines.slice(isNew ? 1 : 2);
+}
+
+/** The text of a new configuration. It lists the main defaults as comments. */
 export function draftConfig(draft: {
   readonly cluster: { readonly name: string; readonly id: string };
   readonly metaStore: NonNullable<ReturnType<typeof parseMetaStore>>;
   readonly logServers: readonly DraftServer[];
-  readonly repository?: string;
+  readonly repository?: string | undefined;
+  readonly credentials?: DraftCredentials;
 }): string {
-  const { cluster, logServers, repository, metaStore: found } = draft;
+  const { cluster, logServers, repository, credentials = {}, metaStore: found } = draft;
   const metaStore =
     'endpoints' in found
       ? { kind: 'etcd', ...found }
       : { kind: 'file', ...('url' in found ? { endpoints: [found.url] } : found) };
-  const body = {
-    cluster,
-    metaStore,
-    logServers,
-    ...(repository === undefined ? {} : { repository: { url: repository } }),
-  };
-  return `${stringify(body)}# durability: all            # majority, count:2, spread:zone=2,copies=3, any-of:a+b,a+c
-# nodesetSize: 5            # servers of one loglet
-# minNodesetSize: 3         # the fewest that a successor may have
-# minZones: 0
-# timeouts: {requestMs: 5000, appendMs: 15000, suspectMs: 3000}
-# tokenFile: token.txt      # secrets are never written here
-`;
+  const tokenHint =
+    credentials.tokenFile === undefined
+      ? '# tokenFile: token.txt      # secrets are never written here\n'
+      : '';
+  return (
+    stringify({ cluster, metaStore, logServers, ...credentials }) +
+    DEFAULTS +
+    tokenHint +
+    draftRepository(repository)
+  );
 }
 
 /** Text of a configuration of a Restate cluster. Says what it leaves open, so that a reader finds it. */

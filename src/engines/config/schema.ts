@@ -25,56 +25,64 @@ const recipient = z
   .regex(/^age1[a-z0-9]+$/, 'expected a recipient of age: age1…');
 const publicKey = z.string().regex(/^ed25519:[A-Za-z0-9_-]{43}$/, 'expected ed25519: and 43 characters');
 
-const STATE_DIR = 'Journals, plans and locks of this machine. Default: `~/.local/state/vlog-dr/<name>`.';
-const PLAYBOOKS = 'A directory of playbooks of your own.';
+const STATE_DIR = 'The directory for journals, plans and locks. Default: `~/.local/state/vlog-dr/<name>`.';
+const PLAYBOOKS = 'A directory with your own playbooks.';
 const LOCAL_RUN_DIR =
-  'All of them run on this machine, and this tool may start and stop them: a directory of `<name>.json` files.';
+  'A directory of `<name>.json` files. Set it if all the processes run on this machine and vlog-dr may start and stop them.';
 
 const timeoutsSchema = z.strictObject({
-  requestMs: duration.exactOptional().describe('How long one server may take to answer. Default: 5000.'),
+  requestMs: duration.exactOptional().describe('The timeout for one request to a server. Default: 5000.'),
   appendMs: duration
     .exactOptional()
-    .describe('How long one append may take, across reconfigurations. Default: 15000.'),
+    .describe('The timeout for one append, including any reconfigurations. Default: 15000.'),
   suspectMs: duration
     .exactOptional()
-    .describe('How long a server may be silent before a client moves the log away from it. Default: 3000.'),
+    .describe('How long a server may be unreachable before a client moves the log off it. Default: 3000.'),
 });
 
 const fileMetaStoreSchema = z.strictObject({
   kind: z.literal('file'),
-  dir: path.exactOptional().describe('The directory itself. Either this or `endpoints`.'),
-  endpoints: z.array(url).length(1).exactOptional().describe('The address of the one server in front of it.'),
+  dir: path.exactOptional().describe('The directory of the registers. Set either this or `endpoints`.'),
+  endpoints: z
+    .array(url)
+    .length(1)
+    .exactOptional()
+    .describe('The address of the `serve metastore` process, as a list of one.'),
 });
 
 const etcdMetaStoreSchema = z.strictObject({
   kind: z.literal('etcd'),
-  endpoints: z.array(url).min(1).max(64).describe('Client addresses of its members.'),
+  endpoints: z.array(url).min(1).max(64).describe('The client addresses of the etcd members.'),
   prefix: z
     .string()
     .max(512)
     .regex(/^(\/[^/\s]+)+$/, 'expected /name, /name/name …, without a slash at its end')
     .exactOptional()
-    .describe('All keys lie under it. Default: `/vlog-dr/<cluster id>`.'),
-  caFile: path.exactOptional().describe('Certificates that the members are trusted by.'),
-  certFile: path.exactOptional().describe('The certificate that this client shows.'),
-  keyFile: path.exactOptional().describe('Its private key.'),
-  username: z.string().min(1).exactOptional().describe('A user of etcd.'),
-  passwordFile: path.exactOptional().describe('The file with its password.'),
+    .describe('The prefix of all keys. Default: `/vlog-dr/<cluster id>`.'),
+  caFile: path.exactOptional().describe('The CA certificates with which to verify the members.'),
+  certFile: path.exactOptional().describe('The client certificate.'),
+  keyFile: path.exactOptional().describe('The private key of the client certificate.'),
+  username: z.string().min(1).exactOptional().describe('The etcd user.'),
+  passwordFile: path.exactOptional().describe('The file with the password of that user.'),
   maxRequestBytes: z
     .number()
     .int()
     .min(65_536)
     .max(1_073_741_824)
     .exactOptional()
-    .describe("etcd's own `--max-request-bytes`, where it is not 1.5 MiB."),
+    .describe("The value of etcd's `--max-request-bytes`, if it is not 1.5 MiB."),
   members: z
     .array(
       z.strictObject({
         name,
         clientUrl: url,
         peerUrl: url,
-        dataDir: path.exactOptional().describe('Where its data is, on its machine.'),
-        location: z.string().min(1).exactOptional().describe('As `logServers.location`.'),
+        dataDir: path.exactOptional().describe('The data directory on the machine of that member.'),
+        location: z
+          .string()
+          .min(1)
+          .exactOptional()
+          .describe('The location of the member, as `region/zone/rack`.'),
         tls: z
           .strictObject({
             certFile: path,
@@ -86,110 +94,124 @@ const etcdMetaStoreSchema = z.strictObject({
           })
           .exactOptional()
           .describe(
-            'What it is started with where its addresses are https. With a CA it wants certificates of others.',
+            'The TLS files of a member with https addresses. If a CA is given, the member requires client certificates.',
           ),
       }),
     )
     .max(64)
     .exactOptional()
-    .describe('For `force-new-cluster`: the members and their data, in the order of adding.'),
+    .describe('For `force-new-cluster`: the members, in the order in which to add them.'),
   localRunDir: path.exactOptional().describe(LOCAL_RUN_DIR),
 });
 export type EtcdConfigInput = Frozen<z.infer<typeof etcdMetaStoreSchema>>;
 
 const repositorySchema = z.strictObject({
   url: url.describe(
-    '`s3://bucket/prefix` or `file:///directory`. Never with credentials: see `docs/operations/backup.md`.',
+    '`s3://bucket/prefix` or `file:///directory`. It must not contain credentials; see `docs/operations/backup.md`.',
   ),
   mode: z
     .enum(['required', 'best-effort', 'off'])
     .exactOptional()
     .describe('Whether a reconfiguration waits for its snapshot. Default: `best-effort`.'),
-  endpoint: url.exactOptional().describe('Address of an S3-compatible store; not needed for AWS.'),
-  region: z.string().min(1).exactOptional().describe('Its region.'),
+  endpoint: url.exactOptional().describe('The address of an S3-compatible store; not needed for AWS.'),
+  region: z.string().min(1).exactOptional().describe('The region of the bucket.'),
   pathStyle: z
     .boolean()
     .exactOptional()
-    .describe('The bucket in the path, not in the host name. Default: with `endpoint`.'),
+    .describe(
+      'Whether to put the bucket in the path instead of the host name. Default: true if `endpoint` is set.',
+    ),
   encryption: z
     .strictObject({
       algorithm: z.enum(['AES256', 'aws:kms']),
-      kmsKeyId: z.string().min(1).exactOptional().describe('The key, for `aws:kms`.'),
+      kmsKeyId: z.string().min(1).exactOptional().describe('The KMS key, for `aws:kms`.'),
     })
     .exactOptional()
-    .describe('How the store encrypts what is written.'),
+    .describe('Server-side encryption of new objects.'),
   retention: z
     .strictObject({
       mode: z.enum(['governance', 'compliance']),
       days: z.number().int().min(1).max(36_500),
     })
     .exactOptional()
-    .describe('How long nobody may delete what is written. Needs a bucket with Object Lock.'),
+    .describe('How long new objects are protected from deletion. Requires a bucket with Object Lock.'),
   keys: z
     .strictObject({
       trusted: z
         .array(publicKey)
         .min(1)
         .max(16)
-        .describe(
-          'Public keys. What none of them signed is not believed, whoever may write to the repository.',
-        ),
+        .describe('The trusted public keys. Objects that none of them has signed are ignored.'),
       file: path
         .exactOptional()
-        .describe('The private key that this machine signs with. Without it the machine only reads.'),
+        .describe('The private key with which this machine signs. Without it, the machine can only read.'),
       recipients: z
         .array(recipient)
         .min(1)
         .max(16)
         .exactOptional()
-        .describe('Who can read what is written: recipients of `age`. Without them nothing is encrypted.'),
+        .describe(
+          'The `age` recipients for which new objects are encrypted. Without them, nothing is encrypted.',
+        ),
       identity: path
         .exactOptional()
         .describe(
-          'The file with the `age` identity that opens what is encrypted. Whoever writes needs it, too.',
+          'The file with the `age` identity that decrypts the objects. Machines that write need it too.',
         ),
     })
     .exactOptional()
-    .describe('Who may write evidence: `vlog-dr keys create`. Without it the repository is unsigned.'),
+    .describe(
+      'The signing and encryption keys, from `vlog-dr keys create`. Without them, the repository is unsigned.',
+    ),
 });
 export type RepositoryConfigInput = Frozen<z.infer<typeof repositorySchema>>;
 
 export const clusterConfigSchema = z.strictObject({
-  driver: z.literal('native').exactOptional().describe('What runs the logs: `native`, or `restate` (below).'),
+  driver: z
+    .literal('native')
+    .exactOptional()
+    .describe('The kind of cluster: `native` (default), or `restate` (below).'),
   cluster: z
     .strictObject({
-      name: name.describe('What it is called. An operator types it to apply a plan.'),
-      id: z.uuid().describe('Its identity; `vlog-dr init` makes one.'),
+      name: name.describe('The name of the cluster. An operator types it to confirm a plan.'),
+      id: z.uuid().describe('The UUID of the cluster. `vlog-dr init --new` generates one.'),
     })
-    .describe('Which cluster this is.'),
+    .describe('The identity of the cluster.'),
   metaStore: z
     .discriminatedUnion('kind', [fileMetaStoreSchema, etcdMetaStoreSchema], 'expected file or etcd')
-    .describe('Where the chains are kept.'),
+    .describe('The MetaStore, which holds the chains.'),
   logServers: z
     .array(
       z.strictObject({
-        id: name.describe('The name that it was formatted with.'),
-        url: url.describe('Its address: `https://…`, `http://…`, or `unix:/path` on this machine.'),
-        location: z.string().min(1).describe('`region/zone/rack`: what may fail together.'),
+        id: name.describe('The `--server-id` with which the server was formatted.'),
+        url: url.describe(
+          'The address of the server: `https://…`, `http://…`, or `unix:/path` on this machine.',
+        ),
+        location: z
+          .string()
+          .min(1)
+          .describe(
+            'The location as `region/zone/rack`, which describes the servers that can fail together.',
+          ),
       }),
     )
     .min(1)
     .max(10_000)
-    .describe('Every server of the cluster. A proof rests on this list being complete.'),
-  repository: repositorySchema.exactOptional().describe('Where backups go.'),
+    .describe('Every LogServer of the cluster. Proofs assume that this list is complete.'),
+  repository: repositorySchema.exactOptional().describe('The backup repository.'),
   durability: z
     .string()
     .exactOptional()
     .describe(
-      'On which copies an entry must be: `all`, `majority`, `count:K`, `spread:zone=Z,copies=K`, `any-of:a+b,a+c`, `{zone: Z, node: K}`. Default: `all`.',
+      'The copies that an entry needs before it is acknowledged: `all`, `majority`, `count:K`, `spread:zone=Z,copies=K`, `any-of:a+b,a+c`, `{zone: Z, node: K}`. Default: `all`.',
     ),
   nodesetSize: count
     .exactOptional()
-    .describe('Servers of one loglet. Default: 5, or all where there are fewer.'),
+    .describe('The number of servers of each loglet. Default: 5, or all servers if there are fewer.'),
   minNodesetSize: count
     .exactOptional()
     .describe(
-      'The fewest that a successor may have; also what a recovery can prove. Default: a majority of all servers.',
+      'The smallest number of servers that a new loglet may have. A higher value lets a recovery prove more. Default: a majority of all servers, at most `nodesetSize`.',
     ),
   minZones: z
     .number()
@@ -197,7 +219,7 @@ export const clusterConfigSchema = z.strictObject({
     .min(0)
     .max(64)
     .exactOptional()
-    .describe('Over how many zones a loglet must lie. Default: 0.'),
+    .describe('The smallest number of zones that a loglet must span. Default: 0.'),
   tolerate: z
     .strictObject({
       region: z.number().int().min(0).max(3).exactOptional(),
@@ -205,17 +227,19 @@ export const clusterConfigSchema = z.strictObject({
       server: z.number().int().min(0).max(64).exactOptional(),
     })
     .exactOptional()
-    .describe('So many, lost at once, must cost no acknowledged entry: other policies are refused.'),
-  timeouts: timeoutsSchema.exactOptional().describe('In milliseconds.'),
+    .describe(
+      'The numbers of simultaneous losses that must not cost an acknowledged entry. Weaker policies are refused.',
+    ),
+  timeouts: timeoutsSchema.exactOptional().describe('Timeouts in milliseconds.'),
   stateDir: path.exactOptional().describe(STATE_DIR),
   chainCacheDir: path
     .exactOptional()
     .describe(
-      'The chains that a client read last: with them it appends while the MetaStore is down. Default: in `stateDir`.',
+      'The directory for cached chains, which allow appends while the MetaStore is down. Default: inside `stateDir`.',
     ),
   tokenFile: path.exactOptional().describe('The file with the bearer token for the servers.'),
-  caFile: path.exactOptional().describe('Certificates that the servers are trusted by.'),
-  certFile: path.exactOptional().describe('The certificate that this client shows, instead of a token.'),
+  caFile: path.exactOptional().describe('The CA certificates with which to verify the servers.'),
+  certFile: path.exactOptional().describe('A client certificate to use instead of a token.'),
   keyFile: path.exactOptional().describe('The private key of that certificate.'),
   playbooks: path.exactOptional().describe(PLAYBOOKS),
 });
@@ -225,12 +249,14 @@ export type ClusterConfigInput = Frozen<z.infer<typeof clusterConfigSchema>>;
 export const restateConfigSchema = z.strictObject({
   driver: z.literal('restate'),
   cluster: z.strictObject({
-    name: name.describe("The cluster's name, as Restate has it."),
+    name: name.describe("The cluster name in Restate's configuration."),
     fingerprint: z
       .string()
       .regex(/^[1-9][0-9]{0,19}$/, 'expected a whole number in quotes')
       .exactOptional()
-      .describe("Restate's own identity of the cluster, as `init` found it: another one is refused."),
+      .describe(
+        "Restate's id of the cluster, which `init` records. A cluster with another fingerprint is refused.",
+      ),
   }),
   addresses: z.array(url).min(1).max(64).describe('Fabric addresses (port 5122 by default) of any nodes.'),
   metaStore: z
@@ -243,7 +269,7 @@ export const restateConfigSchema = z.strictObject({
       'expected builtin, etcd or object-store',
     )
     .exactOptional()
-    .describe("Where `metadata-client` in Restate's own configuration points."),
+    .describe("The metadata store that `metadata-client` in Restate's configuration names."),
   nodes: z
     .array(
       z.strictObject({
@@ -251,14 +277,16 @@ export const restateConfigSchema = z.strictObject({
         address: url,
         dataDir: path
           .exactOptional()
-          .describe("Its `base-dir`, or the directory in it that has the node's name."),
-        configFile: path.exactOptional().describe('What it is started with.'),
-        container: name.exactOptional().describe('Its container, where Docker knows it by another name.'),
+          .describe("The node's `base-dir`, or the subdirectory with the node's name."),
+        configFile: path.exactOptional().describe('The configuration file of the node.'),
+        container: name
+          .exactOptional()
+          .describe('The Docker container, if its name differs from that of the node.'),
       }),
     )
     .max(1_000)
     .exactOptional()
-    .describe('For procedures that stop nodes, or read the directories of dead ones.'),
+    .describe('The nodes, for recoveries that stop them or read their directories.'),
   localRunDir: path.exactOptional().describe(LOCAL_RUN_DIR),
   processControl: z
     .discriminatedUnion(
@@ -266,35 +294,35 @@ export const restateConfigSchema = z.strictObject({
       [
         z.strictObject({
           kind: z.literal('systemd'),
-          unit: unitName.exactOptional().describe('Default: `restate-server`.'),
+          unit: unitName.exactOptional().describe('The systemd unit. Default: `restate-server`.'),
         }),
         z.strictObject({ kind: z.literal('docker') }),
         z.strictObject({
           kind: z.literal('kubernetes'),
-          namespace: name.exactOptional().describe("Of the nodes. Default: the cluster's name."),
+          namespace: name
+            .exactOptional()
+            .describe("The namespace of the nodes. Default: the cluster's name."),
           operatorNamespace: name
             .exactOptional()
-            .describe("Of Restate's operator. Default: `restate-operator`."),
+            .describe("The namespace of Restate's operator. Default: `restate-operator`."),
         }),
       ],
       'expected systemd, docker or kubernetes',
     )
     .exactOptional()
     .describe(
-      'How nodes are run elsewhere: the commands that an operator is given to stop and start them. Default: systemd.',
+      'How the nodes are run, which determines the printed commands for stopping and starting them. Default: systemd.',
     ),
-  repository: repositorySchema.exactOptional().describe('Where backups go.'),
+  repository: repositorySchema.exactOptional().describe('The backup repository.'),
   partitionSnapshots: repositorySchema
     .pick({ url: true, endpoint: true, region: true, pathStyle: true })
     .exactOptional()
-    .describe(
-      'Where Restate itself keeps snapshots of its partitions: `worker.snapshots.destination`. Restore points need to know.',
-    ),
-  timeouts: timeoutsSchema.pick({ requestMs: true }).exactOptional().describe('In milliseconds.'),
+    .describe("The same location as Restate's `worker.snapshots.destination`. Restore points need it."),
+  timeouts: timeoutsSchema.pick({ requestMs: true }).exactOptional().describe('Timeouts in milliseconds.'),
   stateDir: path.exactOptional().describe(STATE_DIR),
-  caFile: path.exactOptional().describe('For nodes that speak TLS: certificates that they are trusted by.'),
-  certFile: path.exactOptional().describe('The certificate that this client shows.'),
-  keyFile: path.exactOptional().describe('Its private key.'),
+  caFile: path.exactOptional().describe('The CA certificates with which to verify nodes that use TLS.'),
+  certFile: path.exactOptional().describe('The client certificate.'),
+  keyFile: path.exactOptional().describe('The private key of the client certificate.'),
   playbooks: path.exactOptional().describe(PLAYBOOKS),
 });
 export type RestateConfigInput = Frozen<z.infer<typeof restateConfigSchema>>;

@@ -4,16 +4,16 @@ import type { App } from '../app.ts';
 export const assess: readonly CommandSpec<App>[] = [
   {
     path: 'assess',
-    summary: 'a read-only look at everything: what is wrong, what would be lost now, what to do',
+    summary: 'report what is wrong with the cluster, and what to do next',
+    description:
+      'Queries every server, the MetaStore and the repository, and changes nothing. The report says what can be read and written, lists the findings, and ends with the next command to run. Exits with 3 if something needs attention.',
+    examples: ['vlog-dr assess', 'vlog-dr assess --watch --interval 10', 'vlog-dr assess --html report.html'],
     options: [
-      ['--log <LOG>', 'one log in full; `--verbose` shows all of them'],
-      ['--watch', 'look again and again: one screen, or a line (or JSON document) each'],
-      ['--interval <SECONDS>', 'pause between two looks (default: 5)'],
-      [
-        '--webhook-file <FILE>',
-        'with --watch: the address in it is told what begins to be wrong, and its end',
-      ],
-      ['--html <FILE>', 'write it as a page, too, into a new file'],
+      ['--log <LOG>', 'show one log in full; --verbose shows all of them'],
+      ['--watch', 'repeat the assessment, updating the screen or printing one line each time'],
+      ['--interval <SECONDS>', 'the pause between assessments (default: 5)'],
+      ['--webhook-file <FILE>', 'with --watch: post new and cleared findings to the URL in this file'],
+      ['--html <FILE>', 'also write the report to a new HTML file'],
     ],
     load: async () => (await import('./command.ts')).assessCommand,
   },

@@ -4,10 +4,13 @@ import type { App } from '../app.ts';
 export const fence: readonly CommandSpec<App>[] = [
   {
     path: 'fence',
-    summary: 'bring servers that returned under the current generation',
+    summary: 'move returning servers to the current generation',
+    description:
+      "A server that missed a recovery would still obey the old MetaStore. Fencing prevents that, and seals the server's loglets that are not in the chain. It deletes nothing. Without --apply, it only prints the plan.",
+    examples: ['vlog-dr fence --apply', 'vlog-dr fence --watch --apply'],
     options: [
-      ['--watch', 'go on until interrupted'],
-      ['--every <SECONDS>', 'how often --watch looks (default: 5)'],
+      ['--watch', 'keep running, and fence servers as they return'],
+      ['--every <SECONDS>', 'the interval between checks with --watch (default: 5)'],
       ...PLAN_OPTIONS,
     ],
     endsItself: true,

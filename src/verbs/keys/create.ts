@@ -4,6 +4,7 @@ import { type Options, usageError } from '../../cli/options.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import type { AnyConfig } from '../../engines/config/config.ts';
+import { draftKeys } from '../../engines/config/draft.ts';
 import { PrivateKey } from '../../repository/signed/key.ts';
 
 /** As printed: a key is told by its public half, `ed25519:…`. */
@@ -22,14 +23,13 @@ export const keysCreateCommand: Command<Cli & Files & Clusters> = async (app, _,
   const { key, file, configured } = await makeKey(app, config, options);
   app.out.result({ key, file }, () =>
     [
-      `${file} holds the new private key. Keep a copy of it away from this cluster and from the repository.`,
+      `Wrote the private key to ${file}. Keep a copy outside this cluster and its repository.`,
       '',
-      'Add to `repository:` in the configuration of every machine, beginning with this one:',
-      `  keys: {trusted: ['${key}'], file: ${configured}}`,
+      'Add these lines under `repository:` in the configuration of every machine, starting with this one:',
+      ...draftKeys({ trusted: [key], file: configured }, { isNew: true }),
       '',
-      'From then on nothing else is believed. If the repository holds backups already, keep them:',
-      '  `vlog-dr keys revoke unsigned --confirm`',
-      'Run that once more when the last machine has the key.',
+      'From then on, only signed objects are trusted. To keep existing backups, run `vlog-dr keys revoke unsigned --confirm`.',
+      'Run it again when the last machine has the key.',
     ].join('\n'),
   );
   return EXIT.done;
@@ -62,7 +62,9 @@ async function createIdentity(app: Cli & Files & Clusters, options: Options): Pr
   const config = await app.anyConfig();
   const keys = config.repository?.keys;
   if (keys === undefined)
-    throw usageError('What is encrypted is signed, too: `vlog-dr keys create` makes the key for that first.');
+    throw usageError(
+      'Encryption requires a signing key. Run `vlog-dr keys create` first, and add the lines that it prints to the configuration.',
+    );
   if (keys.recipients !== undefined)
     throw usageError(
       'The configuration names recipients already: `vlog-dr keys rotate --encryption` makes the next one.',
@@ -70,13 +72,12 @@ async function createIdentity(app: Cli & Files & Clusters, options: Options): Pr
   const { key, file, configured } = await makeIdentity(app, config, options);
   app.out.result({ key, file }, () =>
     [
-      `${file} holds the new identity. Only with it can backups be read from now on: keep a copy of it away from this cluster and from the repository.`,
+      `Wrote the identity to ${file}. Encrypted backups cannot be read without it, so keep a copy outside this cluster and its repository.`,
       '',
-      'Copy the file to every machine, then add to `keys:` in each configuration:',
-      `  recipients: ['${key}']`,
-      `  identity: ${configured}`,
+      'Copy the file to every machine, then add these lines under `keys:` in each configuration:',
+      ...draftKeys({ recipients: [key], identity: configured }, { isNew: false }),
       '',
-      'Backups that are there already stay as they are.',
+      'Existing backups stay unencrypted.',
     ].join('\n'),
   );
   return EXIT.done;

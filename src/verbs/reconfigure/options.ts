@@ -5,17 +5,20 @@ export const reconfigure: readonly CommandSpec<App>[] = [
   {
     path: 'reconfigure',
     args: '[LOG...]',
-    summary: 'end the last loglet of a log and go on in a new one',
+    summary: 'move logs to new loglets',
+    description:
+      'Seals the last loglet of each log, and continues the log in a new loglet on reachable servers. Appends pause briefly, and clients follow automatically. Without --apply, it only prints the plan.',
+    examples: ['vlog-dr reconfigure orders --apply', 'vlog-dr reconfigure --all --exclude s1 --apply'],
     options: [
-      ['--all', 'every log for which `assess` asks for it, or that is not as these options say'],
-      ['--servers <A,B,…>', 'exactly these servers', 'repeat'],
-      ['--exclude <A,…>', 'any servers but these', 'repeat'],
+      ['--all', 'every log for which `assess` recommends it, or that does not match these options'],
+      ['--servers <A,B,…>', 'use exactly these servers', 'repeat'],
+      ['--exclude <A,…>', 'do not use these servers', 'repeat'],
       [
         '--durability <POLICY>',
         'all, majority, count:K, spread:zone=Z,copies=K, any-of:a+b,a+c or {zone: Z, node: K}',
       ],
-      ['--nodeset-size <N>', 'how many servers, where they are chosen'],
-      ['--replication <COPIES>', 'Restate: of the new segment, like "{node: 2}"'],
+      ['--nodeset-size <N>', 'the number of servers to choose'],
+      ['--replication <COPIES>', 'Restate: the replication of the new segment, such as "{node: 2}"'],
       ...PLAN_OPTIONS,
     ],
     load: async () => (await import('./command.ts')).reconfigureCommand,

@@ -4,14 +4,21 @@ import type { App } from '../app.ts';
 export const repair: readonly CommandSpec<App>[] = [
   {
     path: 'repair',
-    summary: 'give what was written all its copies again, from the copies that are whole',
+    summary: 'restore missing and damaged copies',
+    description:
+      'Completes under-replicated segments and replaces damaged entries from intact copies, while appends continue. It waits for unreachable servers unless you name them with --replace. Without --apply, it only prints the plan.',
+    examples: ['vlog-dr repair --apply', 'vlog-dr repair --replace s3 --bandwidth 50 --apply'],
     options: [
-      ['--replace <A,…>', 'copy what these servers hold to others, though they may return', 'repeat'],
+      [
+        '--replace <A,…>',
+        "recreate these servers' copies on other servers, even if they may return",
+        'repeat',
+      ],
       [
         '--replication <COPIES>',
-        'Restate: copies of logs and partitions, like "{node: 2}" (default: as before)',
+        'Restate: the replication of logs and partitions, such as "{node: 2}" (default: as before)',
       ],
-      ['--bandwidth <MIB>', 'copy no more than so many MiB a second'],
+      ['--bandwidth <MIB>', 'copy at most this many MiB per second'],
       ...PLAN_OPTIONS,
     ],
     load: async () => (await import('./command.ts')).repairCommand,

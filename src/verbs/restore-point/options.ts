@@ -4,33 +4,46 @@ import type { App } from '../app.ts';
 export const restorePoint: readonly CommandSpec<App>[] = [
   {
     path: 'restore-point create',
-    summary: 'let all logs stand still at once, and keep what lies before: one moment of the whole cluster',
-    options: [['--name <NAME>', 'to find it by']],
+    summary: 'record one consistent moment of the whole cluster',
+    description:
+      "Briefly pauses all logs at once, and records where each one ends. Appends wait during the pause, and none fails. For a native cluster, it also saves the entries to the repository. For Restate, copy the nodes' volumes afterwards.",
+    examples: ['vlog-dr restore-point create --name before-upgrade'],
+    options: [['--name <NAME>', 'a name for the point; named points never expire']],
     endsItself: true,
     load: async () => (await import('./command.ts')).restorePointCreateCommand,
   },
   {
     path: 'restore-point release',
-    summary: 'let the logs of a Restate cluster go on after a restore point was broken off',
-    options: [['--when-left-alone', 'once standard input ends: `create` starts this to watch over itself']],
+    summary: 'unblock a Restate cluster after an interrupted restore point',
+    description:
+      'Restores the settings that `restore-point create` changes temporarily. Run it if `assess` reports SEGMENTS_WITHHELD.',
+    examples: ['vlog-dr restore-point release'],
+    options: [['--when-left-alone', 'wait until stdin closes; `create` uses this for its watchdog']],
     load: async () => (await import('./command.ts')).restorePointReleaseCommand,
   },
   {
     path: 'restore-point list',
-    summary: 'the restore points that the repository holds, of every cluster',
+    summary: 'list the restore points in the repository',
+    description:
+      'Lists the points of every cluster in the repository, because a lost cluster is restored into a new one.',
+    examples: ['vlog-dr restore-point list'],
     load: async () => (await import('./command.ts')).restorePointListCommand,
   },
   {
     path: 'restore-point show',
     args: '<POINT>',
-    summary: 'one restore point, by its name, its id or `latest`',
+    summary: 'print one restore point',
+    description: 'Prints the time of the point and the end of each log. POINT is a name, an id or `latest`.',
+    examples: ['vlog-dr restore-point show latest'],
     load: async () => (await import('./command.ts')).restorePointShowCommand,
   },
   {
     path: 'restore-point verify',
     args: '[POINT...]',
-    summary:
-      'read all that restore points need, and say whether they could be restored now (default: the newest)',
+    summary: 'check that restore points could be restored now',
+    description:
+      'Reads all the data that the named points need; the default is the newest point. Exits with 3 if a point is damaged or could not be checked.',
+    examples: ['vlog-dr restore-point verify'],
     load: async () => (await import('./command.ts')).restorePointVerifyCommand,
   },
 ];

@@ -5,14 +5,14 @@ export const restore: readonly CommandSpec<App>[] = [
   {
     path: 'restore',
     args: '[LOG]',
-    summary: 'read segments that no server gives from the repository; with --to, all logs of a lost cluster',
+    summary: 'restore lost segments, or a whole cluster, from the repository',
+    description:
+      "With LOG, it makes the segments that no server can supply readable from their backup. With --to, it restores all logs to a restore point: into a new, empty native cluster, or onto copies of Restate's volumes. Without --apply, it only prints the plan.",
+    examples: ['vlog-dr restore orders --apply', 'vlog-dr restore --to latest --apply'],
     options: [
-      [
-        '--to <POINT>',
-        'every log as it stood at this restore point, or `latest`; into an empty cluster, or onto copies of volumes',
-      ],
-      ['--lost <NODE>', 'Restate: a node of whose volume there is no copy', 'repeat'],
-      ['--accept-loss <LOG>', 'go on without entries that the repository does not hold either', 'repeat'],
+      ['--to <POINT>', 'the restore point: a name, an id or `latest`'],
+      ['--lost <NODE>', 'Restate: a node for which there is no volume copy', 'repeat'],
+      ['--accept-loss <LOG>', 'give up entries of this log that are not in the repository either', 'repeat'],
       ...PLAN_OPTIONS,
     ],
     load: async () => (await import('./command.ts')).restoreCommand,

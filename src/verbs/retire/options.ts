@@ -5,10 +5,13 @@ export const retire: readonly CommandSpec<App>[] = [
   {
     path: 'retire',
     args: '<SERVER>',
-    summary: 'take a server out of service for good, so that later verdicts stay provable',
+    summary: 'take a server out of service permanently',
+    description:
+      'Records that the server will never be used again, so that later recoveries can be proven without it. It refuses if the server holds the only copy of any entry; run `reconfigure` and `repair --replace` first. Without --apply, it only prints the plan.',
+    examples: ['vlog-dr retire s3 --apply'],
     options: [
-      ['--destroyed', 'state that every disk it ever had is destroyed'],
-      ['--accept-loss <LOG>', 'go on without entries that no other server has', 'repeat'],
+      ['--destroyed', 'confirm that every disk that the server ever had is destroyed'],
+      ['--accept-loss <LOG>', 'give up entries of this log that no other server has', 'repeat'],
       ...PLAN_OPTIONS,
     ],
     load: async () => (await import('./command.ts')).retireCommand,

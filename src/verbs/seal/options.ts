@@ -5,14 +5,17 @@ export const seal: readonly CommandSpec<App>[] = [
   {
     path: 'seal',
     args: '[LOG...]',
-    summary: 'end appends to the last loglet of a log, with the servers that survive',
+    summary: "seal a log's last loglet with the reachable servers",
+    description:
+      'Stops the loglet from accepting appends, and settles where it ends. The log then needs a new loglet, so you usually want `reconfigure`, which does both. Without --apply, it only prints the plan.',
+    examples: ['vlog-dr seal orders --apply'],
     options: [
-      ['--all', 'every log for which `assess` asks for it'],
-      ['--loglet <ID>', 'another loglet of the log than its last one'],
-      ['--metastore-down', 'seal although the MetaStore takes no writes: the log then waits for it'],
+      ['--all', 'seal every log for which `assess` recommends it'],
+      ['--loglet <ID>', 'seal this loglet instead of the last one'],
+      ['--metastore-down', 'seal even if the MetaStore is down; the log then stops until it returns'],
       [
         '--accept-loss <LOG>',
-        'go on without entries that only silent servers may have; `all`: of each of these logs',
+        'give up entries that only unreachable servers may have, in this log or in `all`',
         'repeat',
       ],
       ...PLAN_OPTIONS,

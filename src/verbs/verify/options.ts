@@ -4,18 +4,15 @@ import type { App } from '../app.ts';
 export const verify: readonly CommandSpec<App>[] = [
   {
     path: 'verify',
-    summary: 'read everything back: copies against each other, chain against loglets, backups against chain',
+    summary: 'read everything back, and compare all copies',
+    description:
+      'Compares the copies of each entry with each other, the chains with the loglets, and the backups with the chains. After a recovery, run it with --apply to allow trimming again.',
+    examples: ['vlog-dr verify', 'vlog-dr verify --apply --accept-loss orders'],
     options: [
-      ['--probe', 'Restate: also make a new segment of every log, the only proof that one can be made'],
-      [
-        '--apply',
-        'where nothing is lost, or that is accepted, allow trim and collection again after a recovery',
-      ],
-      [
-        '--accept-loss <LOG...>',
-        'with --apply: record that you go on without entries of the log that are lost; `all`: of every log',
-      ],
-      ['--acked <FILE>', 'only what `sandbox load` recorded as acknowledged, by digest'],
+      ['--probe', 'Restate: also add a segment to every log, to prove that this is possible'],
+      ['--apply', 'after a recovery, allow trimming and collection again if no loss is outstanding'],
+      ['--accept-loss <LOG...>', 'with --apply: accept the lost entries of these logs, or of `all`'],
+      ['--acked <FILE>', 'check only the entries that `sandbox load` recorded in this file'],
     ],
     load: async () => (await import('./command.ts')).verifyCommand,
   },

@@ -64,15 +64,20 @@ test.runIf(canPackage && needs('tmux'))(
   },
 );
 
-test.runIf(canPackage)('the Debian package has a command, its manual and completions', async () => {
-  const root = join(dir, 'debian');
-  await run('dpkg-deb', ['-x', named('.deb'), root]);
-  expect(await readFile(join(root, 'usr/bin/vlog-dr'), 'utf8')).toContain('/usr/lib/vlog-dr/bin/vlog-dr');
-  await access(join(root, 'usr/lib/vlog-dr/bin/vlog-dr'));
-  await run('bash', ['-n', join(root, 'usr/share/bash-completion/completions/vlog-dr')]);
-  const manual = await readFile(join(root, 'usr/share/man/man1/vlog-dr.1'), 'utf8');
-  expect(manual).toContain('vlog\\-dr rebuild\\-metastore');
-});
+test.runIf(canPackage)(
+  'the Debian package has a command, its manual, completions and systemd units',
+  async () => {
+    const root = join(dir, 'debian');
+    await run('dpkg-deb', ['-x', named('.deb'), root]);
+    expect(await readFile(join(root, 'usr/bin/vlog-dr'), 'utf8')).toContain('/usr/lib/vlog-dr/bin/vlog-dr');
+    await access(join(root, 'usr/lib/vlog-dr/bin/vlog-dr'));
+    await run('bash', ['-n', join(root, 'usr/share/bash-completion/completions/vlog-dr')]);
+    for (const unit of ['backup', 'logserver', 'metastore'])
+      await access(join(root, `usr/lib/systemd/system/vlog-dr-${unit}.service`));
+    const manual = await readFile(join(root, 'usr/share/man/man1/vlog-dr.1'), 'utf8');
+    expect(manual).toContain('vlog\\-dr rebuild\\-metastore');
+  },
+);
 
 test.runIf(canPackage)(
   'the bill of materials names what is inside, and nothing that only made it',

@@ -1,0 +1,13 @@
+import type { CommandSpec } from '../../cli/app.ts';
+import type { App } from '../app.ts';
+
+export const doctor: readonly CommandSpec<App>[] = [
+  {
+    path: 'doctor',
+    summary: 'check the configuration, reachability, credentials, clocks and versions',
+    description:
+      'Checks whether a recovery could be run from this machine now. It also tests that the repository refuses a second write to a key, and that the newest restore point could be restored.',
+    examples: ['vlog-dr doctor'],
+    load: async () => (await import('./command.ts')).doctorCommand,
+  },
+];

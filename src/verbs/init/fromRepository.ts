@@ -1,0 +1,88 @@
+import type { Cli, Endpoints, Files } from '../../cli/app.ts';
+import { type Options, usageError } from '../../cli/options.ts';
+import { momentText } from '../../cli/text.ts';
+import { shellText } from '../../core/commandLine.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { DrError } from '../../core/errors.ts';
+import { type ClusterId, clusterId } from '../../core/ids.ts';
+import type { Config, RepositoryConfig } from '../../engines/config/config.ts';
+import { nativeOnly, parseConfigText } from '../../engines/config/parse.ts';
+import { readPrivateKey } from '../../engines/signing.ts';
+import type { Repository } from '../../repository/Repository.ts';
+import { keyless } from '../../repository/signed/keyless.ts';
+import { clustersIn, loadConfig } from '../../repository/snapshots/identity.ts';
+
+/** `init --from-repository`: recovers the configuration that `backup` saved with the snapshots. */
+export async function initFromRepository(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
+  const file = app.absolute(options.text('out') ?? 'vlog-dr.yaml');
+  const repository = keyless(await app.openRepository(await repositoryOf(app, options)));
+  const id = await clusterOf(repository, options.text('clusterId'));
+  const saved = await loadConfig({ repository, clusterId: id });
+  if (saved === undefined)
+    throw new DrError('E_CONFIG', {
+      message: `${repository.url} keeps no configuration of cluster ${id}. No file was written.`,
+      hint: '`vlog-dr init --address URL` asks a LogServer instead. Of a signed repository, give the key (`--repo-key`), and of an encrypted one the identity (`--repo-identity`).',
+    });
+  const config = nativeOnly(parseConfigText(saved.text, file));
+  const { cluster, logServers } = config;
+  await confirmAddresses(app, config, repository);
+  await app.writeNewText(file, saved.text);
+  app.out.result({ file, cluster, logServers }, () => {
+    return `${file} is the configuration of cluster ${cluster.name} as of ${momentText(saved.savedAt)}.\nNext: \`vlog-dr doctor --config ${shellText([file])}\``;
+  });
+  return EXIT.done;
+}
+
+/** The next command sends its token there. Whoever may write to an unsigned repository may have chosen where. */
+async function confirmAddresses(
+  app: Cli & Files & Endpoints,
+  { logServers, metaStore }: Config,
+  { url, signed }: Repository,
+): Promise<void> {
+  const addresses = [
+    ...logServers.map((server) => `${server.id} ${server.url}`),
+    `MetaStore ${placeOf(metaStore)}`,
+  ];
+  const unsigned = signed ? '' : ' It is unsigned: whoever may write to it can have written them.';
+  const message = `These addresses come from ${url}.${unsigned}\n  ${addresses.join('\n  ')}\nAre they the cluster's?`;
+  if (app.flags.yes) return app.reporter.text(message.replace(/\n[^\n]*$/, ''));
+  if (await app.prompter.confirm({ message, flag: '--yes' })) return;
+  throw new DrError('E_CONSENT_MISSING', {
+    message: 'The addresses were not confirmed. No file was written, and nothing was sent to them.',
+    hint: '`vlog-dr init --address URL` asks a LogServer that you know.',
+  });
+}
+
+function placeOf(metaStore: Config['metaStore']): string {
+  if (metaStore.kind === 'etcd') return metaStore.endpoints.join(', ');
+  return metaStore.kind === 'file' ? metaStore.dir : metaStore.url;
+}
+
+async function repositoryOf(app: Cli & Files & Endpoints, options: Options): Promise<RepositoryConfig> {
+  const endpoint = options.text('repoEndpoint');
+  const region = options.text('repoRegion');
+  const key = options.text('repoKey');
+  const trusted =
+    key?.startsWith('ed25519:') === false ? (await readPrivateKey(app.absolute(key))).text : key;
+  const identity = options.text('repoIdentity');
+  if (identity !== undefined && trusted === undefined)
+    throw usageError('An encrypted repository is signed, too: give its key with --repo-key.');
+  return {
+    ...(trusted && { keys: { trusted: [trusted], ...(identity && { identity: app.absolute(identity) }) } }),
+    url: options.required('fromRepository'),
+    mode: 'best-effort',
+    ...(endpoint === undefined ? {} : { endpoint, pathStyle: true }),
+    ...(region === undefined ? {} : { region }),
+  };
+}
+
+async function clusterOf(repository: Repository, named: string | undefined): Promise<ClusterId> {
+  if (named !== undefined) return clusterId(named);
+  const [only, ...others] = await clustersIn(repository);
+  if (only !== undefined && others.length === 0) return only;
+  throw usageError(
+    only === undefined
+      ? `${repository.url} keeps nothing of any cluster.`
+      : `${repository.url} keeps several clusters (${[only, ...others].join(', ')}): name one with --cluster-id.`,
+  );
+}

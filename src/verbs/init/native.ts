@@ -1,0 +1,146 @@
+import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
+import { type Options, usageError } from '../../cli/options.ts';
+import { shellText } from '../../core/commandLine.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { type ServerId, serverId } from '../../core/ids.ts';
+import { type DraftCredentials, type DraftServer, draftConfig } from '../../engines/config/draft.ts';
+import { METASTORE_FORMS, parseMetaStore } from '../../engines/config/normalize.ts';
+import { parseConfigText } from '../../engines/config/parse.ts';
+import { describeValue } from '../../engines/config/problems.ts';
+import type { LogServer } from '../../log/LogServer.ts';
+
+/** The default of `serve logserver --location`. */
+const DEFAULT_LOCATION = 'local/z1/r1';
+const UNKNOWN_LOCATION = 'unknown/unknown/unknown';
+
+/** `init --new`: describes a cluster whose servers have not been started yet, under a new cluster id. */
+export async function initNew(app: Cli & Files, options: Options): Promise<ExitCode> {
+  const urls = parseByServer(options, 'server', 'URL');
+  const locations = parseByServer(options, 'location', 'REGION/ZONE/RACK');
+  if (urls.size === 0) throw usageError('--new needs --server ID=URL for each LogServer.');
+  for (const id of locations.keys())
+    if (!urls.has(id)) throw usageError(`--location names ${id}, but no --server does.`);
+  const logServers = [...urls].map(([id, url]) => ({
+    id,
+    url,
+    location: locations.get(id) ?? DEFAULT_LOCATION,
+  }));
+  const written = await writeConfig(app, options, app.random.uuid(), logServers);
+  const { file, cluster } = written;
+  app.out.result(written, () =>
+    [
+      `${file} describes the new cluster ${cluster.name}. Its id is ${cluster.id}.`,
+      'Next: start the MetaStore and the LogServers with this id, and admit each LogServer. See docs/operations/running-a-cluster.md.',
+    ].join('\n'),
+  );
+  return EXIT.done;
+}
+
+/** `init --address`: asks one LogServer for the cluster's id and members. */
+export async function initFromServer(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
+  const urls = parseByServer(options, 'server', 'URL');
+  const address = await optionOrAnswer(app, options, {
+    name: 'address',
+    message: 'Address of any LogServer (http://HOST:PORT):',
+  });
+  const server = await app.openLogServer(address);
+  const status = await server.status();
+  const locations = await findServersInDescriptors(server);
+  // A server that has never held a loglet is in no descriptor, but the proofs need it in the configuration.
+  for (const id of urls.keys()) if (!locations.has(id)) locations.set(id, UNKNOWN_LOCATION);
+  locations.delete(status.serverId);
+
+  const logServers: DraftServer[] = [{ id: status.serverId, url: address, location: status.location }];
+  for (const [id, location] of locations) {
+    const url =
+      urls.get(id) ??
+      (await app.prompter.text({ message: `Address of LogServer ${id}:`, flag: `--server ${id}=URL` }));
+    logServers.push({ id, url, location });
+  }
+  logServers.sort((a, b) => (a.id < b.id ? -1 : 1));
+  const written = await writeConfig(app, options, status.clusterId, logServers);
+  const { file, cluster } = written;
+  app.out.result(written, () =>
+    [
+      `${file} describes cluster ${cluster.name} with ${logServers.length} LogServers.`,
+      `Next: \`vlog-dr doctor --config ${shellText([file])}\``,
+    ].join('\n'),
+  );
+  return EXIT.done;
+}
+
+interface WrittenConfig {
+  readonly file: string;
+  readonly cluster: { readonly name: string; readonly id: string };
+  readonly logServers: readonly DraftServer[];
+}
+
+/** Asks for the MetaStore and the name if no flag gives them, and writes the file only if it is a valid configuration. */
+async function writeConfig(
+  app: Cli & Files,
+  options: Options,
+  id: string,
+  logServers: readonly DraftServer[],
+): Promise<WrittenConfig> {
+  const file = app.absolute(options.text('out') ?? 'vlog-dr.yaml');
+  const answer = await optionOrAnswer(app, options, {
+    name: 'metastore',
+    message: `MetaStore (${METASTORE_FORMS}):`,
+  });
+  const metaStore = parseMetaStore(answer);
+  if (metaStore === undefined)
+    throw usageError(
+      `${describeValue(answer)} names no MetaStore: write ${METASTORE_FORMS}. No file was written.`,
+    );
+  const name =
+    options.text('name') ?? (await app.prompter.text({ message: 'Name of the cluster:', flag: '--name' }));
+  const cluster = { name, id };
+  const text = draftConfig({
+    cluster,
+    metaStore,
+    logServers,
+    repository: options.text('repository'),
+    credentials: listCredentials(app, options, file),
+  });
+  parseConfigText(text, file);
+  await app.writeNewText(file, text);
+  return { file, cluster, logServers };
+}
+
+/** Files next to the configuration get relative paths, so that the directory can be copied to other machines. */
+function listCredentials(app: Files, options: Options, configFile: string): DraftCredentials {
+  const directory = configFile.replace(/[^/]*$/, '');
+  return Object.fromEntries(
+    ['tokenFile', 'caFile'].flatMap((name) =>
+      options.texts(name).map((given) => {
+        const path = app.absolute(given);
+        return [name, path.startsWith(directory) ? path.slice(directory.length) : path];
+      }),
+    ),
+  );
+}
+
+/** Parses a repeatable option of the form `ID=VALUE`. */
+function parseByServer(options: Options, name: string, form: string): Map<ServerId, string> {
+  const values = new Map<ServerId, string>();
+  for (const text of options.texts(name)) {
+    const [, id, value] = /^([^=]+)=(.+)$/.exec(text) ?? [];
+    if (id === undefined || value === undefined) throw usageError(`--${name} takes ID=${form}.`);
+    if ((values.get(serverId(id)) ?? value) !== value) throw usageError(`--${name} names ${id} twice.`);
+    values.set(serverId(id), value);
+  }
+  return values;
+}
+
+/** Returns the location of every server that a descriptor names. No proof would hold if the configuration omitted one. */
+async function findServersInDescriptors(server: LogServer): Promise<Map<ServerId, string>> {
+  const found = new Map<ServerId, string>();
+  for await (const line of server.inventory()) {
+    if (line.item !== 'loglet') continue;
+    const { nodeset, lineage, stores } = line.state.descriptor;
+    for (const store of stores) if (!found.has(store.serverId)) found.set(store.serverId, UNKNOWN_LOCATION);
+    for (const member of [...nodeset, ...lineage.flatMap((entry) => entry.nodeset)])
+      found.set(member.serverId, member.location);
+  }
+  return found;
+}

@@ -1,0 +1,39 @@
+import type { CommandSpec } from '../../cli/app.ts';
+import type { App } from '../app.ts';
+
+export const init: readonly CommandSpec<App>[] = [
+  {
+    path: 'init',
+    summary: 'write a configuration file',
+    description:
+      "Queries one running server for the cluster's identity and members, and prompts for anything that is missing. With --new, it describes a native cluster that does not exist yet, and contacts no server. With --from-repository, it recovers a backed-up configuration. It never overwrites a file.",
+    examples: [
+      'vlog-dr init --address https://s1:7070 --token-file token --ca-file ca.pem',
+      'vlog-dr init --driver restate --address http://n1:5122',
+      'vlog-dr init --new --name orders --metastore https://m1:7071 --server s1=https://s1:7070',
+      'vlog-dr init --from-repository s3://backups/orders',
+    ],
+    options: [
+      ['--driver <KIND>', 'native (default) or restate'],
+      ['--address <URL>', 'the address of any LogServer, or of any Restate node (port 5122)'],
+      ['--etcd <URL>', 'Restate: an address of the etcd that holds its metadata; may be repeated', 'repeat'],
+      ['--server <ID=URL>', 'the address of a LogServer; may be repeated', 'repeat'],
+      ['--new', 'describe a new native cluster, from --name, --metastore and --server'],
+      [
+        '--location <ID=REGION/ZONE/RACK>',
+        'with --new: the location of a LogServer (default: local/z1/r1); may be repeated',
+        'repeat',
+      ],
+      ['--ca-file <FILE>', 'native: the CA certificates with which to verify the servers'],
+      ['--name <NAME>', 'the name of the cluster'],
+      ['--from-repository <URL>', 'recover the configuration that was last backed up to this repository'],
+      ['--cluster-id <UUID>', 'the cluster to recover, if the repository holds several'],
+      ['--repo-key <KEY>', 'the public key of a signed repository, or the file of its private key'],
+      ['--repo-identity <FILE>', 'the age identity of an encrypted repository'],
+      ['--repo-endpoint <URL>', 'the address of an S3-compatible store; implies path-style requests'],
+      ['--repo-region <REGION>', 'the region of the bucket'],
+      ['--out <FILE>', 'the file to write (default: vlog-dr.yaml)'],
+    ],
+    load: async () => (await import('./command.ts')).initCommand,
+  },
+];

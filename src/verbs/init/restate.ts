@@ -1,0 +1,96 @@
+import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
+import { type Options, usageError } from '../../cli/options.ts';
+import { shellText } from '../../core/commandLine.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { DrError } from '../../core/errors.ts';
+import type { NodeEvidence, NodeSettings } from '../../core/restate/evidence.ts';
+import { type ClusterNode, NODES, type NodesConfiguration } from '../../core/restate/values.ts';
+import { draftRestateConfig } from '../../engines/config/draft.ts';
+import { parseConfigText } from '../../engines/config/parse.ts';
+import { decodeNodes } from '../../engines/restate/format/decode.ts';
+import { newestOf } from '../../engines/restate/look.ts';
+import { listOf } from '../../plans/text.ts';
+
+/** `init --driver restate`: everything is asked of one node; only the repository is for people to say. */
+export async function initRestate(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
+  const file = app.absolute(options.text('out') ?? 'vlog-dr.yaml');
+  const message = 'Fabric address of any node (http://HOST:5122):';
+  const address = await optionOrAnswer(app, options, { name: 'address', message });
+  const cluster = await app.openRestate(address);
+  const looks = await cluster.look();
+  const { name, nodes } = whoseIs(address, looks);
+  const wanted = options.text('name') ?? name;
+  if (wanted !== name) throw usageError(`The cluster at ${address} calls itself ${name}: leave --name out.`);
+  const settings = await cluster.settings();
+  const stated = options.texts('etcd');
+  // Every address that any node lists: one of them that is down is enough to end a node that starts.
+  const etcd = stated.length > 0 ? stated : [...new Set(settings.flatMap((node) => node.etcd))];
+  const keepsMetadata = looks.some(
+    ({ answer }) => answer.kind === 'answered' && answer.ident.roles.includes('metadata-server'),
+  );
+  const told =
+    settings.find(({ store }) => store !== undefined)?.store ?? (keepsMetadata ? 'builtin' : 'etcd');
+  const kind = etcd.length > 0 ? 'etcd' : told;
+  const ask = () =>
+    optionOrAnswer(app, options, {
+      name: 'etcd',
+      message: 'No node keeps metadata. Address of its etcd (http://HOST:2379):',
+    });
+  const repository = options.text('repository');
+  const text = draftRestateConfig({
+    name,
+    ...(nodes === undefined ? {} : { fingerprint: nodes.fingerprint }),
+    addresses: looks.map((look) => look.address),
+    nodes: (nodes?.nodes ?? []).map((node) => ({
+      name: node.name,
+      address: node.address.replace(/\/+$/, ''),
+      ...dataDirOf(node, settings),
+    })),
+    metaStore: kind === 'etcd' ? { kind, endpoints: etcd.length > 0 ? etcd : [await ask()] } : { kind },
+    ...(repository === undefined ? {} : { repository }),
+  });
+  // What the next command would refuse is not written.
+  parseConfigText(text, file);
+  await app.writeNewText(file, text);
+  const found = { id: nodes?.fingerprint.toString() ?? '', name };
+  const logServers = (nodes?.nodes ?? []).map((node) => ({
+    id: `N${node.id}`,
+    url: node.address,
+    location: node.location,
+  }));
+  app.out.result({ file, cluster: found, logServers }, () =>
+    listOf(
+      `${file} describes Restate cluster ${name} with ${logServers.length} nodes.`,
+      nodes === undefined && 'No node knows its cluster any more: see docs/operations/restate.md.',
+      `Next: \`vlog-dr doctor --config ${shellText([file])}\``,
+    ).join('\n'),
+  );
+  return EXIT.done;
+}
+
+/** A node's directory is in its `base-dir`, by its name. */
+function dataDirOf({ id, name }: ClusterNode, settings: readonly NodeSettings[]): { dataDir?: string } {
+  const baseDir = settings.find(({ nodeId }) => nodeId === id)?.baseDir;
+  return baseDir === undefined ? {} : { dataDir: `${baseDir.replace(/\/+$/, '')}/${name}` };
+}
+
+/** Also of nodes that have not joined: they know the name that they are configured with. */
+function whoseIs(
+  address: string,
+  looks: readonly NodeEvidence[],
+): { readonly name: string; readonly nodes?: NodesConfiguration } {
+  const answers = looks.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer] : []));
+  const [first] = answers;
+  if (first === undefined) {
+    const reason = looks
+      .flatMap(({ answer }) => (answer.kind === 'silent' ? [answer.reason] : []))
+      .join('; ');
+    throw new DrError('E_UNREACHABLE', {
+      message: `No Restate node answers at ${address}: ${reason}. No file was written.`,
+      hint: 'Give the fabric address of a node (port 5122 unless it is configured otherwise), not that of its admin API.',
+    });
+  }
+  const register = newestOf(answers.map(({ caches }) => caches)).get(NODES);
+  const decoded = register && decodeNodes(register.bytes);
+  return { name: first.ident.clusterName, ...(decoded?.ok === true ? { nodes: decoded.value } : {}) };
+}

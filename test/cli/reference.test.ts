@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest';
+import { COMMAND_TABLE } from '../../src/commands.ts';
+import { runMain } from '../support/inProcess.ts';
+import { problemOf } from '../support/printed.ts';
+import { commandsPage } from '../support/reference/commands.ts';
+import { findingsPage } from '../support/reference/findings.ts';
+import { libraryPage } from '../support/reference/library.ts';
+
+test.each([
+  ['commands.md', commandsPage],
+  ['findings.md', findingsPage],
+  ['library.md', libraryPage],
+])('docs/reference/%s is up to date (`npm run docs` regenerates it)', async (file, generate) => {
+  await expect(generate()).toMatchFileSnapshot(`../../docs/reference/${file}`);
+});
+
+const documented = COMMAND_TABLE.commands.filter(({ hidden }) => !hidden);
+
+test('every command has a description, and examples that parse', () => {
+  for (const { path, description = '', examples = [] } of documented) {
+    expect(description, path).not.toBe('');
+    expect(examples, path).not.toEqual([]);
+    for (const example of examples) {
+      expect(`${example} `.startsWith(`vlog-dr ${path} `), example).toBe(true);
+      expect(problemOf(example.replace(/ [<>] \S+$/, '')), example).toBeUndefined();
+    }
+  }
+});
+
+test("a command's help and the man page show its description and examples, and the list shows only its summary", async () => {
+  const { stdout: help } = await runMain(['log', 'trim', '--help']);
+  expect(help.replace(/\s+/g, ' ')).toContain('deletes it only with --apply');
+  expect(help).toContain('Examples:\n  vlog-dr log trim orders --to 5000 --apply\n');
+
+  const { stdout: manual } = await runMain(['completion', 'man']);
+  expect(manual.replaceAll('\\-', '-')).toMatch(/deletes it only with --apply[\s\S]*vlog-dr log trim orders/);
+
+  const { stdout: list } = await runMain(['log', '--help']);
+  expect(list).toContain('permanently delete');
+  expect(list).not.toContain('--apply');
+});

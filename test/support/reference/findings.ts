@@ -1,0 +1,92 @@
+import { commandFor, EXPLAINED, type FindingCode } from '../../../src/core/findings/finding.ts';
+import { logId, serverId } from '../../../src/core/ids.ts';
+import { code, page, table } from './markdown.ts';
+
+/** The meaning of each finding. Its severity, playbook and next command come from the catalogue. */
+const MEANINGS: Readonly<Record<FindingCode, string>> = {
+  RESTORE_UNFINISHED:
+    'A restore to a restore point was interrupted. Run the same `restore --to` command again to resume it.',
+  FORK: 'Two control planes wrote different chains for one log. Change nothing on either side.',
+  CONTRADICTION: "The servers' data contradicts the chain.",
+  METASTORE_LOST: "A log's register is empty, but its entries still exist. Do not create the log again.",
+  METASTORE_STALE: 'The MetaStore holds an outdated chain. Do not reconfigure the log.',
+  REGISTER_UNREADABLE: "A log's register exists but cannot be read.",
+  METASTORE_UNREACHABLE: 'The MetaStore does not respond. Running clients can still append.',
+  SEGMENT_LOST: 'No server has some positions. A backup of the entries or an old disk may still have them.',
+  LOGLET_UNSEALABLE:
+    'The end of a log is unknown, because unreachable servers could hold the only copies of acknowledged entries.',
+  SEGMENT_UNREADABLE: 'Only unreachable servers may have some positions. Do not wipe those servers.',
+  WRONG_REPOSITORY: 'The repository that a log requires is missing, so the log cannot be reconfigured.',
+  LOG_STUCK_SEALED: 'The last loglet is sealed and has no successor. No entry is lost.',
+  LOG_NOT_ACTIVATED: 'A new loglet was installed but not activated. No entry is lost.',
+  LOG_NOT_WRITABLE: 'Too few servers of the last loglet are available to accept appends.',
+  PARTITION_BROKEN: 'Restate: a partition has stopped on a node.',
+  SEGMENTS_WITHHELD:
+    'Restate: an interrupted restore point is blocking new segments. Run `vlog-dr restore-point release`.',
+  PARTITION_UNUSABLE:
+    'Restate: a partition answers no calls, although its log accepts records. Run `vlog-dr rebuild-metastore`.',
+  SUCCESSOR_IMPOSSIBLE:
+    'The remaining servers are too few, or in too few zones, to host a new loglet. Add servers.',
+  SEQUENCER_GONE:
+    "The last loglet's sequencer has ended. The next client that appends reconfigures the log by itself.",
+  DESCRIPTORS_DIFFER: 'Servers hold different descriptors for the same loglet.',
+  ENTRIES_CORRUPT: 'Entries on a server fail their checksum. Reads use other copies.',
+  RECORDS_DAMAGED: "A server's own records, such as descriptors, are damaged. This weakens proofs.",
+  LOGLET_ONE_LOSS_FROM_UNSEALABLE: 'Losing one more server could make the last loglet unsealable.',
+  SERVER_UNREACHABLE:
+    'A server does not respond. Do not wipe it, because it may hold the only copy of some entries.',
+  SERVER_WAITING: 'Restate: a node is running but has not joined the cluster.',
+  STORAGE_DATA_LOSS: 'Restate: a node reports that it has lost records.',
+  REGISTERS_DIFFER: 'Restate: the copies of the metadata are inconsistent with each other.',
+  SERVER_STALE: 'A server missed a recovery, so an old control plane could still use it.',
+  SERVER_UNADMITTED: 'A server has a new, empty store, and refuses all requests until it is admitted.',
+  GIVEN_UP_SERVED:
+    'A server has returned with entries whose loss was accepted, and still serves them to clients with an older chain.',
+  DISK_FILLING: "A server's disk is full or nearly full.",
+  WRONG_CLUSTER: 'A server at a configured address belongs to a different cluster.',
+  SEGMENT_UNDER_REPLICATED: 'A sealed segment has too few complete copies.',
+  RECOVERY_NOT_VERIFIED: 'A rebuilt log has not been read back yet. Trimming is disabled until then.',
+  METASTORE_FILLING: 'The MetaStore is full or nearly full. Once it is full, no log can be reconfigured.',
+  METASTORE_DEGRADED: 'The MetaStore works, but some of its members or requests are failing.',
+  SNAPSHOT_BROKEN: 'A snapshot in the repository is damaged.',
+  UNSIGNED_OBJECTS: 'The repository holds objects that no trusted key has signed. They are ignored.',
+  REPOSITORY_UNREACHABLE: 'The repository cannot be read.',
+  BACKUP_MISSING: 'No repository is configured, or it has no snapshot of a log.',
+  BACKUP_BEHIND: 'The newest snapshot is older than the chain.',
+  SERVICES_MISSING: 'Restate: services that were registered after the last backup must be registered again.',
+  SERVICES_NONE: 'Restate: no service is registered.',
+  SNAPSHOT_REPOSITORY_NONE: 'Restate: no repository for partition snapshots is configured.',
+  LOSS_RECORDED: 'A loss was accepted in this log, so acknowledged entries may be missing.',
+  ORPHAN: 'A loglet was created but never used.',
+  ABANDONED:
+    'A recovery left a loglet out of the chain. If it holds acknowledged entries, `log export` reads them and `log dismiss` ends the warning.',
+};
+
+const INTRODUCTION = `\`vlog-dr assess\` reports each problem as a finding with a permanent code, which scripts and [playbooks](../playbooks.md) can rely on.
+The table lists the most urgent findings first, in the order that \`assess\` uses.
+
+A *critical* finding means that data or availability is lost, or can be lost at any moment. A *warning* means that the next failure may
+cause that. The table gives the usual severity, playbook and command for a native cluster. An actual finding may name different ones,
+especially on Restate, so follow the output of \`assess\`.`;
+
+export function findingsPage(): string {
+  const codes = Object.keys(EXPLAINED) as FindingCode[];
+  return page('Findings', 'src/core/findings/finding.ts and test/support/reference/findings.ts', [
+    INTRODUCTION,
+    table(['Code', 'Severity', 'Meaning', 'Playbook', 'Next command'], codes.map(row)),
+  ]);
+}
+
+function row(finding: FindingCode): string[] {
+  const { severity, playbook } = EXPLAINED[finding];
+  const next = commandFor({
+    code: finding,
+    message: '',
+    logId: logId('LOG'),
+    serverIds: [serverId('SERVER')],
+  })?.toString();
+  const meaning: string | undefined = MEANINGS[finding];
+  if (meaning === undefined)
+    throw new Error(`Describe ${finding} in test/support/reference/findings.ts, then run \`npm run docs\`.`);
+  return [code(finding), severity, meaning, playbook ? code(playbook) : '', next ? code(next) : ''];
+}
