@@ -70,6 +70,25 @@ export function isPortError(error: unknown, ...failures: PortFailure[]): error i
   return error instanceof PortError && (failures.length === 0 || failures.includes(error.failure));
 }
 
+/** Runs `call`, and returns a `PortError` of the given kinds (by default, of any kind) instead of throwing it. */
+export async function attempt<T>(call: () => Promise<T>, ...failures: PortFailure[]): Promise<T | PortError> {
+  try {
+    return await call();
+  } catch (error) {
+    if (isPortError(error, ...failures)) return error;
+    throw error;
+  }
+}
+
+/** Like `attempt`, but returns `undefined` in place of the error. */
+export async function ignorePortError<T>(
+  call: () => Promise<T>,
+  ...failures: PortFailure[]
+): Promise<T | undefined> {
+  const result = await attempt(call, ...failures);
+  return result instanceof PortError ? undefined : result;
+}
+
 /** Of whatever was thrown. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

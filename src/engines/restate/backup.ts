@@ -4,7 +4,7 @@ import { type RegisterSet, versionsOf } from '../../core/registerSet.ts';
 import { CHAINS, NODES } from '../../core/restate/values.ts';
 import { idOf, type SetBackups } from '../../repository/registerSets.ts';
 import type { RestateCluster } from './Cluster.ts';
-import { decodeChains, decodeNodes } from './format/decode.ts';
+import { decodeChains, decodedOrUndefined, decodeNodes } from './format/decode.ts';
 import { newestOf, outdatedStore } from './look.ts';
 
 export interface SetBackupDeps {
@@ -16,9 +16,9 @@ export interface SetBackupDeps {
 /** All chains are in one register. One that cannot be read is backed up as it is. */
 export function logsIn(set: RegisterSet): { readonly logId: string; readonly version: number }[] {
   const register = set.get(CHAINS);
-  const chains = register && decodeChains(register.bytes);
-  if (register === undefined || chains?.ok !== true) return [];
-  return [...chains.value.logs.keys()].map((id) => ({ logId: String(id), version: register.version }));
+  const chains = decodedOrUndefined(register, decodeChains);
+  if (register === undefined || chains === undefined) return [];
+  return [...chains.logs.keys()].map((id) => ({ logId: String(id), version: register.version }));
 }
 
 export async function keepSet(

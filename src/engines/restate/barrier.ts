@@ -1,9 +1,10 @@
-import { DrError, isPortError } from '../../core/errors.ts';
-import type { RegisterSet } from '../../core/registerSet.ts';
+import { attempt, DrError, isPortError } from '../../core/errors.ts';
+import type { RegisterSet, RegisterValue } from '../../core/registerSet.ts';
 import { changedSince, standstill, withheld } from '../../core/restate/atPoint.ts';
+import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { CHAINS, type Chains, type Replication } from '../../core/restate/values.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
-import { retry } from '../../system/retry.ts';
+import { pollUntil, retry } from '../../system/retry.ts';
 import type { RestateCluster } from './Cluster.ts';
 import { decodeChains } from './format/decode.ts';
 import { patchLogReplication } from './format/encode.ts';
@@ -31,11 +32,10 @@ interface Standstill {
 
 const TRIES = 5;
 /** Nodes tell each other of new settings within a second; one that is frozen is not waited for. */
-const HEARD_MS = 15_000;
+const HEARD = { forMs: 15_000, everyMs: 10 };
 /** Another restore point that is being made ends within this time, or its maker is gone. */
-const OTHERS_MS = 15_000;
-const GOES_ON_MS = 60_000;
-const LOOK_AGAIN_MS = 10;
+const OTHERS = { forMs: 15_000, everyMs: 100 };
+const GOES_ON = { forMs: 60_000, everyMs: 10 };
 
 /**
  * Stands all logs still at once, and lets them go on.
@@ -87,7 +87,7 @@ async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | {
   const { cluster, clock } = deps;
   await releaseLeftBehind(deps);
   const before = await cluster.registers.readAll();
-  const { logs, defaultReplication: usual } = chainsIn(before);
+  const { logs, defaultReplication: usual } = chainsIn(before.get(CHAINS));
   if (usual === undefined)
     throw new DrError('E_NO_INSTANT', {
       message:
@@ -99,12 +99,14 @@ async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | {
     await cluster.setReplication({ log: withheld(usual) });
     await everyNodeHeard(deps);
     sealedFrom = clock.now();
-    await Promise.all([...logs.keys()].map((logId) => sealQuietly(cluster, logId)));
+    // A seal that failed shows in the chains.
+    const seal = (logId: number) => attempt(() => cluster.seal({ logId, reason: 'restore point' }));
+    await Promise.all([...logs.keys()].map(seal));
     // All that was acknowledged until now is in the point, if there is one.
     const at = clock.now();
     const register = await cluster.registers.get(CHAINS);
     const registers = register === undefined ? before : new Map([...before, [CHAINS, register]]);
-    found = { at, chains: chainsIn(registers), registers };
+    found = { at, chains: chainsIn(registers.get(CHAINS)), registers };
   } finally {
     await release(deps, usual);
   }
@@ -125,27 +127,23 @@ function asConfigured(registers: RegisterSet, usual: Replication): RegisterSet {
 
 /** Whoever withheld the settings is still at it, or was killed. */
 async function releaseLeftBehind(deps: BarrierDeps): Promise<void> {
-  const deadline = deps.clock.now() + OTHERS_MS;
-  for (;;) {
-    const { defaultReplication: usual, isWithheld } = await readChains(deps.cluster);
-    if (usual === undefined || !isWithheld) return;
-    if (deps.clock.now() > deadline) {
-      deps.reporter.warn(
-        'An earlier restore point was broken off, and logs could get no new segment since. They can again.',
-      );
-      return await release(deps, usual);
-    }
-    await deps.clock.sleep(LOOK_AGAIN_MS * 10);
-  }
+  const { defaultReplication: usual, isWithheld } = await pollUntil(
+    deps.clock,
+    OTHERS,
+    () => readChains(deps.cluster),
+    (chains) => !chains.isWithheld,
+  );
+  if (usual === undefined || !isWithheld) return;
+  deps.reporter.warn(
+    'An earlier restore point was broken off, and logs could get no new segment since. They can again.',
+  );
+  await release(deps, usual);
 }
 
 /** Logs stand still until this is done: it is tried for as long as a person would. */
 async function release({ cluster, clock }: Parts, log: Replication): Promise<void> {
-  try {
-    await retry(clock, { forMs: GOES_ON_MS, everyMs: LOOK_AGAIN_MS }, () => cluster.setReplication({ log }));
-  } catch (cause) {
-    throw isPortError(cause) ? notReleased(log, cause) : cause;
-  }
+  const outcome = await attempt(() => retry(clock, GOES_ON, () => cluster.setReplication({ log })));
+  if (isPortError(outcome)) throw notReleased(log, outcome);
 }
 
 function notReleased(log: Replication, cause: Error): DrError {
@@ -160,24 +158,9 @@ function notReleased(log: Replication, cause: Error): DrError {
 /** A node that has not heard would still extend its logs. That would show: it costs a try, not the truth. */
 async function everyNodeHeard({ cluster, clock }: BarrierDeps): Promise<void> {
   const { version } = await readChains(cluster);
-  const deadline = clock.now() + HEARD_MS;
-  for (;;) {
-    const nodes = await cluster.look();
-    const isHeard = nodes.every(
-      ({ answer }) => answer.kind !== 'answered' || (answer.ident.versions.get(CHAINS) ?? 0) >= version,
-    );
-    if (isHeard || clock.now() > deadline) return;
-    await clock.sleep(LOOK_AGAIN_MS);
-  }
-}
-
-/** A seal that failed shows in the chains. */
-async function sealQuietly(cluster: RestateCluster, logId: number): Promise<void> {
-  try {
-    await cluster.seal({ logId, reason: 'restore point' });
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-  }
+  const hasHeard = ({ answer }: NodeEvidence) =>
+    answer.kind !== 'answered' || (answer.ident.versions.get(CHAINS) ?? 0) >= version;
+  await pollUntil(clock, HEARD, async () => (await cluster.look()).every(hasHeard));
 }
 
 /**
@@ -186,30 +169,23 @@ async function sealQuietly(cluster: RestateCluster, logId: number): Promise<void
  */
 async function goOn({ cluster, clock, reporter }: Parts, logIds: readonly number[]): Promise<number> {
   const calls = Promise.all(logIds.map((id) => cluster.answers(id)));
-  const deadline = clock.now() + GOES_ON_MS;
-  for (;;) {
+  const listSealed = async () => {
     const { logs } = await readChains(cluster);
-    const waiting = [...logs].filter(([, segments]) => segments.at(-1)?.kind === 'sealed');
-    if (waiting.length === 0) break;
-    if (clock.now() > deadline) {
-      const ids = waiting.map(([id]) => id).join(', ');
-      reporter.warn(`Logs ${ids} take no records yet: \`vlog-dr assess\` tells more.`);
-      break;
-    }
-    await clock.sleep(LOOK_AGAIN_MS);
-  }
+    return [...logs].flatMap(([id, segments]) => (segments.at(-1)?.kind === 'sealed' ? [id] : []));
+  };
+  const sealed = await pollUntil(clock, GOES_ON, listSealed, (ids) => ids.length === 0);
+  if (sealed.length > 0)
+    reporter.warn(`Logs ${sealed.join(', ')} take no records yet: \`vlog-dr assess\` tells more.`);
   const at = clock.now();
   await calls;
   return at;
 }
 
 async function readChains({ registers }: RestateCluster): Promise<Chains> {
-  const register = await registers.get(CHAINS);
-  return chainsIn(new Map(register === undefined ? [] : [[CHAINS, register]]));
+  return chainsIn(await registers.get(CHAINS));
 }
 
-function chainsIn(registers: RegisterSet): Chains {
-  const register = registers.get(CHAINS);
+function chainsIn(register: RegisterValue | undefined): Chains {
   const decoded = register && decodeChains(register.bytes);
   if (decoded?.ok === true) return decoded.value;
   throw new DrError('E_METASTORE_LOST', {

@@ -1,10 +1,11 @@
-import { setTimeout as sleep } from 'node:timers/promises';
-import { isPortError, PortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../core/registerSet.ts';
 import { NODES, type NodesConfiguration } from '../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../log/MetaStore.ts';
+import { systemClock } from '../../system/machine.ts';
+import { retry } from '../../system/retry.ts';
 import type { RestateClient } from './client.ts';
-import { decodeNodes } from './format/decode.ts';
+import { decodedOrUndefined, decodeNodes } from './format/decode.ts';
 import { NodeRegisters, SERVER } from './nodeRegisters.ts';
 import { answering, normalAddress } from './nodes.ts';
 
@@ -24,8 +25,7 @@ interface Asked {
 const MEMBER = 'MEMBER';
 
 /** Nodes that were just started take three to eight seconds to elect a leader; on a busy machine, longer. */
-const ELECTION_MS = 20_000;
-const LOOK_AGAIN_MS = 250;
+const ELECTION = { forMs: 20_000, everyMs: 250 };
 
 /** Restate's own metadata store, in its nodes. */
 export class BuiltinStore extends NodeRegisters {
@@ -47,10 +47,8 @@ export class BuiltinStore extends NodeRegisters {
   }
 
   override async health(): Promise<MetaStoreHealth> {
-    const isReadable = await this.#pastElections(() => this.get(NODES)).then(
-      (value) => value !== undefined,
-      () => false,
-    );
+    const isReadable =
+      (await this.#pastElections(() => this.get(NODES)).catch(() => undefined)) !== undefined;
     const voting = (await this.#statuses())
       .map(memberOf)
       .filter(({ detail }) => !/^(STANDBY|DISABLED|UNKNOWN)/.test(detail ?? ''));
@@ -63,9 +61,7 @@ export class BuiltinStore extends NodeRegisters {
     let failure: unknown;
     for await (const address of answering(this.client, this.addresses())) {
       try {
-        const { configuration } = await this.client.ask<StatusReply>(address, {
-          method: `${SERVER}/Status`,
-        });
+        const { configuration } = await this.#askStatus(address);
         const members = configuration?.members ?? [];
         if (members.length === 0) continue;
         if (!members.some(({ key }) => key === nodeId)) return;
@@ -82,14 +78,9 @@ export class BuiltinStore extends NodeRegisters {
 
   /** After a restart, or without the last leader, nothing can be read until the next one is elected: and nothing is lost. */
   async #pastElections<T>(read: () => Promise<T>): Promise<T> {
-    for (const deadline = Date.now() + ELECTION_MS; ; await sleep(LOOK_AGAIN_MS)) {
-      try {
-        return await read();
-      } catch (error) {
-        if (!isPortError(error, 'unavailable', 'notFound') || Date.now() > deadline) throw error;
-        if (!isElecting(await this.#statuses())) throw error;
-      }
-    }
+    const isRetryable = async (error: unknown) =>
+      isPortError(error, 'unavailable', 'notFound') && isElecting(await this.#statuses());
+    return await retry(systemClock, ELECTION, read, isRetryable);
   }
 
   #statuses(addresses = this.addresses()): Promise<Asked[]> {
@@ -97,35 +88,31 @@ export class BuiltinStore extends NodeRegisters {
   }
 
   async #statusAt(address: string): Promise<Asked> {
-    try {
-      const reply = await this.client.ask<StatusReply>(address, { method: `${SERVER}/Status` });
-      return { address, reply: { ...reply, status: reply.status.replace(/^MetadataServerStatus_/, '') } };
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      return { address, failure: error.message };
-    }
+    const reply = await attempt(() => this.#askStatus(address));
+    if (isPortError(reply)) return { address, failure: reply.message };
+    return { address, reply: { ...reply, status: reply.status.replace(/^MetadataServerStatus_/, '') } };
+  }
+
+  #askStatus(address: string): Promise<StatusReply> {
+    return this.client.ask(address, { method: `${SERVER}/Status` });
   }
 
   async #provision(set: RegisterSet): Promise<void> {
     const nodes = set.get(NODES);
-    const ours = nodes && decodeNodes(nodes.bytes);
-    if (nodes === undefined || ours?.ok !== true)
+    const ours = decodedOrUndefined(nodes, decodeNodes);
+    if (nodes === undefined || ours === undefined)
       throw new PortError('corrupt', {
         subject: 'restate fill',
         message: `there is no sound ${NODES} to begin with`,
       });
-    const there = await this.get(NODES).catch((error: unknown) => {
-      if (isPortError(error, 'unavailable')) return undefined;
-      throw error;
-    });
-    const theirs = there && decodeNodes(there.bytes);
-    if (theirs?.ok === true && theirs.value.fingerprint === ours.value.fingerprint) return;
+    const there = await ignorePortError(() => this.get(NODES), 'unavailable');
+    if (decodedOrUndefined(there, decodeNodes)?.fingerprint === ours.fingerprint) return;
     if (there !== undefined)
       throw new PortError('conflict', {
         subject: 'restate fill',
         message: 'the store already belongs to another cluster. Nothing was written',
       });
-    await this.#provisionOneOf(nodes, ours.value);
+    await this.#provisionOneOf(nodes, ours);
   }
 
   /**

@@ -17,7 +17,7 @@ export interface Call {
   readonly method: string;
   readonly request?: object;
   /** It may change something: without an answer nobody knows whether it did. */
-  readonly changes?: true;
+  readonly changes?: boolean;
   /** Where it may take longer than a question. */
   readonly timeoutMs?: number;
 }
@@ -45,17 +45,14 @@ export class RestateClient {
   }
 
   async #ask<Reply extends object>(address: string, call: Call): Promise<Reply> {
-    const method = await this.#methodOf(address, call.method);
-    const client = this.channel(address);
+    const { path, requestSerialize, responseDeserialize } = await this.#methodOf(address, call.method);
     return await new Promise<Reply>((resolve, reject) => {
-      const { path, requestSerialize, responseDeserialize } = method;
-      const deadline = this.#deadline(call.timeoutMs);
-      client.makeUnaryRequest(
+      this.channel(address).makeUnaryRequest(
         path,
         requestSerialize,
         responseDeserialize,
         call.request ?? {},
-        { deadline },
+        { deadline: this.#deadline(call.timeoutMs) },
         (error, reply) => {
           if (error !== null || reply === undefined) reject(translate(subjectOf(address, call), error));
           else resolve(reply as Reply);
@@ -70,15 +67,13 @@ export class RestateClient {
   }
 
   async #askAll<Reply extends object>(address: string, call: Call): Promise<Reply[]> {
-    const method = await this.#methodOf(address, call.method);
-    const { path, requestSerialize, responseDeserialize } = method;
-    const deadline = this.#deadline(call.timeoutMs);
+    const { path, requestSerialize, responseDeserialize } = await this.#methodOf(address, call.method);
     const stream = this.channel(address).makeServerStreamRequest(
       path,
       requestSerialize,
       responseDeserialize,
       call.request ?? {},
-      { deadline },
+      { deadline: this.#deadline(call.timeoutMs) },
     );
     const replies: Reply[] = [];
     try {
@@ -95,7 +90,9 @@ export class RestateClient {
   }
 
   async #methodOf(address: string, name: string): Promise<Method> {
-    const found = findMethod(await this.#offersOf(address), name);
+    const [service = '', method = ''] = name.split('/');
+    const offered = (await this.#offersOf(address))[`${PACKAGE}.${service}`] as ServiceDefinition | undefined;
+    const found = offered?.[method];
     if (found !== undefined) return found;
     throw new NotOffered({
       subject: `restate ${name} at ${address}`,
@@ -142,12 +139,6 @@ export class RestateClient {
   #deadline(timeoutMs = this.#options.requestTimeoutMs): number {
     return Date.now() + timeoutMs;
   }
-}
-
-function findMethod(offered: PackageDefinition, name: string): Method | undefined {
-  const [service = '', method = ''] = name.split('/');
-  const found = offered[`${PACKAGE}.${service}`] as ServiceDefinition | undefined;
-  return found?.[method];
 }
 
 function subjectOf(address: string, call: Call): { subject: string; changes: boolean } {

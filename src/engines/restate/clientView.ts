@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { request } from 'undici';
-import { isPortError } from '../../core/errors.ts';
+import { ignorePortError } from '../../core/errors.ts';
 import type { PartitionAnswer } from '../../core/restate/evidence.ts';
 import { formatInvocationId } from '../../core/restate/invocationId.ts';
+import { errorCode } from '../../system/files.ts';
 import type { RestateClient } from './client.ts';
 import { askTables } from './sql.ts';
 
@@ -61,6 +62,9 @@ export async function askAsClient(
   return last;
 }
 
+const UNREACHABLE =
+  /^(ECONNREFUSED|ECONNRESET|UND_ERR_SOCKET|UND_ERR_CONNECT_TIMEOUT|EHOSTUNREACH|ENOTFOUND)$/;
+
 /** `undefined`: nobody is there, another node may be. */
 async function askAt(url: URL, timeoutMs: number): Promise<PartitionAnswer | undefined> {
   try {
@@ -75,11 +79,7 @@ async function askAt(url: URL, timeoutMs: number): Promise<PartitionAnswer | und
     if (statusCode >= 500) return { state: 'no', wasCalled: true, detail: messageIn(text) };
     return { state: 'unknown', detail: `the admin API answers ${statusCode} to a call that clients make` };
   } catch (error) {
-    const code = error instanceof Error && 'code' in error ? String(error.code) : '';
-    if (
-      /^(ECONNREFUSED|ECONNRESET|UND_ERR_SOCKET|UND_ERR_CONNECT_TIMEOUT|EHOSTUNREACH|ENOTFOUND)$/.test(code)
-    )
-      return undefined;
+    if (UNREACHABLE.test(errorCode(error) ?? '')) return undefined;
     return { state: 'no', wasCalled: true, detail: `calls are not answered within ${timeoutMs} ms` };
   }
 }
@@ -112,14 +112,10 @@ interface Served {
 async function adminOf(client: RestateClient, address: string): Promise<string> {
   const url = new URL(address);
   url.port = String(ADMIN_PORT);
-  try {
-    const served = await client.ask<Served>(address, { method: 'node_ctl_svc.NodeCtlSvc/GetIdent' });
-    const admin = served.advertised_addresses?.find(({ name }) => name === 'admin-api-server')?.address;
-    return admin !== undefined && URL.canParse(admin) ? admin : url.origin;
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return url.origin;
-  }
+  const call = { method: 'node_ctl_svc.NodeCtlSvc/GetIdent' };
+  const served = await ignorePortError(() => client.ask<Served>(address, call));
+  const admin = served?.advertised_addresses?.find(({ name }) => name === 'admin-api-server')?.address;
+  return admin !== undefined && URL.canParse(admin) ? admin : url.origin;
 }
 
 function randomUnique(): bigint {

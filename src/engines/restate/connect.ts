@@ -1,4 +1,3 @@
-import type { RegisterValue } from '../../core/registerSet.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 import { SetBackups } from '../../repository/registerSets.ts';
@@ -8,7 +7,7 @@ import { credentialsIn, etcdOptions } from '../credentials.ts';
 import { openConfiguredRepository, openRepositoryAt, type Surroundings } from '../native/connect.ts';
 import { from } from '../origin.ts';
 import type { NodeHands, RestateCluster } from './Cluster.ts';
-import { decodeChains } from './format/decode.ts';
+import { decodeChains, decodedOrUndefined } from './format/decode.ts';
 import { LocalRestateHands } from './local.ts';
 import { OperatorRestateHands } from './processControl.ts';
 import { GrpcRestateCluster } from './restateCluster.ts';
@@ -38,7 +37,7 @@ export async function connectRestate(
     ...(partitionSnapshots === undefined ? {} : { partitionSnapshots }),
   };
   const disconnect = async () => {
-    if (isHeldUp(cluster.lastChains))
+    if (decodedOrUndefined(cluster.lastChains, decodeChains)?.isWithheld)
       reporter.warn(
         'No log gets a new segment: a restore point is being made, or was broken off. If nobody makes one, run `vlog-dr restore-point release`.',
       );
@@ -47,11 +46,6 @@ export async function connectRestate(
     await partitionSnapshots?.close();
   };
   return { connection, disconnect };
-}
-
-function isHeldUp(chains: RegisterValue | undefined): boolean {
-  const decoded = chains && decodeChains(chains.bytes);
-  return decoded?.ok === true && decoded.value.isWithheld === true;
 }
 
 /** A cluster by one address alone, before there is a configuration. */

@@ -1,7 +1,7 @@
-import { isPortError, PortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
 import { CHAINS, type ClusterNode, type Loglet, lastReplicated, NODES } from '../../core/restate/values.ts';
 import type { ExtendRequest, RestateCluster } from './Cluster.ts';
-import { decodeChains, decodeNodes } from './format/decode.ts';
+import { decodeChains, decodedOrUndefined, decodeNodes } from './format/decode.ts';
 import { formatReplication } from './format/flexbuffers.ts';
 import { outdatedStore } from './look.ts';
 
@@ -44,17 +44,17 @@ export async function extendHalfSealed(cluster: RestateCluster, logId: number): 
     cluster.registers.get(NODES),
     cluster.look(),
   ]);
-  const segments = chains && decodeChains(chains.bytes);
-  const known = nodes && decodeNodes(nodes.bytes);
-  if (segments?.ok !== true || known?.ok !== true) return;
-  const chain = segments.value.logs.get(logId) ?? [];
+  const segments = decodedOrUndefined(chains, decodeChains);
+  const known = decodedOrUndefined(nodes, decodeNodes);
+  if (segments === undefined || known === undefined) return;
+  const chain = segments.logs.get(logId) ?? [];
   const end = chain.at(-1);
   const last = lastReplicated(chain);
   if (last === undefined || end?.kind === 'other' || (end?.kind === 'sealed' && end.permanent)) return;
   const answering = new Set(
     looks.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.ident.node?.id] : [])),
   );
-  await extendLike(cluster, { logId, last, nodes: known.value.nodes.filter(({ id }) => answering.has(id)) });
+  await extendLike(cluster, { logId, last, nodes: known.nodes.filter(({ id }) => answering.has(id)) });
 }
 
 const TRIES = 5;
@@ -70,29 +70,20 @@ export async function extendBehind(
 ): Promise<void> {
   let last = index;
   for (let tries = 1; ; tries += 1) {
-    try {
-      return await cluster.sealAndExtend(request);
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      const now = await lastOf(cluster, request.logId);
-      if (now === undefined || now.index <= last) throw error;
-      if (isAsAsked(now, request)) return;
-      if (tries === TRIES) throw error;
-      last = now.index;
-    }
+    const error = await attempt(() => cluster.sealAndExtend(request));
+    if (!isPortError(error)) return;
+    const now = await lastOf(cluster, request.logId);
+    if (now === undefined || now.index <= last) throw error;
+    if (isAsAsked(now, request)) return;
+    if (tries === TRIES) throw error;
+    last = now.index;
   }
 }
 
 /** `undefined` also where the store does not tell. */
 async function lastOf({ registers }: RestateCluster, logId: number): Promise<Loglet | undefined> {
-  try {
-    const register = await registers.get(CHAINS);
-    const chains = register && decodeChains(register.bytes);
-    return chains?.ok === true ? lastReplicated(chains.value.logs.get(logId) ?? []) : undefined;
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return undefined;
-  }
+  const chains = decodedOrUndefined(await ignorePortError(() => registers.get(CHAINS)), decodeChains);
+  return lastReplicated(chains?.logs.get(logId) ?? []);
 }
 
 function isAsAsked({ nodeset, replication }: Loglet, request: ExtendRequest): boolean {

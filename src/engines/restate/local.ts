@@ -12,6 +12,7 @@ import {
   programInPath,
   startInBackground,
 } from '../../system/processes.ts';
+import { pollUntil } from '../../system/retry.ts';
 import type { NodeHands, NodePlace } from './Cluster.ts';
 import { probeAddress } from './client.ts';
 import { listPartitionStores, nodeDirectory } from './dataLayout.ts';
@@ -19,8 +20,7 @@ import { readMarker } from './marker.ts';
 
 /** A node's part of Restate's own metadata store, in the node's directory. */
 export const METADATA_DIRECTORY = 'replicated-metadata-server';
-const LOOK_AGAIN_MS = 20;
-const START_MS = 60_000;
+const STARTING = { forMs: 60_000, everyMs: 20 };
 const GRACE_MS = 15_000;
 
 interface LocalPlace extends NodePlace {
@@ -82,15 +82,11 @@ export class LocalRestateHands implements NodeHands {
 
   async start(place: NodePlace): Promise<void> {
     if ((await processState(await processIn(this.#file(place)))) === 'gone') await this.#spawn(place);
-    const deadline = this.#options.clock.now() + START_MS;
-    while (!(await probeAddress(place.address))) {
-      if (this.#options.clock.now() > deadline)
-        throw new PortError('unavailable', {
-          subject: `restate ${place.name}`,
-          message: `it was started and does not listen; what it said is in ${this.#output(place)}`,
-        });
-      await this.#options.clock.sleep(LOOK_AGAIN_MS);
-    }
+    if (await pollUntil(this.#options.clock, STARTING, () => probeAddress(place.address))) return;
+    throw new PortError('unavailable', {
+      subject: `restate ${place.name}`,
+      message: `it was started and does not listen; what it said is in ${this.#output(place)}`,
+    });
   }
 
   marker(dataDir: string, nodeName?: string): ReturnType<NodeHands['marker']> {

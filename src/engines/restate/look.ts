@@ -1,6 +1,6 @@
 import type { Decoded } from '../../core/codec/chain.ts';
 import { largest } from '../../core/compare.ts';
-import { isPortError } from '../../core/errors.ts';
+import { attempt, isPortError } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import type { RegisterSet, RegisterValue } from '../../core/registerSet.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
@@ -154,12 +154,7 @@ async function forEachServer(
 ): Promise<void> {
   await Promise.all(
     [...stored].map(async ([address, copies]) => {
-      try {
-        await ask(address, copies);
-      } catch (error) {
-        if (!isPortError(error)) throw error;
-        stored.delete(address);
-      }
+      if (isPortError(await attempt(() => ask(address, copies)))) stored.delete(address);
     }),
   );
 }
@@ -170,14 +165,8 @@ export async function thoseWhoTell(
   nodes: readonly { readonly id: ServerId; readonly address: string }[],
   loglets: readonly bigint[],
 ): Promise<ServerId[]> {
-  const asked = nodes.map(async ({ id, address }) => {
-    try {
-      await cluster.copies(address, loglets);
-      return [id];
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      return [];
-    }
-  });
-  return (await Promise.all(asked)).flat();
+  const answers = await Promise.all(
+    nodes.map(({ address }) => attempt(() => cluster.copies(address, loglets))),
+  );
+  return nodes.filter((_, index) => !isPortError(answers[index])).map(({ id }) => id);
 }

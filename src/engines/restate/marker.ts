@@ -12,7 +12,7 @@ import {
   listStoredPartitions,
   nodeDirectory,
 } from './dataLayout.ts';
-import { parseJson } from './format/flexbuffers.ts';
+import { parseJson, recordIn } from './format/flexbuffers.ts';
 
 /**
  * Written once into a new log-store, in RocksDB's own files: found without opening a database that is not ours. Only with its key before it
@@ -44,9 +44,7 @@ export async function readMarker(directory: string, nodeName?: string): Promise<
 async function clusterMark(nodeDir: string): Promise<Pick<OfflineMarker, 'clusterName' | 'fingerprint'>> {
   const text = await readFile(join(nodeDir, CLUSTER_MARK), 'utf8').catch(() => undefined);
   if (text === undefined) return {};
-  const mark = parseJson(text);
-  if (typeof mark !== 'object' || mark === null || Array.isArray(mark)) return {};
-  const { cluster_name: name, cluster_fingerprint: fingerprint } = mark as Readonly<Record<string, unknown>>;
+  const { cluster_name: name, cluster_fingerprint: fingerprint } = recordIn(parseJson(text));
   return {
     ...(typeof name === 'string' ? { clusterName: name } : {}),
     ...(typeof fingerprint === 'bigint' ? { fingerprint } : {}),

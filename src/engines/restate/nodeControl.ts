@@ -1,6 +1,8 @@
 import { z } from 'zod';
 import { DrError } from '../../core/errors.ts';
-import type { NodeEvidence } from '../../core/restate/evidence.ts';
+import type { NodeEvidence, NodeIdent } from '../../core/restate/evidence.ts';
+import { sameAddress } from '../../core/restate/setEvidence.ts';
+import { pollUntil } from '../../system/retry.ts';
 import type { NodeHands, NodePlace } from './Cluster.ts';
 import type { RestateContext } from './observe.ts';
 
@@ -21,21 +23,34 @@ export async function restartNode(hands: NodeHands, name: string): Promise<void>
 }
 
 /** Nodes poll for metadata every ten seconds, and open their stores before they answer. */
-const JOIN_MS = 120_000;
+const JOINING = { forMs: 120_000, everyMs: 100 };
 
-const LOOK_AGAIN_MS = 100;
-
-/** Until the nodes, as they answer now, are as wanted. Answers whether they came to be. */
-export async function until(
+/** Polls the nodes until `isDone` accepts their answers or the time is up, and returns the last answers. */
+export function pollNodes(
   { parts, clock }: RestateContext,
   isDone: (nodes: readonly NodeEvidence[]) => boolean,
-): Promise<boolean> {
-  const deadline = clock.now() + JOIN_MS;
-  for (;;) {
-    if (isDone(await parts.cluster.look())) return true;
-    if (clock.now() > deadline) return false;
-    await clock.sleep(LOOK_AGAIN_MS);
-  }
+): Promise<readonly NodeEvidence[]> {
+  return pollUntil(clock, JOINING, () => parts.cluster.look(), isDone);
+}
+
+/** The identity reported by the node at `address`; `undefined` if it did not answer. */
+export function identAt(nodes: readonly NodeEvidence[], address: string): NodeIdent | undefined {
+  const answer = nodes.find((node) => sameAddress(node.address, address))?.answer;
+  return answer?.kind === 'answered' ? answer.ident : undefined;
+}
+
+/** Waits until each expected node has joined and `isCurrent` accepts its register versions. Returns the names of those that did not. */
+export async function awaitNodesJoined(
+  context: RestateContext,
+  expected: readonly NodePlace[],
+  isCurrent: (versions: NodeIdent['versions']) => boolean,
+): Promise<string[]> {
+  const findMissing = (nodes: readonly NodeEvidence[]) =>
+    expected.flatMap(({ name, address }) => {
+      const ident = identAt(nodes, address);
+      return ident?.node !== undefined && isCurrent(ident.versions) ? [] : [name];
+    });
+  return findMissing(await pollNodes(context, (nodes) => findMissing(nodes).length === 0));
 }
 
 export const missingStepSchema = z.array(z.string());

@@ -1,4 +1,4 @@
-import { isPortError, PortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../core/registerSet.ts';
 import {
   CHAINS,
@@ -11,9 +11,9 @@ import {
 } from '../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../log/MetaStore.ts';
 import { type PutOutcome, type RegisterStore, readUntilStill } from '../../log/RegisterStore.ts';
-import type { Call, RestateClient } from './client.ts';
+import type { RestateClient } from './client.ts';
 import { decodePartitionTable } from './format/decode.ts';
-import { answering } from './nodes.ts';
+import { askFirstAble } from './nodes.ts';
 
 interface VersionedValue {
   readonly version: { readonly value: number } | null;
@@ -93,13 +93,10 @@ export class NodeRegisters implements RegisterStore {
       value: { version: { value: value.version }, bytes: Buffer.from(value.bytes) },
       precondition,
     };
-    try {
-      await this.#through('Put', request, true);
-      return { outcome: 'installed' };
-    } catch (error) {
-      if (!isPortError(error, 'conflict')) throw error;
-      return { outcome: 'conflict', current: await this.get(key) };
-    }
+    const reply = await attempt(() => this.#through('Put', request, true), 'conflict');
+    return isPortError(reply)
+      ? { outcome: 'conflict', current: await this.get(key) }
+      : { outcome: 'installed' };
   }
 
   /**
@@ -132,35 +129,17 @@ export class NodeRegisters implements RegisterStore {
   }
 
   async health(): Promise<MetaStoreHealth> {
-    try {
-      return { health: (await this.get(NODES)) === undefined ? 'lost' : 'ok', members: [] };
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      return { health: 'lost', members: [] };
-    }
+    const nodes = await ignorePortError(() => this.get(NODES));
+    return { health: nodes === undefined ? 'lost' : 'ok', members: [] };
   }
 
   async close(): Promise<void> {
     // The client belongs to the cluster.
   }
 
-  /**
-   * The first node that can: a node that has joined forwards, another answers for its own part of the store. A call
-   * that changes something goes on to the next only if the one before certainly did nothing.
-   */
+  /** A node that has joined forwards the call; any other node answers for its own part of the store. */
   async #through<Reply extends object>(verb: string, request: object, changes = false): Promise<Reply> {
-    let failure: unknown;
-    for await (const address of answering(this.client, this.addresses())) {
-      for (const service of [PROXY, SERVER]) {
-        try {
-          const call: Call = { method: `${service}/${verb}`, request, ...(changes ? { changes } : {}) };
-          return await this.client.ask<Reply>(address, call);
-        } catch (error) {
-          if (!isPortError(error, 'unavailable', 'notFound')) throw error;
-          failure = error;
-        }
-      }
-    }
-    throw failure;
+    const calls = [PROXY, SERVER].map((service) => ({ method: `${service}/${verb}`, request, changes }));
+    return await askFirstAble<Reply>(this.client, this.addresses(), calls);
   }
 }

@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isPortError, PortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../core/registerSet.ts';
 import type { NodeEvidence, NodeIdent } from '../../core/restate/evidence.ts';
 import { CHAINS, NODES, PARTITIONS, SCHEMA } from '../../core/restate/values.ts';
-import { classifyAccessFailure, type RestateClient } from './client.ts';
-import { decodeNodes } from './format/decode.ts';
-import { decodeValue } from './format/flexbuffers.ts';
+import { type Call, classifyAccessFailure, type RestateClient } from './client.ts';
+import { decodedOrUndefined, decodeNodes } from './format/decode.ts';
+import { decodeValue, recordIn } from './format/flexbuffers.ts';
 
 interface IdentReply {
   readonly status: string;
@@ -61,22 +61,17 @@ export async function cachesOf(client: RestateClient, address: string): Promise<
 }
 
 export async function evidenceOf(client: RestateClient, address: string): Promise<NodeEvidence> {
-  try {
-    const ident = await identOf(client, address);
-    const caches = await cachesOf(client, address).catch((error: unknown) => {
-      // A node without a cluster has nothing to show.
-      if (isPortError(error)) return new Map();
-      throw error;
-    });
-    return { address, answer: { kind: 'answered', ident, caches } };
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    const accessFailure = classifyAccessFailure(error);
+  const ident = await attempt(() => identOf(client, address));
+  if (isPortError(ident)) {
+    const accessFailure = classifyAccessFailure(ident);
     return {
       address,
-      answer: { kind: 'silent', reason: error.message, ...(accessFailure && { accessFailure }) },
+      answer: { kind: 'silent', reason: ident.message, ...(accessFailure && { accessFailure }) },
     };
   }
+  // A node without a cluster has nothing to show.
+  const caches = (await ignorePortError(() => cachesOf(client, address))) ?? new Map();
+  return { address, answer: { kind: 'answered', ident, caches } };
 }
 
 /** A dry run of provisioning changes nothing, and reports the features that this version enables. */
@@ -86,21 +81,16 @@ export async function askDefaultFeatures(
 ): Promise<readonly string[] | undefined> {
   const call = { method: 'node_ctl_svc.NodeCtlSvc/ProvisionCluster', request: { dry_run: true } };
   for (const address of addresses) {
-    try {
-      const reply = await client.ask<{ enabled_features?: readonly string[] }>(address, call);
-      return reply.enabled_features?.map((name) => name.toLowerCase().replaceAll('_', '-'));
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-    }
+    const reply = await ignorePortError(() => client.ask<{ enabled_features?: string[] }>(address, call));
+    if (reply) return reply.enabled_features?.map((name) => name.toLowerCase().replaceAll('_', '-'));
   }
   return undefined;
 }
 
 /** Where the nodes are, as this cached copy says. */
 export function addressesIn(caches: RegisterSet): string[] {
-  const register = caches.get(NODES);
-  const decoded = register && decodeNodes(register.bytes);
-  return decoded?.ok === true ? decoded.value.nodes.map(({ address }) => normalAddress(address)) : [];
+  const nodes = decodedOrUndefined(caches.get(NODES), decodeNodes)?.nodes ?? [];
+  return nodes.map(({ address }) => normalAddress(address));
 }
 
 /**
@@ -111,10 +101,10 @@ export function onceEach(looks: readonly NodeEvidence[]): NodeEvidence[] {
   const advertised = new Map<string, string>();
   const answering = new Map<string, string>();
   for (const { address, answer } of looks) {
-    const register = answer.kind === 'answered' ? answer.caches.get(NODES) : undefined;
-    const decoded = register && decodeNodes(register.bytes);
-    if (answer.kind === 'silent' || decoded?.ok !== true) continue;
-    const { fingerprint, nodes } = decoded.value;
+    if (answer.kind === 'silent') continue;
+    const decoded = decodedOrUndefined(answer.caches.get(NODES), decodeNodes);
+    if (decoded === undefined) continue;
+    const { fingerprint, nodes } = decoded;
     for (const node of nodes) advertised.set(normalAddress(node.address), `${fingerprint} ${node.id}`);
     if (answer.ident.node !== undefined) answering.set(address, `${fingerprint} ${answer.ident.node.id}`);
   }
@@ -135,9 +125,7 @@ export function normalAddress(address: string): string {
 function registerIn(bytes: Uint8Array): RegisterValue | undefined {
   if (bytes.byteLength === 0) return undefined;
   const decoded = decodeValue(bytes);
-  const value = decoded.ok ? decoded.value : undefined;
-  const version =
-    typeof value === 'object' && value !== null && 'version' in value ? Number(value.version) : 0;
+  const version = decoded.ok ? Number(recordIn(decoded.value).version) : 0;
   return version > 0 ? { version, bytes } : undefined;
 }
 
@@ -162,14 +150,35 @@ export async function* answering(
     for (const one of order) {
       const answer = await (order === slow ? one : Promise.race([one, late]));
       if (answer === undefined) slow.push(one);
-      else if ('failure' in answer) failures.push(asPortError(answer.failure));
+      else if (isPortError(answer.failure)) failures.push(answer.failure);
+      else if ('failure' in answer) throw answer.failure;
       else {
         hasAnswered = true;
         yield answer.address;
       }
     }
   }
-  if (!hasAnswered) throw failures[0] ?? nobody();
+  if (hasAnswered) return;
+  throw failures[0] ?? new PortError('unavailable', { subject: 'restate', message: 'no address is known' });
+}
+
+/**
+ * Tries the calls on each node that answers, and returns the first reply. It moves on only after a failure that certainly had no
+ * effect, so a write is never applied twice.
+ */
+export async function askFirstAble<Reply extends object>(
+  client: RestateClient,
+  addresses: readonly string[],
+  calls: readonly Call[],
+): Promise<Reply> {
+  let failure: PortError | undefined;
+  for await (const address of answering(client, addresses))
+    for (const call of calls) {
+      const reply = await attempt(() => client.ask<Reply>(address, call), 'unavailable', 'notFound');
+      if (!isPortError(reply)) return reply;
+      failure = reply;
+    }
+  throw failure;
 }
 
 interface Asked {
@@ -200,13 +209,4 @@ function askedAt(client: RestateClient, address: string): Promise<Asked> {
 function someoneAnswered(asked: readonly Promise<Asked>[]): Promise<unknown> {
   const answers = asked.map(async (one) => ('failure' in (await one) ? Promise.reject() : one));
   return Promise.any(answers).catch(() => undefined);
-}
-
-function asPortError(failure: unknown): PortError {
-  if (!isPortError(failure)) throw failure;
-  return failure;
-}
-
-function nobody(): PortError {
-  return new PortError('unavailable', { subject: 'restate', message: 'no address is known' });
 }

@@ -1,4 +1,4 @@
-import { DrError, isPortError } from '../../core/errors.ts';
+import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
 import type { NodeEvidence, OfflineMarker, PartitionAnswer, StoreKind } from '../../core/restate/evidence.ts';
 import { identify, type NodeLook } from '../../core/restate/nodeTable.ts';
@@ -167,17 +167,13 @@ export function storeKindOf({ description: { kind } }: RegisterStore): StoreKind
 async function observeStore({ registers }: RestateCluster): Promise<RestateObservation['store']> {
   const kind = storeKindOf(registers);
   const health = await registers.health();
-  try {
-    const set = await registers.readAll();
-    // A built-in store without a register was never provisioned: there is none.
-    const empty = kind === 'builtin' ? 'lost' : 'empty';
-    // Live nodes go on electing leaders, and write epochs into a store that was emptied under them.
-    const isEmpty = [...set.keys()].every((key) => key.startsWith(EPOCH_PREFIX));
-    return { kind, state: isEmpty ? empty : 'serves', registers: set, health };
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return { kind, state: 'lost', detail: error.message, registers: new Map(), health };
-  }
+  const set = await attempt(() => registers.readAll());
+  if (isPortError(set)) return { kind, state: 'lost', detail: set.message, registers: new Map(), health };
+  // A built-in store without a register was never provisioned: there is none.
+  const empty = kind === 'builtin' ? 'lost' : 'empty';
+  // Live nodes go on electing leaders, and write epochs into a store that was emptied under them.
+  const isEmpty = [...set.keys()].every((key) => key.startsWith(EPOCH_PREFIX));
+  return { kind, state: isEmpty ? empty : 'serves', registers: set, health };
 }
 
 /**

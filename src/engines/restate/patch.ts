@@ -1,4 +1,4 @@
-import { isPortError, PortError } from '../../core/errors.ts';
+import { ignorePortError, isPortError, PortError } from '../../core/errors.ts';
 import { hold } from '../../core/restate/inspection.ts';
 import { CHAINS, EPOCH_PREFIX } from '../../core/restate/values.ts';
 import { retry } from '../../system/retry.ts';
@@ -56,11 +56,7 @@ export async function freezeElections(
 
 /** A failure only costs time, because the controller also reads the epochs by itself. */
 export async function rereadEpochs(cluster: RestateCluster): Promise<void> {
-  try {
-    await cluster.rereadEpochs();
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-  }
+  await ignorePortError(() => cluster.rereadEpochs());
 }
 
 export function mayPassWhileFilling(error: unknown): boolean {

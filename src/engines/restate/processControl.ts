@@ -2,6 +2,7 @@ import { basename, join } from 'node:path';
 import { shellText } from '../../core/commandLine.ts';
 import { PortError } from '../../core/errors.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
+import { pollUntil } from '../../system/retry.ts';
 import type { ProcessControl } from '../config/config.ts';
 import type { NodeHands, NodePlace } from './Cluster.ts';
 import { type Probe, probeAddress } from './client.ts';
@@ -104,8 +105,7 @@ function withKubernetes(
 }
 
 /** People walk to hosts and read what they are told. */
-const PATIENCE_MS = 60 * 60_000;
-const LOOK_AGAIN_MS = 1_000;
+const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };
 
 /**
  * Nodes are where this tool cannot reach them. It says exactly what to type for each, and goes on when it sees the effect at the
@@ -180,16 +180,13 @@ export class OperatorRestateHands implements NodeHands {
   }
 
   async #await(place: NodePlace, isUp: boolean): Promise<void> {
-    const deadline = this.#clock.now() + PATIENCE_MS;
-    while ((await this.#probe(place.address)) !== isUp) {
-      // What follows would be done to a node that is not as it must be for it.
-      if (this.#clock.now() > deadline)
-        throw new PortError('unavailable', {
-          subject: `restate ${place.name}`,
-          message: `it was to be ${isUp ? 'started' : 'stopped'}, and ${isUp ? 'does not listen' : 'still listens'} at ${place.address} after an hour`,
-        });
-      await this.#clock.sleep(LOOK_AGAIN_MS);
-    }
+    if (await pollUntil(this.#clock, PATIENCE, async () => (await this.#probe(place.address)) === isUp))
+      return;
+    // What follows would be done to a node that is not as it must be for it.
+    throw new PortError('unavailable', {
+      subject: `restate ${place.name}`,
+      message: `it was to be ${isUp ? 'started' : 'stopped'}, and ${isUp ? 'does not listen' : 'still listens'} at ${place.address} after an hour`,
+    });
   }
 
   #say(place: NodePlace, lines: (commands: NodeCommands) => readonly string[]): void {

@@ -1,4 +1,4 @@
-import type { Client, ClientDuplexStream } from '@grpc/grpc-js';
+import type { Client } from '@grpc/grpc-js';
 import {
   fromJSON,
   loadFileDescriptorSetFromBuffer,
@@ -50,7 +50,6 @@ const DEFINITIONS = fromJSON(
 interface Reply {
   readonly file_descriptor_response: { readonly file_descriptor_proto: readonly Uint8Array[] } | null;
   readonly list_services_response: { readonly service: readonly { readonly name: string }[] } | null;
-  readonly error_response: { readonly error_message: string } | null;
 }
 
 /**
@@ -66,7 +65,7 @@ export async function reflect(client: Client, deadlineMs: number): Promise<Packa
     { deadline: deadlineMs },
   );
   try {
-    const answers = repliesOf(stream);
+    const answers: AsyncIterator<Reply, undefined> = stream[Symbol.asyncIterator]();
     // All at once: they are answered in their order, and a question for each file would cost a round trip for each.
     const ask = async (questions: readonly object[]): Promise<Reply[]> => {
       for (const question of questions) stream.write(question);
@@ -115,11 +114,6 @@ async function readFiles(
     wanted = [...needed].filter((name) => !files.has(name)).map((name) => ({ file_by_filename: name }));
   }
   return [...files].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, bytes]) => bytes);
-}
-
-async function* repliesOf(stream: ClientDuplexStream<object, Reply>): AsyncGenerator<Reply, undefined> {
-  for await (const reply of stream) yield reply as Reply;
-  return undefined;
 }
 
 function message<T>(name: string): MessageTypeDefinition<T, T> {

@@ -1,4 +1,4 @@
-import { isPortError, PortError } from '../../core/errors.ts';
+import { PortError } from '../../core/errors.ts';
 import type { RegisterValue } from '../../core/registerSet.ts';
 import type {
   DigestRange,
@@ -25,7 +25,14 @@ import { Fabric } from './fabric/fabric.ts';
 import { formatReplication } from './format/flexbuffers.ts';
 import { findSignsOfLife, type LivenessDeps } from './liveness.ts';
 import { NodeRegisters } from './nodeRegisters.ts';
-import { addressesIn, answering, askDefaultFeatures, evidenceOf, normalAddress, onceEach } from './nodes.ts';
+import {
+  addressesIn,
+  askDefaultFeatures,
+  askFirstAble,
+  evidenceOf,
+  normalAddress,
+  onceEach,
+} from './nodes.ts';
 import {
   askTables,
   listAliveNodes,
@@ -307,21 +314,8 @@ export class GrpcRestateCluster implements RestateCluster {
     changes = false,
     timeoutMs = CONTROL_TIMEOUT_MS,
   ): Promise<Reply> {
-    let failure: unknown;
-    for await (const address of answering(this.#client, this.#addresses())) {
-      try {
-        return await this.#client.ask<Reply>(address, {
-          method: `${CONTROL}/${verb}`,
-          request,
-          timeoutMs,
-          ...(changes ? { changes } : {}),
-        });
-      } catch (error) {
-        if (!isPortError(error, 'unavailable', 'notFound')) throw error;
-        failure = error;
-      }
-    }
-    throw failure;
+    const call = { method: `${CONTROL}/${verb}`, request, timeoutMs, changes };
+    return await askFirstAble<Reply>(this.#client, this.#addresses(), [call]);
   }
 
   #addresses(): string[] {

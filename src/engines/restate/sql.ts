@@ -1,5 +1,5 @@
 import { tableFromIPC } from '@uwdata/flechette';
-import { isPortError } from '../../core/errors.ts';
+import { ignorePortError, isPortError } from '../../core/errors.ts';
 import type {
   NodeSettings,
   PartitionLook,
@@ -43,16 +43,12 @@ async function queryAt(
   address: string,
   text: string,
 ): Promise<readonly Row[] | undefined> {
-  try {
-    const call = { method: 'cluster_ctrl.ClusterCtrlSvc/Query', request: { query: text } };
-    const replies = await client.askAll<{ encoded: Uint8Array }>(address, call);
-    // One Arrow stream, cut into messages: schema, batches, end.
-    const stream = Buffer.concat(replies.map(({ encoded }) => encoded));
-    return tableFromIPC(stream, { useBigInt: true }).toArray() as Row[];
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return undefined;
-  }
+  const call = { method: 'cluster_ctrl.ClusterCtrlSvc/Query', request: { query: text } };
+  const replies = await ignorePortError(() => client.askAll<{ encoded: Uint8Array }>(address, call));
+  if (replies === undefined) return undefined;
+  // One Arrow stream, cut into messages: schema, batches, end.
+  const stream = Buffer.concat(replies.map(({ encoded }) => encoded));
+  return tableFromIPC(stream, { useBigInt: true }).toArray() as Row[];
 }
 
 /** The nodes that the failure detector of the node at `address` does not consider dead. */

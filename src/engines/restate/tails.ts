@@ -1,9 +1,10 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/common.ts';
-import { isPortError } from '../../core/errors.ts';
+import { attempt, isPortError } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { PartitionAnswer } from '../../core/restate/evidence.ts';
 import { isLeaderKnown } from '../../core/restate/rebuildPartitions.ts';
+import { pollUntil } from '../../system/retry.ts';
 import { extendHalfSealed } from './extend.ts';
 import type { RestateContext, RestateParts } from './observe.ts';
 
@@ -14,21 +15,20 @@ export const TAIL_MS = 120_000;
 const LEADERS_TURN_MS = 15_000;
 
 /** Nodes tell each other of leaders ten times a second. The rest is for an election that is under way. */
-const GOSSIP_MS = 10_000;
+const GOSSIP = { forMs: 10_000, everyMs: 250 };
 
 /** Until nodes have heard of the leader of each of these partitions. Answers of which they have not. */
 export async function awaitHeard(
   { parts: { cluster }, clock }: RestateContext,
   partitionIds: readonly number[],
 ): Promise<readonly number[]> {
-  const deadline = clock.now() + GOSSIP_MS;
   let unheard = partitionIds;
-  for (;;) {
+  await pollUntil(clock, GOSSIP, async () => {
     const [partitions = [], replicas = []] = await Promise.all([cluster.partitions(), cluster.replicas()]);
     unheard = unheard.filter((id) => !isLeaderKnown(id, { partitions, replicas }));
-    if (unheard.length === 0 || clock.now() > deadline) return unheard;
-    await clock.sleep(TRY_AGAIN_MS);
-  }
+    return unheard.length === 0;
+  });
+  return unheard;
 }
 
 /** One log's, waited for. */
@@ -69,13 +69,8 @@ export async function findTail(
 
 /** Why a new segment could not be had; nothing when it could. */
 async function extensionRefused({ cluster }: RestateParts, logId: number): Promise<string> {
-  try {
-    await extendHalfSealed(cluster, logId);
-    return '';
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return `, and no new segment could be had (${error.message})`;
-  }
+  const error = await attempt(() => extendHalfSealed(cluster, logId));
+  return isPortError(error) ? `, and no new segment could be had (${error.message})` : '';
 }
 
 /** A partition's log has its number. One that nobody leads yet is not called: calls would wait for a leader. */

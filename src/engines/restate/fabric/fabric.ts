@@ -43,11 +43,8 @@ export class Fabric implements RecordAccess {
       [5, to],
     ];
     const call = { service: SERVICE.logServerData, type: 'GetRecords', changes: false };
-    const reply = await this.#callLogServer(
-      address,
-      { ...call, sortCode: logletId, payload: encodeMessage(fields) },
-      ['ok'],
-    );
+    const payload = encodeMessage(fields);
+    const reply = await this.#callLogServer(address, { ...call, sortCode: logletId, payload }, ['ok']);
     return decoded(address, () => ({
       next: reply.number(2),
       records: reply.messages(3).flatMap((entry) => {

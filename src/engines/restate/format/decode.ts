@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { firstProblem } from '../../../core/codec/common.ts';
+import type { RegisterValue } from '../../../core/registerSet.ts';
 import { isWithheld, released } from '../../../core/restate/atPoint.ts';
 import {
   type Chains,
@@ -14,6 +15,15 @@ import {
   type StorageState,
 } from '../../../core/restate/values.ts';
 import { decodeValue, parseIncarnation, parseJson, parseReplication } from './flexbuffers.ts';
+
+/** The content of a register; `undefined` if the register is absent or cannot be decoded. */
+export function decodedOrUndefined<T>(
+  register: RegisterValue | undefined,
+  decode: (bytes: Uint8Array) => Decoded<T>,
+): T | undefined {
+  const decoded = register && decode(register.bytes);
+  return decoded?.ok ? decoded.value : undefined;
+}
 
 /** What the registers say, as far as decisions need it. A problem in one line otherwise; never throws. */
 export function decodeNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
@@ -141,12 +151,18 @@ const number = z
   .transform(Number);
 const pairs = <T extends z.ZodType>(value: T) => z.array(z.tuple([number, value]));
 
-const replicationText = z.string().transform((text, context) => {
-  const parsed = parseReplication(text);
-  if (parsed !== undefined) return parsed;
-  context.addIssue('copies, like {node: 2}');
-  return z.NEVER;
-});
+/** A string that `parse` accepts, transformed into its result. */
+function parsedText<T>(parse: (text: string) => T | undefined, expected: string) {
+  return z.string().transform((text, context) => {
+    const parsed = parse(text);
+    if (parsed !== undefined) return parsed;
+    context.addIssue(expected);
+    return z.NEVER;
+  });
+}
+
+const replicationText = parsedText(parseReplication, 'copies, like {node: 2}');
+
 const replicationObject = z
   .strictObject({ node: number.optional(), zone: number.optional(), region: number.optional() })
   .transform((parts): Replication => Object.fromEntries(Object.entries(parts)));
@@ -156,12 +172,8 @@ const replication = z.union([
   number.transform((node): Replication => ({ node })),
 ]);
 
-const incarnationText = z.string().transform((text, context) => {
-  const parsed = parseIncarnation(text);
-  if (parsed !== undefined) return parsed;
-  context.addIssue('a node, like N1:2');
-  return z.NEVER;
-});
+const incarnationText = parsedText(parseIncarnation, 'a node, like N1:2');
+
 const incarnationPair = z.tuple([number, number]).transform(([id, generation]) => ({ id, generation }));
 
 /** Strings, and a last word for states that a later version may add. */

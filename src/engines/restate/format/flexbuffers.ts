@@ -9,11 +9,8 @@ import { writeFlexbuffer } from './flexbufferWriter.ts';
  * on bytes that are none: every offset is checked by `DataView`, and nesting is bounded.
  */
 export function readFlexbuffer(bytes: Uint8Array): Value {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const end = bytes.byteLength;
-  const width = view.getUint8(end - 1);
-  const packed = view.getUint8(end - 2);
-  return new Reader(bytes, view).value({ at: end - 2 - width, width, packed }, 0);
+  const reader = new Reader(bytes);
+  return reader.value(reader.root(), 0);
 }
 
 /**
@@ -21,8 +18,7 @@ export function readFlexbuffer(bytes: Uint8Array): Value {
  * values count backwards to what they hold.
  */
 export function withNumber(bytes: Uint8Array, key: string, number: bigint): Uint8Array {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  return new Reader(bytes, view).withNumber(key, number);
+  return new Reader(bytes).withNumber(key, number);
 }
 
 /** Where a value stands: `packed` is its type and, for what lies elsewhere, the width used there. */
@@ -68,9 +64,16 @@ class Reader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
 
-  constructor(bytes: Uint8Array, view: DataView) {
+  constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
-    this.#view = view;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  }
+
+  /** The last two bytes hold the type and the width of the root value, which precedes them. */
+  root(): Place {
+    const end = this.#bytes.byteLength;
+    const width = this.#view.getUint8(end - 1);
+    return { at: end - 2 - width, width, packed: this.#view.getUint8(end - 2) };
   }
 
   value({ at, width, packed }: Place, depth: number): Value {
@@ -111,11 +114,10 @@ class Reader {
 
   withNumber(key: string, number: bigint): Uint8Array {
     const end = this.#bytes.byteLength;
-    const rootWidth = this.#view.getUint8(end - 1);
-    const packed = this.#view.getUint8(end - 2);
+    const { at: rootAt, width: rootWidth, packed } = this.root();
     if (packed >> 2 !== TYPE.map) throw new RangeError('it is no map');
     const width = 1 << (packed & 3);
-    const at = this.#follow(end - 2 - rootWidth, rootWidth);
+    const at = this.#follow(rootAt, rootWidth);
     const count = this.#count(at, width);
     const keys = this.#follow(at - 3 * width, width);
     const keyWidth = Number(this.#uint(at - 2 * width, width));
@@ -149,17 +151,11 @@ class Reader {
   #map(at: number, width: number, depth: number): Value {
     const keys = this.#follow(at - 3 * width, width);
     const keyWidth = Number(this.#uint(at - 2 * width, width));
-    const count = this.#count(at, width);
-    const types = at + count * width;
-    return Object.fromEntries(
-      Array.from({ length: count }, (_, place) => [
-        this.#key(this.#follow(keys + place * keyWidth, keyWidth)),
-        this.value({ at: at + place * width, width, packed: this.#view.getUint8(types + place) }, depth + 1),
-      ]),
-    );
+    const keyAt = (index: number) => this.#key(this.#follow(keys + index * keyWidth, keyWidth));
+    return Object.fromEntries(this.#vector(at, width, depth).map((value, index) => [keyAt(index), value]));
   }
 
-  #vector(at: number, width: number, depth: number): Value {
+  #vector(at: number, width: number, depth: number): Value[] {
     const count = this.#count(at, width);
     const types = at + count * width;
     return Array.from({ length: count }, (_, place) =>
@@ -250,11 +246,7 @@ export function decodeValue(bytes: Uint8Array): Decoded<Value> {
 /** As JSON, which every server reads. A value that holds bytes has no JSON form, and is written as FlexBuffers. */
 export function encodeValue(value: Value): Uint8Array {
   if (holdsBytes(value)) return encodeFlexbuffers(value);
-  const text = new TextEncoder().encode(formatJson(value));
-  const bytes = new Uint8Array(1 + text.byteLength);
-  bytes[0] = JSON_TEXT;
-  bytes.set(text, 1);
-  return bytes;
+  return new Uint8Array(Buffer.concat([Uint8Array.of(JSON_TEXT), Buffer.from(formatJson(value))]));
 }
 
 /**
@@ -302,7 +294,7 @@ export function formatJson(value: Value): string {
   if (typeof value === 'bigint') return value.toString();
   if (value === null || typeof value !== 'object') return JSON.stringify(value);
   if (value instanceof Uint8Array) throw new RangeError('bytes have no JSON');
-  if (isList(value)) return `[${value.map(formatJson).join(',')}]`;
+  if (Array.isArray(value)) return `[${value.map(formatJson).join(',')}]`;
   const members = Object.entries(value).map(
     ([key, member]) => `${JSON.stringify(key)}:${formatJson(member)}`,
   );
@@ -319,10 +311,6 @@ export function recordIn(value: Value | undefined): Fields {
 
 export function listOf(value: Value | undefined): readonly Value[] {
   return Array.isArray(value) ? (value as readonly Value[]) : [];
-}
-
-function isList(value: object): value is readonly Value[] {
-  return Array.isArray(value);
 }
 
 /** Whole numbers become bigint before `JSON.parse` could round them: marked as strings, and recognised again. */

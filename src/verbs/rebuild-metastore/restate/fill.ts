@@ -4,8 +4,7 @@ import type { NodeEvidence, PartitionLook } from '../../../core/restate/evidence
 import { CHAINS, EPOCH_PREFIX, inFillOrder, type PartitionEpoch } from '../../../core/restate/values.ts';
 import type { NodePlace, RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { decodeEpoch } from '../../../engines/restate/format/decode.ts';
-import { until } from '../../../engines/restate/nodeControl.ts';
-import { normalAddress } from '../../../engines/restate/nodes.ts';
+import { awaitNodesJoined, identAt, pollNodes } from '../../../engines/restate/nodeControl.ts';
 import { mayPassWhileFilling, rereadEpochs } from '../../../engines/restate/patch.ts';
 import { awaitHeard, findTail } from '../../../engines/restate/tails.ts';
 import type { RegisterStore } from '../../../log/RegisterStore.ts';
@@ -13,7 +12,7 @@ import type { Clock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RegistersApplyInput } from './again.ts';
 import { chainsVersion } from './plan.ts';
-import type { PlannedRegister, RegistersPlan, RestateLogResult } from './schema.ts';
+import type { RegistersPlan, RestateLogResult } from './schema.ts';
 
 /** A booting node that finds one address of its list dead stops, and a live one fails every other change. */
 export async function mustAnswerEverywhere(store: RegisterStore): Promise<void> {
@@ -118,14 +117,12 @@ function decodedEpoch(key: string, value: RegisterValue | undefined): PartitionE
 
 /** Until each of these, and at least one node, waits for a store to be provisioned. One that waits is enough to go on. */
 export async function awaitWaiting(input: RegistersApplyInput, started: readonly NodePlace[]): Promise<void> {
-  let waiting: readonly string[] = [];
-  const areAllWaiting = (nodes: readonly NodeEvidence[]) => {
-    waiting = nodes.flatMap(({ address, answer }) =>
-      answer.kind === 'answered' && answer.ident.metadataServer === 'AWAITING_PROVISIONING' ? [address] : [],
-    );
-    return waiting.length > 0 && started.every(({ address }) => waiting.includes(normalAddress(address)));
-  };
-  if ((await until(input, areAllWaiting)) || waiting.length > 0) return;
+  const isWaiting = (nodes: readonly NodeEvidence[], { address }: { readonly address: string }) =>
+    identAt(nodes, address)?.metadataServer === 'AWAITING_PROVISIONING';
+  const isAnyWaiting = (nodes: readonly NodeEvidence[]) => nodes.some((node) => isWaiting(nodes, node));
+  const areAllWaiting = (nodes: readonly NodeEvidence[]) =>
+    isAnyWaiting(nodes) && started.every((node) => isWaiting(nodes, node));
+  if (isAnyWaiting(await pollNodes(input, areAllWaiting))) return;
   throw new DrError('E_UNREACHABLE', {
     message:
       'No node waits for a metadata store to be provisioned. The survivors’ parts of the old store are set aside, and nothing was written yet.',
@@ -143,23 +140,11 @@ export async function awaitJoined(
 ): Promise<string[]> {
   const { plan } = input;
   const expected = plan.nodes.filter(({ state }) => state !== 'silent');
-  const missingOf = (nodes: readonly NodeEvidence[]): string[] =>
-    expected
-      .filter(({ address }) => {
-        const answer = nodes.find((node) => node.address === address)?.answer;
-        if (answer?.kind !== 'answered' || answer.ident.node === undefined) return true;
-        const { versions } = answer.ident;
-        const isBehind = ({ key, version }: PlannedRegister) =>
-          (versions.get(key) ?? version) < (key === CHAINS ? wanted : version);
-        return plan.registers.some(isBehind);
-      })
-      .map(({ name }) => name);
-  let missing: string[] = [];
-  await until(input, (nodes) => {
-    missing = missingOf(nodes);
-    return missing.length === 0;
-  });
-  return missing;
+  return await awaitNodesJoined(input, expected, (versions) =>
+    plan.registers.every(
+      ({ key, version }) => (versions.get(key) ?? version) >= (key === CHAINS ? wanted : version),
+    ),
+  );
 }
 
 /**

@@ -3,14 +3,18 @@ import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { registersAtPoint } from '../../../core/restate/atPoint.ts';
-import type { NodeEvidence } from '../../../core/restate/evidence.ts';
-import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import { restateParts } from '../../../engines/connection.ts';
 import { keepSet, takeSet } from '../../../engines/restate/backup.ts';
 import type { NodePlace, RegisterKeep } from '../../../engines/restate/Cluster.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
-import { missingStepSchema, placeOf, until } from '../../../engines/restate/nodeControl.ts';
+import {
+  awaitNodesJoined,
+  identAt,
+  missingStepSchema,
+  placeOf,
+  pollNodes,
+} from '../../../engines/restate/nodeControl.ts';
 import type { RestateParts } from '../../../engines/restate/observe.ts';
 import { beginWith } from '../../../engines/restate/partitionSnapshots.ts';
 import { freezeElections, mayPassWhileFilling } from '../../../engines/restate/patch.ts';
@@ -107,7 +111,7 @@ async function applyRestateRestore(input: RestoreInput): Promise<Restored> {
 async function mustServeNobodyElse({ parts, plan }: RestoreInput): Promise<void> {
   const nodes = await parts.cluster.look();
   const serving = plan.nodes.filter(
-    ({ address, state }) => state !== 'serves' && answerAt(nodes, address)?.ident.node !== undefined,
+    ({ address, state }) => state !== 'serves' && identAt(nodes, address)?.node !== undefined,
   );
   if (serving.length === 0) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
@@ -123,8 +127,7 @@ const MOST_TRIES = 3;
 async function checkCopies(input: RestoreInput): Promise<readonly HeldLog[]> {
   const { parts, plan, point } = input;
   const copies = plan.nodes.filter(hasCopy);
-  const addresses = copies.map(({ address }) => address);
-  await awaitAnswers(input, addresses);
+  await pollNodes(input, (nodes) => copies.every(({ address }) => identAt(nodes, address) !== undefined));
   const ask = () => askForCopies(parts.cluster, { point, copies, logs: plan.logs });
   let { logs, silent } = await ask();
   for (let tries = 1; silent.length > 0 && tries < MOST_TRIES; tries += 1) ({ logs, silent } = await ask());
@@ -140,10 +143,6 @@ async function checkCopies(input: RestoreInput): Promise<readonly HeldLog[]> {
     message: `The copies lack records from before the point: ${lacking.join('; ')}. No register was written; the nodes wait, and their logs are as they were.`,
     hint: 'A copy that was taken before the point lacks what came between. Put back copies that were taken after it, or choose an earlier point: `vlog-dr restore-point list`.',
   });
-}
-
-async function awaitAnswers(input: RestoreInput, addresses: readonly string[]): Promise<void> {
-  await until(input, (nodes) => addresses.every((address) => answerAt(nodes, address) !== undefined));
 }
 
 async function beginWithSnapshots({ plan, partitionSnapshots, journal }: RestoreInput): Promise<void> {
@@ -176,17 +175,7 @@ async function keepRegisters({ plan, point, parts, keep, journal }: RestoreInput
 
 async function awaitJoined(input: RestoreInput): Promise<string[]> {
   const expected = input.plan.nodes.filter(isPart);
-  let missing: string[] = [];
-  await until(input, (nodes) => {
-    missing = expected
-      .filter(({ address }) => {
-        const ident = answerAt(nodes, address)?.ident;
-        return ident?.node === undefined || (ident.versions.get(CHAINS) ?? 0) === 0;
-      })
-      .map(({ name }) => name);
-    return missing.length === 0;
-  });
-  return missing;
+  return await awaitNodesJoined(input, expected, (versions) => (versions.get(CHAINS) ?? 0) > 0);
 }
 
 async function backUp({ parts }: RestoreInput): Promise<void> {
@@ -198,11 +187,6 @@ async function backUp({ parts }: RestoreInput): Promise<void> {
 
 async function findTails({ parts, clock, plan }: RestoreInput): Promise<RestoredLog[]> {
   return await Promise.all(plan.logs.map((log) => findTail({ parts, clock }, log)));
-}
-
-function answerAt(nodes: readonly NodeEvidence[], address: string) {
-  const answer = nodes.find((node) => sameAddress(node.address, address))?.answer;
-  return answer?.kind === 'answered' ? answer : undefined;
 }
 
 export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
