@@ -1,4 +1,5 @@
-import { commandFor, EXPLAINED, type FindingCode } from '../../../src/core/findings/finding.ts';
+import { commandFor } from '../../../src/core/findings/causes.ts';
+import { EXPLAINED, type FindingCode } from '../../../src/core/findings/finding.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import { code, page, table } from './markdown.ts';
 
