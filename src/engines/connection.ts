@@ -62,7 +62,13 @@ export function openLog(
   });
 }
 
-export function restateParts({ config, cluster, hands, backups }: RestateConnection): RestateParts {
+export function restateParts({
+  config,
+  cluster,
+  hands,
+  backups,
+  partitionSnapshots,
+}: RestateConnection): RestateParts {
   const { name, fingerprint } = config.cluster;
   return {
     name,
@@ -70,5 +76,6 @@ export function restateParts({ config, cluster, hands, backups }: RestateConnect
     hands,
     ...(fingerprint !== undefined && { fingerprint }),
     ...(backups !== undefined && { backups }),
+    ...(partitionSnapshots !== undefined && { partitionSnapshots }),
   };
 }

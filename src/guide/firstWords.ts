@@ -71,6 +71,25 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   STORAGE_DATA_LOSS: ['A node says that it has lost records.'],
   REGISTERS_DIFFER: ['What the nodes know does not fit together.', 'Do not change anything yet.'],
   SERVICES_MISSING: ['Services that were registered once are not any more.'],
+  CREDENTIALS_REFUSED: ['A server refuses the credentials of this machine.', 'Do not declare it lost.'],
+  TLS_FAILED: ['The TLS handshake with a server fails.', 'Do not declare it lost.'],
+  STORAGE_FAILED: ['A node answers, but has stopped storing records.', 'Do not stop another node.'],
+  PARTITION_UNDER_REPLICATED: [
+    'A partition has too few working replicas.',
+    'Do not stop the nodes whose replicas work.',
+  ],
+  PARTITION_SNAPSHOT_MISSING: [
+    'A partition has no snapshot from which a new replica could start.',
+    'Do not wipe or replace a node yet.',
+  ],
+  SERVER_UNREACHABLE_FROM_HERE: [
+    'Nodes are running, but this machine cannot reach them.',
+    'Do not declare them lost.',
+  ],
+  REPLICATION_TOO_LOW: ['The cluster keeps fewer copies than its nodes are configured for.'],
+  PARTITION_SNAPSHOTS_UNCHECKED: ['The partition snapshots could not be examined.'],
+  LOG_NOT_EXAMINED: ['A log uses a kind of loglet that cannot be examined.'],
+  ADDRESS_OUTDATED: ['The configuration lists an address that no node uses any more.'],
   SERVICES_NONE: ['No service is registered.'],
   SNAPSHOT_REPOSITORY_NONE: ['Partitions are kept in no snapshot repository.'],
 };
@@ -78,7 +97,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
 /** Where a Restate cluster has other reflexes to hold back. */
 const TOLD_OF_RESTATE: Partial<typeof TOLD> = {
   WRONG_CLUSTER: [
-    'A node is part of another cluster: somebody has run `restatectl provision`.',
+    'A node is part of another cluster. That happens after `restatectl provision`, or if its `node-name` changes.',
     'Stop that node now, and provision nothing more.',
   ],
   METASTORE_LOST: [

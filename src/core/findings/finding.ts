@@ -147,8 +147,17 @@ const CODES = {
   PARTITION_UNUSABLE: {
     severity: 'critical',
     many: ({ logs }) =>
-      `The partitions of ${logs} answer no call, though their logs take records. None of them is lost.`,
+      `The partitions of ${logs} answer no call, although their logs take records. \`vlog-dr assess --verbose\` shows what is known of the cause.`,
   },
+  CREDENTIALS_REFUSED: { severity: 'warning', next: nextCommand('doctor') },
+  TLS_FAILED: { severity: 'warning', next: nextCommand('doctor') },
+  STORAGE_FAILED: {
+    severity: 'warning',
+    many: ({ servers }) =>
+      `${servers} answer, but have stopped storing records after a write error. Free or repair their disks, and restart them one at a time.`,
+  },
+  PARTITION_UNDER_REPLICATED: { severity: 'warning' },
+  PARTITION_SNAPSHOT_MISSING: { severity: 'warning' },
   SUCCESSOR_IMPOSSIBLE: {
     severity: 'warning',
     many: ({ logs }) =>
@@ -191,6 +200,11 @@ const CODES = {
     playbook: 'logservers-lost',
     many: ({ servers }) =>
       `${servers} do not answer. Do not wipe them: they may have entries that nobody else has.`,
+  },
+  SERVER_UNREACHABLE_FROM_HERE: {
+    severity: 'warning',
+    many: ({ servers }) =>
+      `This machine cannot reach ${servers}, but they take part in the cluster. Do not give them up. Add addresses that reach them to the configuration.`,
   },
   SERVER_WAITING: {
     severity: 'warning',
@@ -236,6 +250,7 @@ const CODES = {
     next: nextCommand('repair'),
     many: ({ logs }) => `Sealed segments of ${logs} have fewer whole copies than they should.`,
   },
+  REPLICATION_TOO_LOW: { severity: 'warning' },
   RECOVERY_NOT_VERIFIED: {
     severity: 'warning',
     playbook: 'under-replicated',
@@ -271,6 +286,9 @@ const CODES = {
   SERVICES_MISSING: { severity: 'warning' },
   SERVICES_NONE: { severity: 'info' },
   SNAPSHOT_REPOSITORY_NONE: { severity: 'info' },
+  PARTITION_SNAPSHOTS_UNCHECKED: { severity: 'info' },
+  LOG_NOT_EXAMINED: { severity: 'info' },
+  ADDRESS_OUTDATED: { severity: 'info' },
   LOSS_RECORDED: {
     severity: 'info',
     many: ({ logs }) => `Losses were accepted in ${logs}: acknowledged entries may be missing.`,

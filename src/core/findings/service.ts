@@ -5,10 +5,14 @@ import type { Loss } from '../reconstruct/loss.ts';
 import { joined } from '../reconstruct/segments.ts';
 import type { LogSituation } from './situation.ts';
 
+/** The value of a log's `taking` if nothing shows whether it takes appends. */
+export const NOT_EXAMINED = 'not examined';
+
 /** As much of an assessed log as tells what its users can do now. */
 interface ServedLog {
   readonly logId: string;
   readonly writable: boolean;
+  readonly taking?: string;
   readonly trimPoint: Position;
   readonly tail: Position | null;
   readonly tailKind: 'acknowledged' | 'lowerBound' | 'unknown';
@@ -66,6 +70,13 @@ function ofOne(log: ServedLog, findings: Served['findings']): string {
 }
 
 function appendsOf(logs: readonly ServedLog[]): string {
+  const unknown = logs.filter(({ taking }) => taking === NOT_EXAMINED).map(({ logId }) => logId);
+  if (unknown.length > 0) {
+    const stopped = logs.filter(({ writable, taking }) => !writable && taking !== NOT_EXAMINED);
+    const rest =
+      stopped.length === 0 ? '' : ` No appends reach ${logsText(stopped.map(({ logId }) => logId))}.`;
+    return `Appends to ${logsText(unknown)} could not be examined.${rest}`;
+  }
   const stuck = logs.filter((log) => !log.writable).map((log) => log.logId);
   const [all, none] =
     logs.length === 1

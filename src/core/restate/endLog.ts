@@ -1,5 +1,6 @@
 import type { ServerId } from '../ids.ts';
 import { setsThatWouldSeal } from '../quorum.ts';
+import type { NodeSettings } from './evidence.ts';
 import { canWrite, type FMajority, fMajority, membersOf, sealSystem } from './loglets.ts';
 import type { Chains, ClusterNode, Loglet, PartitionTable, Replication } from './values.ts';
 
@@ -46,6 +47,33 @@ export function mostCopies(
     ...(table?.replication ? [table.replication] : []),
   ];
   return all.reduce((most, one) => (copiesIn(one) > copiesIn(most) ? one : most), now ?? { node: 1 });
+}
+
+/** The lowest `default-replication` in the settings of these nodes, if they can hold that many copies of logs and of partitions. */
+export function configuredReplication(
+  settings: readonly NodeSettings[],
+  nodes: readonly ClusterNode[],
+): Replication | undefined {
+  const [lowest] = settings
+    .flatMap(({ defaultReplication }) => defaultReplication ?? [])
+    .sort((a, b) => copiesIn(a) - copiesIn(b));
+  const withRole = (role: string) => nodes.filter(({ roles }) => roles.includes(role)).map(({ id }) => id);
+  const fits =
+    lowest !== undefined &&
+    canExtend(lowest, withRole('log-server'), nodes) &&
+    withRole('worker').length >= copiesIn(lowest);
+  return fits ? lowest : undefined;
+}
+
+/** The ids of the nodes that are disabled, and of those that a chain names although they were removed from the cluster. */
+export function listGivenUp(nodes: readonly ClusterNode[], chains: Chains | undefined): Set<number> {
+  const named = [...(chains?.logs.values() ?? [])]
+    .flat()
+    .flatMap((one) => (one.kind === 'replicated' ? one.nodeset : []));
+  return new Set([
+    ...nodes.filter(({ storageState }) => storageState === 'disabled').map(({ id }) => id),
+    ...named.filter((id) => nodes.every((node) => node.id !== id)),
+  ]);
 }
 
 export function copiesIn(replication: Replication): number {

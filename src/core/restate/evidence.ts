@@ -1,4 +1,5 @@
 import type { ScopedCopies } from '../durability.ts';
+import type { AccessFailure } from '../evidence.ts';
 import type { RegisterSet } from '../registerSet.ts';
 
 /** Where a cluster keeps its registers: in its nodes, or where they all write to. */
@@ -124,9 +125,6 @@ export interface OfflineMarker {
   /** Partitions whose state lies there; absent where that could not be read. */
   readonly partitions?: readonly number[];
 }
-
-/** Why a running node does not answer us: it rejected our credentials, or the TLS handshake failed. */
-export type AccessFailure = 'credentials' | 'tls';
 
 /** One node by its address, and everything that it alone could tell. A silent one is evidence of nothing. */
 export interface NodeEvidence {

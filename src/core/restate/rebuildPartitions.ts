@@ -105,6 +105,9 @@ function epochEvidence(
   );
   // A log that takes no records keeps calls waiting, too: then epochs are not to blame.
   const takesRecords = logs.find(({ logId }) => logId === partitionId)?.last === 'active';
+  // Neither are they if no replica has caught up with the log, because none could lead.
+  const own = replicas.filter((one) => one.partitionId === partitionId);
+  const couldLead = own.length === 0 || own.some(({ replay }) => replay === 'active');
   // One look cannot tell this from an election under way. A verification that waited in vain can.
   const isUnheard =
     unverified?.includes(partitionId) === true &&
@@ -113,7 +116,7 @@ function epochEvidence(
   return {
     partitionId,
     nodes,
-    isPassedOver: isUnheard || (takesRecords && answers?.get(partitionId)?.wasCalled === true),
+    isPassedOver: isUnheard || (takesRecords && couldLead && answers?.get(partitionId)?.wasCalled === true),
     guessed: guessedVersion(stated.plannedAt),
     applied: applied.reduce(largest, 0n),
     ...(stored !== undefined && { stored }),

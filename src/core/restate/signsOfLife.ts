@@ -1,4 +1,4 @@
-import type { AccessFailure } from './evidence.ts';
+import type { AccessFailure } from '../evidence.ts';
 import type { ClusterNode } from './values.ts';
 
 /** Evidence that a node is running, although it does not answer this machine. */

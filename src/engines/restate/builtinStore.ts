@@ -1,6 +1,6 @@
 import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../core/registerSet.ts';
-import { NODES, type NodesConfiguration } from '../../core/restate/values.ts';
+import { type ClusterNode, NODES, type NodesConfiguration, serverIdOf } from '../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../log/MetaStore.ts';
 import { systemClock } from '../../system/machine.ts';
 import { retry } from '../../system/retry.ts';
@@ -12,7 +12,10 @@ import { answering, normalAddress } from './nodes.ts';
 interface StatusReply {
   readonly status: string;
   readonly leader: number;
-  readonly configuration: { readonly members: readonly { readonly key: number }[] } | null;
+  readonly configuration: {
+    readonly version?: { readonly value: number } | null;
+    readonly members: readonly { readonly key: number }[];
+  } | null;
 }
 
 interface Asked {
@@ -47,11 +50,9 @@ export class BuiltinStore extends NodeRegisters {
   }
 
   override async health(): Promise<MetaStoreHealth> {
-    const isReadable =
-      (await this.#pastElections(() => this.get(NODES)).catch(() => undefined)) !== undefined;
-    const voting = (await this.#statuses())
-      .map(memberOf)
-      .filter(({ detail }) => !/^(STANDBY|DISABLED|UNKNOWN)/.test(detail ?? ''));
+    const register = await this.#pastElections(() => this.get(NODES)).catch(() => undefined);
+    const isReadable = register !== undefined;
+    const voting = listMembers(await this.#statuses(), decodedOrUndefined(register, decodeNodes)?.nodes);
     const isWhole = voting.every(({ state, detail }) => state === 'ok' && detail?.startsWith(MEMBER));
     return { health: !isReadable ? 'lost' : isWhole ? 'ok' : 'degraded', members: voting };
   }
@@ -140,6 +141,33 @@ function isElecting(asked: readonly Asked[]): boolean {
   );
   const size = Math.max(1, ...members.map(({ configuration }) => configuration?.members.length ?? 0));
   return members.length > size / 2;
+}
+
+/**
+ * The members as the store itself lists them. A silent address counts only if it is a member's: the configuration may still name a node
+ * that was removed or has moved. Without that list, every address counts unless it answers that it is no member.
+ */
+function listMembers(
+  asked: readonly Asked[],
+  nodes: readonly ClusterNode[] | undefined,
+): MetaStoreHealth['members'] {
+  const isVoting = ({ reply }: Asked): boolean => !/^(STANDBY|DISABLED|UNKNOWN)/.test(reply?.status ?? '');
+  const [newest] = asked
+    .flatMap(({ reply }) => (reply?.status === MEMBER && reply.configuration ? reply.configuration : []))
+    .sort((a, b) => (b.version?.value ?? 0) - (a.version?.value ?? 0));
+  if (newest === undefined || nodes === undefined) return asked.filter(isVoting).map(memberOf);
+  const members = newest.members.map(({ key }) => ({ key, node: nodes.find(({ id }) => id === key) }));
+  const addresses = members.flatMap(({ node }) => (node === undefined ? [] : normalAddress(node.address)));
+  const counted = asked.filter(
+    (one) => addresses.includes(one.address) || (one.reply !== undefined && isVoting(one)),
+  );
+  const removed = members
+    .filter(({ node }) => node === undefined)
+    .map(({ key }) => ({
+      address: serverIdOf(key),
+      failure: 'it was removed from the cluster, but not from the store',
+    }));
+  return [...counted, ...removed].map(memberOf);
 }
 
 function memberOf({ address, reply, failure }: Asked): MetaStoreHealth['members'][number] {

@@ -2,7 +2,7 @@ import { connect } from 'node:net';
 import { type ChannelCredentials, Client, credentials, status } from '@grpc/grpc-js';
 import type { PackageDefinition, ServiceDefinition } from '@grpc/proto-loader';
 import { NotOffered, PortError, type PortFailure } from '../../core/errors.ts';
-import type { AccessFailure } from '../../core/restate/evidence.ts';
+import type { AccessFailure } from '../../core/evidence.ts';
 import { type Method, reflect } from './reflection.ts';
 
 export interface RestateClientOptions {

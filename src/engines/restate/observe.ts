@@ -1,4 +1,5 @@
 import { attempt, DrError, isPortError } from '../../core/errors.ts';
+import type { AccessFailure } from '../../core/evidence.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
 import type { NodeEvidence, OfflineMarker, PartitionAnswer, StoreKind } from '../../core/restate/evidence.ts';
 import { identify, type NodeLook } from '../../core/restate/nodeTable.ts';
@@ -6,9 +7,12 @@ import { rebuildSet } from '../../core/restate/rebuildSet.ts';
 import { type SetEvidence, sameAddress } from '../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../core/restate/sets.ts';
 import { EPOCH_PREFIX, type Replication } from '../../core/restate/values.ts';
+import { judgeAppends } from '../../core/restate/workingCopies.ts';
 import type { MetaStoreHealth } from '../../log/MetaStore.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
+import type { Repository } from '../../repository/Repository.ts';
 import type { SetBackups } from '../../repository/registerSets.ts';
+import { codesOf, tlsFailure } from '../../system/network.ts';
 import type { Clock } from '../../system/ports.ts';
 import type { EtcdRemains } from '../survivors.ts';
 import type { NodeHands, NodePlace, RestateCluster } from './Cluster.ts';
@@ -22,6 +26,8 @@ export interface RestateParts {
   readonly cluster: RestateCluster;
   readonly hands: NodeHands;
   readonly backups?: SetBackups;
+  /** Restate's own snapshot repository, if the configuration names it. */
+  readonly partitionSnapshots?: Repository;
 }
 
 /** Evidence beyond what answers by itself. */
@@ -54,6 +60,8 @@ export interface RestateObservation {
     readonly kind: StoreKind;
     readonly state: 'serves' | 'empty' | 'lost';
     readonly detail?: string;
+    /** Present if etcd refused this machine. */
+    readonly accessFailure?: AccessFailure;
     readonly registers: RegisterSet;
     readonly health: MetaStoreHealth;
   };
@@ -143,8 +151,9 @@ async function observeAnswers(
   cluster: RestateCluster,
   found: SetEvidence,
 ): Promise<ReadonlyMap<number, PartitionAnswer>> {
+  const { logs, nodes } = rebuildSet(found);
   const taking = new Set(
-    rebuildSet(found).logs.flatMap(({ logId, last }) => (last === 'active' ? [logId] : [])),
+    logs.filter((log) => judgeAppends(log, nodes, found) !== 'no').map(({ logId }) => logId),
   );
   // A node may lead, write and be followed, and whoever routes calls has not heard of it.
   const led = new Set((found.replicas ?? []).flatMap((one) => (one.leads ? [one.partitionId] : [])));
@@ -168,7 +177,18 @@ async function observeStore({ registers }: RestateCluster): Promise<RestateObser
   const kind = storeKindOf(registers);
   const health = await registers.health();
   const set = await attempt(() => registers.readAll());
-  if (isPortError(set)) return { kind, state: 'lost', detail: set.message, registers: new Map(), health };
+  if (isPortError(set)) {
+    const isRefused = kind === 'etcd' && set.failure === 'denied';
+    const accessFailure = tlsFailure(codesOf(set)) === undefined ? 'credentials' : 'tls';
+    return {
+      kind,
+      state: 'lost',
+      detail: set.message,
+      registers: new Map(),
+      health,
+      ...(isRefused && { accessFailure }),
+    };
+  }
   // A built-in store without a register was never provisioned: there is none.
   const empty = kind === 'builtin' ? 'lost' : 'empty';
   // Live nodes go on electing leaders, and write epochs into a store that was emptied under them.

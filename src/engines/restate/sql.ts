@@ -8,6 +8,7 @@ import type {
   StoreKind,
 } from '../../core/restate/evidence.ts';
 import { logletIdOf } from '../../core/restate/loglets.ts';
+import type { Replication } from '../../core/restate/values.ts';
 import type { RestateClient } from './client.ts';
 import { parseIncarnation, parseReplication } from './format/flexbuffers.ts';
 import { answering } from './nodes.ts';
@@ -141,11 +142,16 @@ export async function nodeSettings(query: Query): Promise<readonly NodeSettings[
       ...present('durabilityMode', settings.get('worker.durability-mode')),
       ...present('logWalDir', settings.get('log-server.rocksdb-wal-dir')),
       ...(settings.get('log-server.in-memory') === 'true' && { isLogInMemory: true as const }),
-      ...present('defaultReplication', parseReplication(settings.get('default-replication') ?? '')),
+      ...present('defaultReplication', replicationOf(settings.get('default-replication'))),
       ...(store === 'builtin' && { metadataAddresses: addresses }),
       etcd: store === 'etcd' ? addresses : [],
     };
   });
+}
+
+/** The setting is either a number of nodes, or has the form `{zone: 2}`. */
+function replicationOf(text = ''): Replication | undefined {
+  return /^\d+$/.test(text) ? { node: Number(text) } : parseReplication(text);
 }
 
 /** Written as JSON; an etcd's address mostly without a scheme. */

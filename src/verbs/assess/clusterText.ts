@@ -92,11 +92,15 @@ function partitionsText({ partitions = [] }: Assessment): string[] {
   if (partitions.length === 0) return [];
   const leaderless = partitions.filter(({ leader }) => leader === null).map(({ id }) => `${id}`);
   const stuck = partitions.filter(({ leader, answers }) => leader !== null && answers === 'no');
-  const isAsked = partitions.some(({ answers }) => answers !== undefined);
+  const isAsked = partitions.some(({ answers }) => answers === 'yes' || answers === 'no');
+  const short = partitions.filter(
+    ({ working }) => working !== undefined && working.replicas < working.wanted,
+  );
   const well = partitions.length - leaderless.length - stuck.length;
   const said = listOf(
     `${well} of ${partitions.length} ${isAsked ? 'answer calls' : 'have a leader'}`,
     leaderless.length > 0 && `nobody leads ${names(leaderless)}`,
+    short.length > 0 && `too few working replicas of ${names(short.map(({ id }) => `${id}`))}`,
     stuck.length > 0 && `no answer from ${names(stuck.map(({ id }) => `${id}`))}`,
   );
   return folded(said.join('; '), `Partitions  ${said.length === 1 ? 'OK  ' : 'WARN'}  `);

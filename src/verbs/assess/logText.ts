@@ -1,4 +1,5 @@
 import { folded } from '../../cli/text.ts';
+import { NOT_EXAMINED } from '../../core/findings/service.ts';
 import { intervals, listOf, names } from '../../plans/text.ts';
 import type { AssessedLog, Assessment } from './result.ts';
 
@@ -35,6 +36,7 @@ const TAKING: Readonly<Record<string, string>> = {
 };
 
 export function takingText({ taking }: AssessedLog): string {
+  if (taking === NOT_EXAMINED) return 'appends not examined';
   return `takes ${TAKING[taking] ?? taking}`;
 }
 

@@ -87,6 +87,12 @@ const restateNodeSchema = z.object({
   storage: z.string().nullable(),
   /** Versions of the registers that it has in its memory: what a lost MetaStore is rebuilt from. */
   remembers: z.record(z.string(), z.number()),
+  /** Present if the node is unreachable from this machine and yet takes part in the cluster: how that is known. */
+  signOfLife: z.string().exactOptional(),
+  /** Present if the node rejected our credentials, or the TLS handshake failed. */
+  accessFailure: z.enum(['credentials', 'tls']).exactOptional(),
+  /** Present if its log-server has stopped storing records after a write error. */
+  isStorageFailed: z.literal(true).exactOptional(),
 });
 
 /** What only Restate has: a part of its state, fed by one log. */
@@ -95,6 +101,8 @@ const partitionSchema = z.object({
   leader: z.string().nullable(),
   replicas: z.array(z.string()),
   broken: z.array(z.string()),
+  /** How many replicas keep up with the log or advance, and how many should. Absent if the log takes no records. */
+  working: z.object({ replicas: z.number(), wanted: z.number() }).exactOptional(),
   /** Whether it answered a call, as a client makes it; absent where it was not called: the MetaStore is lost. */
   answers: z.enum(['yes', 'no', 'unknown']).exactOptional(),
   detail: z.string().exactOptional(),

@@ -2,11 +2,13 @@ import { momentText } from '../../cli/text.ts';
 import { isPortError } from '../../core/errors.ts';
 import { fillingFound } from '../../core/findings/checks/metaStore.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
-import { NODES, SCHEMA } from '../../core/restate/values.ts';
+import { sameAddress } from '../../core/restate/setEvidence.ts';
+import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts';
+import { SCHEMA } from '../../core/restate/values.ts';
 import type { ExpectedOwner } from '../../engines/restate/backup.ts';
 import type { NodeHands, RestateCluster } from '../../engines/restate/Cluster.ts';
 import { mustTakeChains } from '../../engines/restate/extend.ts';
-import { decodeNodes } from '../../engines/restate/format/decode.ts';
+import { cachedNodes } from '../../engines/restate/identity.ts';
 import { storeKindOf } from '../../engines/restate/observe.ts';
 import type { SetBackups } from '../../repository/registerSets.ts';
 import type { DoctorCheck } from './clocks.ts';
@@ -21,27 +23,63 @@ interface RestateDoctorRequest {
 /** Whether a recovery could be done from here: nodes, store, backups, and who could stop and start what. */
 export async function examineRestate(request: RestateDoctorRequest): Promise<DoctorCheck[]> {
   const nodes = await request.cluster.look();
+  const signs = await request.cluster.signsOfLife(nodes);
   return [
-    ...nodes.map((node) => checkNode(request, node)),
+    ...nodes.map((node) =>
+      node.answer.kind === 'silent'
+        ? checkSilent(node.address, node.answer.reason, nodes, signs)
+        : checkNode(request, node.address, node.answer),
+    ),
     await checkStore(request),
     await checkBackups(request),
     checkHands(request),
   ];
 }
 
-function checkNode({ expected }: RestateDoctorRequest, { address, answer }: NodeEvidence): DoctorCheck {
+/** Says what the reachable nodes know about an address that does not answer. */
+function checkSilent(
+  address: string,
+  reason: string,
+  looks: readonly NodeEvidence[],
+  signs: readonly SignOfLife[],
+): DoctorCheck {
   const check = `Node ${address}`;
-  if (answer.kind === 'silent') return { check, state: 'failed', detail: answer.reason };
+  const listed = looks.flatMap((look) => cachedNodes(look)?.nodes ?? []);
+  const node = listed.find((one) => sameAddress(one.address, address));
+  if (listed.length > 0 && node === undefined)
+    return {
+      check,
+      state: 'warning',
+      detail: `no node of the cluster advertises this address, and it does not answer (${reason})`,
+    };
+  const sign = signs.find(({ nodeId }) => nodeId === node?.id);
+  const detail =
+    sign === undefined
+      ? reason
+      : `it is running (${describeSign(sign)}), but cannot be used from this machine: ${reason}`;
+  return { check, state: 'failed', detail };
+}
+
+function checkNode(
+  { expected }: RestateDoctorRequest,
+  address: string,
+  answer: Extract<NodeEvidence['answer'], { kind: 'answered' }>,
+): DoctorCheck {
+  const check = `Node ${address}`;
   const { ident } = answer;
   if (ident.clusterName !== expected.name)
     return { check, state: 'failed', detail: `it belongs to cluster ${ident.clusterName}` };
   if (ident.node === undefined)
     return { check, state: 'warning', detail: `${ident.status}: it has not joined the cluster` };
-  const register = answer.caches.get(NODES);
-  const nodes = register && decodeNodes(register.bytes);
-  const fingerprint = nodes?.ok === true ? nodes.value.fingerprint : undefined;
+  const fingerprint = cachedNodes({ address, answer })?.fingerprint;
   if (fingerprint !== undefined && (expected.fingerprint ?? fingerprint) !== fingerprint)
     return { check, state: 'failed', detail: `its cluster has another fingerprint: ${fingerprint}` };
+  if (ident.isStorageFailed)
+    return {
+      check,
+      state: 'failed',
+      detail: 'its log-server has stopped storing records after a write error',
+    };
   return { check, state: 'ok', detail: `N${ident.node.id}:${ident.node.generation}, ${ident.status}` };
 }
 

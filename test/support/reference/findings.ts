@@ -24,8 +24,24 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   PARTITION_BROKEN: 'Restate: a partition has stopped on a node.',
   SEGMENTS_WITHHELD:
     'Restate: an interrupted restore point is blocking new segments. Run `vlog-dr restore-point release`.',
-  PARTITION_UNUSABLE:
-    'Restate: a partition answers no calls, although its log accepts records. Run `vlog-dr rebuild-metastore`.',
+  PARTITION_UNUSABLE: 'Restate: a partition answers no calls, although its log accepts records.',
+  STORAGE_FAILED:
+    'Restate: a node responds, but its log-server has stopped storing records after a write error. Fix its disk, and run `vlog-dr repair --restart NODE`.',
+  PARTITION_UNDER_REPLICATED:
+    'Restate: a partition has fewer replicas that keep up with its log than the cluster asks for.',
+  PARTITION_SNAPSHOT_MISSING:
+    'Restate: the newest snapshot of a partition is absent, incomplete, or older than the trim point of its log. Run `vlog-dr repair`.',
+  REPLICATION_TOO_LOW:
+    "Restate: the cluster keeps fewer copies than its nodes' `default-replication`. Run `vlog-dr repair --replication COPIES`.",
+  PARTITION_SNAPSHOTS_UNCHECKED:
+    'Restate: the partition snapshots were not examined, because `partitionSnapshots` is not configured or cannot be read.',
+  LOG_NOT_EXAMINED:
+    'Restate: a log uses a loglet that is not replicated, such as the local one. vlog-dr cannot examine or recover its records.',
+  ADDRESS_OUTDATED: 'Restate: the configuration lists the address of a node that has moved or was removed.',
+  SERVER_UNREACHABLE_FROM_HERE:
+    'A server takes part in the cluster, but this machine cannot reach it. Do not declare it lost.',
+  CREDENTIALS_REFUSED: 'A server is running, but rejects the credentials of this machine.',
+  TLS_FAILED: 'A server is running, but the TLS handshake with it fails.',
   SUCCESSOR_IMPOSSIBLE:
     'The remaining servers are too few, or in too few zones, to host a new loglet. Add servers.',
   SEQUENCER_GONE:

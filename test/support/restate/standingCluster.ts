@@ -24,6 +24,7 @@ export interface Standing {
   readonly lost?: number;
   /** Nodes that answer, and have not joined. */
   readonly waiting?: readonly number[];
+  readonly registers?: RegisterSet;
   readonly signsOfLife?: readonly SignOfLife[];
 }
 
@@ -57,8 +58,8 @@ export function standingCluster({
   lost,
   waiting = [],
   signsOfLife = [],
+  registers = registersOfThree(replication, lost),
 }: Standing): RestateCluster {
-  const registers = registersOfThree(replication, lost);
   const gone = (subject: string) => new PortError('unavailable', { subject, message: 'connection refused' });
   const evidenceOf = (id: number): NodeEvidence => ({
     address: addressOf(id),
@@ -96,6 +97,7 @@ export function standingCluster({
     registers: {
       description: { kind: 'restate', endpoints: [] },
       readAll,
+      proveWritable: async () => undefined,
       versions: async () => new Map([...(await readAll())].map(([key, { version }]) => [key, version])),
       health: async () => ({ health, members }),
     },
@@ -110,9 +112,14 @@ export function standingCluster({
     digest: async (address: string) => heldAt(address),
     findTail: async () => ({ state: 'open', lsn: tail }),
     partitions: async () => [{ ...look, currentVersion: 1, currentReplicaSet: [1, 2] }],
-    replicas: async () => [
-      { partitionId: 0, node: look.leader, leads: true, replay: 'active', appliedLsn: tail - 1n },
-    ],
+    replicas: async () =>
+      (held[2] === undefined && signsOfLife.length === 0 ? [1] : [1, 2]).map((id) => ({
+        partitionId: 0,
+        node: { id, generation: 1 },
+        leads: id === 1,
+        replay: 'active',
+        appliedLsn: tail - 1n,
+      })),
     answers: async () => ({ state: 'yes' }),
     settings: async () => [],
     sequencers: async () => [],

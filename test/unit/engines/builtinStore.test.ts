@@ -39,6 +39,24 @@ test('one survivor of three elects nobody: the store is lost at once', async () 
   expect(await store.health()).toMatchObject({ health: 'lost' });
 });
 
+test.each([
+  ['ignores a silent address that belongs to no member', [1, 2], 'ok'],
+  ['counts a silent member', [1, 2, 3], 'degraded'],
+  ['counts a member that is no node any more', [1, 2, 4], 'degraded'],
+])('the health of the store %s', async (_, ids, health) => {
+  const ask = async (address: string, { method }: Call) => {
+    if (address === 'http://n3') throw new PortError('unavailable', { subject: address, message: 'refused' });
+    if (method.endsWith('/GetIdent')) return IDENT;
+    const configuration = { members: ids.map((key) => ({ key })) };
+    if (method.endsWith('/Status'))
+      return { status: 'MetadataServerStatus_MEMBER', leader: 1, configuration };
+    return { value: { version: { value: 7 }, bytes: registersOfThree().get('nodes_config')?.bytes } };
+  };
+  const addresses = ADDRESSES.map((name) => `http://${name}`);
+  const store = new BuiltinStore({ ask } as unknown as RestateClient, () => addresses);
+  expect(await store.health()).toMatchObject({ health });
+});
+
 test('the node that has been in the cluster longest is provisioned: it may know no other, and all others know it', async () => {
   const provisioned: string[] = [];
   const ask = async (address: string, { method }: Call) => {

@@ -1,13 +1,15 @@
-import { isPortError } from '../../../core/errors.ts';
+import { ignorePortError, isPortError } from '../../../core/errors.ts';
 import { causesOf } from '../../../core/findings/causes.ts';
 import { isFull } from '../../../core/findings/checks/metaStore.ts';
+import { logId as asLogId } from '../../../core/ids.ts';
 import { type RegisterSet, versionsOf } from '../../../core/registerSet.ts';
-import { copiesIn, mostCopies } from '../../../core/restate/endLog.ts';
+import { copiesIn, listGivenUp, mostCopies } from '../../../core/restate/endLog.ts';
+import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
 import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuildSet.ts';
 import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, type Chains, EPOCH_PREFIX, serverIdOf } from '../../../core/restate/values.ts';
-import { formatIncarnation } from '../../../engines/restate/format/flexbuffers.ts';
+import { CHAINS, type Chains, EPOCH_PREFIX, type Problem, serverIdOf } from '../../../core/restate/values.ts';
+import { judgeAppends, listRunning } from '../../../core/restate/workingCopies.ts';
 import { outdatedStore } from '../../../engines/restate/look.ts';
 import {
   observeRestate,
@@ -16,10 +18,12 @@ import {
 } from '../../../engines/restate/observe.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { newestPoint } from '../newestPoint.ts';
-import type { AssessedServer, Assessment, ReportedFinding } from '../result.ts';
+import type { Assessment, ReportedFinding } from '../result.ts';
 import { backupOf } from './backup.ts';
+import { assessCopies, type CopyFacts } from './copies.ts';
 import { findingsOf } from './findings.ts';
 import { assessLog } from './logs.ts';
+import { assessNodes } from './servers.ts';
 
 /** A new leader or a new node has a log sealed, and extended a moment later: no operator has to. */
 const PASSING_MS = 5_000;
@@ -71,6 +75,7 @@ function mayPass({ code, servers }: ReportedFinding, { logServers }: Assessment)
   return (
     code === 'LOG_STUCK_SEALED' ||
     code === 'METASTORE_STALE' ||
+    (code === 'PARTITION_UNDER_REPLICATED' && servers?.length === 0) ||
     (code === 'SEGMENT_UNDER_REPLICATED' && servers !== undefined) ||
     (code === 'LOG_NOT_WRITABLE' && servers?.every(isJoining) === true)
   );
@@ -78,9 +83,10 @@ function mayPass({ code, servers }: ReportedFinding, { logServers }: Assessment)
 
 async function lookOnce(parts: RestateParts, clock: Clock): Promise<Assessment> {
   const extra = { useRepository: false, backups: [], dataDirs: [], stated: { nodes: [] } };
-  const [observation, snapshotRepository] = await Promise.all([
+  const [observation, snapshotRepository, settings] = await Promise.all([
     observeRestate(parts, extra),
     parts.cluster.snapshotRepository(),
+    parts.cluster.settings(),
   ]);
   const { evidence, store } = observation;
   const rebuilt = rebuildSet(evidence);
@@ -89,6 +95,9 @@ async function lookOnce(parts: RestateParts, clock: Clock): Promise<Assessment> 
   const backup = { lastVersion, behind, ageSeconds, last };
   const fingerprint = rebuilt.identity?.fingerprint.toString();
   const point = await newestPoint(parts.backups?.repository, fingerprint, clock.now());
+  const logs = await logsOf(parts.cluster, observation, rebuilt, backup);
+  const nodeFacts = await assessNodes(parts.cluster, observation, rebuilt, settings);
+  const copyFacts = await assessCopies({ parts, clock }, { observation, rebuilt, logs, settings });
   const facts = {
     metaStore: {
       kind: store.kind === 'builtin' ? 'restate' : store.kind,
@@ -97,14 +106,23 @@ async function lookOnce(parts: RestateParts, clock: Clock): Promise<Assessment> 
       problem: store.detail ?? null,
       registers: versionsOf(store.registers),
     },
-    logServers: serversOf(observation, rebuilt),
-    logs: logsOf(observation, rebuilt, backup),
-    partitions: partitionsOf(observation, rebuilt),
+    logServers: nodeFacts.logServers,
+    logs,
+    partitions: partitionsOf(observation, rebuilt, copyFacts),
   };
   const chains = newestCopy(CHAINS, evidence.sets)?.set.chains;
   const findings = findingsOf({
     ...facts,
+    ...nodeFacts,
+    ...copyFacts,
     kept,
+    storeAccessFailure: store.accessFailure,
+    givenUp: [...listGivenUp(rebuilt.nodes, chains)].map((id) => nameOf(rebuilt, id)),
+    otherLoglets: rebuilt.logs.flatMap((log) => {
+      const last = log.segments.at(-1)?.segment;
+      return last?.kind === 'other' ? { logId: asLogId(String(log.logId)), kind: last.name } : [];
+    }),
+    staleEpochs: findStaleEpochs(evidence),
     snapshotRepository,
     outdated: await outdatedIn(parts.cluster, observation),
     problems: [...rebuilt.problems.map(({ message }) => message), ...observation.damaged],
@@ -161,82 +179,86 @@ function versionsIn(registers: RegisterSet): ReadonlyMap<string, number> {
   return new Map(Object.entries(versionsOf(registers)));
 }
 
-function serversOf(observation: RestateObservation, rebuilt: RebuiltSet): AssessedServer[] {
-  const { nodes, evidence, places } = observation;
-  return nodes.map(({ address, answer }) => {
-    const id = nodeIdAt(evidence, rebuilt.nodes, address);
-    const known = rebuilt.nodes.find((node) => node.id === id);
-    const head = {
-      id: known?.name ?? places.find((place) => place.address === address)?.name ?? address,
-      location: known?.location.replaceAll('.', '/') ?? '',
-      generation: null,
-    };
-    const node = {
-      id: id === undefined ? null : serverIdOf(id),
-      address,
-      storage: known?.storageState ?? null,
-      remembers: answer.kind === 'silent' ? {} : versionsOf(answer.caches),
-    };
-    if (answer.kind === 'silent') return { ...head, state: 'unreachable', detail: answer.reason, node };
-    const { registers, nodes: own } =
-      evidence.sets.find((set) => set.source === 'cache' && set.registers === answer.caches) ?? {};
-    const { fingerprint } = rebuilt.identity ?? {};
-    if (
-      registers !== undefined &&
-      fingerprint !== undefined &&
-      (own?.fingerprint ?? fingerprint) !== fingerprint
-    )
-      return { ...head, state: 'foreign', detail: `fingerprint ${own?.fingerprint}`, node };
-    const { ident } = answer;
-    if (ident.node === undefined)
-      return { ...head, state: 'waiting', detail: `${ident.status}, ${ident.metadataServer}`, node };
-    return { ...head, state: 'ok', detail: formatIncarnation(ident.node), node };
-  });
-}
+const NOT_ON_LOG_SERVERS: Problem = {
+  weighs: 'unproven',
+  message:
+    'The log has a loglet that is not on the log-servers, so only a backup or a running node can supply its chain.',
+};
 
-function logsOf(
+async function logsOf(
+  cluster: RestateParts['cluster'],
   { nodes, evidence, store }: RestateObservation,
   rebuilt: RebuiltSet,
   backup: Assessment['backup'],
-): Assessment['logs'] {
+): Promise<Assessment['logs']> {
   const answering = nodes.flatMap(({ address, answer }) => {
     const id = nodeIdAt(evidence, rebuilt.nodes, address);
-    return answer.kind === 'answered' && id !== undefined
-      ? [{ id, isJoined: answer.ident.node !== undefined }]
-      : [];
+    return answer.kind === 'answered' && id !== undefined ? [id] : [];
   });
   const version = store.registers.get(CHAINS)?.version;
   const blind = rebuildSet({ ...evidence, sets: evidence.sets.filter(({ source }) => source !== 'store') });
   const context = {
     nodes: rebuilt.nodes,
     backup,
-    alive: new Set(answering.map(({ id }) => id)),
-    joined: new Set(answering.flatMap(({ id, isJoined }) => (isJoined ? [id] : []))),
+    alive: new Set(answering),
+    running: listRunning(evidence),
     version: version ?? rebuilt.registers.find(({ key }) => key === CHAINS)?.version ?? 0,
     chainFrom: version === undefined ? ('evidence' as const) : ('register' as const),
   };
-  return rebuilt.logs.map((log) => {
+  const assessed = rebuilt.logs.map(async (log) => {
     const alone = blind.logs.find(({ logId }) => logId === log.logId);
-    return assessLog(log, { ...context, withoutMetaStore: [...blind.problems, ...(alone?.problems ?? [])] });
+    const isOfOtherKind = log.segments.some(({ segment }) => segment.kind === 'other');
+    const withoutMetaStore = [
+      ...blind.problems,
+      ...(alone?.problems ?? []),
+      ...(isOfOtherKind ? [NOT_ON_LOG_SERVERS] : []),
+    ];
+    const judged = judgeAppends(log, rebuilt.nodes, evidence);
+    const isConfirmed =
+      judged === 'not examined' &&
+      (evidence.answers?.get(log.logId)?.state === 'yes' || (await isTailOpen(cluster, log.logId)));
+    return assessLog(log, { ...context, withoutMetaStore, appends: isConfirmed ? 'yes' : judged });
   });
+  return await Promise.all(assessed);
+}
+
+/** A reachable node finds the tail with the cluster's own connections, so it sees log-servers that this machine cannot reach. */
+async function isTailOpen(cluster: RestateParts['cluster'], logId: number): Promise<boolean> {
+  return (await ignorePortError(() => cluster.findTail(logId)))?.state === 'open';
+}
+
+function findStaleEpochs(evidence: RestateObservation['evidence']): number[] {
+  const stored = evidence.sets.find(({ source }) => source === 'store')?.epochs ?? [];
+  const isStale = ({ partitionId, epoch }: (typeof stored)[number]): boolean => {
+    const replicas = (evidence.replicas ?? []).filter((one) => one.partitionId === partitionId);
+    const isLeaderUnknown = replicas.some(({ leads }) => leads) && !isLeaderKnown(partitionId, evidence);
+    return isLeaderUnknown || replicas.some(({ leaderEpoch = 0n }) => leaderEpoch > epoch);
+  };
+  return stored.filter(isStale).map(({ partitionId }) => partitionId);
+}
+
+function nameOf({ nodes }: RebuiltSet, id: number): string {
+  return nodes.find((node) => node.id === id)?.name ?? serverIdOf(id);
 }
 
 function partitionsOf(
   { evidence }: RestateObservation,
-  { nodes }: RebuiltSet,
+  rebuilt: RebuiltSet,
+  { partitionCopies }: CopyFacts,
 ): NonNullable<Assessment['partitions']> {
-  const nameOf = (id: number) => nodes.find((node) => node.id === id)?.name ?? serverIdOf(id);
   return (evidence.partitions ?? []).map(({ partitionId, leader, currentReplicaSet }) => {
     const own = (evidence.replicas ?? []).filter((one) => one.partitionId === partitionId);
     const answer = evidence.answers?.get(partitionId);
     const archived = own.flatMap(({ archivedLsn }) => (archivedLsn === undefined ? [] : [archivedLsn]));
+    const copies = partitionCopies.find((one) => one.partitionId === partitionId);
     return {
       id: partitionId,
-      leader: leader === undefined ? null : nameOf(leader.id),
-      replicas: currentReplicaSet.map(nameOf),
+      leader: leader === undefined ? null : nameOf(rebuilt, leader.id),
+      replicas: currentReplicaSet.map((id) => nameOf(rebuilt, id)),
       broken: own.flatMap(({ node, broken }) =>
-        broken === undefined ? [] : [`${nameOf(node.id)}: ${broken}`],
+        broken === undefined ? [] : [`${nameOf(rebuilt, node.id)}: ${broken}`],
       ),
+      ...(copies && { working: { replicas: copies.working, wanted: copies.wanted } }),
       ...(answer !== undefined && { answers: answer.state }),
       ...(answer?.detail !== undefined && { detail: answer.detail }),
       archivedLsn: archived.length === 0 ? null : archived.reduce((a, b) => (a > b ? a : b)).toString(),
@@ -247,7 +269,8 @@ function partitionsOf(
 /** Copies whose next record is in a segment of a lost node, or in one that has left the chain. */
 function waitingCopies({ evidence }: RestateObservation, { nodes }: RebuiltSet, chains: Chains | undefined) {
   const byId = new Map(nodes.map((node) => [node.id, node]));
-  const isLost = (id: number) => byId.get(id)?.storageState === 'disabled';
+  const givenUp = listGivenUp(nodes, chains);
+  const isLost = (id: number) => givenUp.has(id);
   return (evidence.replicas ?? []).flatMap(({ partitionId, node, replay, appliedLsn }) => {
     const next = chains?.logs.get(partitionId)?.findLast(({ base }) => base <= appliedLsn + 1n);
     const mayBeGone = next === undefined || (next.kind === 'replicated' && next.nodeset.some(isLost));
@@ -265,7 +288,9 @@ function causesIn(findings: Assessment['findings']): Assessment['causes'] {
 }
 
 function nextOf(findings: Assessment['findings']): Assessment['next'] {
-  for (const { severity, code, playbook, next } of findings)
+  // No other advice holds while the addresses lead to several clusters.
+  const split = findings.filter(({ code }) => code === 'WRONG_CLUSTER');
+  for (const { severity, code, playbook, next } of [...split, ...findings])
     if (severity !== 'info' && next !== null) return { command: next, playbook, because: code };
   return null;
 }

@@ -1,46 +1,20 @@
-import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
+import { nextCommand } from '../../../core/commandLine.ts';
 import { fillingFound } from '../../../core/findings/checks/metaStore.ts';
-import { EXPLAINED, type FindingCode, type Severity } from '../../../core/findings/finding.ts';
+import { EXPLAINED, type FindingCode } from '../../../core/findings/finding.ts';
 import { worstFirst } from '../../../core/findings/findings.ts';
+import { NOT_EXAMINED } from '../../../core/findings/service.ts';
 import { listed } from '../../../core/logNames.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../core/restate/rebuildSet.ts';
 import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';
 import { NO_LEADER } from '../../../engines/restate/observe.ts';
-import type { AssessedLog, Assessment, ReportedFinding } from '../result.ts';
-import type { KeptRegisters } from './backup.ts';
-
-type Facts = Pick<Assessment, 'metaStore' | 'logServers' | 'logs'> & {
-  readonly partitions: NonNullable<Assessment['partitions']>;
-  readonly kept: KeptRegisters;
-  /** Why the store is not what the nodes go by. */
-  readonly outdated: string | undefined;
-  /** Where evidence does not fit together. */
-  readonly problems: readonly string[];
-  readonly snapshotRepository: 'configured' | 'none' | 'unknown';
-  /** The newest version of the services that a partition works with. */
-  readonly appliedSchema: number;
-  /** Its settings let no log have a new segment: a restore point is being made, or was broken off. */
-  readonly isWithheld: boolean;
-  /** Copies of what is new, and of what was written before nodes were given up. */
-  readonly copies: { readonly now: number; readonly before: number };
-  /** Copies of partitions that have yet to read records of which a lost node may have had the last copy. */
-  readonly waiting: readonly { readonly partitionId: number; readonly node: string }[];
-};
-
-/** Without `playbook` or `next` there is none: those of the catalogue are for native clusters. */
-interface Found {
-  readonly message: string;
-  readonly severity?: Severity;
-  readonly playbook?: string;
-  readonly next?: NextCommand;
-  readonly logId?: AssessedLog['logId'];
-  readonly servers?: readonly string[];
-}
-type Check = (facts: Facts) => Found | readonly Found[] | undefined;
+import type { AssessedLog, ReportedFinding } from '../result.ts';
+import { COPY_CHECKS } from './copyFindings.ts';
+import type { Checks, Facts } from './facts.ts';
+import { isDown, LOST_SERVERS, NODE_CHECKS } from './nodeFindings.ts';
 
 /** Every check is asked, whatever the others say; the worst comes first. */
 export function findingsOf(facts: Facts): ReportedFinding[] {
-  const found = Object.entries(CHECKS).flatMap(([code, check]) =>
+  const found = Object.entries({ ...CHECKS, ...NODE_CHECKS, ...COPY_CHECKS }).flatMap(([code, check]) =>
     [check(facts) ?? []].flat().map((one) => ({ code: code as FindingCode, ...one })),
   );
   return [...found, ...[facts.kept.problem ?? []].flat()]
@@ -50,12 +24,12 @@ export function findingsOf(facts: Facts): ReportedFinding[] {
 
 const REBUILD = nextCommand('rebuild-metastore');
 const BACKUP = nextCommand('backup', '--follow');
-const LOST_SERVERS = 'restate-logserver-lost';
 const LOG_STUCK = 'restate-log-stuck';
 
-const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
-  METASTORE_LOST: ({ metaStore, logServers }) => {
-    if (metaStore.health !== 'lost') return undefined;
+const CHECKS: Checks = {
+  METASTORE_LOST: (facts) => {
+    const { metaStore, logServers } = facts;
+    if (metaStore.health !== 'lost' || isStoreHidden(facts)) return undefined;
     const remembering = logServers.filter(({ node }) => Object.keys(node?.remembers ?? {}).length > 0);
     const [verb, them] = remembering.length === 1 ? ['remembers', 'it'] : ['remember', 'them'];
     const from =
@@ -77,7 +51,8 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
           next: REBUILD,
         },
 
-  METASTORE_UNREACHABLE: ({ metaStore }) => {
+  METASTORE_UNREACHABLE: ({ metaStore, storeAccessFailure }) => {
+    if (storeAccessFailure !== undefined) return undefined;
     const silent = metaStore.members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
     if (metaStore.health !== 'lost' || metaStore.kind !== 'etcd' || silent.length === 0) return undefined;
     return {
@@ -86,33 +61,19 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
     };
   },
 
-  METASTORE_DEGRADED: ({ metaStore }) => {
+  METASTORE_DEGRADED: ({ metaStore, logServers }) => {
     if (metaStore.health !== 'degraded') return undefined;
-    const down = metaStore.members.filter((member) => !serves(member));
+    const hidden = logServers.filter((server) => server.state === 'unreachable' && !isDown(server));
+    const down = metaStore.members.filter(
+      (member) => !serves(member) && hidden.every(({ node }) => node?.address !== member.endpoint),
+    );
+    if (down.length === 0 && hidden.length > 0) return undefined;
     return {
       message: `The metadata store serves without ${listed(down.map(({ id }) => id))}. Restart no node before every address of the store answers: it may not come up.`,
     };
   },
 
   METASTORE_FILLING: ({ metaStore }) => fillingFound(metaStore)[0],
-
-  WRONG_CLUSTER: ({ logServers }) =>
-    logServers
-      .filter(({ state }) => state === 'foreign')
-      .map(({ id, detail }) => ({
-        severity: 'critical',
-        servers: [id],
-        message: `${id} is part of another cluster: ${detail ?? ''}. If \`restatectl provision\` was run on lost metadata, stop that node now: it writes over its old log-store.`,
-      })),
-
-  SERVER_UNREACHABLE: ({ logServers }) =>
-    logServers
-      .filter(({ state, node }) => state === 'unreachable' && node?.storage !== 'disabled')
-      .map(({ id }) => ({
-        playbook: LOST_SERVERS,
-        servers: [id],
-        message: `${id} does not answer. Do not delete its data: it may have records that nobody else has.`,
-      })),
 
   SERVER_WAITING: ({ logServers, metaStore }) => {
     const serving = metaStore.members.filter(serves);
@@ -124,8 +85,8 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
       }));
   },
 
-  LOGLET_UNSEALABLE: ({ logs }) =>
-    withLast(logs)
+  LOGLET_UNSEALABLE: (facts) =>
+    withLast(facts)
       .filter(({ last }) => last.sealable === false)
       .map(({ logId, last }) => ({
         playbook: LOST_SERVERS,
@@ -155,8 +116,17 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
   LOG_NOT_WRITABLE: (facts) =>
     stuckLogs(facts, 'nothing: members missing').map(({ logId, segments }) => {
       // One that waits for the store answers for what it holds, and takes nothing.
-      const isTaking = (id: string) => facts.logServers.some((one) => one.id === id && one.state === 'ok');
-      const servers = (segments.at(-1)?.nodeset ?? []).filter((id) => !isTaking(id));
+      const find = (id: string) => facts.logServers.find((one) => one.id === id);
+      const nodeset = segments.at(-1)?.nodeset ?? [];
+      const servers = nodeset.filter((id) => find(id)?.state !== 'ok' || find(id)?.node?.isStorageFailed);
+      const failed = servers.find((id) => find(id)?.node?.isStorageFailed);
+      if (failed !== undefined)
+        return {
+          logId,
+          servers,
+          message: `Log ${logId} takes no records, because too few of its nodes store them without ${listed(servers)}. Free or repair the disk of ${failed}, and then run the command.`,
+          next: nextCommand('repair', '--restart', failed),
+        };
       return {
         playbook: LOG_STUCK,
         logId,
@@ -174,8 +144,8 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
       };
     }),
 
-  LOGLET_ONE_LOSS_FROM_UNSEALABLE: ({ logs }) =>
-    withLast(logs)
+  LOGLET_ONE_LOSS_FROM_UNSEALABLE: (facts) =>
+    withLast(facts)
       .filter(({ last }) => last.lossesUntilUnsealable === 1)
       .map(({ logId, last }) => ({
         // With every node there it is what the replication was chosen to give.
@@ -184,13 +154,20 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
         message: `One more lost log-server, and log ${logId} cannot be ended without loss.`,
       })),
 
-  PARTITION_BROKEN: ({ partitions }) =>
+  PARTITION_BROKEN: ({ partitions, partitionCopies }) =>
     partitions
       .filter(({ broken }) => broken.length > 0)
-      .map(({ id, broken }) => ({ message: `Partition ${id} stopped on a node: ${broken.join('; ')}` })),
+      .map(({ id, broken }) => {
+        const stalled = partitionCopies.find(({ partitionId }) => partitionId === id)?.stalled;
+        const name = stalled?.find(({ last }) => last?.broken !== undefined)?.name;
+        return {
+          message: `Partition ${id} stopped on a node: ${broken.join('; ')}`,
+          ...(name !== undefined && { next: nextCommand('repair', '--reset-partitions', name) }),
+        };
+      }),
 
-  PARTITION_UNUSABLE: ({ partitions, logs, outdated }) =>
-    partitions.flatMap(({ id, replicas, answers, broken, detail }) => {
+  PARTITION_UNUSABLE: ({ partitions, partitionCopies, logs, outdated, staleEpochs }) =>
+    partitions.flatMap(({ id, leader, replicas, answers, broken, detail }) => {
       // A log that takes no records keeps its partition from answering, and has a finding of its own.
       const log = logs.find(({ logId, writable }) => logId === String(id) && writable);
       if (answers !== 'no' || broken.length > 0 || log === undefined) return [];
@@ -200,15 +177,23 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
           ...head,
           message: `Partition ${id} has no leader: calls to it wait. Nodes elect one within seconds. If it stays so: ${listed(replicas)} ${replicas.length === 1 ? 'has' : 'have'} its state. Start whoever of them is silent, and look at what the others say.`,
         };
+      const symptom = `Partition ${id} answers no call (${detail}), although its log takes records.`;
+      if (outdated !== undefined || staleEpochs.includes(id))
+        return {
+          ...head,
+          message: `${symptom} Its leader epoch in the metadata store is out of date. The command gives it a leader with a later epoch.`,
+          next: REBUILD,
+        };
+      if (partitionCopies.some(({ partitionId, working }) => partitionId === id && working === 0))
+        return { ...head, message: `${symptom} None of its replicas works.` };
       return {
         ...head,
-        message: `Partition ${id} answers no call (${detail}), though its log takes records. None of them is lost. If it stays so, it needs a leader with a later epoch: the command gives it one.`,
+        message: `${symptom} The cause is unknown: read the log of restate-server on ${leader ?? listed(replicas)}. The command restarts the leader with a new epoch, which helps if the metadata was restored from an old copy.`,
         next: REBUILD,
       };
     }),
 
-  SEGMENT_UNDER_REPLICATED: ({ copies: { now, before }, logServers, isWithheld, waiting }) => {
-    const lost = logServers.filter(({ node }) => node?.storage === 'disabled').map(({ id }) => id);
+  SEGMENT_UNDER_REPLICATED: ({ copies: { now, before }, logServers, isWithheld, waiting, givenUp: lost }) => {
     if (isWithheld || lost.length === 0) return undefined;
     const advice = { playbook: 'restate-fewer-copies', next: nextCommand('repair') };
     if (now >= before)
@@ -220,21 +205,13 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
     const taking = logServers.filter(({ state, node }) => state === 'ok' && node?.storage === 'read-write');
     const then =
       taking.length < before
-        ? 'Start new nodes, with new names and empty directories. Then the command makes the copies.'
+        ? 'Start new nodes with new names and empty directories, and then run the command. To reuse a name, run `vlog-dr repair --rejoin NAME` instead.'
         : 'There are nodes enough for them: the command makes the copies.';
     return {
       ...advice,
       message: `Since the cluster goes on without ${listed(lost)}, what is new has ${now} ${now === 1 ? 'copy' : 'copies'}, not ${before}. ${then}`,
     };
   },
-
-  STORAGE_DATA_LOSS: ({ logServers }) =>
-    logServers
-      .filter(({ node }) => node?.storage === 'data-loss')
-      .map(({ id }) => ({
-        servers: [id],
-        message: `${id} says of itself that it lost records: it counts for seals, and vouches for nothing.`,
-      })),
 
   BACKUP_MISSING: ({ kept: { lastVersion, problem } }) =>
     lastVersion === null && problem === undefined
@@ -272,14 +249,32 @@ const CHECKS: Readonly<Partial<Record<FindingCode, Check>>> = {
         }
       : undefined,
 
-  REGISTERS_DIFFER: ({ problems, metaStore }) =>
-    metaStore.health === 'lost' ? undefined : problems.map((message) => ({ message })),
+  REGISTERS_DIFFER: ({ problems, metaStore, renamed }) =>
+    metaStore.health === 'lost' || renamed.length > 0 ? undefined : problems.map((message) => ({ message })),
+
+  LOG_NOT_EXAMINED: ({ otherLoglets }) =>
+    otherLoglets.map(({ logId, kind }) => ({
+      logId,
+      message: `Log ${logId} uses the ${kind} loglet, whose records vlog-dr can neither examine nor recover. To change that, run \`restatectl config set --log-provider replicated --log-replication 1\`.`,
+      next: nextCommand('assess'),
+    })),
 };
 
-function withLast(logs: readonly AssessedLog[]) {
-  return logs.flatMap(({ logId, segments }) => {
+/** Whether the store could not be read only because this machine was refused. */
+function isStoreHidden({ storeAccessFailure, logServers, metaStore }: Facts): boolean {
+  if (metaStore.kind === 'etcd') return storeAccessFailure !== undefined;
+  const isRefused = logServers.some(({ node }) => node?.accessFailure !== undefined);
+  return isRefused && logServers.every(({ state }) => state === 'unreachable');
+}
+
+/** The logs whose last loglet can be judged. That of a log with a node that refuses us cannot. */
+function withLast({ logs, logServers }: Facts) {
+  const refusing = logServers.filter(({ node }) => node?.accessFailure !== undefined).map(({ id }) => id);
+  return logs.flatMap(({ logId, segments, taking }) => {
     const last = segments.at(-1);
-    return last === undefined ? [] : [{ logId, last }];
+    return last === undefined || taking === NOT_EXAMINED || last.nodeset.some((id) => refusing.includes(id))
+      ? []
+      : [{ logId, last }];
   });
 }
 

@@ -1,7 +1,7 @@
 import { type Margin, marginIn } from '../../../core/findings/lastLoglet.ts';
+import { NOT_EXAMINED } from '../../../core/findings/service.ts';
 import { logId, type ServerId } from '../../../core/ids.ts';
 import {
-  canWrite,
   effectiveNodeset,
   fMajority,
   logletName,
@@ -11,11 +11,13 @@ import {
 import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuiltLog.ts';
 import {
   type ClusterNode,
+  nodeIdOf,
   type Problem,
   type Segment,
   serverIdOf,
   verdictOf,
 } from '../../../core/restate/values.ts';
+import type { judgeAppends } from '../../../core/restate/workingCopies.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
 
@@ -23,8 +25,9 @@ interface LogContext {
   readonly nodes: readonly ClusterNode[];
   /** Nodes that answer for what they stored, joined or not. */
   readonly alive: ReadonlySet<number>;
-  /** Nodes that have joined: only these take records. */
-  readonly joined: ReadonlySet<number>;
+  /** Nodes that take part in the cluster, including those that this machine cannot reach. */
+  readonly running: ReadonlySet<number>;
+  readonly appends: ReturnType<typeof judgeAppends>;
   readonly version: number;
   readonly chainFrom: AssessedLog['chainFrom'];
   readonly backup: Assessment['backup'];
@@ -44,7 +47,7 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
   );
   const [first, last] = [loglets[0], loglets.at(-1)];
   const margin = last && marginOf(last.segment, context);
-  const writable = last !== undefined && takesRecords(log, last.segment, context);
+  const writable = context.appends === 'yes';
   const isSealed = log.last === 'sealed' || log.last === 'sealed in the chain';
   return {
     logId: logId(String(log.logId)),
@@ -59,7 +62,7 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
     ...tailOf(last, isSealed),
     segments: loglets.map((one) => assessSegment(one, log, context)),
     sequencer: last === undefined ? null : nameIn(context, last.segment.sequencer.id),
-    taking: writable ? 'appends' : isSealed ? 'nothing: sealed' : 'nothing: members missing',
+    taking: describeAppends(context.appends, isSealed),
     unsealableAfterLossOf: {
       servers: (margin?.servers ?? []).map((id) => nameIn(context, Number(id.slice(1)))),
       // Nodes without a location stand in one zone without a name.
@@ -78,6 +81,12 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
       ),
     },
   };
+}
+
+function describeAppends(appends: LogContext['appends'], isSealed: boolean): string {
+  if (appends === 'yes') return 'appends';
+  if (appends === 'not examined') return NOT_EXAMINED;
+  return isSealed ? 'nothing: sealed' : 'nothing: members missing';
 }
 
 function tailOf(
@@ -116,25 +125,24 @@ function assessSegment(
     responders: nodeset.filter((id) => context.alive.has(id)).map((id) => nameIn(context, id)),
     sealable: margin.sealable,
     lossesUntilUnsealable: margin.losses ?? null,
-    underReplicated: members.some(({ serverId }) => !context.alive.has(Number(serverId.slice(1)))),
+    underReplicated: members.some(({ serverId }) => !isUp(context, nodeIdOf(serverId))),
     missing: lost.filter(({ from }) => from >= base && (end === undefined || from < end)),
   };
 }
 
 function marginOf(
   { nodeset, replication }: Loglet,
-  { nodes, alive }: LogContext,
+  context: LogContext,
 ): Margin & { readonly majority: ReturnType<typeof fMajority> } {
-  const members = membersOf(nodeset, nodes);
-  const answering = new Set<ServerId>(nodeset.filter((id) => alive.has(id)).map(serverIdOf));
+  const members = membersOf(nodeset, context.nodes);
+  const answering = new Set<ServerId>(nodeset.filter((id) => isUp(context, id)).map(serverIdOf));
   const margin = marginIn(sealSystem(replication, members), members, answering);
   const majority = fMajority(replication, members, answering);
   return { ...margin, majority, sealable: majority !== 'no' };
 }
 
-function takesRecords({ last }: RebuiltLog, { nodeset, replication }: Loglet, context: LogContext): boolean {
-  const present = nodeset.filter((id) => context.joined.has(id));
-  return last === 'active' && canWrite(replication, membersOf(present, context.nodes));
+function isUp({ alive, running }: LogContext, id: number): boolean {
+  return alive.has(id) || running.has(id);
 }
 
 function nameIn({ nodes }: LogContext, id: number): string {

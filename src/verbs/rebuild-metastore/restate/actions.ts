@@ -96,7 +96,7 @@ export function listActions(plan: Body): PlanAction[] {
 function describeRestart({ stated, releasesHeldLogs }: Body, name: string): string {
   if (stated.lost !== undefined || releasesHeldLogs)
     return `Restart ${name}: its partitions continue with the logs as they are now.`;
-  return `Restart ${name}: it leads a partition that answers no call, since it was led with a later epoch before. The next leader begins above that.`;
+  return `Restart ${name}: it leads a partition that answers no call. An outdated leader epoch is a possible cause, so the next leader gets a higher one.`;
 }
 
 function listInspectionActions(plan: Body): PlanAction[] {

@@ -5,6 +5,7 @@ import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, serverIdOf } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
+import { assertOneRestateCluster } from '../../../engines/restate/identity.ts';
 import { decodeSet, outdatedStore, thoseWhoTell } from '../../../engines/restate/look.ts';
 import type { RestateParts } from '../../../engines/restate/observe.ts';
 import type { EndLogSituation } from './plan.ts';
@@ -12,6 +13,7 @@ import type { EndLogSituation } from './plan.ts';
 /** How one log ends now, as the store and the log-servers that answer tell. Changes nothing. */
 export async function lookAtEnd({ cluster, name }: RestateParts, logId: number): Promise<EndLogSituation> {
   const looks = await cluster.look();
+  assertOneRestateCluster(looks);
   const store = await readStore(cluster, looks);
   const caches = looks.flatMap(({ address, answer }) =>
     answer.kind === 'answered' ? [decodeSet('cache', address, answer.caches).set] : [],

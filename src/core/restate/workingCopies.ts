@@ -1,0 +1,92 @@
+import { largest } from '../compare.ts';
+import type { PartitionLook, ReplicaLook } from './evidence.ts';
+import { canWrite, membersOf } from './loglets.ts';
+import type { RebuiltLog } from './rebuiltLog.ts';
+import type { SetEvidence } from './setEvidence.ts';
+import { showsParticipation } from './signsOfLife.ts';
+import type { ClusterNode } from './values.ts';
+
+/**
+ * Whether a log takes appends, as far as its log-servers show. The answer is `not examined` for a kind of loglet that has no
+ * log-servers, and if it depends on nodes that are running but cannot be reached from here.
+ */
+export function judgeAppends(
+  { last, segments }: RebuiltLog,
+  nodes: readonly ClusterNode[],
+  { looks, signsOfLife = [] }: Pick<SetEvidence, 'looks' | 'signsOfLife'>,
+): 'yes' | 'no' | 'not examined' {
+  const segment = segments.at(-1)?.segment;
+  if (segment?.kind === 'other') return 'not examined';
+  if (segment?.kind !== 'replicated' || last === 'sealed') return 'no';
+  const storing = looks.flatMap(({ ident }) => (ident?.isStorageFailed ? [] : (ident?.node?.id ?? [])));
+  const suffice = (ids: readonly number[]): boolean =>
+    canWrite(
+      segment.replication,
+      membersOf(
+        segment.nodeset.filter((id) => ids.includes(id)),
+        nodes,
+      ),
+    );
+  if (last === 'active' && suffice(storing)) return 'yes';
+  const hidden = signsOfLife.map(({ nodeId }) => nodeId).filter((id) => segment.nodeset.includes(id));
+  return hidden.length > 0 && suffice([...storing, ...hidden]) ? 'not examined' : 'no';
+}
+
+/** The ids of the nodes that take part in the cluster, whether or not this machine can reach them. */
+export function listRunning({
+  looks,
+  signsOfLife = [],
+}: Pick<SetEvidence, 'looks' | 'signsOfLife'>): Set<number> {
+  return new Set([
+    ...looks.flatMap(({ ident }) => ident?.node?.id ?? []),
+    ...signsOfLife.filter(showsParticipation).map(({ nodeId }) => nodeId),
+  ]);
+}
+
+/** A replica on a running node that neither keeps up with its log nor makes progress. */
+export interface StalledReplica {
+  readonly partitionId: number;
+  readonly nodeId: number;
+  /** Absent if the node runs no processor for the partition. */
+  readonly last?: ReplicaLook;
+}
+
+/**
+ * Judges the replicas of running nodes from samples of their state, oldest first. A replica works if it has reached the position that
+ * the most advanced replica had in the first sample, or if it has advanced. A single sample cannot show more: under load every
+ * follower lags, and a stuck follower is still listed as active.
+ */
+export function findStalledReplicas(
+  partitions: readonly PartitionLook[],
+  samples: readonly (readonly ReplicaLook[])[],
+  running: ReadonlySet<number>,
+): StalledReplica[] {
+  return partitions.flatMap(({ partitionId, currentReplicaSet }) => {
+    const ofPartition = samples.map((sample) => sample.filter((one) => one.partitionId === partitionId));
+    const target = (ofPartition[0] ?? []).map(({ appliedLsn }) => appliedLsn).reduce(largest, 0n);
+    return currentReplicaSet.flatMap((nodeId) => {
+      const history = ofPartition.flat().filter(({ node }) => node.id === nodeId);
+      if (!running.has(nodeId) || isWorking(history, target)) return [];
+      const last = history.findLast(({ replay }) => replay !== 'starting') ?? history.at(-1);
+      return { partitionId, nodeId, ...(last && { last }) };
+    });
+  });
+}
+
+function isWorking(history: readonly ReplicaLook[], target: bigint): boolean {
+  // A processor that is starting reports no position, so opening its store would look like progress.
+  const started = history.filter(({ replay, broken }) => replay !== 'starting' && broken === undefined);
+  const initial = started[0]?.appliedLsn ?? 0n;
+  return started.some(
+    ({ replay, appliedLsn }) => appliedLsn > initial || (replay === 'active' && appliedLsn >= target),
+  );
+}
+
+/** The last LSN that has been trimmed from a log, or 0. */
+export function lastTrimmedLsn({ segments }: Pick<RebuiltLog, 'segments'>): bigint {
+  return segments
+    .flatMap(({ segment, look }) =>
+      look !== undefined && look.trimPoint > 0n ? segment.base + look.trimPoint - 1n : [],
+    )
+    .reduce(largest, (segments[0]?.segment.base ?? 1n) - 1n);
+}

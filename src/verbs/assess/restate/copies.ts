@@ -1,0 +1,120 @@
+import { isPortError } from '../../../core/errors.ts';
+import { configuredReplication, copiesIn } from '../../../core/restate/endLog.ts';
+import type { NodeSettings } from '../../../core/restate/evidence.ts';
+import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
+import { newestCopy } from '../../../core/restate/sets.ts';
+import { CHAINS, PARTITIONS, type Replication, serverIdOf } from '../../../core/restate/values.ts';
+import { lastTrimmedLsn, listRunning, type StalledReplica } from '../../../core/restate/workingCopies.ts';
+import type { RestateContext, RestateObservation } from '../../../engines/restate/observe.ts';
+import { watchReplicas } from '../../../engines/restate/replicaProgress.ts';
+import { findSnapshotDefects, type SnapshotDefect } from '../../../engines/restate/snapshotHealth.ts';
+import type { AssessedLog } from '../result.ts';
+
+export interface PartitionCopies {
+  readonly partitionId: number;
+  readonly wanted: number;
+  readonly working: number;
+  /** Replicas on nodes that are unreachable but still belong to the cluster. */
+  readonly unreachable: number;
+  readonly stalled: readonly (StalledReplica & { readonly name: string })[];
+  /** The last LSN that was trimmed from its log. */
+  readonly trimmed: bigint;
+}
+
+export interface CopyFacts {
+  /** Only partitions whose log takes records: the replicas of the others cannot advance. */
+  readonly partitionCopies: readonly PartitionCopies[];
+  readonly snapshots:
+    | { readonly state: 'checked'; readonly url: string; readonly defects: readonly SnapshotDefect[] }
+    | { readonly state: 'failed'; readonly url: string; readonly reason: string }
+    | { readonly state: 'not examined' };
+  readonly replication: {
+    /** The lower of the cluster's settings for logs and for partitions. */
+    readonly actual: number | undefined;
+    /** What the nodes' configuration files ask for, if the nodes can hold it. */
+    readonly configured: Replication | undefined;
+    /** The log-servers that could hold a copy. */
+    readonly nodes: number;
+  };
+}
+
+interface Observed {
+  readonly observation: RestateObservation;
+  readonly rebuilt: RebuiltSet;
+  readonly logs: readonly AssessedLog[];
+  readonly settings: readonly NodeSettings[];
+}
+
+/** Counts the copies that work, as opposed to the nodes that answer. */
+export async function assessCopies(context: RestateContext, observed: Observed): Promise<CopyFacts> {
+  const { observation, rebuilt, settings } = observed;
+  const { sets } = observation.evidence;
+  const running = listRunning(observation.evidence);
+  const trimmed = new Map(rebuilt.logs.map((log) => [log.logId, lastTrimmedLsn(log)]));
+  const [partitionCopies, snapshots] = await Promise.all([
+    countReplicas(context, observed, { running, trimmed }),
+    checkSnapshots(context, trimmed),
+  ]);
+  const ofLogs = newestCopy(CHAINS, sets)?.set.chains?.defaultReplication;
+  const ofPartitions = newestCopy(PARTITIONS, sets)?.set.table?.replication;
+  const usable = rebuilt.nodes.filter(
+    ({ id, roles, storageState }) =>
+      running.has(id) && roles.includes('log-server') && storageState === 'read-write',
+  );
+  const replication = {
+    actual: ofLogs && Math.min(copiesIn(ofLogs), copiesIn(ofPartitions ?? ofLogs)),
+    configured: configuredReplication(
+      settings,
+      rebuilt.nodes.filter(({ id }) => running.has(id)),
+    ),
+    nodes: usable.length,
+  };
+  return { partitionCopies, snapshots, replication };
+}
+
+async function countReplicas(
+  context: RestateContext,
+  { observation: { evidence, store }, rebuilt: { nodes }, logs }: Observed,
+  {
+    running,
+    trimmed,
+  }: { readonly running: ReadonlySet<number>; readonly trimmed: ReadonlyMap<number, bigint> },
+): Promise<PartitionCopies[]> {
+  if (store.state !== 'serves') return [];
+  const partitionIds = logs.filter(({ writable }) => writable).map(({ logId }) => Number(logId));
+  const allStalled = await watchReplicas(context, { partitionIds, running });
+  const setting = newestCopy(PARTITIONS, evidence.sets)?.set.table?.replication;
+  const isMember = (id: number) => nodes.some((node) => node.id === id && node.storageState !== 'disabled');
+  const nameOf = (id: number) => nodes.find((node) => node.id === id)?.name ?? serverIdOf(id);
+  // Restate may have moved a partition while its replicas were watched.
+  const partitions = (await context.parts.cluster.partitions()) ?? evidence.partitions ?? [];
+  return partitions
+    .filter(({ partitionId }) => partitionIds.includes(partitionId))
+    .map(({ partitionId, currentReplicaSet: replicaSet }) => {
+      const stalled = allStalled.filter(
+        (one) => one.partitionId === partitionId && replicaSet.includes(one.nodeId),
+      );
+      return {
+        partitionId,
+        wanted: setting === undefined ? replicaSet.length : copiesIn(setting),
+        working: replicaSet.filter((id) => running.has(id)).length - stalled.length,
+        unreachable: replicaSet.filter((id) => !running.has(id) && isMember(id)).length,
+        stalled: stalled.map((one) => ({ ...one, name: nameOf(one.nodeId) })),
+        trimmed: trimmed.get(partitionId) ?? 0n,
+      };
+    });
+}
+
+async function checkSnapshots(
+  { parts: { partitionSnapshots: repository } }: RestateContext,
+  trimmed: ReadonlyMap<number, bigint>,
+): Promise<CopyFacts['snapshots']> {
+  if (repository === undefined) return { state: 'not examined' };
+  const { url } = repository;
+  try {
+    return { state: 'checked', url, defects: await findSnapshotDefects(repository, trimmed) };
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    return { state: 'failed', url, reason: error.message };
+  }
+}

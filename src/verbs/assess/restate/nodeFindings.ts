@@ -1,0 +1,124 @@
+import { nextCommand } from '../../../core/commandLine.ts';
+import type { AccessFailure } from '../../../core/evidence.ts';
+import { listed } from '../../../core/logNames.ts';
+import type { AssessedServer } from '../result.ts';
+import type { Checks, Facts, Found } from './facts.ts';
+
+export const LOST_SERVERS = 'restate-logserver-lost';
+const DOCTOR = nextCommand('doctor');
+
+/** Findings about single nodes and their addresses. */
+export const NODE_CHECKS: Checks = {
+  WRONG_CLUSTER: (facts) => [
+    ...facts.logServers
+      .filter(({ state }) => state === 'foreign')
+      .map((server) => ({
+        severity: 'critical' as const,
+        servers: [server.id],
+        message: describeForeign(server, facts),
+        next: DOCTOR,
+      })),
+    ...facts.foreignAddresses.map((address) => ({
+      severity: 'critical' as const,
+      servers: [address],
+      message: `The nodes list ${address} in \`metadata-client.addresses\`, but another cluster with the same name answers there. A node that restarts may join it. Stop that cluster, or remove the address from the nodes' settings.`,
+      next: DOCTOR,
+    })),
+  ],
+
+  CREDENTIALS_REFUSED: (facts) =>
+    reportAccessFailures(
+      facts,
+      'credentials',
+      (who) => `${who} refused the credentials of this machine. Correct them in the configuration.`,
+    ),
+
+  TLS_FAILED: (facts) =>
+    reportAccessFailures(
+      facts,
+      'tls',
+      (who) =>
+        `The TLS handshake with ${who} failed. Check the address, \`caFile\`, \`certFile\` and \`keyFile\` in the configuration.`,
+    ),
+
+  SERVER_UNREACHABLE_FROM_HERE: ({ logServers }) =>
+    logServers.flatMap(({ id, node }) =>
+      node?.signOfLife === undefined || node.accessFailure !== undefined
+        ? []
+        : {
+            servers: [id],
+            message: `This machine cannot reach ${id} at ${node.address}, but ${node.signOfLife}. Its records were not examined. Do not give it up. Add an address that reaches it to \`addresses\` in the configuration.`,
+            next: DOCTOR,
+          },
+    ),
+
+  SERVER_UNREACHABLE: ({ logServers }) =>
+    logServers
+      .filter((server) => isDown(server) && server.node?.storage !== 'disabled')
+      .map(({ id, node }) => ({
+        playbook: LOST_SERVERS,
+        servers: [id],
+        message:
+          node?.storage === 'data-loss'
+            ? `${id} does not answer. Restate stops a node that has lost its data.`
+            : `${id} does not answer. Do not delete its data: it may have records that no other node has. If it is permanently gone, run \`${nextCommand('repair', '--replace', id)}\`.`,
+      })),
+
+  STORAGE_FAILED: ({ logServers }) =>
+    logServers
+      .filter(({ node }) => node?.isStorageFailed)
+      .map(({ id }) => ({
+        servers: [id],
+        message: `${id} answers, but its log-server has stopped storing records after a write error. The log of restate-server on ${id} shows the error. Free or repair its disk, and then run the command, which restarts the node.`,
+        next: nextCommand('repair', '--restart', id),
+      })),
+
+  STORAGE_DATA_LOSS: ({ logServers }) =>
+    logServers
+      .filter(({ node }) => node?.storage === 'data-loss')
+      .map((server) => ({
+        servers: [server.id],
+        message: `${server.id} has reported that it lost its records, and Restate will not start it again under its old id. The command gives up that id, and lets the node join under the same name with an empty directory.`,
+        ...(isDown(server) && { next: nextCommand('repair', '--rejoin', server.id) }),
+      })),
+
+  ADDRESS_OUTDATED: ({ outdatedAddresses }) =>
+    outdatedAddresses.map(({ name, address, movedTo }) => ({
+      servers: [name],
+      message:
+        movedTo === undefined
+          ? `The configuration lists ${address}, which does not answer and is not the address of any node. If its node was removed, delete it from \`addresses\` and \`nodes\`.`
+          : `${name} has moved from ${address} to ${movedTo}. Update \`addresses\` and \`nodes\` in the configuration.`,
+      next: DOCTOR,
+    })),
+};
+
+/** Whether a node is unreachable, and nothing shows that it is running. */
+export function isDown({ state, node }: AssessedServer): boolean {
+  return state === 'unreachable' && node?.signOfLife === undefined && node?.accessFailure === undefined;
+}
+
+function describeForeign({ id, detail = '' }: AssessedServer, { renamed }: Facts): string {
+  const rename = renamed.find(({ name }) => name === id);
+  if (rename === undefined)
+    return `${id} is part of another cluster: ${detail}. If \`restatectl provision\` was run on lost metadata, stop that node now: it writes over its old log-store.`;
+  const directory = rename.dataDir ?? `the directory ${id} of its \`base-dir\``;
+  return `The node at the address of ${id} now has the \`node-name\` ${rename.newName}, and is part of another cluster (${detail}). Restate keeps a node's data under its name, so a renamed node starts empty. Look for the old data in ${directory}. To return to it, stop the node, set \`node-name = "${id}"\`, and start it again. Work that was done under the new name stays in the other directory.`;
+}
+
+function reportAccessFailures(
+  { logServers, metaStore, storeAccessFailure }: Facts,
+  kind: AccessFailure,
+  describe: (who: string) => string,
+): Found[] {
+  const refusing = logServers.filter(({ node }) => node?.accessFailure === kind);
+  const servers = refusing.map(({ id }) => id);
+  const report = (who: string, detail: string | null | undefined): Found => ({
+    message: `${describe(who)} This is no sign of lost data. The error was: ${detail?.replaceAll(/\s+/g, ' ').trim()}`,
+    next: DOCTOR,
+  });
+  return [
+    ...(servers.length > 0 ? [{ ...report(listed(servers), refusing[0]?.detail), servers }] : []),
+    ...(storeAccessFailure === kind ? [report('etcd', metaStore.problem)] : []),
+  ];
+}

@@ -1,0 +1,135 @@
+import { versionsOf } from '../../../core/registerSet.ts';
+import type { NodeEvidence, NodeSettings } from '../../../core/restate/evidence.ts';
+import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
+import { nodeIdAt, sameAddress } from '../../../core/restate/setEvidence.ts';
+import { newestCopy } from '../../../core/restate/sets.ts';
+import { describeSign, showsParticipation } from '../../../core/restate/signsOfLife.ts';
+import { NODES, serverIdOf } from '../../../core/restate/values.ts';
+import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
+import { formatIncarnation } from '../../../engines/restate/format/flexbuffers.ts';
+import { cachedNodes, lookAtMetadataAddresses } from '../../../engines/restate/identity.ts';
+import type { RestateObservation } from '../../../engines/restate/observe.ts';
+import type { AssessedServer } from '../result.ts';
+
+export interface NodeFacts {
+  readonly logServers: readonly AssessedServer[];
+  /** Configured addresses that no node of the cluster uses any more. `movedTo` is absent if the node was removed. */
+  readonly outdatedAddresses: readonly {
+    readonly name: string;
+    readonly address: string;
+    readonly movedTo?: string;
+  }[];
+  /** Nodes that answer for another cluster under another `node-name` than the configuration gives for their address. */
+  readonly renamed: readonly { readonly name: string; readonly newName: string; readonly dataDir?: string }[];
+  /** Addresses in the nodes' own settings at which another cluster of the same name answers. */
+  readonly foreignAddresses: readonly string[];
+}
+
+/** Identifies the node behind each address by its id. */
+export async function assessNodes(
+  cluster: RestateCluster,
+  observation: RestateObservation,
+  rebuilt: RebuiltSet,
+  settings: readonly NodeSettings[],
+): Promise<NodeFacts> {
+  const outdatedAddresses = observation.nodes.flatMap(
+    (look) => findOutdated(look, observation, rebuilt) ?? [],
+  );
+  const current = observation.nodes.filter((look) =>
+    outdatedAddresses.every(({ address }) => address !== look.address),
+  );
+  const others = await lookAtMetadataAddresses(cluster, {
+    looks: observation.nodes,
+    nodes: rebuilt.nodes,
+    settings,
+  });
+  const isNamesake = (look: NodeEvidence) => cachedNodes(look)?.clusterName === rebuilt.identity?.name;
+  return {
+    logServers: current.map((look) => assessServer(look, observation, rebuilt)),
+    outdatedAddresses,
+    renamed: current
+      .filter((look) => isForeign(look, rebuilt))
+      .flatMap((look) => findRename(look, observation) ?? []),
+    foreignAddresses: others
+      .filter((look) => isForeign(look, rebuilt) && isNamesake(look))
+      .map(({ address }) => address),
+  };
+}
+
+function isForeign(look: NodeEvidence, { identity }: RebuiltSet): boolean {
+  const own = cachedNodes(look)?.fingerprint;
+  return own !== undefined && identity !== undefined && own !== identity.fingerprint;
+}
+
+function findOutdated(
+  { address, answer }: NodeEvidence,
+  { evidence, nodes: looks, places }: RestateObservation,
+  rebuilt: RebuiltSet,
+): NodeFacts['outdatedAddresses'][number] | undefined {
+  // Only the current nodes configuration of this very cluster can show that an address is no longer used.
+  const listed = newestCopy(NODES, evidence.sets)?.set.nodes;
+  if (answer.kind === 'answered' || answer.accessFailure !== undefined || listed === undefined)
+    return undefined;
+  const joined = looks.flatMap((look) =>
+    look.answer.kind === 'answered' ? (look.answer.ident.node?.id ?? []) : [],
+  );
+  if (joined.length === 0 || looks.some((look) => isForeign(look, rebuilt))) return undefined;
+  if (listed.nodes.some((node) => sameAddress(node.address, address))) return undefined;
+  const name = places.find((place) => sameAddress(place.address, address))?.name ?? address;
+  const id = nodeIdAt(evidence, listed.nodes, address);
+  const owner = listed.nodes.find((node) => node.id === id || node.name === name);
+  if (owner === undefined) return { name, address };
+  return joined.includes(owner.id) ? { name, address, movedTo: owner.address } : undefined;
+}
+
+function findRename(
+  look: NodeEvidence,
+  { places }: RestateObservation,
+): NodeFacts['renamed'][number] | undefined {
+  const id = look.answer.kind === 'answered' ? look.answer.ident.node?.id : undefined;
+  const newName = cachedNodes(look)?.nodes.find((node) => node.id === id)?.name;
+  const place = places.find(({ address }) => sameAddress(address, look.address));
+  // Without `nodes` in the configuration, a place is named by its address.
+  if (newName === undefined || place === undefined || [newName, place.address].includes(place.name))
+    return undefined;
+  return { name: place.name, newName, ...(place.dataDir !== undefined && { dataDir: place.dataDir }) };
+}
+
+function assessServer(
+  look: NodeEvidence,
+  { evidence, places }: RestateObservation,
+  rebuilt: RebuiltSet,
+): AssessedServer {
+  const { address, answer } = look;
+  const id = nodeIdAt(evidence, rebuilt.nodes, address);
+  const known = rebuilt.nodes.find((node) => node.id === id);
+  const configured = places.find((place) => place.address === address)?.name;
+  const head = {
+    // The id of a foreign node means nothing in this cluster.
+    id: (isForeign(look, rebuilt) ? configured : undefined) ?? known?.name ?? configured ?? address,
+    location: known?.location.replaceAll('.', '/') ?? '',
+    generation: null,
+  };
+  const node = {
+    id: id === undefined ? null : serverIdOf(id),
+    address,
+    storage: known?.storageState ?? null,
+    remembers: answer.kind === 'silent' ? {} : versionsOf(answer.caches),
+  };
+  if (answer.kind === 'silent') {
+    const { reason: detail, accessFailure } = answer;
+    const sign = evidence.signsOfLife?.find((one) => one.nodeId === id && showsParticipation(one));
+    const signs = {
+      ...(sign && { signOfLife: describeSign(sign) }),
+      ...(accessFailure && { accessFailure }),
+    };
+    return { ...head, state: 'unreachable', detail, node: { ...node, ...signs } };
+  }
+  if (isForeign(look, rebuilt))
+    return { ...head, state: 'foreign', detail: `fingerprint ${cachedNodes(look)?.fingerprint}`, node };
+  const { ident } = answer;
+  if (ident.node === undefined)
+    return { ...head, state: 'waiting', detail: `${ident.status}, ${ident.metadataServer}`, node };
+  const storage = ident.isStorageFailed && { isStorageFailed: true as const };
+  return { ...head, state: 'ok', detail: formatIncarnation(ident.node), node: { ...node, ...storage } };
+}

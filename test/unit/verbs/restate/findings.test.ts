@@ -1,0 +1,265 @@
+import { describe, expect, test } from 'vitest';
+import { toJson } from '../../../../src/core/codec/common.ts';
+import type { RegisterSet } from '../../../../src/core/registerSet.ts';
+import type { NodeEvidence, ReplicaLook } from '../../../../src/core/restate/evidence.ts';
+import { CHAINS, NODES } from '../../../../src/core/restate/values.ts';
+import type { NodeHands, NodePlace, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
+import { encodeChains, encodeNodes } from '../../../../src/engines/restate/format/encode.ts';
+import { encodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
+import { assertOneRestateCluster } from '../../../../src/engines/restate/identity.ts';
+import type { Repository } from '../../../../src/repository/Repository.ts';
+import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
+import { assessmentSchema } from '../../../../src/verbs/assess/result.ts';
+import { assessText } from '../../../../src/verbs/assess/text.ts';
+import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
+import { MemoryRepository } from '../../../support/memory/repository.ts';
+import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
+import {
+  exists,
+  registersOfThree,
+  type Standing,
+  standingCluster,
+} from '../../../support/restate/standingCluster.ts';
+import { VirtualClock } from '../../../support/virtualClock.ts';
+
+const RECORDS = [exists(1n, 99n)];
+const HELD = { 1: RECORDS, 2: RECORDS, 3: RECORDS };
+
+interface Scene extends Partial<Standing> {
+  readonly override?: (cluster: RestateCluster, clock: VirtualClock) => Partial<RestateCluster>;
+  readonly places?: readonly NodePlace[];
+  readonly partitionSnapshots?: Repository;
+}
+
+async function assess({ override, places = [], partitionSnapshots, ...standing }: Scene) {
+  const clock = new VirtualClock();
+  const plain = standingCluster({ held: HELD, tail: 100n, ...standing });
+  const cluster = { ...plain, ...override?.(plain, clock) };
+  const hands = { hands: 'operator', places } as unknown as NodeHands;
+  const parts = {
+    name: 'lab',
+    fingerprint: FINGERPRINT,
+    cluster,
+    hands,
+    ...(partitionSnapshots && { partitionSnapshots }),
+  };
+  const assessment = await assessRestate(parts, clock);
+  const { findings } = assessmentSchema.parse(JSON.parse(toJson(assessment)));
+  const warnings = findings.filter(({ severity, code }) => severity !== 'info' && code !== 'BACKUP_MISSING');
+  return {
+    assessment,
+    warnings: [...new Set(warnings.map(({ code }) => code))],
+    finding: (code: string) => findings.find((one) => one.code === code),
+    doctor: () => examineRestate({ cluster, hands, expected: { name: 'lab' } }),
+  };
+}
+
+/** Changes the answers of some nodes. */
+function answering(
+  ids: readonly number[],
+  change: (answer: NodeEvidence['answer']) => NodeEvidence['answer'],
+) {
+  return (cluster: RestateCluster): Partial<RestateCluster> => ({
+    look: async () =>
+      (await cluster.look()).map((look, index) =>
+        ids.includes(index + 1) ? { ...look, answer: change(look.answer) } : look,
+      ),
+  });
+}
+
+function withChains(bytes: Uint8Array): RegisterSet {
+  return new Map([...registersOfThree(), [CHAINS, { version: 7, bytes }]]);
+}
+
+const TRIMMED_TO_50 = withChains(
+  encodeChains({ version: 7, logs: new Map([[0, [segment(0, 0, 51n)]]]), defaultReplication: REPLICATION }),
+);
+
+describe('nodes that this machine cannot use', () => {
+  test('are not reported as down if the reachable node sees them', async () => {
+    const signsOfLife = [2, 3].map((nodeId) => ({ nodeId, sign: 'relayed' as const }));
+    const { assessment, warnings, doctor } = await assess({ held: { 1: RECORDS }, signsOfLife });
+    expect(warnings).toEqual(['SERVER_UNREACHABLE_FROM_HERE']);
+    expect(assessment.logs).toMatchObject([{ writable: true }]);
+    expect(`${assessment.next?.command}`).toBe('vlog-dr doctor');
+    expect((await doctor())[1]?.detail).toContain('it is running');
+  });
+
+  test.each([
+    ['credentials', 'CREDENTIALS_REFUSED'],
+    ['tls', 'TLS_FAILED'],
+  ] as const)('a %s failure is a finding of its own, and no sign of a loss', async (accessFailure, code) => {
+    const refuse = () => ({ kind: 'silent' as const, reason: 'refused', accessFailure });
+    const signsOfLife = [2, 3].map((nodeId) => ({ nodeId, sign: accessFailure }));
+    const some = await assess({ held: { 1: RECORDS }, signsOfLife, override: answering([2, 3], refuse) });
+    expect(some.warnings).toEqual([code]);
+    const all = await assess({ held: {}, store: 'lost', override: answering([1, 2, 3], refuse) });
+    expect(all.warnings).toEqual([code]);
+  });
+});
+
+describe('a log-server that has stopped storing', () => {
+  const override = answering([3], (answer) =>
+    answer.kind === 'answered' ? { ...answer, ident: { ...answer.ident, isStorageFailed: true } } : answer,
+  );
+
+  test('is reported while the log still takes records', async () => {
+    const { warnings, finding, doctor } = await assess({ override });
+    expect(warnings).toEqual(['STORAGE_FAILED']);
+    expect(finding('STORAGE_FAILED')?.next).toBe('vlog-dr repair --restart n3');
+    expect((await doctor())[2]).toMatchObject({ state: 'failed' });
+  });
+
+  test('is named as the cause when a second node fails', async () => {
+    const { assessment, warnings } = await assess({ held: { 1: RECORDS, 3: RECORDS }, override });
+    expect(warnings[0]).toBe('LOG_NOT_WRITABLE');
+    expect(warnings).not.toContain('PARTITION_UNUSABLE');
+    expect(`${assessment.next?.command}`).toBe('vlog-dr repair --restart n3');
+  });
+});
+
+describe('the replicas of a partition', () => {
+  const follower =
+    (state: (elapsedMs: number) => Partial<ReplicaLook>) =>
+    (cluster: RestateCluster, clock: VirtualClock) => {
+      const start = clock.now();
+      const replicas = async () =>
+        (await cluster.replicas())?.map((one) =>
+          one.leads ? one : { ...one, ...state(clock.now() - start) },
+        );
+      return { replicas };
+    };
+  const neverStarts = follower(() => ({ replay: 'starting', appliedLsn: 0n }));
+
+  test.each<[string, (elapsedMs: number) => Partial<ReplicaLook>]>([
+    ['lags but advances', (ms) => ({ appliedLsn: 10n + BigInt(ms) / 1_000n })],
+    ['catches up slowly', (ms) => ({ replay: 'catching_up', appliedLsn: BigInt(ms) / 1_000n })],
+    ['starts within seconds', (ms) => (ms < 4_000 ? { replay: 'starting', appliedLsn: 0n } : {})],
+  ])('a follower that %s raises no warning', async (_, state) => {
+    expect((await assess({ override: follower(state) })).warnings).toEqual([]);
+  });
+
+  test('a follower that is listed as active but does not advance is reported, without a guessed cause', async () => {
+    const { finding } = await assess({ override: follower(() => ({ appliedLsn: 10n })) });
+    expect(finding('PARTITION_UNDER_REPLICATED')).toMatchObject({
+      message: expect.stringMatching(/1 of 2 working replicas.*n2 stays at LSN 10\. The cause is unknown/),
+      next: 'vlog-dr repair --reset-partitions n2',
+    });
+  });
+
+  test('a trimmed log without a snapshot repository is named as the cause', async () => {
+    const { finding } = await assess({ registers: TRIMMED_TO_50, override: neverStarts });
+    expect(finding('PARTITION_UNDER_REPLICATED')?.message).toMatch(
+      /trimmed up to LSN 50.*worker\.snapshots\.destination/,
+    );
+  });
+
+  test('a partition that answers no call is not blamed on its epoch without evidence', async () => {
+    const answers = async () => ({ state: 'no' as const, wasCalled: true as const, detail: 'timeout' });
+    const { finding } = await assess({ override: () => ({ answers }) });
+    expect(finding('PARTITION_UNUSABLE')?.message).toContain(
+      'The cause is unknown: read the log of restate-server on n1',
+    );
+  });
+});
+
+describe('partition snapshots', () => {
+  async function repositoryWith(lsn: number, ...deleted: string[]): Promise<Repository> {
+    const repository = new MemoryRepository();
+    const objects = {
+      '0/latest.json': { snapshot_id: 'snap_1', min_applied_lsn: lsn, path: 'snap' },
+      '0/snap/metadata.json': { files: [{ name: '/1.sst' }] },
+      '0/snap/1.sst': {},
+    };
+    for (const [key, value] of Object.entries(objects))
+      if (!deleted.includes(key)) await repository.put(key, new TextEncoder().encode(JSON.stringify(value)));
+    return repository;
+  }
+
+  test.each([
+    ['is complete and reaches the trim point', 50, [], undefined],
+    ['ends before the trim point', 49, [], 'ends at LSN 49'],
+    ['has lost a data file', 50, ['0/snap/1.sst'], 'files of its newest snapshot are missing'],
+    ['has lost its metadata', 50, ['0/snap/metadata.json'], 'files of its newest snapshot are missing'],
+    ['does not exist', 50, ['0/latest.json'], 'it has no snapshot'],
+  ])('are checked: the newest one %s', async (_, lsn, deleted, reason) => {
+    const partitionSnapshots = await repositoryWith(lsn, ...deleted);
+    const { finding } = await assess({ registers: TRIMMED_TO_50, partitionSnapshots });
+    expect(finding('PARTITION_SNAPSHOT_MISSING')?.message).toEqual(reason && expect.stringContaining(reason));
+  });
+
+  test('are reported as not examined if the configuration does not name them', async () => {
+    const override = () => ({ snapshotRepository: async () => 'configured' as const });
+    const { finding } = await assess({ registers: TRIMMED_TO_50, override });
+    expect(finding('PARTITION_SNAPSHOTS_UNCHECKED')?.severity).toBe('info');
+  });
+});
+
+test.each([
+  [2, 'warning'],
+  [1, 'info'],
+])('a single copy on three nodes that are configured for %i is a %s', async (copies, severity) => {
+  const settings = async () =>
+    [1, 2, 3].map((nodeId) => ({ nodeId, etcd: [], defaultReplication: { node: copies } }));
+  const { finding } = await assess({ replication: { node: 1 }, override: () => ({ settings }) });
+  expect(finding('REPLICATION_TOO_LOW')).toMatchObject({
+    severity,
+    next: "vlog-dr repair --replication '{node: 2}'",
+  });
+});
+
+test('a log on the local loglet is healthy if its partition answers, and is reported as not examined', async () => {
+  const chain = [[1n, { index: 0n, kind: 'local', params: '7' }]];
+  const registers = withChains(encodeValue({ version: 7n, logs: [[0n, { chain }]] }));
+  const { assessment, warnings, finding } = await assess({ registers, held: { 1: [], 2: [], 3: [] } });
+  expect(warnings).toEqual([]);
+  expect(assessText(assessment)).toContain('Log 0 takes appends');
+  expect(finding('LOG_NOT_EXAMINED')?.message).toContain('local loglet');
+});
+
+describe('the identity behind an address', () => {
+  const nodes = {
+    version: 1,
+    clusterName: 'lab',
+    fingerprint: 5n,
+    features: [],
+    nodes: [{ ...node(1), name: 'f00d' }],
+  };
+  const caches = new Map([[NODES, { version: 1, bytes: encodeNodes(nodes, 1n) }]]);
+  const foreign = answering([1], (answer) => (answer.kind === 'answered' ? { ...answer, caches } : answer));
+
+  test('a renamed node is pointed to its old directory', async () => {
+    const places = [{ name: 'n1', address: 'http://n1', dataDir: '/data/n1' }];
+    const { finding } = await assess({ places, override: foreign });
+    expect(finding('WRONG_CLUSTER')?.message).toMatch(/`node-name` f00d.*\/data\/n1/);
+  });
+
+  test("another cluster at an address in the nodes' own settings is critical", async () => {
+    const override = (cluster: RestateCluster): Partial<RestateCluster> => ({
+      settings: async () => [
+        { nodeId: 1, etcd: [], metadataAddresses: ['http://n1', 'http://n9', 'http://localhost:5122'] },
+      ],
+      lookAt: async (address) => ({ ...((await foreign(cluster).look?.())?.[0] as NodeEvidence), address }),
+    });
+    const { assessment } = await assess({ override });
+    const split = assessment.findings.filter(({ code }) => code === 'WRONG_CLUSTER');
+    expect(split).toMatchObject([{ severity: 'critical', servers: ['http://n9'] }]);
+  });
+
+  test('commands that write refuse addresses that lead to two clusters', async () => {
+    const looks = (await foreign(standingCluster({ held: HELD, tail: 100n })).look?.()) ?? [];
+    expect(() => assertOneRestateCluster(looks)).toThrow('2 different clusters');
+    expect(() => assertOneRestateCluster(looks.slice(1))).not.toThrow();
+  });
+
+  test.each([
+    ['was removed', 'n4', 'is not the address of any node'],
+    ['has moved', 'n3', 'n3 has moved from http://old to http://n3/'],
+  ])('the configured address of a node that %s raises no warning', async (_, name, says) => {
+    const old: NodeEvidence = { address: 'http://old', answer: { kind: 'silent', reason: 'refused' } };
+    const override = (cluster: RestateCluster) => ({ look: async () => [...(await cluster.look()), old] });
+    const { warnings, finding } = await assess({ places: [{ name, address: old.address }], override });
+    expect(warnings).toEqual([]);
+    expect(finding('ADDRESS_OUTDATED')?.message).toContain(says);
+  });
+});
