@@ -65,6 +65,20 @@ export function isPassedStep(step: string, results: StepResults): boolean {
   return step === 'check the plan' && !results.has(step) && results.has('claim generation');
 }
 
+/** The plans of dda11f9d and 3c403f12 name an unknown only by these words. The first match counts. */
+const RELEASED_UNKNOWNS = [
+  ['features and locations of the nodes', 'FEATURES'],
+  ['the partition table', 'PARTITION_TABLE'],
+  ['services and deployments that were registered after', 'SERVICES_SINCE_BACKUP'],
+  ['services and deployments', 'SERVICES'],
+  ['limits and concurrency rules', 'RULES'],
+  ['which nodes hold the state of a partition', 'PARTITION_HOLDERS'],
+] as const;
+
+export function releasedUnknownCode(what: string): string | undefined {
+  return RELEASED_UNKNOWNS.find(([words]) => what.startsWith(words))?.[1];
+}
+
 function upgradeRebuild(plan: Json): UpgradedPlan | undefined {
   const logs = asObjects(plan.logs);
   if (!logs.some((log) => 'otherSides' in log)) return undefined;

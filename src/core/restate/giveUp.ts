@@ -117,6 +117,7 @@ function hasCurrentState({ evidence, lost }: Survivors, partitionId: number): bo
 }
 
 const UNKNOWN_RECORD_FORMAT: Unknown = {
+  code: 'RECORD_FORMAT',
   what: 'the record format of this Restate version',
   consequence:
     'The sequence numbers of the partitions that are rolled back cannot be advanced. Other partitions may drop their new messages: calls between objects then hang, and one-way sends vanish.',
@@ -173,14 +174,17 @@ function contradictionsIn({ evidence, left, lost, nodes }: Survivors, isNeeded: 
       ? [says('Every log can go on without the silent nodes: no record has to be given up.')]
       : []),
     ...(left.length === 0 ? [says('No log-server would be left.')] : []),
-    ...(evidence.replicas === undefined
-      ? [
-          says(
-            'No node shows how far its partitions have come, so nobody can say where their logs may end: those that answer have been restarted, and wait for a metadata store. Run this first without `--lost`: it brings the store back. Then run it again.',
-          ),
-        ]
-      : []),
+    ...(evidence.replicas === undefined ? [says(explainUnknownProgress(evidence))] : []),
   ];
+}
+
+/** A rebuild only helps nodes that wait for the metadata store. */
+function explainUnknownProgress({ looks }: SetEvidence): string {
+  const problem =
+    'No node reports how far its partitions have read, so it is not known where their logs may end.';
+  return looks.some(({ ident }) => ident?.node !== undefined)
+    ? `${problem} Only a node with the \`admin\` role reports it. Start one, or wait until it answers, and run this command again.`
+    : `${problem} The nodes that answer were restarted and are waiting for a metadata store. First bring the store back with \`vlog-dr rebuild-metastore\`, without \`--without-silent\` and \`--lost\`. Then run this command again.`;
 }
 
 function nodesRegister(nodes: readonly ClusterNode[], evidence: SetEvidence): RebuiltRegister {

@@ -124,8 +124,22 @@ function olderThanLive(evidence: SetEvidence, registers: readonly RebuiltRegiste
   });
 }
 
-/** Something that nothing which is left can tell: what follows from it, and what would supply it. */
+/** Saved plans contain these codes, so they are permanent. */
+export const UNKNOWN_CODES = [
+  'FEATURES',
+  'PARTITION_TABLE',
+  'SERVICES',
+  'SERVICES_SINCE_BACKUP',
+  'RULES',
+  'PARTITION_HOLDERS',
+  'RECORD_FORMAT',
+] as const;
+
+/** A fact that the surviving evidence does not contain, with its consequence and a way to supply it. */
 export interface Unknown {
+  readonly code: (typeof UNKNOWN_CODES)[number];
+  /** The value that is written in its place, if the plan shows one. */
+  readonly guess?: string;
   readonly what: string;
   readonly consequence: string;
   readonly supply: string;
@@ -155,6 +169,8 @@ function unknownsOf(rebuilt: {
   const nodes = contentOf(NODES);
   if (nodes?.kind === 'nodes' && nodes.base === undefined)
     unknowns.push({
+      code: 'FEATURES',
+      guess: formatFeatures(nodes.nodes.features),
       what: 'features and locations of the nodes',
       consequence: `The features are set to ${formatFeatures(nodes.nodes.features)}, ${stated.features ? 'as --features says' : 'the default of this Restate version'}. If the cluster had others, a call that is repeated with its idempotency key runs a second time. Replication across zones finds no zones.`,
       supply: `${BACKUP}, or \`--features LIST\` (\`none\` for a cluster that was created before Restate 1.7)`,
@@ -163,6 +179,8 @@ function unknownsOf(rebuilt: {
   const table = contentOf(PARTITIONS);
   if (table?.kind === 'table' && table.base === undefined)
     unknowns.push({
+      code: 'PARTITION_TABLE',
+      guess: String(table.table.partitions.length),
       what: 'the partition table',
       consequence: `The keys are divided equally among ${table.table.partitions.length} partitions, as Restate divides them. If the cluster had more partitions, services look for their state in the wrong one.`,
       supply: `${BACKUP}, or \`--partitions N\``,
@@ -170,6 +188,7 @@ function unknownsOf(rebuilt: {
     });
   if (!isKnown(SCHEMA) && !hasLiveCache)
     unknowns.push({
+      code: 'SERVICES',
       what: 'services and deployments',
       consequence:
         'None is known: calls fail until every deployment is registered again. No state of theirs is lost. Invocations that were under way stay pinned to the lost deployments and block their objects. The recovery lists them, each with its `restate invocations kill` command.',
@@ -180,6 +199,7 @@ function unknownsOf(rebuilt: {
   const schema = newestCopy(SCHEMA, sets);
   if (schema?.set.source === 'backup')
     unknowns.push({
+      code: 'SERVICES_SINCE_BACKUP',
       what: `services and deployments that were registered after ${schema.set.name}`,
       consequence: `Calls to them fail until they are registered again. No state of theirs is lost. ${HOW_TO_SEE_SERVICES}`,
       supply: 'a newer backup, or registering each missing one again: `restate deployments register URL`',
@@ -189,6 +209,7 @@ function unknownsOf(rebuilt: {
   // Only the store itself shows that there are none.
   if (!isKnown(RULES) && !sets.some(({ source, registers: { size } }) => source === 'store' && size > 0))
     unknowns.push({
+      code: 'RULES',
       what: 'limits and concurrency rules',
       consequence: 'If there were any, none is in force.',
       supply: `${BACKUP}, or setting them again`,
@@ -196,6 +217,7 @@ function unknownsOf(rebuilt: {
     });
   if (epochs.some(({ from }) => from === 'guessed'))
     unknowns.push({
+      code: 'PARTITION_HOLDERS',
       what: 'which nodes hold the state of a partition',
       consequence:
         'A node that is named and holds none must read the whole log, and cannot where it was trimmed and there is no snapshot repository.',

@@ -1,3 +1,4 @@
+import { releasedUnknownCode } from '../../../compat/formats/plans.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
@@ -97,14 +98,16 @@ function covers(one: Interval, other: Interval): boolean {
   return one.from <= other.from && (one.to === undefined || (other.to !== undefined && other.to <= one.to));
 }
 
-/** Told apart by what follows from them: `what` names a backup, and a newer one may have come. */
-function unknownsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
-  const known = new Set(reviewed.unknowns.map(({ consequence }) => consequence));
+export function unknownsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
   const remember = (plan: RegistersPlan) => plan.nodes.some(({ state }) => state === 'ALIVE');
   return [
-    ...now.unknowns.flatMap(({ what, consequence }) =>
-      known.has(consequence) ? [] : [`nobody tells ${what} any more`],
-    ),
+    ...now.unknowns.flatMap(({ code, guess, what }) => {
+      const known = reviewed.unknowns.find((one) => (one.code ?? releasedUnknownCode(one.what)) === code);
+      if (known === undefined) return `nobody tells ${what} any more`;
+      return (known.guess ?? guess) === guess
+        ? []
+        : `the guess for ${what} is now ${guess}, not ${known.guess}`;
+    }),
     ...(remember(reviewed) && !remember(now) ? ['no node remembers the registers any more'] : []),
   ];
 }

@@ -8,6 +8,7 @@ import {
   serverIdSchema,
 } from '../../../core/codec/common.ts';
 import { STORE_KINDS } from '../../../core/restate/evidence.ts';
+import { UNKNOWN_CODES } from '../../../core/restate/rebuildSet.ts';
 import { memberPlaceSchema } from '../../../engines/MetaStoreAdmin.ts';
 import { replicationSchema, restateHead } from '../../../plans/plan.ts';
 import { plannedMemberSchema, survivorShape } from '../etcd/schema.ts';
@@ -154,6 +155,9 @@ export const registersPlanSchema = z.strictObject({
     .exactOptional(),
   unknowns: z.array(
     z.strictObject({
+      /** Absent in plans of earlier releases. */
+      code: z.enum(UNKNOWN_CODES).exactOptional(),
+      guess: z.string().exactOptional(),
       what: z.string(),
       consequence: z.string(),
       supply: z.string(),

@@ -2,11 +2,22 @@ import { describe, expect, test } from 'vitest';
 import type { ReplicaLook } from '../../../../src/core/restate/evidence.ts';
 import { registersForInspection, withoutLost } from '../../../../src/core/restate/giveUp.ts';
 import { HOLD_REASON, hold } from '../../../../src/core/restate/inspection.ts';
+import type { NodeLook } from '../../../../src/core/restate/nodeTable.ts';
 import { equalRanges } from '../../../../src/core/restate/provisioning.ts';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
 import type { RebuiltRegister, SetEvidence } from '../../../../src/core/restate/setEvidence.ts';
 import { CHAINS, NODES, type Segment } from '../../../../src/core/restate/values.ts';
-import { copy, everywhere, evidence, found, live, node, segment } from '../../../support/restate/evidence.ts';
+import { commandsIn } from '../../../support/printed.ts';
+import {
+  copy,
+  everywhere,
+  evidence,
+  found,
+  live,
+  node,
+  segment,
+  waiting,
+} from '../../../support/restate/evidence.ts';
 import { boundsIn, CACHED, judged } from './rebuilt.ts';
 
 const OPEN = [segment(0, 0, 1n)];
@@ -131,4 +142,23 @@ test('the plan warns of a snapshot that contains work which is given up', () => 
   expect(recover({ replicas: [{ ...replica(19n), archivedLsn: 19n }] }).planned.says).not.toContain(
     'snapshots aside',
   );
+});
+
+describe('if no node reports the progress of its partitions', () => {
+  function adviceWith(look: NodeLook): string {
+    const all = evidence({ looks: [look], sets: [storeWith(OPEN)], stated: { lost: [] } });
+    const { problems } = withoutLost(rebuildSet(all), all);
+    return problems.map(({ message }) => message).join('\n');
+  }
+
+  // `--without-silent` alone gives `lost: []`, so leaving out only `--lost` would repeat the refused command.
+  test('proposes a rebuild that gives up no node when the survivors wait for the store', () => {
+    expect(commandsIn(adviceWith(waiting(1)))).toEqual(['vlog-dr rebuild-metastore']);
+  });
+
+  test('asks for an admin node, and proposes no rebuild, when a survivor has joined', () => {
+    const advice = adviceWith(live(1, CACHED));
+    expect(advice).toContain('`admin` role');
+    expect(commandsIn(advice)).toEqual([]);
+  });
 });
