@@ -109,7 +109,7 @@ export function acceptedLogs(names: readonly string[], logs: readonly LogId[]): 
 }
 
 export function usageError(message: string): DrError {
-  return new DrError('E_USAGE', { message: `${message} Nothing was done.` });
+  return new DrError('E_USAGE', { message: `${message} Nothing was done.`, context: { problem: message } });
 }
 
 /** `reconfigureEvery` → `--reconfigure-every`. */

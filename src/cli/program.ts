@@ -139,11 +139,8 @@ function usageFrom(error: CommanderError, complaint: string): DrError {
     .filter((line) => line !== '')
     .join(' ');
   // A group without a verb prints its help as a complaint: the help is the better message.
-  const message =
-    error.code === 'commander.help'
-      ? complaint.trimEnd()
-      : `${(said || error.message).replace(/[.]?$/, '.')} Nothing was done.`;
-  return new DrError('E_USAGE', { message });
+  if (error.code === 'commander.help') return new DrError('E_USAGE', { message: complaint.trimEnd() });
+  return usageError((said || error.message).replace(/[.]?$/, '.'));
 }
 
 export function exitCodesText(): string {

@@ -35,6 +35,8 @@ export class PortError extends Error {
   readonly failure: PortFailure;
   /** What was asked: `s3 seal`, `etcd compareAndSet`. */
   readonly subject: string;
+  /** The message without the subject. */
+  readonly detail: string;
   /** Whether the same call may succeed a moment later. */
   readonly isTransient: boolean;
 
@@ -46,6 +48,7 @@ export class PortError extends Error {
     this.name = 'PortError';
     this.failure = failure;
     this.subject = said.subject;
+    this.detail = said.message;
     this.isTransient = said.isTransient ?? (failure === 'unavailable' || failure === 'outcomeUnknown');
   }
 }
@@ -105,9 +108,7 @@ export function causeOf(error: unknown): string {
 
 /** Without the call that failed: for a sentence that says itself what could not be done. */
 export function reasonOf(error: unknown): string {
-  const cause = causeOf(error);
-  const call = error instanceof PortError ? `${error.subject}: ` : '';
-  return cause.startsWith(call) ? cause.slice(call.length) : cause;
+  return causeOf(error instanceof PortError ? error.detail : error);
 }
 
 /** Closes a switch over a union: a new case does not compile until it is handled. */

@@ -127,6 +127,6 @@ function notUnderstood(table: CommandTable<App>, command: readonly string[]): st
     return invocation === undefined ? 'a command to run' : undefined;
   } catch (error) {
     if (!(error instanceof DrError)) throw error;
-    return `a command line that is understood (${error.message.replace(/ Nothing was done\.$/, '')})`;
+    return `a command line that is understood (${error.context.problem ?? error.message})`;
   }
 }

@@ -79,7 +79,7 @@ export async function readObject<T>(
     return bytes && decode(bytes);
   } catch (error) {
     if (!isPortError(error, 'corrupt')) throw error;
-    return { ok: false, problem: `${capital(error.message.slice(error.subject.length + 2))}.` };
+    return { ok: false, problem: `${capital(error.detail)}.` };
   }
 }
 

@@ -44,6 +44,8 @@ export const doctorResultSchema = z.object({
   checks: z.array(
     z.object({
       check: z.string(),
+      /** Set for the checks that other checks or the exit code depend on. */
+      part: z.enum(['server', 'repository']).exactOptional(),
       /** `failed`: it stands in the way of a recovery. `warning`: it will, or makes one harder. */
       state: z.enum(['ok', 'warning', 'failed']),
       detail: z.string(),

@@ -66,7 +66,7 @@ async function checkCluster(app: PlanApp & Endpoints): Promise<DoctorCheck[]> {
             clocks: () => app.clocks(connection.config),
           });
     // What is wrong with the repository is told once.
-    const isRead = checks.every(({ check, state }) => state !== 'failed' || !check.startsWith('Repository '));
+    const isRead = checks.every(({ part, state }) => state !== 'failed' || part !== 'repository');
     return connection.config.repository === undefined || !isRead
       ? checks
       : [...checks, await checkRestorePoint(connection)];
@@ -105,7 +105,7 @@ function openRuns(runs: readonly RunSummary[]): RunSummary[] {
 }
 
 function exitCodeOf(checks: readonly DoctorCheck[]): ExitCode {
-  const servers = checks.filter(({ check }) => /^(LogServer|Node) /.test(check));
+  const servers = checks.filter(({ part }) => part === 'server');
   if (servers.length > 0 && servers.every(({ state }) => state === 'failed')) return EXIT.unreachable;
   return checks.every(({ state }) => state === 'ok') ? EXIT.done : EXIT.attention;
 }
@@ -121,20 +121,25 @@ interface DoctorRequest {
 async function examineCluster(request: DoctorRequest): Promise<DoctorCheck[]> {
   const { cluster } = request;
   const [servers, look, repository, clocks] = await Promise.all([
-    Promise.all([...cluster.logServers.values()].map((server) => checkServer(request, server))),
+    Promise.all(
+      [...cluster.logServers.values()].map(async (server) => ({
+        id: server.serverId,
+        check: await checkServer(request, server),
+      })),
+    ),
     lookAt(cluster),
     checkRepository(cluster),
     request.clocks(),
   ]);
   return [
-    ...servers.flat().map((one) => withState(one, look)),
+    ...servers.map(({ id, check }) => ({ ...withState(id, check, look), part: 'server' as const })),
     checkMetaStore(cluster, look),
-    repository,
+    { ...repository, part: 'repository' },
     ...clockChecks(clocks),
   ];
 }
 
-async function checkServer(request: DoctorRequest, server: LogServer): Promise<DoctorCheck[]> {
+async function checkServer(request: DoctorRequest, server: LogServer): Promise<DoctorCheck> {
   const { cluster, software } = request;
   const check = `LogServer ${server.serverId}`;
   try {
@@ -145,11 +150,11 @@ async function checkServer(request: DoctorRequest, server: LogServer): Promise<D
       misplaced(place, status.location) ??
       filling(status) ??
       outdated(software, status);
-    if (problem !== undefined) return [{ check, ...problem }];
+    if (problem !== undefined) return { check, ...problem };
     const generation = status.generation === undefined ? 'none' : describeGeneration(status.generation);
-    return [{ check, state: 'ok', detail: `generation ${generation}, ${status.software}` }];
+    return { check, state: 'ok', detail: `generation ${generation}, ${status.software}` };
   } catch (error) {
-    return [{ check, state: 'failed', detail: describe(error) }];
+    return { check, state: 'failed', detail: describe(error) };
   }
 }
 
@@ -195,9 +200,8 @@ async function lookAt(cluster: Cluster): Promise<Assessment | string> {
   }
 }
 
-function withState(one: DoctorCheck, look: Assessment | string): DoctorCheck {
-  const server =
-    typeof look === 'string' ? undefined : look.logServers.find(({ id }) => one.check.endsWith(` ${id}`));
+function withState(serverId: ServerId, one: DoctorCheck, look: Assessment | string): DoctorCheck {
+  const server = typeof look === 'string' ? undefined : look.logServers.find(({ id }) => id === serverId);
   return one.state === 'ok' && server?.state === 'stale'
     ? { ...one, state: 'warning', detail: 'it missed a recovery: `vlog-dr fence`' }
     : one;

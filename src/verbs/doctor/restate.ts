@@ -25,11 +25,12 @@ export async function examineRestate(request: RestateDoctorRequest): Promise<Doc
   const nodes = await request.cluster.look();
   const signs = await request.cluster.signsOfLife(nodes);
   return [
-    ...nodes.map((node) =>
-      node.answer.kind === 'silent'
+    ...nodes.map((node) => ({
+      ...(node.answer.kind === 'silent'
         ? checkSilent(node.address, node.answer.reason, nodes, signs)
-        : checkNode(request, node.address, node.answer),
-    ),
+        : checkNode(request, node.address, node.answer)),
+      part: 'server' as const,
+    })),
     await checkStore(request),
     await checkBackups(request),
     checkHands(request),

@@ -44,9 +44,9 @@ async function confirmAddresses(
     `MetaStore ${placeOf(metaStore)}`,
   ];
   const unsigned = signed ? '' : ' It is unsigned: whoever may write to it can have written them.';
-  const message = `These addresses come from ${url}.${unsigned}\n  ${addresses.join('\n  ')}\nAre they the cluster's?`;
-  if (app.flags.yes) return app.reporter.text(message.replace(/\n[^\n]*$/, ''));
-  if (await app.prompter.confirm({ message, flag: '--yes' })) return;
+  const message = `These addresses come from ${url}.${unsigned}\n  ${addresses.join('\n  ')}`;
+  if (app.flags.yes) return app.reporter.text(message);
+  if (await app.prompter.confirm({ message: `${message}\nAre they the cluster's?`, flag: '--yes' })) return;
   throw new DrError('E_CONSENT_MISSING', {
     message: 'The addresses were not confirmed. No file was written, and nothing was sent to them.',
     hint: '`vlog-dr init --address URL` asks a LogServer that you know.',

@@ -174,7 +174,11 @@ function placeReport(input: PlaceInput): PlaceReport {
   const isAsked = asked.length > 0;
   const fresh = newLoglet(policy, universe);
   const placed = chains.map(({ chain, from }) => ({ chain, from, loglet: logletOf(chain, universe) }));
-  const subjects: Subject[] = placed.map(({ chain, loglet }) => ({ of: `log ${chain.logId}`, loglet }));
+  const subjects: Subject[] = placed.map(({ chain, loglet }) => ({
+    of: `log ${chain.logId}`,
+    logId: chain.logId,
+    loglet,
+  }));
   if (fresh !== undefined && subjects.length === 0) subjects.push({ of: 'a new loglet', loglet: fresh });
   const notSurvived = [
     ...(isAsked ? notSurvivedOf(input, subjects, lost) : []),
@@ -204,6 +208,7 @@ function placeReport(input: PlaceInput): PlaceReport {
 
 interface Subject {
   readonly of: string;
+  readonly logId?: string;
   readonly loglet: PlacedLoglet;
 }
 
@@ -269,15 +274,20 @@ function notSurvivedOf(
   subjects: readonly Subject[],
   lost: ReadonlySet<ServerId>,
 ): NotSurvived[] {
-  const failure = (of: string, what: NotSurvived['what']) => ({ of, what, losses: asked, tolerated: false });
+  const failure = (about: Omit<Subject, 'loglet'>, what: NotSurvived['what']) => ({
+    ...about,
+    what,
+    losses: asked,
+    tolerated: false,
+  });
   const quorum = quorumAfter(metaStore.members, asked);
   const risks = chains.filter(({ chain }) => segmentsAtRisk(chain, lost).length > 0);
   return listOf(
-    quorum !== 'kept' && failure('MetaStore', 'quorum'),
-    ...subjects.flatMap(({ of, loglet }) => {
+    quorum !== 'kept' && failure({ of: 'MetaStore' }, 'quorum'),
+    ...subjects.flatMap(({ loglet, ...about }) => {
       const { sealable, appends } = outcomeOf(loglet, lost);
-      const isSafe = sealable && !risks.some(({ chain }) => `log ${chain.logId}` === of);
-      return listOf(!isSafe && failure(of, 'data'), appends === 'stop' && failure(of, 'appends'));
+      const isSafe = sealable && !risks.some(({ chain }) => chain.logId === about.logId);
+      return listOf(!isSafe && failure(about, 'data'), appends === 'stop' && failure(about, 'appends'));
     }),
   );
 }
@@ -287,15 +297,19 @@ function notTolerated(
   subjects: readonly Subject[],
   tolerance: Tolerance,
 ): NotSurvived[] {
-  const failure = (of: string, what: NotSurvived['what'], losses: readonly Loss[] | undefined) =>
+  const failure = (
+    about: Omit<Subject, 'loglet'>,
+    what: NotSurvived['what'],
+    losses: readonly Loss[] | undefined,
+  ) =>
     losses === undefined
       ? []
-      : [{ of, what, losses: losses.filter(({ names }) => names.length > 0), tolerated: true }];
+      : [{ ...about, what, losses: losses.filter(({ names }) => names.length > 0), tolerated: true }];
   return [
-    ...failure('MetaStore', 'quorum', toleratedQuorumLoss(metaStore.members, tolerance)),
-    ...subjects.flatMap(({ of, loglet }) => [
-      ...failure(of, 'data', toleratedDataLoss(loglet, tolerance)),
-      ...failure(of, 'appends', toleratedHostLoss(loglet, tolerance)),
+    ...failure({ of: 'MetaStore' }, 'quorum', toleratedQuorumLoss(metaStore.members, tolerance)),
+    ...subjects.flatMap(({ loglet, ...about }) => [
+      ...failure(about, 'data', toleratedDataLoss(loglet, tolerance)),
+      ...failure(about, 'appends', toleratedHostLoss(loglet, tolerance)),
     ]),
   ];
 }

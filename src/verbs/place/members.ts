@@ -123,6 +123,7 @@ export const placeResultSchema = z.object({
   notSurvived: z.array(
     z.object({
       of: z.string(),
+      logId: z.string().exactOptional(),
       what: z.enum(['data', 'appends', 'quorum']),
       losses,
       /** Else it is what was asked. */

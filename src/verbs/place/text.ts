@@ -97,13 +97,12 @@ const COSTS: Readonly<Record<NotSurvived['what'], string>> = {
 
 /** What the same loss costs many logs is said once. */
 function together(all: readonly NotSurvived[], isBrief: boolean): string[] {
-  const told = all.map((one) => ({ ...one, logId: /^log (.+)$/.exec(one.of)?.[1] }));
-  const texts = (some: typeof told) => some.map((one) => `${capital(one.of)}: ${notSurvivedText(one)}`);
-  if (!isBrief) return texts(told);
-  const ofLogs = told.flatMap((one) =>
+  const texts = (some: typeof all) => some.map((one) => `${capital(one.of)}: ${notSurvivedText(one)}`);
+  if (!isBrief) return texts(all);
+  const ofLogs = all.flatMap((one) =>
     one.logId === undefined ? [] : [{ logId: one.logId, text: notSurvivedText(one) }],
   );
-  return [...texts(told.filter(({ logId }) => logId === undefined)), ...byLogs(ofLogs)];
+  return [...texts(all.filter(({ logId }) => logId === undefined)), ...byLogs(ofLogs)];
 }
 
 function notSurvivedText({ what, losses, tolerated }: NotSurvived): string {

@@ -32,7 +32,13 @@ function report(count: number): PlaceReport {
     problems: [],
     metaStore: { kind: 'etcd', members: [], fatal, quorum: null },
     logs,
-    notSurvived: logs.map((log) => ({ of: `log ${log.logId}`, what: 'data', losses, tolerated: true })),
+    notSurvived: logs.map((log) => ({
+      of: `log ${log.logId}`,
+      logId: log.logId,
+      what: 'data',
+      losses,
+      tolerated: true,
+    })),
     verdict: 'attention',
   };
 }

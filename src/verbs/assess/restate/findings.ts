@@ -65,7 +65,7 @@ const CHECKS: Checks = {
     if (metaStore.health !== 'degraded') return undefined;
     const hidden = logServers.filter((server) => server.state === 'unreachable' && !isDown(server));
     const down = metaStore.members.filter(
-      (member) => !serves(member) && hidden.every(({ node }) => node?.address !== member.endpoint),
+      (member) => !serves(metaStore, member) && hidden.every(({ node }) => node?.address !== member.endpoint),
     );
     if (down.length === 0 && hidden.length > 0) return undefined;
     return {
@@ -76,7 +76,7 @@ const CHECKS: Checks = {
   METASTORE_FILLING: ({ metaStore }) => fillingFound(metaStore)[0],
 
   SERVER_WAITING: ({ logServers, metaStore }) => {
-    const serving = metaStore.members.filter(serves);
+    const serving = metaStore.members.filter((member) => serves(metaStore, member));
     return logServers
       .filter(({ state }) => state === 'waiting' && metaStore.health !== 'lost')
       .map(({ id }) => ({
@@ -285,8 +285,12 @@ function registersIn(keys: readonly string[]): string[] {
   return epochs > 2 ? [...others, `the epochs of ${epochs} partitions`] : [...keys];
 }
 
-function serves({ state, detail }: Facts['metaStore']['members'][number]): boolean {
-  return state === 'ok' && /^(MEMBER|etcd)/.test(detail ?? '');
+/** `MEMBER` is the status that Restate's metadata server reports. */
+function serves(
+  { kind }: Facts['metaStore'],
+  { state, detail }: Facts['metaStore']['members'][number],
+): boolean {
+  return state === 'ok' && (kind === 'etcd' || detail?.startsWith('MEMBER') === true);
 }
 
 /** Where nobody remembers, other evidence is asked for, and the nodes themselves say what not to do. */
