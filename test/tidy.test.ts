@@ -44,7 +44,7 @@ const PURE = [
     'src/cli/text.ts',
     'src/plans/plan.ts',
     'src/plans/text.ts',
-    'src/plans/steps.ts',
+    'src/plans/consent.ts',
   ],
   ...['src/repository/snapshots/format.ts', 'src/repository/data/format.ts'],
   ...['src/repository/registerSet.ts', 'src/repository/snapshots/restorePoint.ts'],
@@ -133,6 +133,15 @@ test('no two verbs import each other, directly or through others', () => {
   for (const reached of calls.values())
     for (const verb of reached) for (const next of calls.get(verb) ?? []) reached.add(next);
   expect([...calls].filter(([verb, reached]) => reached.has(verb)).map(([verb]) => verb)).toEqual([]);
+});
+
+test('only the step runner journals the steps of a plan, so none can run without being listed', () => {
+  const journaling = files.filter(
+    (file) =>
+      /^src\/(verbs|plans|engines)\//.test(file) && /journal\s*\.step\b/.test(code(texts.get(file) ?? '')),
+  );
+  // The flow only adapts the journal of an earlier release, and passes each step through.
+  expect(journaling).toEqual(['src/plans/flow.ts', 'src/plans/steps.ts']);
 });
 
 test('a plan is pure: nothing that it reaches does anything', () => {

@@ -135,6 +135,15 @@ export function tailAcceptingLoss(loglet: LogletShape, responders: readonly Tail
   return responders.map(({ localTail }) => localTail).reduce(largest, loglet.start);
 }
 
+/**
+ * Where a log continues after an accepted loss; every plan and every apply takes it from here. `reached` is how far the surviving
+ * copies go. The log never continues below a trim point or the end of a backup, because those positions were acknowledged: entries
+ * that were appended there again would be trimmed already, or would differ from the backup.
+ */
+export function endAfterLoss(reached: Position, ...acknowledged: readonly Position[]): Position {
+  return acknowledged.reduce(largest, reached);
+}
+
 function holdersOf(responders: readonly TailAnswer[], position: Position): ServerId[] {
   return responders.filter((answer) => answer.localTail > position).map((answer) => answer.serverId);
 }

@@ -1,4 +1,5 @@
 import { DrError } from '../core/errors.ts';
+import { missingFlags } from '../plans/consent.ts';
 import type { AnyPlan } from '../verbs/runs/savedPlans.ts';
 import { findPlanUnderApproval, requireApproval } from './approval.ts';
 import { ask } from './ask.ts';
@@ -149,7 +150,7 @@ function missingConsents(plan: AnyPlan): string[] {
     case 'force-new-cluster':
       return missingConsents(plan.rebuild);
     default:
-      return plan.decision === 'refuse' ? plan.needs.filter((flag) => !plan.given.includes(flag)) : [];
+      return plan.decision === 'refuse' ? missingFlags(plan) : [];
   }
 }
 

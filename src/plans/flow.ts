@@ -16,18 +16,21 @@ import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../engines/config/config.ts';
-import type { AnyConnection, RestateConnection } from '../engines/connection.ts';
+import { type AnyConnection, type RestateConnection, restateParts } from '../engines/connection.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/MetaStoreAdmin.ts';
 import type { Cluster } from '../engines/native/cluster.ts';
 import { assertOneCluster } from '../engines/native/liveness.ts';
 import type { ExtraEvidence } from '../engines/native/observe.ts';
 import type { RegisterKeep } from '../engines/restate/Cluster.ts';
+import type { RestateContext } from '../engines/restate/observe.ts';
 import type { MetaStore } from '../log/MetaStore.ts';
+import { missingFlags } from './consent.ts';
 import { openEvidence } from './evidence.ts';
 import { planFileText, type SavedPlan } from './file.ts';
-import { type Decision, isRestatePlan, missingFlags, type Plan, type RestateKind } from './plan.ts';
+import { type Decision, hasWork, isRestatePlan, type Plan, type RestateKind } from './plan.ts';
 import type { Journal, RunHead, RunOutcome } from './runs/journal.ts';
 import type { OpenRun, RunStore } from './runs/store.ts';
+import { listActions, type StepLister } from './steps.ts';
 
 /** The part of the application that planning and applying need. */
 export interface PlanApp extends Cli, Files, Clusters, Stores {
@@ -51,7 +54,7 @@ export interface Applying<P extends Plan> extends Pick<PlanParts, 'cluster' | 'j
 }
 
 /** What an apply to a Restate cluster works on. */
-interface RestatePlanParts {
+interface RestatePlanParts extends RestateContext {
   readonly connection: RestateConnection;
   readonly evidence: EvidenceOptions;
   readonly journal: Journal;
@@ -59,6 +62,11 @@ interface RestatePlanParts {
   /** The members of its etcd as processes; opened when asked for. */
   readonly registerStoreAdmin: () => Promise<RegisterStoreAdmin | undefined>;
 }
+
+export type RestateApplying<P extends Plan> = RestateContext & {
+  readonly plan: P;
+  readonly journal: Journal;
+};
 
 export type PartsOf<P extends Plan> = P['kind'] extends RestateKind ? RestatePlanParts : PlanParts;
 
@@ -73,6 +81,7 @@ export interface Applied {
 
 /** What a kind of plan knows of itself; one for each command that makes plans. */
 export interface PlanKind<P extends Plan> {
+  readonly steps: StepLister<P>;
   text(plan: P, out: Output): string;
   /** What to do with a plan that was only shown, if its decision does not determine that. */
   next?(plan: P, typed: Typed): Advice | undefined;
@@ -100,23 +109,14 @@ export function refuseByDecision(
 }
 
 /** Proposes the typed command with `--apply`, and with the consents that the plan lacks. */
-export function nextByDecision(plan: Plan, typed: Typed): Advice | undefined {
-  if (!('needs' in plan) || plan.decision === 'nothing to do') return undefined;
-  const consents = consentArgs(missingFlags(plan));
-  return plan.decision === 'apply' || consents.length > 0
-    ? sameCommand(typed, ...consents, '--apply')
-    : undefined;
+export function nextByDecision({ decision, needs = [], given = [] }: Plan, typed: Typed): Advice | undefined {
+  if (decision === 'nothing to do') return undefined;
+  const consents = consentArgs(missingFlags({ needs, given }));
+  return decision === 'apply' || consents.length > 0 ? sameCommand(typed, ...consents, '--apply') : undefined;
 }
 
 export function exitByDecision(plan: Plan): ExitCode {
-  return 'decision' in plan && plan.decision === 'refuse' ? EXIT.attention : EXIT.done;
-}
-
-/** A rebuild decides for each log. */
-export function hasWork(plan: Plan): boolean {
-  return 'decision' in plan
-    ? plan.decision === 'apply'
-    : plan.logs.some(({ decision }) => decision === 'install');
+  return plan.decision === 'refuse' ? EXIT.attention : EXIT.done;
 }
 
 interface Planned<P extends Plan> {
@@ -153,7 +153,7 @@ export async function applyPlan<P extends Plan>(
 ): Promise<ExitCode> {
   const { plan } = kept;
   mustBeThisCluster(connection, plan);
-  app.reporter.note(kind.text(plan, app.out));
+  app.reporter.note(kind.text(withCurrentSteps(plan, kind), app.out));
   refuseIfObsolete(kept);
   kind.refuseUnlessApplicable(plan);
   if (!hasWork(plan)) {
@@ -177,7 +177,7 @@ export async function resumeRun<P extends Plan>(
 ): Promise<ExitCode> {
   const { plan } = kept;
   mustBeThisCluster(connection, plan);
-  app.reporter.note(kind.text(plan, app.out));
+  app.reporter.note(kind.text(withCurrentSteps(plan, kind), app.out));
   refuseIfObsolete(kept);
   if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
   const run = await app.runs(connection.config).resume(runId);
@@ -280,6 +280,8 @@ async function partsOf<P extends Plan>(
           journal,
           evidence: kept.evidence,
           keep: app.registerKeep(connection.config),
+          parts: restateParts(connection),
+          clock: connection.clock,
           registerStoreAdmin: () => app.openRegisterStoreAdmin(connection.config),
         }
       : {
@@ -334,3 +336,8 @@ function sentenceOf(actions: number): string {
 
 /** Writes a file whole or not at all, durably, over what this run wrote there before. Throws `E_DISK`. */
 export type WriteLines = (file: string, lines: AsyncIterable<string>) => Promise<void>;
+
+/** A plan that an earlier release saved lists the steps of that release. The operator must see those that will be run now. */
+function withCurrentSteps<P extends Plan>(plan: P, kind: PlanKind<P>): P {
+  return hasWork(plan) ? { ...plan, actions: listActions(kind.steps(plan).steps) } : plan;
+}

@@ -19,25 +19,15 @@ export const planHead = {
   /** Flags of that kind that were given. */
   given: z.array(z.string()),
   assumptions: z.array(z.string()),
-  actions: z.array(z.strictObject({ step: z.string(), says: z.string() })),
+  actions: z.array(
+    z.strictObject({ step: z.string(), says: z.string(), when: z.literal('if needed').exactOptional() }),
+  ),
 };
 
-export type PlanAction = Frozen<{ step: string; says: string }>;
+export type PlanAction = Frozen<z.infer<typeof planHead.actions.element>>;
 
-/** Each step with what it does, in the order of `apply`; `false` where it is not to be done. */
-export function actionsIn(steps: Readonly<Record<string, string | false>>): PlanAction[] {
-  return Object.entries(steps).flatMap(([step, says]) => (says === false ? [] : [{ step, says }]));
-}
-
-/** The same, of one log among others. */
-export function actionsOfLog(logId: string, actions: readonly PlanAction[]): PlanAction[] {
-  return actions.map(({ step, says }) => ({ step: `log ${logId}: ${step}`, says }));
-}
-
-/** Flags without which the plan is not applied, and that were not given. */
-export function missingFlags({ needs, given }: Record<'needs' | 'given', readonly string[]>): string[] {
-  return needs.filter((flag) => !given.includes(flag));
-}
+/** A plan before its steps are listed and its id is computed. */
+export type Draft<P> = Omit<P, 'planId' | 'actions'>;
 
 /** Completes a plan with its identity. */
 export function withPlanId<T extends object>(body: T): T & { readonly planId: string } {
@@ -69,15 +59,16 @@ export const replicationSchema = z.strictObject({
   region: z.number().int().min(1).exactOptional(),
 });
 
-/** What the plan flow reads of any plan. A rebuild has no decision of its own: it decides for each log. */
-export type Plan = {
+/** What the plan flow reads of any plan. */
+export interface Plan extends Partial<Decision> {
   readonly kind: string;
   /** The command as it was typed, if one kind of plan serves two commands. */
   readonly command?: string;
   readonly planId: string;
   readonly cluster: { readonly id: string; readonly name: string };
   readonly actions: readonly PlanAction[];
-} & (Decision | { readonly logs: readonly { readonly decision: string }[] });
+  readonly logs?: readonly { readonly logId: string; readonly decision?: string }[];
+}
 
 export interface Decision {
   readonly decision: 'apply' | 'nothing to do' | 'refuse';
@@ -92,4 +83,11 @@ export type RestateKind = (typeof RESTATE_KINDS)[number];
 
 export function isRestatePlan(plan: Plan): boolean {
   return RESTATE_KINDS.some((kind) => kind === plan.kind);
+}
+
+/** A rebuild has no decision of its own: it decides for each log. */
+export function hasWork(plan: Draft<Plan>): boolean {
+  return plan.decision === undefined
+    ? (plan.logs ?? []).some(({ decision }) => decision === 'install')
+    : plan.decision === 'apply';
 }

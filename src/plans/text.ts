@@ -4,7 +4,8 @@ import { describeDurability, type NodesetMember } from '../core/durability.ts';
 import type { Interval } from '../core/evidence.ts';
 import { capital, logsText } from '../core/logNames.ts';
 import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
-import { missingFlags } from './plan.ts';
+import { missingFlags } from './consent.ts';
+import type { PlanAction } from './plan.ts';
 
 /** Of a recovery that has waited for them long enough. */
 export function notJoined(nodes: readonly string[]): string[] {
@@ -80,7 +81,7 @@ export function someOf(lines: readonly string[]): readonly string[] {
 interface PlanEnding {
   readonly planId: string;
   readonly assumptions: readonly string[];
-  readonly actions: readonly { readonly step: string; readonly says: string }[];
+  readonly actions: readonly PlanAction[];
 }
 
 /** What will be done, in order, and what it rests on. */
@@ -144,11 +145,6 @@ export function byLogs(all: readonly Said[], indent = ''): string[] {
   );
 }
 
-interface Action {
-  readonly step: string;
-  readonly says: string;
-}
-
 /** What each step does, where it is done to many logs. */
 const STEPS: Readonly<Record<string, string>> = {
   close: 'close the copies that were left open',
@@ -170,8 +166,16 @@ const STEPS: Readonly<Record<string, string>> = {
 };
 
 /** The steps as they are shown; those that are the same for many logs, once. */
-function actionLines(actions: readonly Action[]): string[] {
-  const steps = actions.map((action) => ({ ...action, ...logIn(action.step) }));
+function actionLines(actions: readonly PlanAction[]): string[] {
+  const steps = actions
+    .map(({ step, says, when }) => ({
+      says: when === undefined ? says : `(${when}) ${says}`,
+      when,
+      ...logIn(step),
+    }))
+    .filter(
+      ({ says, logId }, index, all) => says !== all[index - 1]?.says || logId !== all[index - 1]?.logId,
+    );
   const logs = new Set(steps.flatMap(({ logId }) => logId ?? []));
   if (logs.size <= MOST_IN_FULL)
     return steps.map(({ logId, says }) =>
@@ -181,7 +185,8 @@ function actionLines(actions: readonly Action[]): string[] {
   const common = (all: typeof steps) =>
     all.filter(({ logId }) => logId === undefined).map(({ says }) => says);
   const words = new Map([...logs].map((logId) => [logId, new Set<string>()]));
-  for (const { logId, name } of steps) if (logId !== undefined) words.get(logId)?.add(wordsFor(name));
+  for (const { logId = '', name, when } of steps)
+    words.get(logId)?.add(`${wordsFor(name)}${when ? ` ${when}` : ''}`);
   const ofLogs = [...words].map(([logId, own]) => ({ logId, text: [...own].join('; ') }));
   return [...common(steps.slice(0, place)), ...byLogs(ofLogs), ...common(steps.slice(place))];
 }

@@ -426,8 +426,8 @@ export const MUTATIONS: readonly Mutation[] = [
     profiles: ['slowwriter'],
     edits: [
       {
-        code: "if (log.endProof === 'repository fence') await journal.step(",
-        instead: "if (log.endProof === 'repository fence' && log.logId === undefined) await journal.step(",
+        code: "log.endProof === 'repository fence' && { name: 'fence the repository',",
+        instead: "false && { name: 'fence the repository',",
       },
     ],
   },

@@ -5,8 +5,7 @@ import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts'
 import { type ExtraEvidence, observe } from '../../src/engines/native/observe.ts';
 import type { ChainCache } from '../../src/log/MetaStore.ts';
 import { createJournal, type JournalRecord } from '../../src/plans/runs/journal.ts';
-import { applyRebuild } from '../../src/verbs/rebuild-metastore/native/apply.ts';
-import { planRebuild } from '../../src/verbs/rebuild-metastore/native/plan.ts';
+import { applyRebuild, planRebuild } from '../../src/verbs/rebuild-metastore/native/apply.ts';
 import {
   type LogResult,
   planSchema,

@@ -5,8 +5,7 @@ import { type ExtraEvidence, observe } from '../../src/engines/native/observe.ts
 import type { MetaStore } from '../../src/log/MetaStore.ts';
 import { memoryJournal } from '../../src/plans/runs/journal.ts';
 import { Snapshots } from '../../src/repository/snapshots/Snapshots.ts';
-import { applyRebuild } from '../../src/verbs/rebuild-metastore/native/apply.ts';
-import { planRebuild } from '../../src/verbs/rebuild-metastore/native/plan.ts';
+import { applyRebuild, planRebuild } from '../../src/verbs/rebuild-metastore/native/apply.ts';
 import type { RebuildPlan } from '../../src/verbs/rebuild-metastore/native/schema.ts';
 import { CLUSTER_ID, type TestCluster } from './cluster.ts';
 import { MemoryMetaStore } from './memory/metaStore.ts';

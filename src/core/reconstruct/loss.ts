@@ -1,6 +1,7 @@
 import { ascending, largest, least } from '../compare.ts';
 import type { Interval } from '../evidence.ts';
 import type { Position } from '../ids.ts';
+import { endAfterLoss } from '../tail.ts';
 import type { Branching } from './branch.ts';
 import { respondersSeal } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
@@ -122,6 +123,6 @@ function safeParts(
  * acknowledged before, and entries that were appended there again would be born trimmed.
  */
 export function lossFrom({ last }: EndOfChain, claimed: Position): Position | undefined {
-  if (last.state === 'unsealable') return last.tailAcceptingLoss > claimed ? last.tailAcceptingLoss : claimed;
+  if (last.state === 'unsealable') return endAfterLoss(last.tailAcceptingLoss, claimed);
   return last.state === 'sealed' && last.tail < claimed ? claimed : undefined;
 }

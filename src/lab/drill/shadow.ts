@@ -8,7 +8,7 @@ import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import { names } from '../../plans/text.ts';
-import { planRebuild } from '../../verbs/rebuild-metastore/native/plan.ts';
+import { planRebuild } from '../../verbs/rebuild-metastore/native/apply.ts';
 import type { LogPlan, RebuildPlan } from '../../verbs/rebuild-metastore/native/schema.ts';
 
 /**

@@ -1,6 +1,7 @@
 import { assertNever } from '../../core/errors.ts';
 import { type Interval, isWithin } from '../../core/evidence.ts';
 import type { LogId, Position } from '../../core/ids.ts';
+import { isLossAccepted } from '../../plans/consent.ts';
 import type { AnyPlan } from '../../verbs/runs/savedPlans.ts';
 import type { DrillResult } from './result.ts';
 
@@ -29,7 +30,7 @@ export function verdictOf(plan: AnyPlan): Verdict {
     case 'restore':
     case 'retire':
     case 'end-log':
-      return plan.given.some((flag) => flag.startsWith('--accept-loss')) ? 'unproven' : 'proven';
+      return isLossAccepted(plan) ? 'unproven' : 'proven';
     case 'restore-registers':
     case 'reconfigure':
     case 'fence':

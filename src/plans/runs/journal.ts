@@ -90,8 +90,6 @@ export interface JournalSink {
  */
 export interface Journal {
   readonly runId: string;
-  /** The name is unique in the run and stable between runs: `log 1: install`. */
-  step(name: string, run: () => Promise<void>): Promise<void>;
   /** The result is stored as JSON (positions as decimal strings); `decode` gives the value back on a resume. */
   step<T>(name: string, run: () => Promise<T>, decode: (stored: unknown) => T): Promise<T>;
   /** The steps so far, in the order in which they were first begun. */

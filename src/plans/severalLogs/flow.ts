@@ -13,7 +13,8 @@ import { judge } from '../../engines/native/clusterState.ts';
 import type { LogServer } from '../../log/LogServer.ts';
 import { Lanes } from '../../system/lanes.ts';
 import { type Applying, finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../flow.ts';
-import type { Journal } from '../runs/journal.ts';
+import { type Draft, hasWork } from '../plan.ts';
+import { forLog, type Procedure, runProcedure } from '../steps.ts';
 import {
   type LogPlan,
   planSeveral,
@@ -30,11 +31,12 @@ export function mustNameLogs(names: readonly string[], options: Options): void {
 }
 
 /** A command that can be given several logs. */
-export interface LogVerb<P extends LogPlan> extends PlanKind<P> {
+export interface LogVerb<P extends LogPlan, Result = unknown> extends PlanKind<P> {
   readonly command: SeveralLogsPlan['command'];
   summary(plan: P): string;
-  /** Applies the plan of one log, and returns whether the result needs no attention. */
-  applyOne(input: Applying<P>): Promise<boolean>;
+  readonly steps: (plan: Draft<P>) => Procedure<Applying<P>, Result>;
+  /** Whether the result for one log needs no attention. */
+  isClean(result: Result): boolean;
 }
 
 const PLANNED_AT_ONCE = 16;
@@ -160,7 +162,7 @@ export async function applySeveral<P extends LogPlan>(
       applyPart(verb, {
         cluster: { ...cluster, reporter: quiet },
         plan: part,
-        journal: journalOf(journal, part.logId),
+        journal,
       }),
     (count) => stage.update(`${count} done`),
   );
@@ -179,7 +181,8 @@ async function applyPart<P extends LogPlan>(
 ): Promise<SeveralLogsResult> {
   const { logId } = input.plan;
   try {
-    const isClean = await verb.applyOne(input);
+    const { steps, result } = verb.steps(input.plan);
+    const isClean = verb.isClean(await runProcedure({ steps: forLog(logId, steps), result }, input));
     return { logId, outcome: isClean ? 'done' : 'attention' };
   } catch (error) {
     if (!(error instanceof DrError) && !isPortError(error)) throw error;
@@ -188,18 +191,11 @@ async function applyPart<P extends LogPlan>(
   }
 }
 
-/** The same journal, with the log in the name of each step. */
-function journalOf(journal: Journal, logId: string): Journal {
-  return {
-    runId: journal.runId,
-    step: (name: string, ...rest: [() => Promise<unknown>, ((stored: unknown) => unknown)?]) =>
-      (journal.step as (...all: unknown[]) => Promise<unknown>)(`log ${logId}: ${name}`, ...rest),
-    report: () => journal.report(),
-  } as Journal;
-}
-
 export function severalLogsKind<P extends LogPlan>(verb: LogVerb<P>): PlanKind<SeveralLogsPlan<P>> {
   return {
+    steps: ({ logs }) => ({
+      steps: logs.filter(hasWork).flatMap((log) => forLog(log.logId, verb.steps(log).steps)),
+    }),
     text: (plan, out) =>
       severalLogsText(
         plan,

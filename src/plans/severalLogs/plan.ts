@@ -3,7 +3,7 @@ import { type Frozen, logIdSchema } from '../../core/codec/common.ts';
 import { consentFlags } from '../../core/commandLine.ts';
 import type { LogId } from '../../core/ids.ts';
 import { capital, logsText } from '../../core/logNames.ts';
-import { actionsOfLog, type Decision, type Plan, planHead, withPlanId } from '../plan.ts';
+import { type Decision, type Plan, planHead, withPlanId } from '../plan.ts';
 import { byLogs, endingText, listOf, titleOf } from '../text.ts';
 
 /** `reconfigure` or `seal` of several logs: the plan of each, under one consent and one journal. */
@@ -67,8 +67,8 @@ export function planSeveral<P extends LogPlan>({
     needs: union((plan) => plan.needs),
     given: union((plan) => plan.given),
     assumptions: union((plan) => plan.assumptions),
-    actions: logs.flatMap((plan) =>
-      plan.decision === 'apply' ? actionsOfLog(plan.logId, plan.actions) : [],
+    actions: logs.flatMap(({ logId, actions }) =>
+      actions.map((action) => ({ ...action, step: `log ${logId}: ${action.step}` })),
     ),
     logs,
     unplanned,

@@ -1,30 +1,53 @@
+import { canonicalJson } from '../../core/canonical.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import { listed } from '../../core/logNames.ts';
-import type { Cluster } from '../../engines/native/cluster.ts';
 import { askAll, describeReplies } from '../../log/client/askAll.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import type { Draft } from '../../plans/plan.ts';
+import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
 import { endingText, listOf, titleOf } from '../../plans/text.ts';
 import { lookAtAdmit } from './observe.ts';
-import { type AdmitPlan, planAdmit } from './plan.ts';
+import { type AdmitPlan, draftAdmit } from './plan.ts';
 
-/** Gives the store its first generation. The store's identity is part of the plan: another disk is refused. */
-export async function applyAdmit({ cluster, plan, journal }: Applying<AdmitPlan>): Promise<void> {
-  await journal.step('check the plan', async () =>
-    mustHold(plan, planAdmit(await lookAtAdmit(cluster, plan.server))),
-  );
-  await journal.step('admit', () => admit(cluster, plan));
+/** Gives the store its first generation. The store's identity is part of the plan, so another disk is refused. */
+function admitSteps({ server, storeId, generation }: Draft<AdmitPlan>): Procedure<Applying<AdmitPlan>, void> {
+  return {
+    steps: [
+      {
+        name: 'check the plan',
+        describe: 'Check that nothing has changed since this was planned.',
+        run: mustHold,
+      },
+      {
+        name: 'admit',
+        describe: `Let store ${storeId} of ${server} join at generation ${generation && describeGeneration(generation)}.`,
+        run: admit,
+      },
+    ],
+    result: () => undefined,
+  };
 }
 
-function mustHold(plan: AdmitPlan, now: AdmitPlan): void {
-  if (now.planId === plan.planId || now.decision === 'nothing to do') return;
+export function applyAdmit(input: Applying<AdmitPlan>): Promise<void> {
+  return runProcedure(admitSteps(input.plan), input);
+}
+
+async function mustHold({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
+  const now = draftAdmit(await lookAtAdmit(cluster, plan.server));
+  const isSame =
+    now.storeId === plan.storeId &&
+    canonicalJson([now.generation ?? null, now.toldBy]) ===
+      canonicalJson([plan.generation ?? null, plan.toldBy]);
+  if (now.decision === 'nothing to do' || (now.decision === 'apply' && isSame)) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
     message: `What the plan to admit ${plan.server} rests on has changed. ${now.problems.join(' ')} Nothing was changed.`,
   });
 }
 
-async function admit(cluster: Cluster, { server: id, generation, storeId }: AdmitPlan): Promise<void> {
+async function admit({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
+  const { server: id, generation, storeId } = plan;
   if (generation === undefined || storeId === undefined)
     throw new Error(`a plan to admit ${id} names no store`);
   const [reply] = await askAll(cluster.logServers, [id], (server) => server.admit(generation, storeId));
@@ -37,6 +60,7 @@ async function admit(cluster: Cluster, { server: id, generation, storeId }: Admi
 }
 
 export const admitKind: PlanKind<AdmitPlan> = {
+  steps: admitSteps,
   text: admitText,
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_ADMISSIBLE'),
   apply: async (plan, { cluster, journal }) => {
@@ -64,3 +88,5 @@ function admittedText(plan: AdmitPlan): string {
   const held = plan.generation === undefined ? '' : ` at generation ${describeGeneration(plan.generation)}`;
   return `${plan.server} is a member${held}. It holds nothing yet: reconfigurations will use it, and \`vlog-dr repair\` fills it.`;
 }
+
+export const planAdmit = planner(draftAdmit, admitSteps);

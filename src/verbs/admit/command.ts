@@ -1,9 +1,8 @@
 import type { Command } from '../../cli/app.ts';
 import { serverId } from '../../core/ids.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { admitKind } from './apply.ts';
+import { admitKind, planAdmit } from './apply.ts';
 import { lookAtAdmit } from './observe.ts';
-import { planAdmit } from './plan.ts';
 
 /** `admit SERVER`: a new or re-formatted store joins at the highest generation of the cluster. */
 export const admitCommand: Command<PlanApp> = async (app, [server = ''], options) => {

@@ -5,7 +5,7 @@ import { compareGenerations, describeGeneration, FIRST_GENERATION } from '../../
 import type { ServerId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { type GenerationsSeen, generationsSeen, storesNamed, storesRetired } from '../../core/membership.ts';
-import { actionsIn, planHead, plannedResult, withPlanId } from '../../plans/plan.ts';
+import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 import { names } from '../../plans/text.ts';
 
 /** `admit SERVER`: a new or re-formatted store joins at the highest generation of the cluster. */
@@ -34,7 +34,7 @@ export interface AdmitPlanInput {
 }
 
 /** Whether a newly formatted store may join, and at which generation (protocol §1). Pure. */
-export function planAdmit(input: AdmitPlanInput): AdmitPlan {
+export function draftAdmit(input: AdmitPlanInput): Draft<AdmitPlan> {
   const { observation, clusterName, server } = input;
   const answer: ServerAnswer | undefined = observation.servers.find((one) => one.serverId === server)?.answer;
   const seen = founding(input) ?? generationsSeen(observation);
@@ -49,7 +49,7 @@ export function planAdmit(input: AdmitPlanInput): AdmitPlan {
     : problems.length > 0 || generation === undefined
       ? 'refuse'
       : 'apply';
-  return withPlanId({
+  return {
     schemaVersion: 1 as const,
     kind: 'admit' as const,
     cluster: { id: observation.clusterId, name: clusterName },
@@ -69,13 +69,7 @@ export function planAdmit(input: AdmitPlanInput): AdmitPlan {
     ...(storeId !== undefined && { storeId }),
     ...(generation && { generation }),
     toldBy,
-    actions: actionsIn({
-      admit:
-        decision === 'apply' &&
-        generation !== undefined &&
-        `Let store ${storeId} of ${server} join at generation ${describeGeneration(generation)}.`,
-    }),
-  });
+  };
 }
 
 /** The first server of a cluster that was never used: everybody answers, and nobody knows anything. */

@@ -11,9 +11,8 @@ import { memoryJournal } from '../../plans/runs/journal.ts';
 import { pointTitle } from '../../plans/text.ts';
 import { type NativePoint, pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
 import type { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
-import { applyRestorePoint } from '../restore/native/apply.ts';
+import { applyRestorePoint, planRestorePoint } from '../restore/native/apply.ts';
 import { lookAtPoint } from '../restore/native/observe.ts';
-import { planRestorePoint } from '../restore/native/plan.ts';
 import { verify } from '../verify/command.ts';
 
 /** `backups test-restore --point`: the proof that a point can be restored, and how long it took. */

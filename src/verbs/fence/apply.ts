@@ -7,7 +7,9 @@ import { observe } from '../../engines/native/observe.ts';
 import { agreed, askAll, describeReplies } from '../../log/client/askAll.ts';
 import { sealOn } from '../../log/client/loglets/loglet.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
-import { type FencePlan, fencedText, fenceText, planFence, serversStepSchema } from './plan.ts';
+import type { Draft } from '../../plans/plan.ts';
+import { type Procedure, planner, runProcedure, stepResult } from '../../plans/steps.ts';
+import { draftFence, type FencePlan, fencedText, fenceText, serversStepSchema } from './plan.ts';
 
 interface FenceResult {
   readonly fenced: readonly ServerId[];
@@ -15,18 +17,40 @@ interface FenceResult {
   readonly sealedOn: readonly ServerId[];
 }
 
-/**
- * Fences what returned, then sets aside what it alone knows. First the fence: from then on the old control plane
- * changes nothing there, so what is looked at again behind it stays as it is.
- */
-export async function applyFence(input: Applying<FencePlan>): Promise<FenceResult> {
-  const { cluster, plan, journal } = input;
-  const decode = serversStepSchema.parse;
-  const behind = plan.servers.filter((server) => server.state === 'behind').map((server) => server.id);
-  const fenced =
-    behind.length === 0 ? [] : await journal.step('fence', () => adopt(cluster, plan, behind), decode);
-  const sealedOn = await journal.step('set aside', () => setAside(cluster, plan), decode);
-  return { fenced, sealedOn };
+/** The fence comes first. After it the old control plane can change nothing on those servers, so what is observed there stays true. */
+function fenceSteps({
+  servers,
+  quarantine,
+  generation,
+}: Draft<FencePlan>): Procedure<Applying<FencePlan>, FenceResult> {
+  const [fenced, sealedOn] = [stepResult(serversStepSchema), stepResult(serversStepSchema)];
+  const behind = servers.filter(({ state }) => state === 'behind').map(({ id }) => id);
+  const open = quarantine.flatMap(({ logletId, open }) =>
+    open.length > 0 ? `${logletId} on ${open.join(', ')}` : [],
+  );
+  return {
+    steps: [
+      behind.length > 0 &&
+        fenced.from({
+          name: 'fence',
+          describe: `Bring ${behind.join(', ')} under generation ${describeGeneration(generation)}.`,
+          run: ({ cluster, plan }) => adopt(cluster, plan, behind),
+        }),
+      sealedOn.from({
+        name: 'set aside',
+        describe:
+          open.length > 0
+            ? `Seal ${open.join('; ')}: outside the chain, kept, never served.`
+            : 'Look again, and seal any open loglet that is outside the chain.',
+        run: ({ cluster, plan }) => setAside(cluster, plan),
+      }),
+    ],
+    result: () => ({ fenced: fenced.optional ?? [], sealedOn: sealedOn.value }),
+  };
+}
+
+export function applyFence(input: Applying<FencePlan>): Promise<FenceResult> {
+  return runProcedure(fenceSteps(input.plan), input);
 }
 
 async function adopt(cluster: Cluster, plan: FencePlan, behind: readonly ServerId[]): Promise<ServerId[]> {
@@ -54,6 +78,7 @@ async function setAside(cluster: Cluster, plan: FencePlan): Promise<ServerId[]> 
 }
 
 export const fenceKind: PlanKind<FencePlan> = {
+  steps: fenceSteps,
   text: fenceText,
   exitOf,
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_STALE_GENERATION'),
@@ -79,3 +104,5 @@ function exitOf(plan: FencePlan): ExitCode {
   const holdsMore = plan.quarantine.some((loglet) => loglet.entries !== undefined);
   return isOpen || holdsMore || plan.decision === 'refuse' ? EXIT.attention : EXIT.done;
 }
+
+export const planFence = planner(draftFence, fenceSteps);

@@ -5,9 +5,10 @@ import { DrError } from '../../core/errors.ts';
 import { NO_EVIDENCE } from '../../core/evidence.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { finishPlan, hasWork, nextByDecision, type PlanApp, runPlan } from '../../plans/flow.ts';
-import { fenceKind } from './apply.ts';
-import { type FencePlan, planFence } from './plan.ts';
+import { finishPlan, nextByDecision, type PlanApp, runPlan } from '../../plans/flow.ts';
+import { hasWork } from '../../plans/plan.ts';
+import { fenceKind, planFence } from './apply.ts';
+import type { FencePlan } from './plan.ts';
 
 /** `fence`: servers that returned after a recovery come under its generation before anybody can use them. */
 export const fenceCommand: Command<PlanApp> = async (app, _, options) => {

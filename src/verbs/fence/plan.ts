@@ -19,7 +19,7 @@ import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
 import { generationsSeen, storesNamed, storesRetired } from '../../core/membership.ts';
 import { exportCommand } from '../../core/reconstruct/holdings.ts';
-import { actionsIn, planHead, plannedResult, withPlanId } from '../../plans/plan.ts';
+import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 import { endingText, interval, listOf, names, titleOf } from '../../plans/text.ts';
 
 /** `fence`: brings servers that returned under the current generation, and sets aside what they alone know. */
@@ -68,7 +68,7 @@ interface FencePlanInput {
 }
 
 /** Which servers stand lower than the cluster, and what they alone know (protocol §5). Pure. */
-export function planFence({ observation, clusterName }: FencePlanInput): FencePlan {
+export function draftFence({ observation, clusterName }: FencePlanInput): Draft<FencePlan> {
   const seen = generationsSeen(observation);
   const generation = seen.generation ?? FIRST_GENERATION;
   const retired = storesRetired(observation);
@@ -95,9 +95,10 @@ export function planFence({ observation, clusterName }: FencePlanInput): FencePl
     servers,
     quarantine,
   };
-  const actions = actionsOf(body);
-  const decision = actions.length === 0 ? 'nothing to do' : blocking.length > 0 ? 'refuse' : 'apply';
-  return withPlanId({ ...body, decision, actions: decision === 'apply' ? actions : [] });
+  const isIdle =
+    body.servers.every(({ state }) => state !== 'behind') &&
+    body.quarantine.every(({ open }) => open.length === 0);
+  return { ...body, decision: isIdle ? 'nothing to do' : blocking.length > 0 ? 'refuse' : 'apply' };
 }
 
 /** To spread the fence of a recovery that stopped half way would only stop more servers. */
@@ -202,17 +203,6 @@ function whyOutside(
   return order === 0 && descriptor.index <= lastSegment(chain).index
     ? 'another loglet has its place'
     : undefined;
-}
-
-function actionsOf({ servers, quarantine, generation }: Omit<FencePlan, 'planId' | 'decision' | 'actions'>) {
-  const behind = servers.filter((server) => server.state === 'behind').map((server) => server.id);
-  const open = quarantine.filter((loglet) => loglet.open.length > 0);
-  const where = open.map((loglet) => `${loglet.logletId} on ${loglet.open.join(', ')}`);
-  return actionsIn({
-    fence:
-      behind.length > 0 && `Bring ${behind.join(', ')} under generation ${describeGeneration(generation)}.`,
-    'set aside': open.length > 0 && `Seal ${where.join('; ')}: outside the chain, kept, never served.`,
-  });
 }
 
 /** A fence as the person reads it who has to say yes. */

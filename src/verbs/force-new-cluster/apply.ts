@@ -1,61 +1,92 @@
+import type { z } from 'zod';
 import { type ChainIdentity, identityOf } from '../../core/chain.ts';
+import type { Frozen } from '../../core/codec/common.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { ChainEvidence } from '../../core/evidence.ts';
 import { describeGeneration } from '../../core/generation.ts';
-import type { MemberLook, MemberPlace, MetaStoreAdmin, StartedMember } from '../../engines/MetaStoreAdmin.ts';
+import type { MetaStoreAdmin, StartedMember } from '../../engines/MetaStoreAdmin.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import { type Applied, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
-import type { Journal } from '../../plans/runs/journal.ts';
+import type { Draft } from '../../plans/plan.ts';
+import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../plans/steps.ts';
 import { endingText, names, titleOf } from '../../plans/text.ts';
 import { fatalText } from '../place/text.ts';
-import { makeMetaStore, membersThatServe, STEPS } from '../rebuild-metastore/etcd/apply.ts';
+import {
+  copyStep,
+  type EtcdContext,
+  membersThatServe,
+  type NewEtcdResult,
+  newEtcdSteps,
+  VERIFY_MEMBERS,
+} from '../rebuild-metastore/etcd/apply.ts';
 import {
   applyRebuild,
   exitOfRebuild,
+  planRebuild,
   proveRegisters,
+  rebuildSteps,
   refuseUnlessApplicable,
 } from '../rebuild-metastore/native/apply.ts';
 import type { LogResult } from '../rebuild-metastore/native/schema.ts';
 import { rebuildLines, resultLines } from '../rebuild-metastore/native/text.ts';
-import { type ForceNewClusterPlan, logResultsSchema, survivorChainsSchema } from './schema.ts';
+import { draftForceNewCluster, type ForceNewClusterInput } from './plan.ts';
+import { type ForceNewClusterPlan, healthSchema, logResultsSchema, survivorChainsSchema } from './schema.ts';
 
-/**
- *   1. copy        every survivor, before anything else: whatever follows can be tried again from there.
- *   2. make        `makeMetaStore`, with the registers as `applyRebuild` writes them (generation, fence, versions).
- *   3. verify      every member, and that every register can be written.
- *
- * Killed anywhere and resumed it goes on; run anew it finds its own work as evidence or as a cluster that serves.
- */
-async function applyForceNewCluster(input: ForceNewClusterApply): Promise<ForcedCluster> {
-  const { plan, journal, cluster, admin } = input;
-  const chains = await journal.step(STEPS.copy, () => copySurvivors(input), survivorChainsSchema.parse);
-  const extra = { ...input.extra, caches: [...(input.extra.caches ?? []), ...chains] };
-  const fill = (into: MetaStore) => reconcile(input, extra, into);
-  const ended = () => {
-    const startedAt = Math.min(...journal.report().map((step) => step.startedAt));
-    return cluster.clock.now() - startedAt;
+/** A killed run can be resumed. A new run finds the earlier one's work as evidence, or as a cluster that serves. */
+function forceNewClusterSteps(
+  plan: Draft<ForceNewClusterPlan>,
+): Procedure<ForceNewClusterApply, ForcedCluster> {
+  const [chains, members] = [new StepResult<ChainEvidence[]>(survivorChainsSchema), stepResult(healthSchema)];
+  const hasRebuild = plan.rebuild.logs.some(({ decision }) => decision !== 'nothing to do');
+  const filling = {
+    steps: hasRebuild ? rebuildSteps(plan.rebuild).steps : [],
+    schema: logResultsSchema.readonly(),
+    run: async (
+      { cluster, journal, extra }: ForceNewClusterApply,
+      into: MetaStore,
+    ): Promise<readonly LogResult[]> => {
+      if (!hasRebuild) return [];
+      await proveRegisters(plan.rebuild, into);
+      const caches = [...(extra.caches ?? []), ...(chains.optional ?? [])];
+      return await applyRebuild({ cluster, into, plan: plan.rebuild, extra: { ...extra, caches }, journal });
+    },
   };
-  if (plan.engine === 'file')
-    return { logs: await fill(cluster.metaStore), members: [], moved: [], durationMs: ended() };
-  const { reporter } = cluster;
-  const made = await makeMetaStore({ admin, made: plan, journal, reporter }, fill, (stored) =>
-    logResultsSchema.parse(stored),
-  );
-  const members = await verifyMembers(input, { ...made, logs: made.filled });
-  return { logs: made.filled, members, moved: made.moved, durationMs: ended() };
-}
-
-async function reconcile(
-  { cluster, journal, plan }: ForceNewClusterApply,
-  extra: ExtraEvidence,
-  into: MetaStore,
-): Promise<readonly LogResult[]> {
-  if (plan.rebuild.logs.every((log) => log.decision === 'nothing to do')) return [];
-  await proveRegisters(plan.rebuild, into);
-  return await applyRebuild({ cluster, into, plan: plan.rebuild, extra, journal });
+  const copy = copyStep(plan, copySurvivors);
+  const etcd = newEtcdSteps(plan, filling);
+  let logs: readonly LogResult[] | undefined;
+  const fillFiles = async (input: ForceNewClusterApply): Promise<void> => {
+    logs = await filling.run(input, input.cluster.metaStore);
+  };
+  return {
+    steps: [
+      copy && chains.from(copy),
+      ...(plan.engine === 'file'
+        ? [{ inner: filling.steps, run: fillFiles }]
+        : [
+            ...etcd.steps,
+            members.from<ForceNewClusterApply>({
+              ...VERIFY_MEMBERS,
+              run: (input) => verifyMembers(input, etcd.result(input)),
+            }),
+          ]),
+    ],
+    result: (input) => {
+      const { filled, moved } = logs === undefined ? etcd.result(input) : { filled: logs, moved: [] };
+      const startedAt = Math.min(
+        input.cluster.clock.now(),
+        ...input.journal.report().map((step) => step.startedAt),
+      );
+      return {
+        logs: filled,
+        members: members.optional ?? [],
+        moved,
+        durationMs: input.cluster.clock.now() - startedAt,
+      };
+    },
+  };
 }
 
 /** What the plan was made from must still be what survives. */
@@ -83,16 +114,12 @@ function describe(logId: string, { generation, version, digest }: ChainIdentity)
 /** Every member serves, and is of the new cluster; every register holds what was installed, or what came after it. */
 async function verifyMembers(
   { admin, cluster, plan }: ForceNewClusterApply,
-  expected: {
-    readonly serving: readonly MemberPlace[];
-    readonly clusterId: string;
-    readonly logs: readonly LogResult[];
-  },
-): Promise<readonly MemberLook[]> {
+  expected: NewEtcdResult<readonly LogResult[]>,
+): Promise<ForcedCluster['members']> {
   const { members, strangers } = await membersThatServe(admin, expected);
   const registers = admin.registers(expected.serving);
   try {
-    for (const log of expected.logs) {
+    for (const log of expected.filled) {
       if ('failed' in log) continue;
       const { logId, version } = log;
       const chain = await registers.get(logId);
@@ -110,18 +137,18 @@ async function verifyMembers(
     await registers.close();
   }
   for (const stranger of strangers) cluster.reporter.warn(stranger);
-  return members;
+  return members.map(({ name, clientUrl, state }) => ({ name, clientUrl, state }));
 }
 
-interface ForceNewClusterApply {
+interface ForceNewClusterApply extends EtcdContext<MetaStore> {
   readonly cluster: Cluster;
   readonly admin: MetaStoreAdmin;
   readonly plan: ForceNewClusterPlan;
   readonly extra: ExtraEvidence;
-  readonly journal: Journal;
 }
 
 export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
+  steps: forceNewClusterSteps,
   text: (plan) => forceNewClusterText(plan),
   exitOf,
   refuseUnlessApplicable: (plan) => {
@@ -130,7 +157,15 @@ export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
   },
   apply: async (plan, { cluster, journal, extra, metaStoreAdmin }): Promise<Applied> => {
     const admin = await metaStoreAdmin();
-    const forced = await applyForceNewCluster({ cluster, admin, plan, extra, journal });
+    const forced = await runProcedure(forceNewClusterSteps(plan), {
+      made: plan,
+      reporter: cluster.reporter,
+      cluster,
+      admin,
+      plan,
+      extra,
+      journal,
+    });
     const { logs: results, members, moved, durationMs } = forced;
     const health = members.map(({ name, clientUrl, state }) => ({ name, clientUrl, state }));
     const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
@@ -231,7 +266,7 @@ function reconcileText({ rebuild, start }: ForceNewClusterPlan): string[] {
 
 interface ForcedCluster {
   readonly logs: readonly LogResult[];
-  readonly members: readonly MemberLook[];
+  readonly members: Frozen<z.infer<typeof healthSchema>>;
   /** Data directories that were moved aside: nothing is deleted. */
   readonly moved: readonly StartedMember[];
   readonly durationMs: number;
@@ -249,3 +284,8 @@ function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
     ),
   ].join('\n');
 }
+
+export const planForceNewCluster = planner(
+  (input: ForceNewClusterInput) => draftForceNewCluster(input, planRebuild),
+  forceNewClusterSteps,
+);

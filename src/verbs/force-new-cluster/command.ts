@@ -12,9 +12,8 @@ import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { consentFrom } from '../rebuild-metastore/command.ts';
 import { rebuildRegisters } from '../rebuild-metastore/restate/command.ts';
 import { newEtcdOf } from '../rebuild-metastore/restate/etcdPlan.ts';
-import { forceNewClusterKind } from './apply.ts';
+import { forceNewClusterKind, planForceNewCluster } from './apply.ts';
 import { lookAtRemains, type Remains } from './observe.ts';
-import { planForceNewCluster } from './plan.ts';
 
 /** `force-new-cluster`: a MetaStore again after its majority was lost, from a survivor and the loglets. */
 export const forceNewClusterCommand: Command<PlanApp> = async (app, _, options): Promise<ExitCode> => {

@@ -4,25 +4,24 @@ import { describeLosses } from '../../core/placement/losses.ts';
 import { type Tolerance, toleratedQuorumLoss } from '../../core/placement/tolerance.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import type { FoundSurvivor } from '../../engines/survivors.ts';
-import { actionsIn, type PlanAction, withPlanId } from '../../plans/plan.ts';
+import { OLD_METASTORE_DESTROYED } from '../../plans/consent.ts';
+import type { Draft } from '../../plans/plan.ts';
 import { listOf } from '../../plans/text.ts';
 import { type PlacedMember, placementOf } from '../place/members.ts';
-import { STEPS, stepsThatMake } from '../rebuild-metastore/etcd/apply.ts';
 import {
   describeMember,
   mayServeElsewhere,
-  OLD_METASTORE_DESTROYED,
   type Places,
   placedMember,
   placesOf,
   problemsOfMaking,
 } from '../rebuild-metastore/etcd/plan.ts';
-import { planRebuild } from '../rebuild-metastore/native/plan.ts';
+import type { PlanInput } from '../rebuild-metastore/native/plan.ts';
 import type { RebuildPlan } from '../rebuild-metastore/native/schema.ts';
 import type { Remains } from './observe.ts';
 import type { ForceNewClusterPlan, PlannedSurvivor } from './schema.ts';
 
-interface ForceNewClusterInput {
+export interface ForceNewClusterInput {
   readonly cluster: { readonly id: ForceNewClusterPlan['cluster']['id']; readonly name: string };
   readonly remains: Remains;
   readonly consent: Consent;
@@ -35,7 +34,10 @@ interface ForceNewClusterInput {
 }
 
 /** What will be done to have a MetaStore again (protocol §5). Pure: same evidence, same bytes. */
-export function planForceNewCluster(input: ForceNewClusterInput): ForceNewClusterPlan {
+export function draftForceNewCluster(
+  input: ForceNewClusterInput,
+  planRebuild: (input: PlanInput) => RebuildPlan,
+): Draft<ForceNewClusterPlan> {
   const { cluster, remains, consent, recoveryId } = input;
   const { engine, hands, chosen, serving } = remains;
   const start = serving.length > 0 || engine === 'file' ? 'running' : chosen ? 'survivor' : 'empty';
@@ -77,12 +79,11 @@ export function planForceNewCluster(input: ForceNewClusterInput): ForceNewCluste
     needs,
     given,
   };
-  const whole = {
+  return {
     ...body,
     problems: [...problemsOf(body), ...intolerable(placed, input.tolerance)],
     assumptions: assumptionsOf(body),
   };
-  return withPlanId({ ...whole, actions: actionsOf(whole) });
 }
 
 /** Members that neither serve nor are added, because they were there and are silent, count in their majority too. */
@@ -182,15 +183,6 @@ function missingMembers({ start, members, serving, additions }: Omit<Body, 'firs
     ({ name, clientUrl }) =>
       `${name} at ${clientUrl} does not answer. The others have a majority: start it, or replace it with \`etcdctl member remove\`.`,
   );
-}
-
-function actionsOf(plan: Body): PlanAction[] {
-  if (plan.decision !== 'apply') return [];
-  const verify = 'Ask every member, and prove that the registers can be written.';
-  return [
-    ...stepsThatMake(plan, plan.rebuild.actions),
-    ...actionsIn({ [STEPS.verify]: plan.engine === 'etcd' && verify }),
-  ];
 }
 
 function assumptionsOf({ rebuild, start, members }: Omit<Body, 'first'>): string[] {

@@ -48,11 +48,12 @@ export type PlannedSurvivor = ForceNewClusterPlan['survivors'][number];
 export const survivorChainsSchema = z.array(
   z.strictObject({ source: z.literal('metastore'), name: z.string(), chain: chainSchema }),
 );
+export const healthSchema = z.array(z.object({ name: z.string(), clientUrl: z.string(), state: z.string() }));
 export const logResultsSchema = z.array(logResultSchema);
 export const forceNewClusterResultSchema = plannedResult(forceNewClusterPlanSchema.shape, {
   results: rebuildResultSchema.shape.results,
   /** Every member as it answered at the end. */
-  health: z.array(z.object({ name: z.string(), clientUrl: z.string(), state: z.string() })),
+  health: healthSchema,
   /** Where the data directories lie that were there before. Nothing is deleted. */
   moved: z.array(startedMemberSchema),
   durationMs: z.number(),

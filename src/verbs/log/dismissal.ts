@@ -7,9 +7,10 @@ import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
 import { type Cluster, registerOf } from '../../engines/native/cluster.ts';
 import { changeChain } from '../../engines/native/currentRegister.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { type PlanKind, refuseByDecision } from '../../plans/flow.ts';
-import { actionsIn, withPlanId } from '../../plans/plan.ts';
+import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import { withPlanId } from '../../plans/plan.ts';
 import type { Journal } from '../../plans/runs/journal.ts';
+import { listActions, type Procedure, runProcedure, type Step } from '../../plans/steps.ts';
 import { endingText, holdingText, titleOf } from '../../plans/text.ts';
 import type { DismissPlan } from './results.ts';
 
@@ -50,30 +51,35 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
     ),
     logId,
     loglets,
-    actions: actionsIn({
-      dismiss:
-        decision === 'apply' &&
-        `Record in log ${logId} that the entries of ${loglets.map((one) => one.logletId).join(', ')} were dealt with. They stay on their servers.`,
-    }),
+    actions: decision === 'apply' ? listActions(dismissSteps({ logId, loglets }).steps) : [],
   });
 }
 
-export async function applyDismiss(
-  cluster: Cluster,
-  { logId, loglets }: DismissPlan,
-  journal: Journal,
-): Promise<void> {
+function dismissSteps({
+  logId,
+  loglets,
+}: Pick<DismissPlan, 'logId' | 'loglets'>): Procedure<Applying<DismissPlan>, void> {
+  const ids = loglets.map(({ logletId }) => logletId);
   const next = (chain: Chain) => {
     const before = chain.dismissed ?? [];
-    const dismissed = [...new Set([...before, ...loglets.map((one) => one.logletId)])].sort();
+    const dismissed = [...new Set([...before, ...ids])].sort();
     return dismissed.length === before.length ? undefined : { ...chain, dismissed };
   };
-  await journal.step('dismiss', async () => {
-    await changeChain(cluster, logId, { truth: 'Nothing was changed.', next });
-  });
+  const dismiss: Step<Applying<DismissPlan>> = {
+    name: 'dismiss',
+    describe: `Record in log ${logId} that the entries of ${ids.join(', ')} were dealt with. They stay on their servers.`,
+    run: async ({ cluster }) =>
+      void (await changeChain(cluster, logId, { truth: 'Nothing was changed.', next })),
+  };
+  return { steps: [dismiss], result: () => undefined };
+}
+
+export function applyDismiss(cluster: Cluster, plan: DismissPlan, journal: Journal): Promise<void> {
+  return runProcedure(dismissSteps(plan), { cluster, plan, journal });
 }
 
 export const dismissKind: PlanKind<DismissPlan> = {
+  steps: dismissSteps,
   text: (plan) =>
     [
       titleOf(plan, `log ${plan.logId}, entries that a recovery left out`),

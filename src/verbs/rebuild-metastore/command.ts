@@ -9,8 +9,7 @@ import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import { observe } from '../../engines/native/observe.ts';
 import { checkOf, evidenceFrom, openEvidence } from '../../plans/evidence.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { rebuildKind } from './native/apply.ts';
-import { planRebuild } from './native/plan.ts';
+import { planRebuild, rebuildKind } from './native/apply.ts';
 import type { RebuildPlan } from './native/schema.ts';
 import { rebuildRegisters } from './restate/command.ts';
 

@@ -1,14 +1,17 @@
 import { type Chain, lastSegment } from '../../core/chain.ts';
-import { sameDurability } from '../../core/durability.ts';
+import { describeDurability, sameDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
-import { type Cluster, logContext, registerOf } from '../../engines/native/cluster.ts';
+import { logContext, registerOf } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { type Applying, refuseByDecision } from '../../plans/flow.ts';
+import type { Draft } from '../../plans/plan.ts';
 import type { LogVerb } from '../../plans/severalLogs/flow.ts';
+import { type Procedure, planner, runProcedure, stepResult } from '../../plans/steps.ts';
 import { rulesFor } from './observe.ts';
 import {
+  draftReconfigure,
   type ReconfiguredStep,
   type ReconfigurePlan,
   reconfiguredStepSchema,
@@ -22,31 +25,49 @@ interface ReconfigureResult extends ReconfiguredStep {
   readonly asWished: boolean;
 }
 
-/**
- * Whoever comes next completes the steps inside (`log/client/reconfigure`): a run that was killed finds its own loglet
- * installed, or another client's, and finishes that.
- */
-export async function applyReconfigure({
-  cluster,
-  plan,
-  journal,
-}: Applying<ReconfigurePlan>): Promise<ReconfigureResult> {
-  const { logId, wish, last } = plan;
-  await journal.step('check the plan', () => mustBeLast(cluster, plan));
-  const nextRules =
-    wish.durability === undefined ? cluster.policy.nextRules : rulesFor(cluster, wish.durability);
-  const ctx = logContext({ ...cluster, policy: { ...cluster.policy, nextRules } }, logId);
-  const step = (name: string, request: Parameters<typeof reconfigure>[1]) =>
-    journal.step(name, () => run(ctx, request), reconfiguredStepSchema.parse);
-  const suspect = plan.prepare ? (await step('prepare', { suspect: last.logletId })).logletId : last.logletId;
-  const done = await step('reconfigure', { ...wish, suspect });
-  // Read back: what stands in the register, not what we believe to have put there.
-  const now = stepOf('installed', await registerOf(cluster, logId));
-  const result = now.logletId === done.logletId ? done : { ...now, outcome: 'superseded' as const };
-  return { ...result, asWished: result.logletId !== last.logletId && isAsWished(result, wish) };
+/** A run that was killed finds its own loglet installed, or another client's, and completes that one (`log/client/reconfigure`). */
+function reconfigureSteps({
+  logId,
+  wish,
+  last,
+  prepare,
+  successor,
+}: Draft<ReconfigurePlan>): Procedure<Applying<ReconfigurePlan>, ReconfigureResult> {
+  const installed = stepResult(reconfiguredStepSchema);
+  return {
+    steps: [
+      {
+        name: 'check the plan',
+        describe: `Check that loglet ${last.logletId} is still the last one.`,
+        run: mustBeLast,
+      },
+      prepare &&
+        wish.durability &&
+        installed.from({
+          name: 'prepare',
+          describe: `Seal loglet ${last.logletId} and go on in one that allows its successor to be ${describeDurability(wish.durability)}: a change of policy takes two reconfigurations.`,
+          run: (input) => run(input, { suspect: last.logletId }),
+        }),
+      installed.from({
+        name: 'reconfigure',
+        describe: `Seal ${prepare ? 'that loglet' : `loglet ${last.logletId}`} and go on in a new one on ${successor?.nodeset.map(({ serverId }) => serverId).join(', ')} (${successor && describeDurability(successor.durability)}).`,
+        run: (input) => run(input, { ...wish, suspect: (installed.optional ?? last).logletId }),
+      }),
+    ],
+    result: async ({ cluster }) => {
+      // The result comes from the register, because another client may have replaced our loglet already.
+      const now = stepOf('superseded', await registerOf(cluster, logId));
+      const result = now.logletId === installed.value.logletId ? installed.value : now;
+      return { ...result, asWished: result.logletId !== last.logletId && isAsWished(result, wish) };
+    },
+  };
 }
 
-async function mustBeLast(cluster: Cluster, plan: ReconfigurePlan): Promise<void> {
+export function applyReconfigure(input: Applying<ReconfigurePlan>): Promise<ReconfigureResult> {
+  return runProcedure(reconfigureSteps(input.plan), input);
+}
+
+async function mustBeLast({ cluster, plan }: Applying<ReconfigurePlan>): Promise<void> {
   const chain = await currentRegister(cluster, plan.logId);
   const last = lastSegment(chain);
   if (last.logletId === plan.last.logletId) return;
@@ -55,8 +76,14 @@ async function mustBeLast(cluster: Cluster, plan: ReconfigurePlan): Promise<void
   });
 }
 
-async function run(...reconfiguring: Parameters<typeof reconfigure>): Promise<ReconfiguredStep> {
-  const { outcome, chain } = await reconfigure(...reconfiguring);
+async function run(
+  { cluster, plan }: Applying<ReconfigurePlan>,
+  request: Parameters<typeof reconfigure>[1],
+): Promise<ReconfiguredStep> {
+  const { durability } = plan.wish;
+  const nextRules = durability === undefined ? cluster.policy.nextRules : rulesFor(cluster, durability);
+  const ctx = logContext({ ...cluster, policy: { ...cluster.policy, nextRules } }, plan.logId);
+  const { outcome, chain } = await reconfigure(ctx, request);
   return stepOf(outcome, chain);
 }
 
@@ -80,10 +107,11 @@ export function isAsWished(
   );
 }
 
-export const reconfigureKind: LogVerb<ReconfigurePlan> = {
+export const reconfigureKind: LogVerb<ReconfigurePlan, ReconfigureResult> = {
+  steps: reconfigureSteps,
   command: 'reconfigure',
   summary: reconfigureSummary,
-  applyOne: async (input) => (await applyReconfigure(input)).asWished,
+  isClean: ({ asWished }) => asWished,
   text: reconfigureText,
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, plan.last.sealable ? 'E_NO_ADMISSIBLE_NODESET' : 'E_UNSEALABLE'),
@@ -97,3 +125,5 @@ export const reconfigureKind: LogVerb<ReconfigurePlan> = {
     };
   },
 };
+
+export const planReconfigure = planner(draftReconfigure, reconfigureSteps);

@@ -8,9 +8,8 @@ import type { Config } from '../../engines/config/config.ts';
 import type { PlanApp } from '../../plans/flow.ts';
 import { mustNameLogs, planForLogs } from '../../plans/severalLogs/flow.ts';
 import { endLog } from '../seal/command.ts';
-import { isAsWished, reconfigureKind } from './apply.ts';
+import { isAsWished, planReconfigure, reconfigureKind } from './apply.ts';
 import { lookAtReconfigure, type Wish } from './observe.ts';
-import { planReconfigure } from './plan.ts';
 
 /** `reconfigure LOG`: ends the last loglet and goes on in a new one, on given or chosen servers. */
 export const reconfigureCommand: Command<PlanApp> = async (app, names, options) => {

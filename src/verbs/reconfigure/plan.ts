@@ -10,16 +10,11 @@ import {
   serverIdSchema,
   versionSchema,
 } from '../../core/codec/common.ts';
-import {
-  type Durability,
-  describeDurability,
-  type NodesetMember,
-  sameDurability,
-} from '../../core/durability.ts';
+import { type Durability, type NodesetMember, sameDurability } from '../../core/durability.ts';
 import type { ClusterId, ServerId } from '../../core/ids.ts';
 import { byName } from '../../core/logNames.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
-import { actionsIn, type PlanAction, planHead, plannedResult, withPlanId } from '../../plans/plan.ts';
+import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 import { eitherOf, endingText, listOf, names, nodesetText, settleText, titleOf } from '../../plans/text.ts';
 import type { ReconfigureLook } from './observe.ts';
 
@@ -78,7 +73,7 @@ interface ReconfigurePlanInput {
 }
 
 /** What ending the last loglet of a log and going on in a new one would do (protocol §3). Pure. */
-export function planReconfigure({ cluster, situation, wish }: ReconfigurePlanInput): ReconfigurePlan {
+export function draftReconfigure({ cluster, situation, wish }: ReconfigurePlanInput): Draft<ReconfigurePlan> {
   const { chain, responders, successor } = situation;
   const last = lastSegment(chain);
   const system = quorumSystem(last.durability, last.nodeset);
@@ -87,7 +82,7 @@ export function planReconfigure({ cluster, situation, wish }: ReconfigurePlanInp
   const wouldSettle = sealable ? [] : setsThatWouldSeal(system, held);
   const prepare = needsPreparation(chain, wish.durability);
   const problems = problemsOf(situation, sealable, wouldSettle);
-  const body: Omit<ReconfigurePlan, 'planId'> = {
+  return {
     schemaVersion: 1,
     kind: 'reconfigure',
     cluster,
@@ -111,9 +106,7 @@ export function planReconfigure({ cluster, situation, wish }: ReconfigurePlanInp
     wish,
     prepare,
     ...(successor && { successor }),
-    actions: problems.length > 0 ? [] : actionsOf(situation, wish, prepare),
   };
-  return withPlanId(body);
 }
 
 function needsPreparation(chain: Chain, durability: Durability | undefined): boolean {
@@ -133,22 +126,6 @@ function problemsOf(
       `Loglet ${logletId} cannot be sealed. The return of any of these would settle it: ${eitherOf(wouldSettle)}. \`vlog-dr seal ${chain.logId} --accept-loss ${chain.logId}\` goes on without them.`,
     problem,
   );
-}
-
-function actionsOf(
-  { chain, successor }: ReconfigureLook,
-  { durability }: ReconfigurePlan['wish'],
-  prepare: boolean,
-): PlanAction[] {
-  const { logletId } = lastSegment(chain);
-  const where = successor?.nodeset.map((member) => member.serverId).join(', ');
-  return actionsIn({
-    prepare:
-      prepare &&
-      durability !== undefined &&
-      `Seal loglet ${logletId} and go on in one that allows its successor to be ${describeDurability(durability)}: a change of policy takes two reconfigurations.`,
-    reconfigure: `Seal ${prepare ? 'that loglet' : `loglet ${logletId}`} and go on in a new one on ${where} (${successor && describeDurability(successor.durability)}).`,
-  });
 }
 
 /** A reconfiguration as the person reads it who has to say yes. */

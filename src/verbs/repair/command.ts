@@ -7,11 +7,9 @@ import { type RestateConnection, restateParts } from '../../engines/connection.t
 import { lookAt } from '../../engines/native/clusterState.ts';
 import { mustBeCurrent } from '../../engines/native/currentRegister.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { repairKind } from './native/apply.ts';
-import { planRepair } from './native/plan.ts';
-import { restateRepairKind } from './restate/apply.ts';
+import { planRepair, repairKind } from './native/apply.ts';
+import { planCopies, restateRepairKind } from './restate/apply.ts';
 import { lookAtCopies } from './restate/observe.ts';
-import { planCopies } from './restate/plan.ts';
 
 /** `repair`: gives what was written all its copies again, from those that are whole. */
 export const repairCommand: Command<PlanApp> = async (app, _, options) => {

@@ -9,12 +9,10 @@ import { mustBeNative, pointsOf, restatePoint } from '../../engines/restorePoint
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { restoreKind } from './log/apply.ts';
 import { restorePlanOf } from './log/observe.ts';
-import { restorePointKind } from './native/apply.ts';
+import { planRestorePoint, restorePointKind } from './native/apply.ts';
 import { lookAtPoint } from './native/observe.ts';
-import { planRestorePoint } from './native/plan.ts';
-import { restoreRegistersKind } from './restate/apply.ts';
+import { planRestore, restoreRegistersKind } from './restate/apply.ts';
 import { lookForRestore } from './restate/observe.ts';
-import { planRestore } from './restate/plan.ts';
 
 /** `restore LOG`: segments that no server gives are read from the repository from now on. `--to`: see `restoreToPoint`. */
 export const restoreCommand: Command<PlanApp> = async (app, [name], options) => {

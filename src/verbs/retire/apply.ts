@@ -7,43 +7,72 @@ import { type Cluster, logContext, registerOf } from '../../engines/native/clust
 import { assertNotAlive } from '../../engines/native/liveness.ts';
 import { agreed, askAll, describeReplies } from '../../log/client/askAll.ts';
 import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
+import { givenValues } from '../../plans/consent.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import type { Draft } from '../../plans/plan.ts';
+import { type Procedure, planner, runProcedure, type Step } from '../../plans/steps.ts';
 import { endingText, intervals, listOf, titleOf } from '../../plans/text.ts';
 import { lookAtRetire } from './observe.ts';
-import { losesMore, planRetire, type RetirePlan } from './plan.ts';
+import { draftRetire, losesMore, type RetirePlan } from './plan.ts';
 
 /**
  * Takes a server out of service (protocol §3). First the store, then the record: recorded while it still took part, a
  * later recovery would count it out although it could hold a successor. Killed between: the store refuses everybody,
  * and a recovery that cannot hear it says unproven until the record is made. So a log that fails keeps no other waiting.
  */
-export async function applyRetire({ cluster, plan, journal }: Applying<RetirePlan>): Promise<LogId[]> {
-  await journal.step('check the plan', async () => {
-    await mustHold(cluster, plan);
-    if (plan.destroyed)
-      await assertNotAlive(
-        cluster,
-        plan.stores.map((storeId) => ({ serverId: plan.server, storeId })),
-      );
-  });
-  if (plan.storeId !== undefined && !plan.alreadyRetired)
-    await journal.step('retire the store', () => retireStore(cluster, plan));
-  const logs = plan.logs.filter((log) => !log.recorded).map((log) => log.logId);
+function retireSteps({
+  server,
+  storeId,
+  alreadyRetired,
+  logs,
+}: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, LogId[]> {
+  const unrecorded = logs.filter(({ recorded }) => !recorded).map(({ logId }) => logId);
   const failed = new Map<LogId, DrError>();
-  for (const logId of logs)
-    await journal
-      .step(`log ${logId}: record`, () => record(cluster, plan, logId))
-      .catch((error: unknown) => {
-        if (!(error instanceof DrError)) throw error;
-        failed.set(logId, error);
-      });
-  const [first] = failed.values();
-  if (first === undefined) return logs;
-  throw new DrError(first.code, {
-    message: `${plan.server} is out of service, and not recorded so in ${logsText([...failed.keys()])}: ${first.message}`,
-    hint: 'Remove the cause and resume the run. Until then, a recovery of these logs waits for that server.',
-    cause: first,
+  const recordIn = (logId: LogId): Step<Applying<RetirePlan>> => ({
+    name: `log ${logId}: record`,
+    describe: `Go on with log ${logId} in a new loglet that records the store as gone.`,
+    run: ({ cluster, plan }) => record(cluster, plan, logId),
+    onError: (error) => {
+      if (!(error instanceof DrError)) throw error;
+      failed.set(logId, error);
+    },
   });
+  return {
+    steps: [
+      {
+        name: 'check the plan',
+        describe: 'Check that nothing has changed since this was planned.',
+        run: async ({ cluster, plan }) => {
+          await mustHold(cluster, plan);
+          if (plan.destroyed)
+            await assertNotAlive(
+              cluster,
+              plan.stores.map((storeId) => ({ serverId: server, storeId })),
+            );
+        },
+      },
+      storeId !== undefined &&
+        !alreadyRetired && {
+          name: 'retire the store',
+          describe: `Tell ${server} to refuse every generation from now on, for good.`,
+          run: ({ cluster, plan }) => retireStore(cluster, plan),
+        },
+      ...unrecorded.map(recordIn),
+    ],
+    result: () => {
+      const [first] = failed.values();
+      if (first === undefined) return unrecorded;
+      throw new DrError(first.code, {
+        message: `${server} is out of service, and not recorded so in ${logsText([...failed.keys()])}: ${first.message}`,
+        hint: 'Remove the cause and resume the run. Until then, a recovery of these logs waits for that server.',
+        cause: first,
+      });
+    },
+  };
+}
+
+export function applyRetire(input: Applying<RetirePlan>): Promise<LogId[]> {
+  return runProcedure(retireSteps(input.plan), input);
 }
 
 /** Resolves with what it rests on now. */
@@ -52,7 +81,7 @@ async function mustHold(
   plan: RetirePlan,
   staying?: ReadonlySet<ServerId>,
 ): Promise<Observation> {
-  const acceptLoss = new Set(plan.given.flatMap((flag) => flag.split(' ')[1] ?? []) as LogId[]);
+  const acceptLoss = givenValues(plan, '--accept-loss') as Set<LogId>;
   const consent = { acceptLoss, destroyed: plan.destroyed };
   const look = await lookAtRetire(cluster, plan.server, consent);
   const now = planRetire({ ...look, ...(staying && { staying }) });
@@ -118,6 +147,7 @@ async function record(cluster: Cluster, plan: RetirePlan, logId: LogId): Promise
 }
 
 export const retireKind: PlanKind<RetirePlan> = {
+  steps: retireSteps,
   text: retireText,
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, 'E_STILL_NEEDED', (missing) => wayOn(plan, missing)),
@@ -165,3 +195,5 @@ function logText(log: RetirePlan['logs'][number]): string {
 function retiredText(plan: RetirePlan): string {
   return `${plan.server} is out of service, and every log says so: later recoveries need not wait for it.`;
 }
+
+export const planRetire = planner(draftRetire, retireSteps);

@@ -1,9 +1,8 @@
 import type { Command } from '../../cli/app.ts';
 import { logId, serverId } from '../../core/ids.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { retireKind } from './apply.ts';
+import { planRetire, retireKind } from './apply.ts';
 import { lookAtRetire } from './observe.ts';
-import { planRetire } from './plan.ts';
 
 /** `retire SERVER`: takes a server out of service so that later verdicts stay provable. */
 export const retireCommand: Command<PlanApp> = async (app, [server = ''], options) => {

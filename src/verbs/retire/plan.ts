@@ -18,14 +18,7 @@ import { logsText } from '../../core/logNames.ts';
 import { type GenerationsSeen, generationsSeen, storesNamed } from '../../core/membership.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
 import { uncovered } from '../../core/reconstruct/segments.ts';
-import {
-  actionsIn,
-  actionsOfLog,
-  type PlanAction,
-  planHead,
-  plannedResult,
-  withPlanId,
-} from '../../plans/plan.ts';
+import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 import { eitherOf, listOf, ranges } from '../../plans/text.ts';
 
 /** `retire SERVER`: takes a server out of service, so that later verdicts stay provable. */
@@ -81,7 +74,7 @@ export interface RetirePlanInput {
 type LogView = RetirePlan['logs'][number];
 
 /** Whether a server can be taken out of service without harm to data or to later proofs (protocol §3). Pure. */
-export function planRetire(input: RetirePlanInput): RetirePlan {
+export function draftRetire(input: RetirePlanInput): Draft<RetirePlan> {
   const { observation, server, consent } = input;
   const answer = observation.servers.find((one) => one.serverId === server)?.answer;
   const seen = generationsSeen(observation);
@@ -102,7 +95,7 @@ export function planRetire(input: RetirePlanInput): RetirePlan {
     logs.every((log) => log.recorded);
   const canApply = blockers.length === 0 && needs.length === given.length && stores.length > 0;
   const decision = canApply && !isDone ? 'apply' : canApply ? 'nothing to do' : 'refuse';
-  const body: Omit<RetirePlan, 'planId' | 'actions'> = {
+  return {
     schemaVersion: 1,
     kind: 'retire',
     cluster: { id: observation.clusterId, name: input.clusterName },
@@ -119,7 +112,6 @@ export function planRetire(input: RetirePlanInput): RetirePlan {
     stores,
     logs,
   };
-  return withPlanId({ ...body, actions: decision === 'apply' ? actionsOf(body) : [] });
 }
 
 /** Whether `now` would lose what `plan` did not say. */
@@ -283,22 +275,4 @@ function notices(
           `Of log ${logId}, positions ${ranges(onlyHere)} are on no other server that answers: ${helps}`,
       ),
   );
-}
-
-function actionsOf(plan: Omit<RetirePlan, 'planId' | 'actions'>): PlanAction[] {
-  const { server, storeId, alreadyRetired, logs } = plan;
-  const isToStop = storeId !== undefined && !alreadyRetired;
-  return [
-    ...actionsIn({
-      'retire the store': isToStop && `Tell ${server} to refuse every generation from now on, for good.`,
-    }),
-    ...logs.flatMap(({ logId, recorded }) =>
-      actionsOfLog(
-        logId,
-        actionsIn({
-          record: !recorded && `Go on with log ${logId} in a new loglet that records the store as gone.`,
-        }),
-      ),
-    ),
-  ];
 }

@@ -6,12 +6,11 @@ import type { RestateConnection } from '../../engines/connection.ts';
 import { restateParts } from '../../engines/connection.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { mustNameLogs, planForLogs } from '../../plans/severalLogs/flow.ts';
-import { sealKind } from './native/apply.ts';
+import { planSeal, sealKind } from './native/apply.ts';
 import { lookAtSeal } from './native/observe.ts';
-import { planSeal } from './native/plan.ts';
-import { endLogKind } from './restate/apply.ts';
+import { endLogKind, planEndLog } from './restate/apply.ts';
 import { lookAtEnd } from './restate/observe.ts';
-import { type EndLogPlan, planEndLog } from './restate/plan.ts';
+import type { EndLogPlan } from './restate/plan.ts';
 
 /** `seal LOG`: ends appends to the last loglet, or to another one, with the servers that survive. */
 export const sealCommand: Command<PlanApp> = async (app, names, options) => {

@@ -3,9 +3,9 @@ import { lastSegment } from '../../../src/core/chain.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { logletId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import { applySeal } from '../../../src/verbs/seal/native/apply.ts';
+import { applySeal, planSeal } from '../../../src/verbs/seal/native/apply.ts';
 import { lookAtSeal } from '../../../src/verbs/seal/native/observe.ts';
-import { planSeal, type SealConsent, type SealPlan } from '../../../src/verbs/seal/native/plan.ts';
+import type { SealConsent, SealPlan } from '../../../src/verbs/seal/native/plan.ts';
 import { LOG, payloads, TestCluster, texts, type World } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
 import { aJournal, killedEverywhere } from '../../support/journals.ts';
@@ -99,6 +99,24 @@ describe('a loglet is sealed by force', () => {
     const next = await cluster.client().reconfigure();
     expect(lastSegment(next.chain).start).toBe(3n);
     expect(await texts(cluster.client())).toEqual(['a', 'b', 'late']);
+  });
+
+  it('records the position that the plan showed when the survivor is behind the trim point', async () => {
+    const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
+    const client = cluster.client();
+    await client.append(payloads('a'));
+    const sequencer = await cluster.sequencer();
+    const [behind, other] = (await cluster.members()).filter((member) => member !== sequencer);
+    behind?.kill();
+    await client.append(payloads('b', 'c', 'd'));
+    await client.trim(3n);
+    sequencer.kill();
+    other?.kill();
+    await behind?.restart();
+    const ops = operationsOn(cluster);
+    const plan = await sealPlan(ops, LOSS);
+    const { lossFrom } = await applySeal({ cluster: ops, plan, journal: aJournal(ops) });
+    expect({ shown: plan.tail, recorded: lossFrom }).toEqual({ shown: 3n, recorded: 3n });
   });
 
   it('gives up no more than was accepted when a survivor went silent since the plan', async () => {

@@ -41,13 +41,13 @@ import {
   savedConfigSchema,
 } from '../../../src/repository/snapshots/format.ts';
 import { saveConfig } from '../../../src/repository/snapshots/identity.ts';
+import { planAdmit } from '../../../src/verbs/admit/apply.ts';
 import { lookAtAdmit } from '../../../src/verbs/admit/observe.ts';
-import { planAdmit } from '../../../src/verbs/admit/plan.ts';
-import { planFence } from '../../../src/verbs/fence/plan.ts';
+import { planFence } from '../../../src/verbs/fence/apply.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
-import { planRepair } from '../../../src/verbs/repair/native/plan.ts';
+import { planRepair } from '../../../src/verbs/repair/native/apply.ts';
+import { planRetire } from '../../../src/verbs/retire/apply.ts';
 import { lookAtRetire } from '../../../src/verbs/retire/observe.ts';
-import { planRetire } from '../../../src/verbs/retire/plan.ts';
 import { type AnyPlan, decodePlanFile } from '../../../src/verbs/runs/savedPlans.ts';
 import { parseAcked } from '../../../src/verbs/verify/acked.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../support/cluster.ts';

@@ -7,9 +7,8 @@ import { planSeveral, severalDoneText, severalLogsText } from '../../../src/plan
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { proveRegisters } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
-import { isAsWished, reconfigureKind } from '../../../src/verbs/reconfigure/apply.ts';
+import { isAsWished, planReconfigure, reconfigureKind } from '../../../src/verbs/reconfigure/apply.ts';
 import { lookAtReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
-import { planReconfigure } from '../../../src/verbs/reconfigure/plan.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';
@@ -60,11 +59,11 @@ it('one dead server: what is found, planned and done fits on two screens, and on
   const logs = await logsThatNeed(ops, 'reconfigure');
   const plan = await planFor(ops, logs);
   expect(severalLogsText(plan, reconfigureKind.summary, false)).toMatchInlineSnapshot(`
-    "Plan 6686d51efe02 for test: reconfigure 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …)
+    "Plan ead88ac674cb for test: reconfigure 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …)
     30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): a new last loglet on s3,s4,s5 (all).
 
     What will be done:
-      1. 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): end the last loglet, and go on in a new one"
+      1. 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): check the plan; end the last loglet, and go on in a new one"
   `);
   const { journal } = memoryJournal({ runId: 'run', clock: cluster.clock });
   const results = await applySeveral(reconfigureKind, { cluster: ops, plan, journal });

@@ -1,3 +1,4 @@
+import type { z } from 'zod';
 import { DrError } from '../../../core/errors.ts';
 import type { Closable } from '../../../engines/etcd/options.ts';
 import {
@@ -7,55 +8,26 @@ import {
   type StartedMember,
   startedMemberSchema,
 } from '../../../engines/MetaStoreAdmin.ts';
-import { actionsIn, type PlanAction } from '../../../plans/plan.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
+import { StepResult, type Steps, stepResult } from '../../../plans/steps.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import { isolatedSchema, type NewMetaStore } from './schema.ts';
 
-/** Names of steps, the same in the plan, in the journal and on a resume. */
-export const STEPS = {
-  copy: 'copy survivors',
-  reconcile: 'reconcile on loopback',
-  open: 'open to clients',
-  add: (name: string) => `add ${name}`,
-  verify: 'verify members',
-} as const;
-
-/** In the order of `makeMetaStore`: until `open`, nothing of what was there has been touched. */
-export function stepsThatMake(made: NewMetaStore, filling: readonly PlanAction[]): PlanAction[] {
-  const { start, first, additions, survivors } = made;
-  const left = survivors.filter(({ engine }) => engine !== undefined).map(({ name }) => name);
-  const isNew = start !== 'running';
-  const from = start === 'survivor' ? 'Restore the copy into a new directory' : 'Start an empty etcd';
-  return [
-    ...actionsIn({
-      [STEPS.copy]:
-        left.length > 0 &&
-        `Copy what is left of the old MetaStore (${left.join(', ')}). The originals stay as they are.`,
-      [STEPS.reconcile]:
-        isNew && `${from} as a new cluster of one, on loopback ports that nobody knows, and in it:`,
-    }),
-    ...filling,
-    ...actionsIn({
-      [STEPS.open]:
-        isNew &&
-        `Stop what is left on ${first?.name}, move its data aside, and start the new cluster at ${first?.clientUrl}.`,
-    }),
-    ...additions.map(({ name, clientUrl }) => ({
-      step: STEPS.add(name),
-      says: `Add ${name} (${clientUrl}), without a vote until it holds everything. What is on its place now is stopped, its data moved aside.`,
-    })),
-  ];
-}
-
-interface Making<Registers extends Closable> {
+export interface EtcdContext<Registers extends Closable> {
   readonly admin: MetaStoreAdmin<Registers, unknown>;
   readonly made: NewMetaStore;
   readonly journal: Journal;
   readonly reporter: Reporter;
 }
 
-interface Made<T> {
+/** Writes the registers. It journals its own steps, because the cluster on loopback survives a crash. */
+interface Filling<Context, Registers, T> {
+  readonly steps: Steps<never>;
+  readonly schema: z.ZodType<T>;
+  run(context: Context, into: Registers): Promise<T>;
+}
+
+export interface NewEtcdResult<T> {
   readonly filled: T;
   readonly serving: readonly MemberPlace[];
   readonly clusterId: string;
@@ -63,54 +35,87 @@ interface Made<T> {
   readonly moved: readonly StartedMember[];
 }
 
-/**
- *   1. reconcile   `fill` writes the registers in a new cluster of one on loopback. Old members and clients cannot reach
- *                  it, so nothing rests on it yet; a failure leaves everything as it was.
- *   2. open        stop the old member, move its data aside, start the new cluster on its address. From here on clients
- *                  have a register.
- *   3. add         the others, one by one, without a vote until each holds everything.
- *
- * Where members serve already, they are filled in place. `fill` journals its own steps: the cluster on loopback outlives a crash.
- */
-export async function makeMetaStore<Registers extends Closable, T>(
-  making: Making<Registers>,
-  fill: (into: Registers) => Promise<T>,
-  decode: (stored: unknown) => T,
-): Promise<Made<T>> {
-  const { admin, made, journal, reporter } = making;
-  const moved: StartedMember[] = [];
-  const start = async (step: string, run: () => Promise<StartedMember>) =>
-    moved.push(await journal.step(step, run, startedMemberSchema.parse));
-  let clusterId = made.servingClusterId ?? '';
-  let filled: T;
-  if (made.start === 'running') {
-    const registers = admin.registers(made.serving);
-    filled = await fill(registers).finally(() => registers.close());
-  } else {
-    const cluster = newClusterOf(making);
-    const isolated = await journal.step(
-      STEPS.reconcile,
-      () => admin.isolated(cluster, fill),
-      (stored) => {
-        const { value, ...rest } = isolatedSchema.parse(stored);
-        return { ...rest, value: decode(value) };
-      },
-    );
-    ({ value: filled, clusterId } = isolated);
-    await start(STEPS.open, () => admin.open({ ...cluster, clusterId }));
-  }
-  const serving = made.first === undefined ? [...made.serving] : [made.first];
-  for (const member of made.additions) {
-    const stage = reporter.stage(STEPS.add(member.name));
-    const to = { runId: journal.runId, clusterId, through: [...serving] };
-    await start(STEPS.add(member.name), () => admin.add(member, to));
-    serving.push(member);
-    stage.done('serves');
-  }
-  return { filled, serving, clusterId, moved };
+/** `copy` saves every survivor before anything else is done, so that the later steps can be tried again from the copies. */
+export function copyStep<Context, T>({ survivors }: NewMetaStore, copy: (context: Context) => Promise<T>) {
+  const readable = survivors.filter(({ engine }) => engine !== undefined).map(({ name }) => name);
+  const describe = `Copy what is left of the old MetaStore (${readable.join(', ')}). The originals stay as they are.`;
+  return readable.length > 0 && { name: 'copy survivors', describe, run: copy };
 }
 
-function newClusterOf<Registers extends Closable>({ made, journal }: Making<Registers>) {
+/**
+ * The registers are written in a new cluster of one member on loopback. Old members and clients cannot reach it, so a failure there
+ * leaves everything as it was. That cluster then takes the place of an old member, and the others are added one by one. If members
+ * serve already, they are filled in place.
+ */
+export function newEtcdSteps<Registers extends Closable, Context extends EtcdContext<Registers>, T>(
+  { start, first, additions }: NewMetaStore,
+  filling: Filling<Context, Registers, T>,
+): { readonly steps: Steps<Context>; result(context: Context): NewEtcdResult<T> } {
+  const isolated = new StepResult(
+    isolatedSchema.extend({ value: filling.schema }) as z.ZodType<{ value: T; clusterId: string }>,
+  );
+  const opened = stepResult(startedMemberSchema);
+  const added = additions.map((member) => ({ member, started: stepResult(startedMemberSchema) }));
+  const servingWith = ({ made }: Context, count: number) => [
+    ...(made.first ? [made.first] : made.serving),
+    ...additions.slice(0, count),
+  ];
+  const fillInPlace = async (context: Context): Promise<void> => {
+    const registers = context.admin.registers(context.made.serving);
+    const value = await filling.run(context, registers).finally(() => registers.close());
+    isolated.optional = { value, clusterId: context.made.servingClusterId ?? '' };
+  };
+  return {
+    steps: [
+      start === 'running'
+        ? { inner: filling.steps, run: fillInPlace }
+        : isolated.from({
+            name: 'reconcile on loopback',
+            describe: `${start === 'survivor' ? 'Restore the copy into a new directory' : 'Start an empty etcd'} as a new cluster of one, on loopback ports that nobody knows, and in it:`,
+            inner: filling.steps,
+            run: (context) =>
+              context.admin.isolated(newClusterOf(context), (into) => filling.run(context, into)),
+          }),
+      start !== 'running' &&
+        opened.from({
+          name: 'open to clients',
+          describe: `Stop what is left on ${first?.name}, move its data aside, and start the new cluster at ${first?.clientUrl}.`,
+          run: (context) =>
+            context.admin.open({ ...newClusterOf(context), clusterId: isolated.value.clusterId }),
+        }),
+      ...added.map(({ member, started }, index) =>
+        started.from<Context>({
+          name: `add ${member.name}`,
+          describe: `Add ${member.name} (${member.clientUrl}), without a vote until it holds everything. What is on its place now is stopped, its data moved aside.`,
+          run: async (context) => {
+            const stage = context.reporter.stage(`add ${member.name}`);
+            const to = {
+              runId: context.journal.runId,
+              clusterId: isolated.value.clusterId,
+              through: servingWith(context, index),
+            };
+            const result = await context.admin.add(member, to);
+            stage.done('serves');
+            return result;
+          },
+        }),
+      ),
+    ],
+    result: (context) => ({
+      filled: isolated.value.value,
+      clusterId: isolated.value.clusterId,
+      serving: servingWith(context, additions.length),
+      moved: [opened, ...added.map(({ started }) => started)].flatMap(({ optional }) => optional ?? []),
+    }),
+  };
+}
+
+export const VERIFY_MEMBERS = {
+  name: 'verify members',
+  describe: 'Ask every member, and prove that the registers can be written.',
+};
+
+function newClusterOf<Registers extends Closable>({ made, journal }: EtcdContext<Registers>) {
   const { first, token, survivors } = made;
   if (first === undefined) throw new Error('a new cluster has a first member');
   const from = survivors.find(({ chosen }) => chosen);

@@ -5,6 +5,7 @@ import {
   memberPlaceSchema,
   type SurvivorPlace,
 } from '../../../engines/MetaStoreAdmin.ts';
+import { OLD_METASTORE_DESTROYED } from '../../../plans/consent.ts';
 import type { PlacedMember } from '../../place/members.ts';
 import type { NewMetaStore, PlannedMember } from './schema.ts';
 
@@ -106,8 +107,6 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly string[]): 
     ),
   ];
 }
-
-export const OLD_METASTORE_DESTROYED = '--old-metastore-destroyed';
 
 /**
  * Members that are enough to serve, and may yet: silent ones, which perhaps only this machine does not reach, or ones

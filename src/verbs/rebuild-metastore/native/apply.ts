@@ -10,15 +10,25 @@ import { observe } from '../../../engines/native/observe.ts';
 import { askAll, describeReplies } from '../../../log/client/askAll.ts';
 import type { MetaStore } from '../../../log/MetaStore.ts';
 import type { Applied, PlanKind } from '../../../plans/flow.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
 import { eitherOf } from '../../../plans/text.ts';
 import { Lanes } from '../../../system/lanes.ts';
 import { consentOf } from './consent.ts';
-import { fingerprintOf, type PlanInput, planRebuild } from './plan.ts';
-import { type ApplyInput, restoreLog, writeOtherSides } from './restoreLog.ts';
-import { type LogPlan, type LogResult, planSchema, type RebuildPlan, type WrittenFile } from './schema.ts';
+import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
+import { type ApplyInput, logSteps, otherSideStep } from './restoreLog.ts';
+import {
+  type LogPlan,
+  type LogResult,
+  planSchema,
+  type RebuildPlan,
+  type WrittenFile,
+  writtenFileSchema,
+} from './schema.ts';
 import { nextAfterRebuild, nextForRebuild, rebuildText, restoredText } from './text.ts';
 
 export const rebuildKind: PlanKind<RebuildPlan> = {
+  steps: rebuildSteps,
   text: (plan, { isVerbose }) => rebuildText(plan, isVerbose),
   next: nextForRebuild,
   exitOf: exitOfRebuild,
@@ -57,39 +67,73 @@ async function proveRegister(into: MetaStore, { logId, registerBefore }: LogPlan
 }
 
 /**
- * Carries out a reviewed plan (protocol §5). The order, and what each place in it survives:
+ * Carries out a reviewed plan (protocol §5). The order matters:
  *
- *   1. check     the plan once more: where another operator was quicker, nothing is raised that would lock his register out.
- *   2. write     the sides of a fork that are not kept to a file: see `writeOtherSides`.
- *   3. claim     the generation's number in the repository: two recoveries never raise the same one there.
- *   4. fence     every server that answers: from here on only this recovery changes control state.
- *   5. observe   again, behind the fence, and plan again: whoever moved something in between is noticed.
- *   6. each log  see `restoreLog.ts`.
+ *   - The plan is checked first. If another operator was quicker, no generation is raised that would lock that register out.
+ *   - The generation is claimed in the repository, so two recoveries never raise the same one there.
+ *   - After the fence only this recovery changes control state. Planning again then notices any change since the review.
  *
- * Killed anywhere, the run is resumed from its journal, or the command is run anew: it finds its own work as evidence,
- * under a later generation, and ends the same.
+ * A killed run is resumed from its journal. A new run finds the earlier one's work as evidence, and ends the same.
  */
-export async function applyRebuild(input: ApplyInput): Promise<readonly LogResult[]> {
-  const { cluster, plan, journal } = input;
-  refuseUnlessApplicable(plan);
-  await journal.step('check the plan', () => mustStillHold(input));
-  const otherSides = await writeOtherSides(input);
-  await journal.step('claim generation', () => claimGeneration(cluster, plan));
-  await journal.step('fence', () => raiseFence(cluster, plan));
-  const fenced = await journal.step(
-    'observe behind the fence',
-    () => planBehindFence(input),
-    planSchema.parse,
+export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, readonly LogResult[]> {
+  const fenced = new StepResult<RebuildPlan>(planSchema);
+  const reviewed = new Map(
+    plan.logs.filter(({ decision }) => decision === 'install').map((log) => [log.logId, log]),
   );
-  // A log that was left out is not taken in because its servers have returned since: nobody has seen a plan for it.
-  const reviewed = new Map(plan.logs.map((log) => [log.logId, log]));
-  const logs = fenced.logs.flatMap((log) => {
-    const { decision, renewed } = reviewed.get(log.logId) ?? {};
-    const isToDo = log.decision === 'install' && decision === 'install';
-    // Behind the fence no register looks right.
-    return isToDo ? { ...log, ...(renewed && { renewed }) } : [];
-  });
-  return await restoreEach({ ...input, plan: fenced }, logs, otherSides);
+  const forks = plan.logs.flatMap((log) =>
+    log.setAsideIn === undefined ? [] : { log, file: new StepResult<WrittenFile>(writtenFileSchema) },
+  );
+  const answering = plan.servers.filter(({ state }) => state === 'answered').map(({ id }) => id);
+  let results: readonly LogResult[] = [];
+  return {
+    steps: [
+      {
+        name: 'check the plan',
+        describe: 'Check that nothing has changed since this was planned.',
+        run: mustStillHold,
+      },
+      ...forks.map(({ log, file }) => otherSideStep(log, file)),
+      {
+        name: 'claim generation',
+        describe: `Claim generation ${describeGeneration(plan.generation)} in the repository, if there is one.`,
+        run: (input) => claimGeneration(input.cluster, input.plan),
+      },
+      {
+        name: 'fence',
+        describe: `Lock the old MetaStore out on ${answering.join(', ')} (generation ${plan.generation.number}). Appends go on.`,
+        run: (input) => raiseFence(input.cluster, input.plan),
+      },
+      fenced.from({
+        name: 'observe behind the fence',
+        describe: 'Look at everything again; go on only if the plan still holds.',
+        run: planBehindFence,
+      }),
+      {
+        inner: [...reviewed.values()].flatMap((log) => logSteps(log).steps),
+        run: async (input) => {
+          // A log that was left out stays out even if its servers have returned, because nobody has reviewed a plan for it.
+          const logs = fenced.value.logs.filter(
+            ({ logId, decision }) => decision === 'install' && reviewed.has(logId),
+          );
+          // Behind the fence no register looks right, so only the reviewed plan knows which ones were.
+          const marked = logs.map((log) =>
+            reviewed.get(log.logId)?.renewed ? { ...log, renewed: true as const } : log,
+          );
+          results = await restoreEach(
+            { ...input, plan: fenced.value },
+            marked,
+            new Map(forks.map(({ log, file }) => [log.logId, file.value])),
+          );
+        },
+      },
+    ],
+    result: () => results,
+  };
+}
+
+export async function applyRebuild(input: ApplyInput): Promise<readonly LogResult[]> {
+  refuseUnlessApplicable(input.plan);
+  return await runProcedure(rebuildSteps(input.plan), input);
 }
 
 /** Refuses a plan that says itself that it may not be applied: nothing was changed. Logs that are left out stop no other. */
@@ -252,7 +296,7 @@ async function restoreEach(
   const failures: unknown[] = [];
   const restore = async (log: LogPlan): Promise<LogResult> => {
     try {
-      return await restoreLog(input, log, otherSides.get(log.logId));
+      return await runProcedure(logSteps(log, otherSides.get(log.logId)), input);
     } catch (error) {
       await mustGoOn(input, log, error);
       failures.push(error);
@@ -300,3 +344,5 @@ function appliedExit(plan: RebuildPlan, results: readonly LogResult[]): ExitCode
   const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
   return isWhole ? exitOfRebuild(plan) : EXIT.attention;
 }
+
+export const planRebuild = planner(draftRebuild, rebuildSteps);

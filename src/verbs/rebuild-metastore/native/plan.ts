@@ -10,7 +10,7 @@ import type { LogletFacts } from '../../../core/reconstruct/facts.ts';
 import { sidesOf } from '../../../core/reconstruct/holdings.ts';
 import { registerOf } from '../../../core/reconstruct/order.ts';
 import { logsIn, type Reconstruction, reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
-import { actionsOf } from './actions.ts';
+import type { Draft } from '../../../plans/plan.ts';
 import {
   assumptions,
   consentNeeded,
@@ -45,11 +45,11 @@ export interface PlanInput {
 }
 
 /** What will be done to rebuild the registers of a cluster (protocol §5). Pure: same evidence, same bytes. */
-export function planRebuild(input: PlanInput): RebuildPlan {
+export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
   const { observation, consent } = input;
   const generation = input.generation ?? nextGeneration(observation, input.recoveryId);
   const { logs, trusted, stale } = planLogs(input, generation);
-  const body: Omit<RebuildPlan, 'planId'> = {
+  return {
     schemaVersion: 1,
     kind: 'rebuild-metastore',
     cluster: { id: observation.clusterId, name: input.clusterName },
@@ -69,10 +69,7 @@ export function planRebuild(input: PlanInput): RebuildPlan {
     servers: observation.servers.map(describeServer),
     rejectedEvidence: [...observation.rejected.map((one) => `${one.name}: ${one.problem}`), ...stale],
     logs,
-    actions: [],
   };
-  const plan = { ...body, actions: actionsOf(body) };
-  return { ...plan, planId: digestOf(plan) };
 }
 
 /** Whether the plan would change a register, or refuse to. */

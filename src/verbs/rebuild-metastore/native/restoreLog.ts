@@ -24,74 +24,110 @@ import { logletOf } from '../../../log/client/loglets/loglets.ts';
 import type { MetaStore } from '../../../log/MetaStore.ts';
 import type { WriteLines } from '../../../plans/flow.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
+import {
+  forLog,
+  type Procedure,
+  type Step,
+  type StepResult,
+  type Steps,
+  stepResult,
+} from '../../../plans/steps.ts';
 import { consentOf } from './consent.ts';
 import {
   extendedStepSchema,
   type LogPlan,
   type RebuildPlan,
   type RestoredLog,
-  sealedStepSchema,
   type WrittenFile,
   writtenFileSchema,
 } from './schema.ts';
 
 /**
- * One log, behind the fence. Every step is idempotent, and checks again what it rests on:
+ * The steps for one log, behind the fence. Each checks again what it relies on:
  *
- *   fence the repository   where the proof rests on it: from then on no slower writer can activate a successor.
- *   seal, set aside        what was concluded of the last loglet and of orphans is made true before it is used.
- *   the other side         of a fork is sealed, and its file completed.
- *   install                compare-and-set over exactly the value that was planned on: an old register, or an old
- *                          control plane that wrote meanwhile, is never overwritten. A register that was right is taken
- *                          as it is by then.
- *   snapshot               before the activation that it guards.
- *   activate | extend      the log takes appends again.
- *   verify                 read back, then trim and collection are allowed again.
+ *   - The conclusions about the last loglet and about orphans are made true, by sealing, before they are used.
+ *   - The chain is installed by compare-and-set over exactly the planned value, so a concurrent write is never overwritten.
+ *   - The snapshot is written before the activation that it guards.
  */
-export async function restoreLog(
-  input: ApplyInput,
-  log: LogPlan,
-  written?: WrittenFile,
-): Promise<RestoredLog> {
-  const { cluster, into, journal } = input;
-  const { chain: planned } = log;
-  if (planned === undefined) throw new Error(`log ${log.logId} is to be installed and has no chain`);
-  const step = (name: string): string => `log ${log.logId}: ${name}`;
-  if (log.endProof === 'repository fence')
-    await journal.step(step('fence the repository'), () => fenceRepository(input, log));
-  if (log.lastSegment !== 'active')
-    await journal.step(step('seal'), () => sealTip(input, log), sealedStepSchema.parse);
-  const otherSide =
-    log.setAsideIn === undefined
-      ? undefined
-      : await journal.step(
-          step('seal the other side'),
-          () => sealOtherSide(input, log, written),
-          writtenFileSchema.parse,
-        );
-  if (log.orphans.length > 0) await journal.step(step('set aside'), () => setAside(input, log));
-  const chain = await journal.step(step('install'), () => install(input, log, planned), chainSchema.parse);
-  await journal.step(step('snapshot'), async () => {
-    const isAwaited = log.lastSegment === 'active' && (await awaitsSnapshot(cluster, chain));
-    await snapshotChain(cluster, chain, { isAwaited });
-  });
-  const extended =
-    log.lastSegment === 'active' && log.extend !== true
-      ? await journal.step(step('activate'), () => activate(input, chain), extendedStepSchema.parse)
-      : await journal.step(step('extend'), () => extendLog(cluster, into, chain), extendedStepSchema.parse);
-  const released = await journal.step(
-    step('verify'),
-    () => releaseLog(cluster, into, extended.chain),
-    chainSchema.parse,
-  );
+export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyInput, RestoredLog> {
+  const [otherSide, installed] = [stepResult(writtenFileSchema), stepResult(chainSchema)];
+  const [extended, released] = [stepResult(extendedStepSchema), stepResult(chainSchema)];
+  const last = log.segments.at(-1);
+  const orphans = log.orphans.map(({ logletId }) => logletId);
+  const isActive = log.lastSegment === 'active';
+  const steps: Steps<ApplyInput> = [
+    log.endProof === 'repository fence' && {
+      name: 'fence the repository',
+      describe: 'Occupy the place of the next snapshot, so that no slower writer can activate a loglet.',
+      run: (input) => fenceRepository(input, log),
+    },
+    !isActive &&
+      last && {
+        name: 'seal',
+        describe:
+          last.responders.length > 0
+            ? `Seal ${last.logletId} on ${last.responders.join(', ')}, and complete its tail on them.`
+            : `End ${last.logletId}, of which no server that answers has anything.`,
+        run: (input) => sealTip(input, log),
+      },
+    log.setAsideIn !== undefined &&
+      otherSide.from({
+        name: 'seal the other side',
+        describe: `Seal ${setAsideLoglets(log).join(', ')}: the other side takes no more appends. What it took meanwhile is added to the file. Nothing of it is deleted.`,
+        run: (input) => sealOtherSide(input, log, written),
+      }),
+    // A log whose register is right goes on being reconfigured until the fence, which can leave new orphans.
+    (orphans.length > 0 || log.renewed) && {
+      name: 'set aside',
+      describe: `Seal ${orphans.join(', ') || 'any loglet that is'}${orphans.length > 0 ? ',' : ''} not part of the chain.`,
+      ...(orphans.length === 0 && { isNeeded: () => false }),
+      run: (input) => setAside(input, log),
+    },
+    installed.from({
+      name: 'install',
+      describe: `Write the chain of ${log.segments.length} segment${log.segments.length === 1 ? '' : 's'} as version ${log.version}.`,
+      run: (input) => install(input, log),
+    }),
+    {
+      name: 'snapshot',
+      describe: `Write version ${log.version} to the repository, if there is one.`,
+      run: async ({ cluster }) => {
+        const isAwaited = isActive && (await awaitsSnapshot(cluster, installed.value));
+        await snapshotChain(cluster, installed.value, { isAwaited });
+      },
+    },
+    extended.from(
+      isActive && !log.extend
+        ? {
+            name: 'activate',
+            describe: 'Complete the activation of the last segment where it is missing.',
+            run: (input) => activate(input, installed.value),
+          }
+        : {
+            name: 'extend',
+            describe: log.extend
+              ? 'Seal the last loglet and go on in a new one, under the chain that was kept.'
+              : 'Install a new last segment on live servers: the log takes appends again.',
+            run: ({ cluster, into }) => extendLog(cluster, into, installed.value),
+          },
+    ),
+    released.from({
+      name: 'verify',
+      describe: 'Read everything back, then allow trim and collection again.',
+      run: ({ cluster, into }) => releaseLog(cluster, into, extended.value.chain),
+    }),
+  ];
   return {
-    logId: log.logId,
-    verdict: log.verdict,
-    version: released.version,
-    segments: released.segments.length,
-    tail: lastSegment(released).start,
-    writable: extended.writable,
-    ...(otherSide && { otherSide }),
+    steps: forLog(log.logId, steps),
+    result: () => ({
+      logId: log.logId,
+      verdict: log.verdict,
+      version: released.value.version,
+      segments: released.value.segments.length,
+      tail: lastSegment(released.value).start,
+      writable: extended.value.writable,
+      ...(otherSide.optional && { otherSide: otherSide.optional }),
+    }),
   };
 }
 
@@ -115,7 +151,9 @@ async function fenceRepository({ cluster, plan }: ApplyInput, log: LogPlan): Pro
 const MOST_TRIES = 5;
 
 /** Into an empty register, or over exactly the value that the plan was made from. Answers with what it holds now. */
-async function install({ into }: ApplyInput, log: LogPlan, planned: Chain): Promise<Chain> {
+async function install({ into }: ApplyInput, log: LogPlan): Promise<Chain> {
+  const { chain: planned } = log;
+  if (planned === undefined) throw new Error(`log ${log.logId} is to be installed and has no chain`);
   let chain = planned;
   let expected = log.registerBefore ?? undefined;
   let current: Chain | undefined;
@@ -258,15 +296,12 @@ function tookAppends(state: LogletState): boolean {
  *
  * Nothing of them is deleted. The file's name belongs to this plan alone, so a run that was killed writes it again.
  */
-export async function writeOtherSides(input: ApplyInput): Promise<ReadonlyMap<LogId, WrittenFile>> {
-  const files = new Map<LogId, WrittenFile>();
-  for (const log of input.plan.logs) {
-    if (log.setAsideIn === undefined) continue;
-    const step = `log ${log.logId}: write the other side to a file`;
-    const run = () => write(input, log, leftIn(log.sides));
-    files.set(log.logId, await input.journal.step(step, run, writtenFileSchema.parse));
-  }
-  return files;
+export function otherSideStep(log: LogPlan, written: StepResult<WrittenFile>): Step<ApplyInput> {
+  return written.from({
+    name: `log ${log.logId}: write the other side to a file`,
+    describe: `Write the entries of the other side of log ${log.logId} to ${log.setAsideIn}. Nothing is changed where that fails.`,
+    run: (input) => write(input, log, leftIn(log.sides)),
+  });
 }
 
 async function sealOtherSide(
@@ -319,4 +354,11 @@ async function seal(
     cluster.reporter.warn(
       `Loglet ${logletId}, of the other side of log ${logId}, is not sealed everywhere: ${complaints}. Run \`vlog-dr fence\` when they return.`,
     );
+}
+
+/** Of the sides that are not kept; the last common loglet stays in the chain. */
+export function setAsideLoglets({ sides, segments }: LogPlan): string[] {
+  const inChain = new Set(segments.map(({ logletId }) => logletId));
+  const ids = sides.filter(({ kept }) => kept === false).flatMap(({ loglets }) => loglets);
+  return ids.map(({ logletId }) => logletId).filter((id) => !inChain.has(id));
 }

@@ -135,8 +135,6 @@ export const planSchema = z.strictObject({
 export type RebuildPlan = Frozen<z.infer<typeof planSchema>>;
 export type LogPlan = Frozen<z.infer<typeof logPlanSchema>>;
 
-/** Results of steps, as a journal keeps them. */
-export const sealedStepSchema = z.object({ tail: positionSchema, sealedOn: z.array(serverIdSchema) });
 export const writtenFileSchema = z.object({
   file: z.string(),
   entries: z.number(),

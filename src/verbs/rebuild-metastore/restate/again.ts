@@ -6,12 +6,15 @@ import type { RegisterStoreAdmin, SurvivorPlace } from '../../../engines/MetaSto
 import type { RegisterKeep } from '../../../engines/restate/Cluster.ts';
 import { observeRestate, type RestateExtra, type RestateParts } from '../../../engines/restate/observe.ts';
 import { lookAtEtcd } from '../../../engines/survivors.ts';
+import { givenValues, missingFlags, OLD_METASTORE_DESTROYED } from '../../../plans/consent.ts';
+import { withPlanId } from '../../../plans/plan.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
+import type { StepResult } from '../../../plans/steps.ts';
 import { listOf } from '../../../plans/text.ts';
-import type { Clock } from '../../../system/ports.ts';
+import type { Clock, Reporter } from '../../../system/ports.ts';
 import type { RegistersConsent } from './consent.ts';
 import { newEtcdOf } from './etcdPlan.ts';
-import { planRegisters } from './plan.ts';
+import { draftRegisters } from './plan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 /**
@@ -28,7 +31,7 @@ export async function lookAgainAndKeep(
   const observation = await observeRestate(parts, extra, remains);
   const { command, stated } = plan;
   const newEtcd = remains && planned && newEtcdOf(remains, planned);
-  const again = planRegisters({
+  const again = draftRegisters({
     command,
     observation,
     stated,
@@ -36,27 +39,27 @@ export async function lookAgainAndKeep(
     ...(newEtcd !== undefined && { newEtcd }),
     isInspection: extra.isInspection === true,
   });
-  const changes = worsened(plan, again.plan);
+  // Only the reviewed steps are run, whatever the new plan would list.
+  const now = withPlanId({ ...again.plan, actions: plan.actions });
+  const changes = worsened(plan, now);
   if (changes.length > 0)
     throw new DrError('E_PLAN_OUT_OF_DATE', {
       message: `What plan ${plan.planId.slice(0, 12)} rests on has changed for the worse: ${changes.join('; ')}. ${truth}`,
       context: { planId: plan.planId },
     });
-  return { plan: again.plan, keptAs: await keep.save(journal.runId, again.values) };
+  return { plan: now, keptAs: await keep.save(journal.runId, again.values) };
 }
 
 function namedIn(survivors: readonly SurvivorPlace[]): SurvivorPlace[] {
   return survivors.filter(({ origin }) => origin !== 'member').map(({ origin, name }) => ({ origin, name }));
 }
 
-export function consentOf({ given }: RegistersPlan): RegistersConsent {
-  const named = (flag: string) =>
-    new Set(given.flatMap((one) => (one.startsWith(`${flag} `) ? [one.slice(flag.length + 1)] : [])));
+export function consentOf(plan: RegistersPlan): RegistersConsent {
   return {
-    acceptLoss: named('--accept-loss'),
-    acceptUnproven: named('--accept-unproven'),
-    lost: named('--lost'),
-    oldMetaStoreDestroyed: given.includes('--old-metastore-destroyed'),
+    acceptLoss: givenValues(plan, '--accept-loss'),
+    acceptUnproven: givenValues(plan, '--accept-unproven'),
+    lost: givenValues(plan, '--lost'),
+    oldMetaStoreDestroyed: plan.given.includes(OLD_METASTORE_DESTROYED),
   };
 }
 
@@ -82,7 +85,7 @@ const STORE = { serves: 'serves', empty: 'is empty', lost: 'is lost' } as const;
 
 function refusals({ decision, needs, given, problems }: RegistersPlan): readonly string[] {
   if (decision !== 'refuse') return [];
-  const missing = needs.filter((flag) => !given.includes(flag));
+  const missing = missingFlags({ needs, given });
   return missing.length > 0 ? [`it now needs ${missing.join(' ')}`] : problems;
 }
 
@@ -124,6 +127,10 @@ function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
     ...now.nodes
       .filter((node) => isStopped(node) && !stopped.has(node.name))
       .map(({ name }) => `${name} would be restarted, too`),
+    ...listOf(
+      now.frozenElections && !reviewed.frozenElections && 'frozen leader elections would be lifted',
+      now.guessedFeatures && !reviewed.guessedFeatures && 'the features would be guessed',
+    ),
     ...now.registers
       // Each election writes one: of two epochs the later one counts, whoever wrote it.
       .filter(({ key, action }) => action === 'write' && !written.has(key) && !key.startsWith(EPOCH_PREFIX))
@@ -151,7 +158,8 @@ export interface RegistersApplyInput {
   readonly keep: RegisterKeep;
   readonly clock: Clock;
   /** The members of its etcd as processes, where the plan makes a new one of them. */
-  readonly admin?: RegisterStoreAdmin;
+  readonly admin?: RegisterStoreAdmin | undefined;
+  readonly reporter?: Reporter;
 }
 
 /** What is carried out: the reviewed plan as the cluster is now, and the file of the run that has its values. */
@@ -161,3 +169,13 @@ export interface KeptPlan {
 }
 
 export type KeptInput = RegistersApplyInput & KeptPlan;
+
+/** The input of a step that runs after the registers were saved: it works on the plan that they belong to. */
+export function withKept(input: RegistersApplyInput, { value }: StepResult<KeptPlan>): KeptInput {
+  return { ...input, ...value, extra: { ...input.extra, stated: value.plan.stated } };
+}
+
+/** The nodes that answered when the plan was made. */
+export function liveNodes({ nodes }: Pick<RegistersPlan, 'nodes'>): RegistersPlan['nodes'] {
+  return nodes.filter(({ state }) => state !== 'silent');
+}

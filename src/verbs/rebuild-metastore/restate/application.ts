@@ -7,9 +7,10 @@ import {
   type PendingCall,
   readStatuses,
 } from '../../../engines/restate/invocations.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { StepResult, type Steps, stepResult } from '../../../plans/steps.ts';
 import { retry } from '../../../system/retry.ts';
-import { checksInvocations, hasFillers, STEPS } from './actions.ts';
-import type { KeptInput } from './again.ts';
+import type { KeptInput, RegistersApplyInput } from './again.ts';
 import {
   append,
   checkMessages,
@@ -21,30 +22,53 @@ import {
 import {
   type ApplicationResult,
   applicationResultSchema,
+  checksInvocations,
+  hasFillers,
   messagesStepSchema,
-  type RestateLogResult,
+  type RegistersPlan,
   type StuckInvocation,
 } from './schema.ts';
 
-/** After the logs take records again: checks that the application works, and repairs what it can. */
-export async function checkApplication(
-  input: KeptInput,
-  logs: readonly RestateLogResult[],
-): Promise<ApplicationResult> {
-  const { journal, plan } = input;
-  if (!checksInvocations(plan)) return {};
-  if (logs.some(({ writable }) => !writable))
-    return { invocationsUnchecked: 'not every partition answers calls' };
-  const messaging = await openMessaging(input);
-  const messages = hasFillers(plan)
-    ? await journal.step(STEPS.checkMessages, () => checkMessages(messaging), messagesStepSchema.parse)
-    : undefined;
-  const invocations = await journal.step(
-    STEPS.checkInvocations,
-    () => checkInvocations(messaging),
-    applicationResultSchema.parse,
-  );
-  return { ...(messages !== undefined && { messages }), ...invocations };
+/** Checks that the application works once every partition answers calls, and repairs what it can. */
+export function applicationSteps(
+  plan: Draft<RegistersPlan>,
+  current: (context: RegistersApplyInput) => KeptInput,
+  isServing: () => boolean,
+): { readonly steps: Steps<RegistersApplyInput>; result(context: RegistersApplyInput): ApplicationResult } {
+  const [messages, invocations] = [
+    stepResult(messagesStepSchema),
+    new StepResult<ApplicationResult>(applicationResultSchema),
+  ];
+  const mayLose = plan.stated.lost !== undefined || hasFillers(plan);
+  let messaging: Promise<Messaging> | undefined;
+  const open = (context: RegistersApplyInput): Promise<Messaging> => {
+    messaging ??= openMessaging(current(context));
+    return messaging;
+  };
+  return {
+    steps: [
+      mayLose &&
+        messages.from({
+          name: 'check messages',
+          describe:
+            'Check that every partition accepts a message from each partition that was rolled back. If one does not, advance the sequence numbers further.',
+          isNeeded: (context) => isServing() && hasFillers(current(context).plan),
+          run: async (context) => checkMessages(await open(context)),
+        }),
+      (mayLose || checksInvocations(plan)) &&
+        invocations.from({
+          name: 'check invocations',
+          describe: `${mayLose ? 'Send the results of completed calls again to callers that still wait for them. ' : ''}List the invocations that can never finish.`,
+          isNeeded: (context) => isServing() && checksInvocations(current(context).plan),
+          run: async (context) => checkInvocations(await open(context)),
+        }),
+    ],
+    result: (context) => {
+      if (checksInvocations(current(context).plan) && !isServing())
+        return { invocationsUnchecked: 'not every partition answers calls' };
+      return { ...(messages.optional && { messages: messages.optional }), ...invocations.optional };
+    },
+  };
 }
 
 const QUERYING = { forMs: 20_000, everyMs: 500 };

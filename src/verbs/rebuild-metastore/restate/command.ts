@@ -8,6 +8,7 @@ import { restateParts } from '../../../engines/connection.ts';
 import { observeRestate } from '../../../engines/restate/observe.ts';
 import type { EtcdRemains } from '../../../engines/survivors.ts';
 import { finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import { runProcedure } from '../../../plans/steps.ts';
 import {
   byLogs,
   endingText,
@@ -19,11 +20,10 @@ import {
   titleOf,
 } from '../../../plans/text.ts';
 import { describeApplication, describeLoss, needsAttention } from './applicationText.ts';
-import { applyRegisters, type RegistersApplied } from './apply.ts';
-import { applyToNewEtcd } from './newEtcd.ts';
-import { planRegisters } from './plan.ts';
+import { planRegisters, registersSteps } from './apply.ts';
 import { registersConsent, restateEvidence, restateExtra, statedIn } from './request.ts';
 import type { NewEtcd, RegistersPlan, RestateLogPlan } from './schema.ts';
+import type { RegistersApplied } from './settle.ts';
 
 /** `rebuild-metastore` and `force-new-cluster`: all registers of a Restate cluster, from whatever is left that knows of them. */
 export async function rebuildRegisters(
@@ -82,21 +82,22 @@ function refuseOthers(options: Options): void {
 }
 
 export const registersKind: PlanKind<RegistersPlan> = {
+  steps: registersSteps,
   text: (plan, { isVerbose }) => registersText(plan, isVerbose),
   // What survived and cannot be used is to be heard of before saying yes.
   exitOf: (plan) =>
     isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,
   refuseUnlessApplicable,
-  apply: async (plan, { connection, evidence, journal, keep, registerStoreAdmin }) => {
-    const parts = restateParts(connection);
-    const extra = restateExtra(evidence, plan.stated);
-    const { clock } = connection;
-    const input = { parts, extra, plan, journal, keep, clock };
-    const { newEtcd: made } = plan;
-    const admin = made && (await registerStoreAdmin());
-    const { plan: done, ...applied } = await (made && admin
-      ? applyToNewEtcd({ ...input, admin, made, reporter: connection.reporter })
-      : applyRegisters(input));
+  apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
+    const admin = plan.newEtcd && (await registerStoreAdmin());
+    const input = {
+      ...context,
+      plan,
+      admin,
+      extra: restateExtra(evidence, plan.stated),
+      reporter: connection.reporter,
+    };
+    const { plan: done, ...applied } = await runProcedure(registersSteps(plan), input);
     const isWhole =
       applied.results.every((log) => log.writable) &&
       applied.missing.length === 0 &&

@@ -2,53 +2,83 @@ import { largest } from '../../../core/compare.ts';
 import type { ReplicaLook } from '../../../core/restate/evidence.ts';
 import type { Chains } from '../../../core/restate/values.ts';
 import { decodeSet, observeLoglets } from '../../../engines/restate/look.ts';
-import { placeOf } from '../../../engines/restate/nodeControl.ts';
 import { holdLogs, rereadEpochs } from '../../../engines/restate/patch.ts';
-import type { Journal } from '../../../plans/runs/journal.ts';
-import { INSPECTION_PREFIX, nodesToStopTogether, STEPS } from './actions.ts';
-import { type KeptInput, type KeptPlan, lookAgainAndKeep } from './again.ts';
+import { nodeStep } from '../../../plans/nodeSteps.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { type Step, StepResult } from '../../../plans/steps.ts';
+import {
+  type KeptInput,
+  type KeptPlan,
+  lookAgainAndKeep,
+  type RegistersApplyInput,
+  withKept,
+} from './again.ts';
 import { awaitJoined } from './fill.ts';
-import { keptStepSchema } from './schema.ts';
-import { writeRegisters } from './write.ts';
+import { keptStepSchema, type RegistersPlan } from './schema.ts';
+import { fillSteps, prepareStoreSteps } from './write.ts';
 
 /**
- * Brings the cluster up with its shortened logs held (see `core/restate/inspection.ts`), waits until the surviving workers show the
- * state that they have, and plans again. The new plan gives up no more than the reviewed one.
+ * Brings the cluster up with its shortened logs held (see `core/restate/inspection.ts`), waits until the surviving workers show their
+ * state, and plans again into `kept`. The new plan gives up no more than the reviewed one.
  */
-export async function inspectAndPlanAgain(input: KeptInput): Promise<KeptPlan> {
-  const { clock, extra, plan } = input;
-  const journal = withPrefix(input.journal, INSPECTION_PREFIX);
-  const holding = { ...input, journal, extra: { ...extra, isInspection: true } };
-  const kept = await journal.step('keep', () => lookAgainAndKeep(holding), keptStepSchema.parse);
-  const written = await writeRegisters({ ...holding, ...kept });
-  const { hands } = input.parts;
-  const places = nodesToStopTogether(written.plan).map(({ name }) => placeOf(hands.places, name));
-  for (const place of places) await journal.step(STEPS.stop(place.name), () => hands.stop(place, 'in order'));
-  for (const place of places) await journal.step(STEPS.startAgain(place.name), () => hands.start(place));
-  await journal.step(STEPS.hold, async () => {
-    await awaitJoined(written);
-    await holdLogs(written, written.plan.inspection?.heldLogs ?? []);
-  });
-  await journal.step(STEPS.awaitState, () => awaitState(written));
-  return await input.journal.step(
-    STEPS.planAgain,
-    () => {
-      // The final registers must be above those of the inspection, and must not run ahead of the clock.
-      const stated = { ...plan.stated, plannedAt: Math.floor(clock.now() / 1_000) };
-      const reviewed = { ...plan, stated, store: { kind: plan.store.kind, state: 'serves' as const } };
-      return lookAgainAndKeep(
-        { ...input, plan: reviewed, extra: { ...extra, stated } },
-        'The metadata store serves, and no record was given up. The logs are held until `vlog-dr rebuild-metastore` is applied again.',
-      );
+export function inspectionSteps(
+  plan: Draft<RegistersPlan>,
+  kept: StepResult<KeptPlan>,
+): Step<RegistersApplyInput>[] {
+  const holding = new StepResult<KeptPlan>(keptStepSchema);
+  const stopped = nodesToStopTogether(plan);
+  const partitions = plan.inspection?.partitions ?? [];
+  const steps: Step<RegistersApplyInput>[] = [
+    holding.from({
+      name: 'keep',
+      describe:
+        'Prepare registers under which the affected partitions elect no leader. They give up no node and no record.',
+      run: (input) =>
+        lookAgainAndKeep({ ...withKept(input, kept), extra: { ...input.extra, isInspection: true } }),
+    }),
+    ...prepareStoreSteps(plan),
+    ...fillSteps(holding, { describe: 'Write those registers.', isInspection: true }),
+    ...stopped.map(({ name }) =>
+      nodeStep(name, `stop ${name}`, `Stop ${name}, so that none of its partitions leads.`, (hands, place) =>
+        hands.stop(place, 'in order'),
+      ),
+    ),
+    ...stopped.map(({ name }) =>
+      nodeStep(name, `start ${name} again`, `Start ${name}.`, (hands, place) => hands.start(place)),
+    ),
+    {
+      name: 'hold the logs',
+      describe: 'Hold the affected logs with a temporary seal, so that their partitions can start.',
+      run: async (input) => {
+        await awaitJoined(withKept(input, holding));
+        await holdLogs(input, holding.value.plan.inspection?.heldLogs ?? []);
+      },
     },
-    keptStepSchema.parse,
-  );
+    {
+      name: 'await the state',
+      describe: `Wait until the surviving nodes show how far their partitions have come.${partitions.length > 0 ? ` Each of them looks for an old state or a snapshot of partition ${partitions.join(', ')}.` : ''}`,
+      run: (input) => awaitState(withKept(input, holding)),
+    },
+  ];
+  return [
+    ...steps.map((step) => ({ ...step, name: `inspection: ${step.name}` })),
+    kept.from({
+      name: 'plan again',
+      describe: 'Plan again with that state, and continue only if no more is lost than this plan says.',
+      run: (input) => planAgain(withKept(input, kept)),
+    }),
+  ];
 }
 
-function withPrefix(journal: Journal, prefix: string): Journal {
-  const step = (name: string, ...rest: unknown[]): unknown =>
-    Reflect.apply(journal.step, journal, [`${prefix}${name}`, ...rest]);
-  return { runId: journal.runId, report: () => journal.report(), step: step as Journal['step'] };
+function planAgain(input: KeptInput): Promise<KeptPlan> {
+  const { clock, extra, plan } = input;
+  // The final registers must be above those of the inspection, and must not run ahead of the clock.
+  const stated = { ...plan.stated, plannedAt: Math.floor(clock.now() / 1_000) };
+  const reviewed = { ...plan, stated, store: { kind: plan.store.kind, state: 'serves' as const } };
+  return lookAgainAndKeep(
+    { ...input, plan: reviewed, extra: { ...extra, stated } },
+    'The metadata store serves, and no record was given up. The logs are held until `vlog-dr rebuild-metastore` is applied again.',
+  );
 }
 
 /** A worker may have to download a snapshot first. A partition that keeps failing never shows a state. */
@@ -100,4 +130,13 @@ async function findTrimPoints(
       return [logId, points.reduce(largest, start - 1n)];
     }),
   );
+}
+
+/**
+ * A controller remembers whom it has made a leader, even if the election is frozen. So all survivors have to be down at once before
+ * an inspection, unless setting their parts of the store aside has already seen to that.
+ */
+export function nodesToStopTogether({ nodes }: Pick<RegistersPlan, 'nodes'>): RegistersPlan['nodes'] {
+  const survivors = nodes.filter(({ state }) => state !== 'silent');
+  return survivors.every(({ setAside }) => setAside) ? [] : survivors;
 }

@@ -1,50 +1,58 @@
+import { z } from 'zod';
+import { usageError } from '../../../cli/options.ts';
 import { DrError } from '../../../core/errors.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import type { RegisterStoreAdmin } from '../../../engines/MetaStoreAdmin.ts';
 import type { RegisterStore } from '../../../log/RegisterStore.ts';
-import type { Reporter } from '../../../system/ports.ts';
-import { makeMetaStore, membersThatServe, STEPS } from '../etcd/apply.ts';
-import { lookAgainAndKeep, type RegistersApplyInput } from './again.ts';
-import { type RegistersApplied, settle } from './apply.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { runSteps, type Step, type StepResult, type Steps } from '../../../plans/steps.ts';
+import { silentReporter } from '../../../system/ports.ts';
+import { copyStep, type EtcdContext, membersThatServe, newEtcdSteps, VERIFY_MEMBERS } from '../etcd/apply.ts';
+import { type KeptInput, type KeptPlan, type RegistersApplyInput, withKept } from './again.ts';
 import { fillStore, mustAnswerEverywhere } from './fill.ts';
-import { keptStepSchema, type NewEtcd } from './schema.ts';
+import type { NewEtcd, RegistersPlan } from './schema.ts';
+import { describeFill } from './write.ts';
 
-interface NewEtcdApply extends RegistersApplyInput {
-  readonly admin: RegisterStoreAdmin;
-  readonly made: NewEtcd;
-  readonly reporter: Reporter;
-}
+type NewEtcdApply = KeptInput &
+  EtcdContext<RegisterStore> & { readonly admin: RegisterStoreAdmin; readonly made: NewEtcd };
 
-/**
- * An etcd with a majority again, and all registers in it. The nodes live through it with what they cache.
- *
- *   1. keep        everything is observed and planned again; the values go into a file of this run.
- *   2. copy        every survivor, before anything else: whatever follows can be tried again from there.
- *   3. make        `makeMetaStore`: nodes see none of its registers, or all of them.
- *   4. verify      every member, every address that nodes list, every node, every log; guessed sequencers are settled between.
- */
-export async function applyToNewEtcd(reviewed: NewEtcdApply): Promise<RegistersApplied> {
-  const { journal, parts } = reviewed;
-  const kept = () => lookAgainAndKeep(reviewed);
-  const { plan, keptAs } = await journal.step('keep', kept, keptStepSchema.parse);
-  const input = { ...reviewed, plan, keptAs, made: plan.newEtcd ?? reviewed.made };
-  const { made, admin } = input;
-  await journal.step(STEPS.copy, () => copySurvivors(input));
-  const fill = (into: RegisterStore) =>
-    journal.step('fill', async () =>
-      fillStore(into, { plan, values: await input.keep.load(keptAs), clock: input.clock }),
-    );
-  const members = await makeMetaStore(
-    { admin, made, journal, reporter: input.reporter },
-    fill,
-    () => undefined,
-  );
-  await journal.step(STEPS.verify, async () => {
-    await membersThatServe(admin, members);
-    await mustAnswerEverywhere(parts.cluster.registers);
-    await parts.cluster.registers.proveWritable();
+/** Makes an etcd with a majority again. The nodes live through it on their caches, and see either none of its registers or all. */
+export function etcdSteps(
+  plan: Draft<RegistersPlan>,
+  made: NewEtcd,
+  kept: StepResult<KeptPlan>,
+): Steps<RegistersApplyInput> {
+  const fill: Step<NewEtcdApply & { readonly into: RegisterStore }> = {
+    name: 'fill',
+    describe: describeFill(plan),
+    run: async ({ into, plan, keep, keptAs, clock }) =>
+      fillStore(into, { plan, values: await keep.load(keptAs), clock }),
+  };
+  const etcd = newEtcdSteps(made, {
+    steps: [fill],
+    schema: z.void().optional(),
+    run: (input: NewEtcdApply, into: RegisterStore) => runSteps([fill], { ...input, into }),
   });
-  return await settle(input);
+  const verify = async (input: NewEtcdApply): Promise<void> => {
+    await membersThatServe(input.admin, etcd.result(input));
+    await mustAnswerEverywhere(input.parts.cluster.registers);
+    await input.parts.cluster.registers.proveWritable();
+  };
+  const steps = [copyStep(made, copySurvivors), ...etcd.steps, { ...VERIFY_MEMBERS, run: verify }];
+  const run = async (input: RegistersApplyInput): Promise<void> => {
+    const { admin, reporter = silentReporter } = input;
+    if (admin === undefined)
+      throw usageError(
+        'This plan makes a new etcd, but the configuration names no etcd members. Nothing was changed.',
+      );
+    await runSteps(steps, {
+      ...withKept(input, kept),
+      admin,
+      reporter,
+      made: kept.value.plan.newEtcd ?? made,
+    });
+  };
+  return [{ inner: steps, run }];
 }
 
 /** What the plan was made from must still be what survives. */

@@ -10,15 +10,14 @@ import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, serverIdOf } from '../../../core/restate/values.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe.ts';
-import { withPlanId } from '../../../plans/plan.ts';
+import type { Draft } from '../../../plans/plan.ts';
 import { listOf, unsignedAssumption } from '../../../plans/text.ts';
 import { problemsOfMaking } from '../etcd/plan.ts';
-import { listActions } from './actions.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
 import { etcdAssumptionsOf } from './etcdPlan.ts';
 import type { NewEtcd, PlannedRegister, RegistersPlan } from './schema.ts';
 
-interface RegistersPlanInput {
+export interface RegistersPlanInput {
   readonly command: RegistersPlan['command'];
   readonly observation: RestateObservation;
   readonly consent: RegistersConsent;
@@ -31,12 +30,12 @@ interface RegistersPlanInput {
 
 /** A plan, and the values that it is about: these stay out of it, they may hold what services keep secret. */
 interface PlannedSet {
-  readonly plan: RegistersPlan;
+  readonly plan: Draft<RegistersPlan>;
   readonly values: RegisterSet;
 }
 
 /** What it takes to have all registers right again. Pure: the same evidence gives the same plan. */
-export function planRegisters(input: RegistersPlanInput): PlannedSet {
+export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const { observation, command, consent, stated, newEtcd } = input;
   const { evidence } = observation;
   const whole = rebuildSet(evidence);
@@ -78,9 +77,7 @@ export function planRegisters(input: RegistersPlanInput): PlannedSet {
     ...(newEtcd === undefined ? [] : problemsOfMaking(newEtcd, given)),
   ];
   const decided = { ...body, decision, problems };
-  const actions = decision === 'apply' ? listActions(decided) : [];
-  const plan = withPlanId({ ...decided, actions, assumptions: assumptionsOf(decided, observation) });
-  return { plan, values };
+  return { plan: { ...decided, assumptions: assumptionsOf(decided, observation) }, values };
 }
 
 /** The fields of a plan that call for steps beyond writing the registers. */

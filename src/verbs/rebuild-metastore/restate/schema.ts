@@ -230,3 +230,12 @@ export const keptStepSchema = z.strictObject({ plan: registersPlanSchema, keptAs
 /** The version of the chains with the right ones. */
 export const sequencersStepSchema = z.number().int().nullable();
 export const tailsStepSchema = z.array(restateLogResultSchema);
+
+export function hasFillers({ logs }: Pick<RegistersPlan, 'logs'>): boolean {
+  return logs.some(({ fillers }) => fillers !== undefined);
+}
+
+/** Invocations can be left stuck only by lost records or lost deployments. */
+export function checksInvocations(plan: Pick<RegistersPlan, 'logs' | 'unknowns'>): boolean {
+  return hasFillers(plan) || plan.unknowns.some(({ mayBeMissing }) => mayBeMissing);
+}

@@ -1,80 +1,151 @@
 import { DrError } from '../../../core/errors.ts';
-import type { NodePlace } from '../../../engines/restate/Cluster.ts';
 import { placeOf } from '../../../engines/restate/nodeControl.ts';
-import { hasFillers, STEPS } from './actions.ts';
-import { type KeptInput, lookAgainAndKeep, type RegistersApplyInput } from './again.ts';
+import { nodeStep } from '../../../plans/nodeSteps.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { ifNeeded, type Step, type StepResult } from '../../../plans/steps.ts';
+import { listOf } from '../../../plans/text.ts';
+import {
+  type KeptInput,
+  type KeptPlan,
+  liveNodes,
+  lookAgainAndKeep,
+  type RegistersApplyInput,
+  withKept,
+} from './again.ts';
 import { awaitWaiting, fillStore, mustAnswerEverywhere, replaceEpochsOfNodes } from './fill.ts';
 import { storeFillers } from './messages.ts';
-import { keptStepSchema } from './schema.ts';
+import { hasFillers, type RegistersPlan } from './schema.ts';
 
-interface WriteInput extends KeptInput {
-  /** The key of a register that the caller writes later. */
-  readonly postponed?: string;
-}
-
-/** Makes the metadata store ready, and writes the kept registers into it. Returns the plan that was written. */
-export async function writeRegisters(input: WriteInput): Promise<KeptInput> {
-  const { journal, parts, plan } = input;
-  if (plan.store.kind === 'builtin' && plan.store.state === 'lost') {
-    await setAside(input);
-    const places = placesToStart(input);
-    for (const place of places) await journal.step(`start ${place.name}`, () => parts.hands.start(place));
-    await journal.step('await a node', () => awaitWaiting(input, places));
-  } else if (plan.store.kind === 'etcd') {
-    await journal.step('every endpoint', () => mustAnswerEverywhere(parts.cluster.registers));
-  }
-  return await fillAsItIsNow(input);
-}
-
-async function setAside({ plan, parts, journal }: RegistersApplyInput): Promise<void> {
-  for (const node of plan.nodes.filter((one) => one.setAside)) {
-    const place = placeOf(parts.hands.places, node.name);
-    await journal.step(`set aside ${node.name}`, async () => {
-      // If nodes are lost, no other node has this one's state, so it must shut down cleanly.
-      await parts.hands.stop(place, plan.stated.lost === undefined ? 'at once' : 'in order');
-      await parts.hands.setMetadataAside(place, journal.runId);
-    });
-  }
-}
-
-/** Those that were stopped here. A node that was silent before was not, and stays as it is. */
-function placesToStart({ plan, parts }: RegistersApplyInput): NodePlace[] {
-  return plan.nodes
-    .filter((node) => node.setAside && node.state !== 'silent')
-    .map(({ name }) => placeOf(parts.hands.places, name));
-}
-
-/** How often registers that others write meanwhile may make it look again. */
-const TURNS = 5;
+type WriteStep = Step<RegistersApplyInput>;
 
 /**
- * Fills the store. If a node wrote a register after the last look, everything is looked at again, and what is right now is
- * written: a leader that extends its log must not end a recovery half-way. Answers what was written.
+ * Makes the metadata store ready to be filled. The survivors' parts of a lost built-in store are moved aside first, because a store that
+ * came back from one would be a second control plane. An etcd must answer at every address, because a node that cannot reach one stops
+ * and loses its cache.
  */
-export async function fillAsItIsNow(input: WriteInput): Promise<KeptInput> {
-  const { journal, keep, parts, clock } = input;
-  let now: KeptInput = input;
-  for (let turn = 1; ; turn += 1) {
-    const { plan, keptAs } = now;
+export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
+  if (plan.store.kind === 'etcd')
+    return [
+      {
+        name: 'every endpoint',
+        describe: 'Make sure that every address of the etcd answers, before anything depends on it.',
+        run: ({ parts }) => mustAnswerEverywhere(parts.cluster.registers),
+      },
+    ];
+  if (!isProvisioned(plan)) return [];
+  const started = liveNodes(plan).filter(({ setAside }) => setAside);
+  return [
+    ...plan.nodes
+      .filter(({ setAside }) => setAside)
+      .map(({ name }) =>
+        nodeStep(
+          name,
+          `set aside ${name}`,
+          `Stop ${name}, copy its part of the lost store, and take it out of its place.`,
+          async (hands, place, runId) => {
+            // If nodes are lost, no other node has this one's state, so it must shut down cleanly.
+            await hands.stop(place, plan.stated.lost === undefined ? 'at once' : 'in order');
+            await hands.setMetadataAside(place, runId);
+          },
+        ),
+      ),
+    ...started.map(({ name }) =>
+      nodeStep(name, `start ${name}`, `Start ${name}: it waits for a store.`, (hands, place) =>
+        hands.start(place),
+      ),
+    ),
+    {
+      name: 'await a node',
+      describe: 'Wait until a node asks to be provisioned.',
+      run: (input) =>
+        awaitWaiting(
+          input,
+          started.map(({ name }) => placeOf(input.parts.hands.places, name)),
+        ),
+    },
+  ];
+}
+
+function isProvisioned({ store }: Draft<RegistersPlan>): boolean {
+  return store.kind === 'builtin' && store.state === 'lost';
+}
+
+const ATTEMPTS = 5;
+
+interface FillOptions {
+  readonly describe: string;
+  /** Absent if the registers can have no fillers. */
+  readonly describeFillers?: string | undefined;
+  /** The key of a register that a later step writes. */
+  readonly postponed?: () => string | undefined;
+  readonly isInspection?: true;
+}
+
+/**
+ * Writes the saved registers. If a node has written one since they were planned, everything is planned and written again: a leader
+ * that extends its log must not stop a recovery halfway. `kept` then holds the plan that was written.
+ */
+export function fillSteps(kept: StepResult<KeptPlan>, options: FillOptions): WriteStep[] {
+  const now = (input: RegistersApplyInput): KeptInput => {
+    const current = withKept(input, kept);
+    return { ...current, extra: { ...current.extra, ...(options.isInspection && { isInspection: true }) } };
+  };
+  let conflicts = 0;
+  const attempt = (turn: number): WriteStep[] => {
     const suffix = turn === 1 ? '' : ` ${turn}`;
-    if (hasFillers(plan)) await journal.step(`${STEPS.storeFillers}${suffix}`, () => storeFillers(now));
-    try {
-      await journal.step(`fill${suffix}`, async () => {
-        const values = new Map([...(await keep.load(keptAs))].filter(([key]) => key !== input.postponed));
-        const filling = { plan, values, clock };
-        await replaceEpochsOfNodes(parts.cluster, filling);
-        await fillStore(parts.cluster.registers, filling);
-      });
-      return now;
-    } catch (error) {
-      if (!(error instanceof DrError && error.code === 'E_REGISTER_TAKEN') || turn === TURNS) throw error;
-      const looked = now;
-      const kept = await journal.step(
-        `keep ${turn + 1}`,
-        () => lookAgainAndKeep(looked, 'Some registers were written; each is right by itself.'),
-        keptStepSchema.parse,
-      );
-      now = { ...input, ...kept };
-    }
-  }
+    const retrying =
+      turn > 1 && 'If a node has written a register meanwhile, plan again and write what is right then.';
+    return listOf<WriteStep>(
+      retrying &&
+        kept.from({
+          name: `keep${suffix}`,
+          describe: retrying,
+          run: (input) =>
+            lookAgainAndKeep(now(input), 'Some registers were written; each is right by itself.'),
+        }),
+      options.describeFillers !== undefined && {
+        name: `store fillers${suffix}`,
+        describe: retrying || options.describeFillers,
+        isNeeded: () => hasFillers(kept.value.plan),
+        run: (input) => storeFillers(now(input)),
+      },
+      {
+        name: `fill${suffix}`,
+        describe: retrying || options.describe,
+        run: (input) => fill(now(input), options.postponed?.()),
+        onError: (error) => {
+          if (!(error instanceof DrError && error.code === 'E_REGISTER_TAKEN') || turn === ATTEMPTS)
+            throw error;
+          conflicts = turn;
+        },
+      },
+    );
+  };
+  const retries = Array.from({ length: ATTEMPTS - 1 }, (_, index) =>
+    ifNeeded(() => conflicts > index, attempt(index + 2)),
+  );
+  return [...attempt(1), ...retries.flat()];
+}
+
+async function fill(
+  { keep, keptAs, plan, parts, clock }: KeptInput,
+  postponed: string | undefined,
+): Promise<void> {
+  const values = new Map([...(await keep.load(keptAs))].filter(([key]) => key !== postponed));
+  await replaceEpochsOfNodes(parts.cluster, { plan, values, clock });
+  await fillStore(parts.cluster.registers, { plan, values, clock });
+}
+
+export function describeFill(plan: Draft<RegistersPlan>): string {
+  const { store, registers } = plan;
+  const writes = registers.filter(({ action }) => action === 'write');
+  if (isProvisioned(plan))
+    return `Provision the store with the original nodes configuration, then write ${writes.length - 1} more registers.`;
+  const keys = writes.map(({ key, version }) => `${key} (version ${version})`).join(', ');
+  if (writes.length === 0) return 'Every register is right as it is.';
+  if (registers.every(({ before }) => before === null))
+    return `Write ${keys} into the empty store${store.kind === 'etcd' ? ', in one transaction' : ''}.`;
+  const order =
+    store.state === 'empty' ? ' The epochs come first, and the rest when live nodes have read them.' : '';
+  return `Write ${keys}, each only over what was seen there.${order}`;
 }

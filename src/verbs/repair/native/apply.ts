@@ -10,96 +10,175 @@ import { askAll, describeReplies } from '../../../log/client/askAll.ts';
 import { stopIfFenced } from '../../../log/client/loglets/loglet.ts';
 import { logletOf } from '../../../log/client/loglets/loglets.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
-import { endingText, names, someOf, titleOf } from '../../../plans/text.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import {
+  type Procedure,
+  planner,
+  runProcedure,
+  runSteps,
+  type Step,
+  type StepResult,
+  stepResult,
+} from '../../../plans/steps.ts';
+import { endingText, listOf, names, someOf, titleOf } from '../../../plans/text.ts';
 import { copyEntries, deliver, descriptorFrom, Pace, recordCopies } from './copies.ts';
-import { planRepair } from './plan.ts';
+import { draftRepair } from './plan.ts';
 import {
   type CopyRepair,
-  closeStep,
-  copyStep,
   type DescriptorRepair,
   deliveriesOf,
-  deliverStep,
-  descriptorStep,
   type LogRepair,
   type Repaired,
   type RepairPlan,
-  recordStep,
   repairStepSchema,
   type SegmentRepair,
   untrimmed,
 } from './schema.ts';
 
-/**
- *   heal    descriptors, alone: a copy that has its own again is no longer short of anything, or of less.
- *   check   the register must still say of a log's segments what was planned on; an end that moved is never repaired to, and
- *           what was trimmed since needs no copies.
- *   close   first: it seals a store that slept through the end, and fixes above what nothing may be added.
- *   copy    chunk by chunk, under the register's generation: a later recovery's fence stops it at once. First what
- *           members lack, then new copies of what is whole.
- *   record  compare-and-set; the chain names a new copy only when its store says that it is whole.
- *
- * A member that falls silent costs its own copy only. Killed anywhere and run again it ends the same: stores compare
- * what they have already.
- */
-export async function applyRepair(input: Applying<RepairPlan>): Promise<Repaired> {
-  const { cluster, plan } = input;
-  const done: { added: number; healed: number }[] = [];
+type Input = Applying<RepairPlan>;
+
+/** The context of the steps of one log. */
+interface LogInput extends Input {
+  readonly chain: Chain;
+  readonly pace: Pace;
+}
+
+type Amount = Pick<Repaired, 'added' | 'healed'>;
+
+/** A failure of one server or log is part of the result; any other error ends the run. */
+function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
   const failed: { step: string; message: string }[] = [];
-  for (const one of plan.descriptors) {
-    const step = descriptorStep(one);
-    await attempt(failed, step, () => input.journal.step(step, () => giveDescriptor(cluster, one)));
-  }
-  for (const planned of plan.logs) {
-    const now = await attempt(failed, `log ${planned.logId}: check`, () => stillDue(cluster, planned));
-    if (now === undefined) continue;
-    const { chain, log } = now;
-    const pace = new Pace(cluster.clock, plan.bandwidthMiB);
-    for (const segment of log.segments) {
-      await attempt(failed, closeStep(log.logId, segment), () => closeCopies(input, chain, segment));
-      for (const copy of segment.copies) {
-        const step = copyStep(log.logId, segment, copy);
-        const result = await attempt(failed, step, () =>
-          repairCopy(input, { chain, segment, copy, pace, step }),
-        );
-        if (result !== undefined) done.push(result);
-      }
-    }
-    for (const delivery of deliveriesOf(log)) {
-      const step = deliverStep(log.logId, delivery);
-      const result = await attempt(failed, step, () =>
-        shown(input, step, (progress) => deliver(cluster, chain, delivery, { pace, progress })),
-      );
-      if (result !== undefined) done.push(result);
-    }
-    if (log.segments.some(({ laterCopies }) => laterCopies !== undefined))
-      await attempt(failed, recordStep(log.logId), () =>
-        input.journal.step(recordStep(log.logId), () => recordCopies(cluster, log)),
-      );
-  }
-  const after = planRepair({ cluster: plan.cluster, look: await lookAt(cluster), replace: plan.replace });
+  const results: StepResult<unknown>[] = [];
+  const noteFailure =
+    (step: string) =>
+    (error: unknown): undefined => {
+      if (!isPortError(error)) throw error;
+      failed.push({ step, message: error.message });
+    };
+  const tolerant = <Context>(step: Step<Context>): Step<Context> => {
+    if (step.result !== undefined) results.push(step.result);
+    return { ...step, onError: noteFailure(step.name) };
+  };
+  const repairLog = async (input: Input, planned: LogRepair): Promise<void> => {
+    const now = await stillDue(input.cluster, planned).catch(noteFailure(`log ${planned.logId}: check`));
+    const pace = new Pace(input.cluster.clock, plan.bandwidthMiB);
+    if (now !== undefined)
+      await runSteps(logSteps(now.log).map(tolerant), { ...input, chain: now.chain, pace });
+  };
   return {
-    added: done.reduce((sum, one) => sum + one.added, 0),
-    healed: done.reduce((sum, one) => sum + one.healed, 0),
-    failed,
-    left: after.left,
-    again: after.decision !== 'nothing to do',
+    steps: [
+      ...plan.descriptors.map((one) =>
+        tolerant<Input>({
+          name: `loglet ${one.logletId}: give ${one.server} its descriptor again`,
+          describe: `Give ${one.server} the descriptor of loglet ${one.logletId} again, from ${one.sources.join(', ')}. The copy can then be used.`,
+          run: ({ cluster }) => giveDescriptor(cluster, one),
+        }),
+      ),
+      ...plan.logs.map((log) => ({ inner: logSteps(log), run: (input: Input) => repairLog(input, log) })),
+    ],
+    result: async ({ cluster }) => {
+      const done = results.flatMap(({ optional }) => (optional as Amount | undefined) ?? []);
+      const after = draftRepair({
+        cluster: plan.cluster,
+        look: await lookAt(cluster),
+        replace: plan.replace,
+      });
+      return {
+        added: done.reduce((sum, one) => sum + one.added, 0),
+        healed: done.reduce((sum, one) => sum + one.healed, 0),
+        failed,
+        left: after.left,
+        again: after.decision !== 'nothing to do',
+      };
+    },
   };
 }
 
-/** A failure of one server or log is part of the result; anything else ends the run. */
-async function attempt<T>(
-  failed: { step: string; message: string }[],
-  step: string,
-  run: () => Promise<T>,
-): Promise<T | undefined> {
-  try {
-    return await run();
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    failed.push({ step, message: error.message });
-    return undefined;
-  }
+export function applyRepair(input: Input): Promise<Repaired> {
+  return runProcedure(repairSteps(input.plan), input);
+}
+
+/**
+ * A copy is closed, and therefore sealed, before anything is added to it. New copies are made from complete ones, and the chain names
+ * them only once they are complete too.
+ */
+function logSteps(log: LogRepair): Step<LogInput>[] {
+  const { logId, segments } = log;
+  const moved = segments.filter(({ laterCopies }) => laterCopies !== undefined);
+  return listOf<Step<LogInput>>(
+    ...segments.flatMap((segment) => [
+      segment.close && {
+        name: `log ${logId}, segment ${segment.index}: close`,
+        describe: `Tell ${segment.close.servers.join(', ')} that segment ${segment.index} of log ${logId} ended at ${segment.end}.`,
+        run: (input: LogInput) => closeCopies(input, segment),
+      },
+      ...segment.copies.map((copy) =>
+        copyStep(
+          `log ${logId}, segment ${segment.index}: complete ${copy.server}`,
+          `${whatIsDone(copy)} segment ${segment.index} of log ${logId} on ${copy.server}, from ${copy.sources.join(', ')}.`,
+          (input) => repairCopy(input, segment, copy),
+        ),
+      ),
+    ]),
+    ...deliveriesOf(log).map((delivery) =>
+      copyStep(
+        `log ${logId}: copy to ${delivery.to.serverId}`,
+        `Copy ${listed(delivery.copies.map(({ segment }) => segment))} of log ${logId} to ${delivery.to.serverId}.`,
+        ({ cluster, chain, pace }, progress) => deliver(cluster, chain, delivery, { pace, progress }),
+      ),
+    ),
+    moved.length > 0 && {
+      name: `log ${logId}: record the copies`,
+      describe: `Name in the chain of log ${logId} where the copies of ${listed(moved)} are now. Appends go on.`,
+      run: ({ cluster }) => recordCopies(cluster, log),
+    },
+  );
+}
+
+/** A step that copies entries, and shows its progress. */
+function copyStep(
+  name: string,
+  describe: string,
+  copy: (input: LogInput, progress: (detail: string) => void) => Promise<Amount>,
+): Step<LogInput> {
+  const run = async (input: LogInput): Promise<Amount> => {
+    const stage = input.cluster.reporter.stage(name);
+    try {
+      const result = await copy(input, (detail) => stage.update(detail));
+      stage.done(`${result.added} added, ${result.healed} healed`);
+      return result;
+    } catch (error) {
+      stage.failed(messageOf(error));
+      throw error;
+    }
+  };
+  return stepResult(repairStepSchema).from({ name, describe, run });
+}
+
+async function closeCopies({ cluster, chain }: LogInput, segment: SegmentRepair): Promise<void> {
+  const { close } = segment;
+  const inChain = segmentIn(chain, segment);
+  if (close === undefined || inChain === undefined) return;
+  const { replies } = await logletOf(inChain, cluster.logServers).close(chain.generation, close.record);
+  const refused = replies.filter((reply) => reply.said !== 'yes' && close.servers.includes(reply.serverId));
+  if (refused.length > 0)
+    throw new PortError('unavailable', { subject: 'close', message: describeReplies(refused) });
+}
+
+async function repairCopy(
+  { cluster: { logServers }, chain: { generation }, pace }: LogInput,
+  { logletId }: SegmentRepair,
+  { missing, damaged, sources, server: target }: CopyRepair,
+): Promise<Amount> {
+  const task = { generation, logletId, target, sources, pace };
+  // A store that missed the end is still open if no close record could be made, because no reachable server has the successor.
+  await logServers.get(target)?.seal(generation, [logletId]);
+  for (const span of damaged) await copyEntries(logServers, task, span);
+  if (missing !== undefined) await copyEntries(logServers, task, missing);
+  return {
+    added: missing === undefined ? 0 : Number(missing.to - missing.from),
+    healed: Number(positionsIn(damaged)),
+  };
 }
 
 async function stillDue(
@@ -120,78 +199,6 @@ async function stillDue(
 
 function segmentIn(chain: Chain, { logletId }: SegmentRepair): Segment | undefined {
   return chain.segments.find((segment) => segment.logletId === logletId);
-}
-
-async function closeCopies(
-  { cluster, journal }: Applying<RepairPlan>,
-  chain: Chain,
-  segment: SegmentRepair,
-): Promise<void> {
-  const { close } = segment;
-  const inChain = segmentIn(chain, segment);
-  if (close === undefined || inChain === undefined) return;
-  await journal.step(closeStep(chain.logId, segment), async () => {
-    const survey = await logletOf(inChain, cluster.logServers).close(chain.generation, close.record);
-    const refused = survey.replies.filter(
-      (reply) => reply.said !== 'yes' && close.servers.includes(reply.serverId),
-    );
-    if (refused.length > 0)
-      throw new PortError('unavailable', { subject: 'close', message: describeReplies(refused) });
-  });
-}
-
-function repairCopy(
-  input: Applying<RepairPlan>,
-  work: {
-    readonly chain: Chain;
-    readonly segment: SegmentRepair;
-    readonly copy: CopyRepair;
-    readonly pace: Pace;
-    readonly step: string;
-  },
-): Promise<Amount> {
-  const { missing, damaged, sources, server: target } = work.copy;
-  const { generation } = work.chain;
-  const task = { generation, logletId: work.segment.logletId, target, sources, pace: work.pace };
-  const { logServers } = input.cluster;
-  return shown(input, work.step, async () => {
-    // A store that slept through the end is still open where no close record could be made: the successor is on no server that answers.
-    await logServers.get(target)?.seal(generation, [task.logletId]);
-    for (const span of damaged) await copyEntries(logServers, task, span);
-    if (missing !== undefined) await copyEntries(logServers, task, missing);
-    return {
-      added: missing === undefined ? 0 : Number(missing.to - missing.from),
-      healed: Number(positionsIn(damaged)),
-    };
-  });
-}
-
-interface Amount {
-  readonly added: number;
-  readonly healed: number;
-}
-
-/** A step of the journal that says how far it is. */
-function shown(
-  { cluster, journal }: Applying<RepairPlan>,
-  step: string,
-  run: (progress: (detail: string) => void) => Promise<Amount>,
-): Promise<Amount> {
-  return journal.step(
-    step,
-    async () => {
-      const stage = cluster.reporter.stage(step);
-      try {
-        const result = await run((detail) => stage.update(detail));
-        stage.done(`${result.added} added, ${result.healed} healed`);
-        return result;
-      } catch (error) {
-        stage.failed(messageOf(error));
-        throw error;
-      }
-    },
-    repairStepSchema.parse,
-  );
 }
 
 /** The store compares digests: another descriptor than the one that was damaged is refused. */
@@ -261,6 +268,7 @@ function leftText(left: RepairPlan['left']): string[] {
 }
 
 export const repairKind: PlanKind<RepairPlan> = {
+  steps: repairSteps,
   text: repairText,
   exitOf,
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_CONTRADICTION'),
@@ -280,3 +288,24 @@ export const repairKind: PlanKind<RepairPlan> = {
 function exitOf(plan: RepairPlan): ExitCode {
   return plan.problems.length + plan.left.length > 0 ? EXIT.attention : EXIT.done;
 }
+
+const LISTED = 6;
+
+/** `segments 0, 1, 2 and 97 more`. */
+function listed(segments: readonly SegmentRepair[]): string {
+  const indices = segments.slice(0, LISTED).map(({ index }) => String(index));
+  const rest = segments.length - indices.length;
+  return `segment${segments.length === 1 ? '' : 's'} ${indices.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
+}
+
+function whatIsDone({ missing, damaged }: CopyRepair): string {
+  const heal = damaged.length > 0 ? `replace ${positionsIn(damaged)} damaged entries` : '';
+  const add =
+    missing === undefined
+      ? ''
+      : `add ${missing.to - missing.from} entries (${missing.from} to ${missing.to})`;
+  const both = [heal, add].filter((one) => one !== '').join(' and ');
+  return `${both.charAt(0).toUpperCase()}${both.slice(1)} in`;
+}
+
+export const planRepair = planner(draftRepair, repairSteps);

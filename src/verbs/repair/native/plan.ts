@@ -12,8 +12,8 @@ import {
 import type { ClusterId, ServerId } from '../../../core/ids.ts';
 import { liveMembers } from '../../../core/reconstruct/candidates.ts';
 import type { LogletFacts } from '../../../core/reconstruct/facts.ts';
-import { withPlanId } from '../../../plans/plan.ts';
-import { actionsOf, type CopyRepair, type NewCopy, type RepairPlan, type SegmentRepair } from './schema.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import type { CopyRepair, NewCopy, RepairPlan, SegmentRepair } from './schema.ts';
 
 interface RepairInput {
   readonly cluster: { readonly id: ClusterId; readonly name: string };
@@ -28,7 +28,7 @@ interface RepairInput {
  * no acknowledgement). Only below ends that are final: what lies above an end that may still move must not be copied
  * about. Pure.
  */
-export function planRepair({ cluster, look, replace = [], bandwidthMiB }: RepairInput): RepairPlan {
+export function draftRepair({ cluster, look, replace = [], bandwidthMiB }: RepairInput): Draft<RepairPlan> {
   const situation = situationOf(look);
   const findings = findingsOf(situation);
   const unknown = replace.filter((id) => !situation.servers.has(id));
@@ -48,7 +48,7 @@ export function planRepair({ cluster, look, replace = [], bandwidthMiB }: Repair
     unknown.length + descriptors.length > 0
       ? []
       : planned.flatMap(({ log, segments }) => planLog(log, segments));
-  const body: Omit<RepairPlan, 'planId' | 'actions'> = {
+  return {
     schemaVersion: 1,
     kind: 'repair',
     cluster,
@@ -64,7 +64,6 @@ export function planRepair({ cluster, look, replace = [], bandwidthMiB }: Repair
     logs,
     left: planned.flatMap(({ log, segments }) => segments.flatMap((one) => leftOf(log, one, situation))),
   };
-  return withPlanId({ ...body, actions: actionsOf(body) });
 }
 
 function planLog({ logId, register }: LogSituation, all: readonly Redundancy[]): RepairPlan['logs'] {

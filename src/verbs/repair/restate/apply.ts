@@ -2,23 +2,23 @@ import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { CHAINS, type Chains, NODES } from '../../../core/restate/values.ts';
-import { restateParts } from '../../../engines/connection.ts';
 import type { ExtendRequest } from '../../../engines/restate/Cluster.ts';
 import { mustTakeChains } from '../../../engines/restate/extend.ts';
 import { decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { patchChains, patchNodes } from '../../../engines/restate/format/encode.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { RestateParts } from '../../../engines/restate/observe.ts';
-import type { PlanKind } from '../../../plans/flow.ts';
-import type { Journal } from '../../../plans/runs/journal.ts';
+import type { PlanKind, RestateApplying } from '../../../plans/flow.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
 import { endingText, listOf, titleOf } from '../../../plans/text.ts';
-import type { Clock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import { lookAtCopies } from './observe.ts';
 import {
   type CopiesResult,
   copiesOf,
   copiesResultSchema,
+  draftCopies,
   newSegments,
   type RestateRepairPlan,
   type ThinLog,
@@ -26,12 +26,7 @@ import {
   withoutThin,
 } from './plan.ts';
 
-interface Input {
-  readonly parts: RestateParts;
-  readonly plan: RestateRepairPlan;
-  readonly journal: Journal;
-  readonly clock: Clock;
-}
+type Input = RestateApplying<RestateRepairPlan>;
 
 /** A large state takes its time to be copied; the cluster works meanwhile, and goes on with it alone. */
 const COPIES_MS = 5 * 60_000;
@@ -45,22 +40,49 @@ const CHANGE_AGAIN_MS = 1_000;
  * Snapshots first: partitions move to new nodes as soon as the settings let them, and one that begins without a snapshot reads
  * the log from its beginning, and stops before the first record that is gone.
  */
-async function applyCopies(input: Input): Promise<readonly CopiesResult[]> {
-  const { plan, journal, parts } = input;
-  const { cluster } = parts;
-  const { replication } = plan;
-  if (plan.snapshots)
-    for (const id of plan.partitions)
-      await journal.step(`snapshot ${id}`, () => until(input, () => cluster.snapshotPartition(id)));
-  if (plan.replace.length > 0) await journal.step('take out', () => until(input, () => takeOut(input)));
-  for (const { id } of plan.gone)
-    await journal.step(`forget ${id}`, () =>
-      until(input, () => cluster.removeFromStore(Number(id.slice(1)))),
-    );
-  await journal.step('replication', () =>
-    until(input, () => cluster.setReplication({ log: replication, partition: replication })),
-  );
-  return await journal.step('await the copies', () => awaitCopies(input), copiesResultSchema.array().parse);
+function repairSteps({
+  replace,
+  gone,
+  partitions,
+  snapshots,
+  replication,
+}: Draft<RestateRepairPlan>): Procedure<Input, readonly CopiesResult[]> {
+  const copies = new StepResult<readonly CopiesResult[]>(copiesResultSchema.array());
+  const trimmed =
+    ' Records that lost nodes had a copy of are trimmed, for the snapshots hold what came of them: a new node would wait for ever for one that is gone. Restore points from before then cannot be restored any more.';
+  return {
+    steps: [
+      ...(snapshots ? partitions : []).map((id) => ({
+        name: `snapshot ${id}`,
+        describe: `Put the state of partition ${id} into the snapshot repository: a new node begins there.`,
+        run: (input: Input) => until(input, () => input.parts.cluster.snapshotPartition(id)),
+      })),
+      replace.length > 0 && {
+        name: 'take out',
+        describe: `Take ${replace.map(({ name }) => name).join(', ')} out of all logs, for good. Every record of theirs is on another node.`,
+        run: (input) => until(input, () => takeOut(input)),
+      },
+      ...gone.map(({ id, name }) => ({
+        name: `forget ${id}`,
+        describe: `Take ${name} out of the metadata store: it would count for its majority for ever.`,
+        run: (input: Input) => until(input, () => input.parts.cluster.removeFromStore(Number(id.slice(1)))),
+      })),
+      {
+        name: 'replication',
+        describe: `Have ${formatReplication(replication)} for logs and partitions: Restate makes the copies.`,
+        run: (input) =>
+          until(input, () =>
+            input.parts.cluster.setReplication({ log: replication, partition: replication }),
+          ),
+      },
+      copies.from({
+        name: 'await the copies',
+        describe: `Wait until every log and every partition has them. A log that still counts on a lost node gets a new segment.${snapshots ? trimmed : ''}`,
+        run: awaitCopies,
+      }),
+    ],
+    result: () => copies.value,
+  };
 }
 
 /** Each step finds its own work, and the cluster changes the same registers meanwhile. */
@@ -169,6 +191,7 @@ function passPortErrors(error: unknown): void {
 }
 
 export const restateRepairKind: PlanKind<RestateRepairPlan> = {
+  steps: repairSteps,
   text: (plan) =>
     [
       titleOf(plan, `${formatReplication(plan.replication)} for every log and partition`),
@@ -179,9 +202,8 @@ export const restateRepairKind: PlanKind<RestateRepairPlan> = {
     const message = `${problems.join(' ')} Nothing was changed.`;
     throw new DrError('E_STILL_NEEDED', { message, hint: 'Do what is named above, and plan again.' });
   },
-  apply: async (plan, { connection, journal }) => {
-    const { clock } = connection;
-    const copies = await applyCopies({ plan, journal, clock, parts: restateParts(connection) });
+  apply: async (plan, parts) => {
+    const copies = await runProcedure(repairSteps(plan), { ...parts, plan });
     const short = copies.filter(({ isWhole }) => !isWhole);
     const text = [
       `${copies.length - short.length} of ${copies.length} partitions and their logs have ${formatReplication(plan.replication)}.`,
@@ -195,3 +217,5 @@ export const restateRepairKind: PlanKind<RestateRepairPlan> = {
     };
   },
 };
+
+export const planCopies = planner(draftCopies, repairSteps);

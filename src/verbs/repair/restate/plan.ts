@@ -13,14 +13,7 @@ import {
 } from '../../../core/restate/values.ts';
 import type { ExtendRequest } from '../../../engines/restate/Cluster.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
-import {
-  actionsIn,
-  type PlanAction,
-  plannedResult,
-  replicationSchema,
-  restateHead,
-  withPlanId,
-} from '../../../plans/plan.ts';
+import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../plans/plan.ts';
 import { listOf } from '../../../plans/text.ts';
 
 const nodeSchema = z.strictObject({ id: serverIdSchema, name: z.string() });
@@ -77,7 +70,7 @@ interface Wish {
 }
 
 /** Pure. */
-export function planCopies(situation: CopiesSituation, wish: Wish): RestateRepairPlan {
+export function draftCopies(situation: CopiesSituation, wish: Wish): Draft<RestateRepairPlan> {
   const { nodes, answering, chains, table, cluster } = situation;
   const isNamed = ({ id, name }: ClusterNode) =>
     wish.replace.includes(name) || wish.replace.includes(serverIdOf(id));
@@ -97,7 +90,7 @@ export function planCopies(situation: CopiesSituation, wish: Wish): RestateRepai
   const isDone = !changesSettings && !isShort && replaced.length === 0;
   const problems = problemsOf(situation, { ...wish, replication, replaced, isDone });
   const named = (all: readonly ClusterNode[]) => all.map(({ id, name }) => ({ id: serverIdOf(id), name }));
-  const body: Omit<RestateRepairPlan, 'planId' | 'actions'> = {
+  return {
     schemaVersion: 1,
     kind: 'restate-repair',
     command: 'repair',
@@ -114,7 +107,6 @@ export function planCopies(situation: CopiesSituation, wish: Wish): RestateRepai
     gone: named(gone),
     snapshots: situation.snapshots === 'configured',
   };
-  return withPlanId({ ...body, actions: body.decision === 'apply' ? actionsOf(body) : [] });
 }
 
 type Loglet = Extract<Segment, { readonly kind: 'replicated' }>;
@@ -290,29 +282,4 @@ export function copiesOf(
     isWhole: problems.length === 0,
     problems,
   };
-}
-
-function actionsOf(plan: Omit<RestateRepairPlan, 'planId' | 'actions'>): PlanAction[] {
-  const { replace, gone, partitions, snapshots, replication } = plan;
-  const trimmed =
-    ' Records that lost nodes had a copy of are trimmed, for the snapshots hold what came of them: a new node would wait for ever for one that is gone. Restore points from before then cannot be restored any more.';
-  return [
-    ...(snapshots ? partitions : []).map((id) => ({
-      step: `snapshot ${id}`,
-      says: `Put the state of partition ${id} into the snapshot repository: a new node begins there.`,
-    })),
-    ...actionsIn({
-      'take out':
-        replace.length > 0 &&
-        `Take ${replace.map(({ name }) => name).join(', ')} out of all logs, for good. Every record of theirs is on another node.`,
-    }),
-    ...gone.map(({ id, name }) => ({
-      step: `forget ${id}`,
-      says: `Take ${name} out of the metadata store: it would count for its majority for ever.`,
-    })),
-    ...actionsIn({
-      replication: `Have ${formatReplication(replication)} for logs and partitions: Restate makes the copies.`,
-      'await the copies': `Wait until every log and every partition has them. A log that still counts on a lost node gets a new segment.${snapshots ? trimmed : ''}`,
-    }),
-  ];
 }

@@ -14,17 +14,18 @@ import { logletOf } from '../../../log/client/loglets/loglets.ts';
 import { read } from '../../../log/client/read.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import type { Draft } from '../../../plans/plan.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
+import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
 import { endingText, intervals, listOf, titleOf } from '../../../plans/text.ts';
 import type { LogArchive } from '../../../repository/data/LogArchive.ts';
-import { namesDigest, readSound } from './observe.ts';
+import { namesDigest, readSound } from './objects.ts';
 import {
-  goOnStepSchema,
+  draftRestore,
   manifestStepSchema,
   type RestoredSegment,
   type RestorePlan,
   restoredStepSchema,
-  STEPS,
 } from './plan.ts';
 
 interface RestoreInput {
@@ -35,38 +36,55 @@ interface RestoreInput {
 }
 
 /**
- *   record the loss  of the last loglet only, before anything is built on its end: whoever reconfigures, now or after a
- *                    crash, starts the successor there.
- *   go on            its end becomes final: only an ended segment can be an archive.
- *   manifest         after the objects that it names, which are looked up again; those that no plan has read are read.
- *   install          compare-and-set; the chain names the manifest by its digest, and nothing else is believed.
- *   read back        the ends of every span, through the log.
- *
- * Killed anywhere and run again it ends the same: what is in the chain stays, a manifest is the same bytes.
+ * The loss of the last loglet is recorded before anything is built on its end, so that any client starts the successor there. The log
+ * then continues, because only an ended segment can be an archive. The chain names each manifest by its digest, and trusts no other.
+ * A repeated run ends the same: the chain keeps what it has, and a manifest has the same bytes.
  */
-export async function applyRestore(input: RestoreInput) {
-  const { journal, plan } = input;
-  const last = plan.segments.find(({ place }) => place === 'last');
-  if (last !== undefined) {
-    await journal.step(STEPS.loss, () => recordLoss(input, last));
-    await journal.step(STEPS.goOn, () => goOn(input, last), goOnStepSchema.parse);
-  }
-  const digests = new Map<string, string>();
-  for (const segment of plan.segments) {
-    const { digest } = await journal.step(
-      STEPS.manifest(segment),
-      () => writeManifest(input, segment),
-      manifestStepSchema.parse,
-    );
-    digests.set(segment.logletId, digest);
-  }
-  const { version } = await journal.step(
-    STEPS.install,
-    () => install(input, digests),
-    restoredStepSchema.parse,
-  );
-  await journal.step(STEPS.readBack, () => readBack(input));
-  return { version, extended: last !== undefined };
+function restoreSteps({
+  logId,
+  segments,
+  repository,
+}: Draft<RestorePlan>): Procedure<RestoreInput, { version: number; extended: boolean }> {
+  const last = segments.find(({ place }) => place === 'last');
+  const manifests = segments.map((segment) => [segment, stepResult(manifestStepSchema)] as const);
+  const installed = stepResult(restoredStepSchema);
+  return {
+    steps: [
+      last && {
+        name: 'record the loss',
+        describe: `Record in the chain that segment ${last.index} of log ${logId} ends at ${last.end}, and that what was acknowledged behind it is given up.`,
+        run: (input) => recordLoss(input, last),
+      },
+      last && {
+        name: 'go on in a new loglet',
+        describe: `Go on in a new loglet from ${last.end} on.`,
+        run: (input) => goOn(input, last),
+      },
+      ...manifests.map(([segment, manifest]) =>
+        manifest.from<RestoreInput>({
+          name: `segment ${segment.index}: write the manifest`,
+          describe: `Name the ${segment.objects} objects (${segment.bytes} bytes) of segment ${segment.index} in a manifest, if none does.`,
+          run: (input) => writeManifest(input, segment),
+        }),
+      ),
+      installed.from({
+        name: 'install the archive',
+        describe: `Let segment ${segments.map(({ index }) => index).join(', ')} of log ${logId} be read from ${repository.url}, by compare-and-set.`,
+        run: (input) =>
+          install(input, new Map(manifests.map(([{ logletId }, { value }]) => [logletId, value.digest]))),
+      }),
+      {
+        name: 'read back',
+        describe: 'Read the first and the last entry of what each of them holds through the log.',
+        run: readBack,
+      },
+    ],
+    result: () => ({ version: installed.value.version, extended: last !== undefined }),
+  };
+}
+
+export function applyRestore(input: RestoreInput): Promise<{ version: number; extended: boolean }> {
+  return runProcedure(restoreSteps(input.plan), input);
 }
 
 async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promise<void> {
@@ -227,6 +245,7 @@ async function mustRead(ctx: LogContext, span: Span): Promise<void> {
 }
 
 export const restoreKind: PlanKind<RestorePlan> = {
+  steps: restoreSteps,
   text: restoreText,
   exitOf: ({ decision, verdict }) =>
     decision === 'nothing to do' || (decision === 'apply' && verdict === 'whole')
@@ -299,3 +318,5 @@ function restoredText(
     done.extended && 'The log goes on in a new loglet.',
   ).join('\n');
 }
+
+export const planRestore = planner(draftRestore, restoreSteps);

@@ -1,7 +1,6 @@
 import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../core/archive.ts';
-import { digestOf } from '../../../core/canonical.ts';
-import type { Chain, Entry } from '../../../core/chain.ts';
-import { DrError, isPortError } from '../../../core/errors.ts';
+import type { Chain } from '../../../core/chain.ts';
+import { DrError } from '../../../core/errors.ts';
 import { barred, findingsOf } from '../../../core/findings/findings.ts';
 import { endedSegments } from '../../../core/findings/redundancy.ts';
 import { factsOf, type LogSituation, situationOf } from '../../../core/findings/situation.ts';
@@ -16,7 +15,9 @@ import type { LogArchive } from '../../../repository/data/LogArchive.ts';
 import { repositoryIdentity } from '../../../repository/snapshots/identity.ts';
 import { Lanes } from '../../../system/lanes.ts';
 import { lookAtReconfigure } from '../../reconfigure/observe.ts';
-import { planRestore, type RestorePlan, type RestoreSituation, type SegmentInNeed } from './plan.ts';
+import { planRestore } from './apply.ts';
+import { namesDigest, readSound } from './objects.ts';
+import type { RestorePlan, RestoreSituation, SegmentInNeed } from './plan.ts';
 
 /**
  * Loglets whose end cannot move any more: servers say so now, or a manifest does, which is written only where that was
@@ -190,22 +191,4 @@ async function whereTheyDiffer(
     }
   }
   return undefined;
-}
-
-/** Which objects these are, in their order. */
-export function namesDigest(objects: readonly DataObject[]): string {
-  return digestOf(objects.map(({ sha256 }) => sha256));
-}
-
-/** The entries of an object, unless it fails its digest or is gone. */
-export async function readSound(
-  archive: LogArchive,
-  { logId, logletId, object }: { logId: LogId; logletId: LogletId; object: DataObject },
-): Promise<readonly Entry[] | undefined> {
-  try {
-    return await archive.readObject(logId, logletId, object);
-  } catch (error) {
-    if (isPortError(error, 'corrupt', 'notFound')) return undefined;
-    throw error;
-  }
 }

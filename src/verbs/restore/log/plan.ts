@@ -12,9 +12,9 @@ import {
   spanSchema,
   versionSchema,
 } from '../../../core/codec/common.ts';
-import { largest } from '../../../core/compare.ts';
 import type { ClusterId, LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
-import { actionsIn, type PlanAction, planHead, plannedResult, withPlanId } from '../../../plans/plan.ts';
+import { endAfterLoss } from '../../../core/tail.ts';
+import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 import { listOf, ranges, unsignedAssumption } from '../../../plans/text.ts';
 
 const restoredSegmentSchema = z.strictObject({
@@ -61,8 +61,6 @@ export type RestoredSegment = RestorePlan['segments'][number];
 /** Results of steps, as a journal keeps them. */
 export const manifestStepSchema = z.object({ digest: digestSchema });
 export const restoredStepSchema = z.object({ version: versionSchema });
-export const goOnStepSchema = z.object({ logletId: logletIdSchema, start: positionSchema });
-
 export const restoreResultSchema = plannedResult(restorePlanSchema.shape, {
   result: z.object({
     logId: logIdSchema,
@@ -119,13 +117,13 @@ interface RestorePlanInput {
  * ever backed up: what an object holds of a loglet is what that loglet holds. Only below an end that is final, or one
  * that this restore makes so. Pure.
  */
-export function planRestore({
+export function draftRestore({
   cluster,
   situation,
   final,
   barred,
   acceptLoss,
-}: RestorePlanInput): RestorePlan {
+}: RestorePlanInput): Draft<RestorePlan> {
   const { chain, repository, noPlace } = situation;
   const { logId } = chain;
   const segments = situation.segments.map((need) => restored(chain, need));
@@ -149,7 +147,7 @@ export function planRestore({
   const needs = problems.length === 0 && losing.length > 0 ? [flag] : [];
   const given = needs.length > 0 && acceptLoss.has(logId) ? [flag] : [];
   const isRefused = problems.length > 0 || given.length < needs.length;
-  const body: Omit<RestorePlan, 'planId' | 'actions'> = {
+  return {
     schemaVersion: 1,
     kind: 'restore',
     cluster,
@@ -170,7 +168,6 @@ export function planRestore({
     verdict: helped.length === 0 ? 'nothing held' : losing.length > 0 ? 'partial' : 'whole',
     segments: problems.length > 0 ? segments : helped,
   };
-  return withPlanId({ ...body, actions: body.decision === 'apply' ? actionsOf(body) : [] });
 }
 
 function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
@@ -207,10 +204,7 @@ function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
  */
 function endOf(chain: Chain, { segment, held, reached }: SegmentInNeed): Position {
   if (segment.loss !== undefined) return segment.loss.from;
-  return [chain.trimPoint, reached ?? segment.start, ...held.map(({ to }) => to)].reduce(
-    largest,
-    segment.start,
-  );
+  return endAfterLoss(reached ?? segment.start, chain.trimPoint, ...held.map(({ to }) => to));
 }
 
 function isHelped({ missing, held }: RestoredSegment): boolean {
@@ -271,39 +265,4 @@ function assumptionsOf(
     last !== undefined &&
       `${last.silent.join(', ')} are cut off for good: were one to answer clients that know the old chain, the log would go on in two places.`,
   );
-}
-
-/** Names of steps, the same in the plan, in the journal and on a resume. */
-export const STEPS = {
-  loss: 'record the loss',
-  goOn: 'go on in a new loglet',
-  manifest: ({ index }: Pick<RestoredSegment, 'index'>) => `segment ${index}: write the manifest`,
-  install: 'install the archive',
-  readBack: 'read back',
-} as const;
-
-/** In the order of `apply`. */
-function actionsOf({
-  logId,
-  segments,
-  repository,
-}: Pick<RestorePlan, 'logId' | 'segments' | 'repository'>): PlanAction[] {
-  const last = segments.find(({ place }) => place === 'last');
-  const indices = segments.map(({ index }) => index).join(', ');
-  return [
-    ...actionsIn({
-      [STEPS.loss]:
-        last !== undefined &&
-        `Record in the chain that segment ${last.index} of log ${logId} ends at ${last.end}, and that what was acknowledged behind it is given up.`,
-      [STEPS.goOn]: last !== undefined && `Go on in a new loglet from ${last.end} on.`,
-    }),
-    ...segments.map((segment) => ({
-      step: STEPS.manifest(segment),
-      says: `Name the ${segment.objects} objects (${segment.bytes} bytes) of segment ${segment.index} in a manifest, if none does.`,
-    })),
-    ...actionsIn({
-      [STEPS.install]: `Let segment ${indices} of log ${logId} be read from ${repository.url}, by compare-and-set.`,
-      [STEPS.readBack]: 'Read the first and the last entry of what each of them holds through the log.',
-    }),
-  ];
 }

@@ -18,14 +18,16 @@ import { replaceChain } from '../../../log/client/reconfigure/install.ts';
 import { surveyServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import type { Draft } from '../../../plans/plan.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
+import { type Procedure, planner, runProcedure, runSteps, type Step } from '../../../plans/steps.ts';
 import { endingText, listOf, pointTitle, someOf, titleOf } from '../../../plans/text.ts';
 import { LogArchive } from '../../../repository/data/LogArchive.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import type { NativePoint } from '../../../repository/snapshots/restorePoint.ts';
 import { RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
 import { Lanes } from '../../../system/lanes.ts';
-import { type RestorePointPlan, refilledStepSchema, stepOf } from './plan.ts';
+import { draftRestorePoint, type RestorePointPlan } from './plan.ts';
 
 interface PointApply {
   readonly cluster: Cluster;
@@ -56,37 +58,46 @@ async function untilItPasses<T>({ clock }: Cluster, work: () => Promise<T>): Pro
   }
 }
 
-/** Restores the logs side by side, each a step of its own. Killed, and resumed or run again, it ends the same. */
-export async function applyRestorePoint({
-  cluster,
-  repository,
-  point,
-  plan,
-  journal,
-}: PointApply): Promise<void> {
-  const archive = new LogArchive({ repository, clusterId: point.cluster.id });
-  const open = plan.logs.filter(({ state }) => state !== 'there');
-  const stage = cluster.reporter.stage(`restoring ${open.length} logs`);
-  const lanes = new Lanes(AT_A_TIME);
-  let [logs, bytes] = [0, 0];
-  const progress = (more: number) => {
-    bytes += more;
-    stage.update(`${logs} done, ${bytes} bytes written`);
-  };
-  for (const log of point.logs) {
-    if (!open.some(({ logId }) => logId === log.logId)) continue;
-    await lanes.begin(async () => {
-      const refill = { cluster, archive, pointId: point.id, log, progress };
-      await journal.step(
-        stepOf(log.logId),
-        () => untilItPasses(cluster, () => refillLog(refill)),
-        refilledStepSchema.parse,
-      );
-      logs += 1;
+/** Restores several logs at once, each in a step of its own. */
+function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, void> {
+  const open = logs.filter(({ state }) => state !== 'there');
+  const steps = open.map(
+    ({ logId, from, end, bytes, state }): Step<PointApply & Pick<Refill, 'archive' | 'progress'>> => ({
+      name: `log ${logId}: restore`,
+      describe:
+        state === 'to restore'
+          ? `Write the entries ${from} to ${end} of log ${logId} (${bytes} bytes) to new servers, then let it take appends from ${end} on.`
+          : `Let log ${logId} take appends: its entries are there.`,
+      run: async ({ cluster, archive, point, progress }) => {
+        const log = point.logs.find((one) => one.logId === logId);
+        return (
+          log &&
+          (await untilItPasses(cluster, () =>
+            refillLog({ cluster, archive, pointId: point.id, log, progress }),
+          ))
+        );
+      },
+    }),
+  );
+  const run = async (input: PointApply): Promise<void> => {
+    const archive = new LogArchive({ repository: input.repository, clusterId: input.point.cluster.id });
+    const stage = input.cluster.reporter.stage(`restoring ${open.length} logs`);
+    let [done, bytes] = [0, 0];
+    const progress = (more: number) => {
+      bytes += more;
+      stage.update(`${done} done, ${bytes} bytes written`);
+    };
+    await Lanes.each(steps, AT_A_TIME, async (step) => {
+      await runSteps([step], { ...input, archive, progress });
+      done += 1;
     });
-  }
-  await lanes.end();
-  stage.done(`${logs} logs, ${bytes} bytes`);
+    stage.done(`${done} logs, ${bytes} bytes`);
+  };
+  return { steps: [{ inner: steps, run }], result: () => undefined };
+}
+
+export function applyRestorePoint(input: PointApply): Promise<void> {
+  return runProcedure(restoreSteps(input.plan), input);
 }
 
 interface Refill {
@@ -224,6 +235,7 @@ function notEverywhere(logId: LogId, why: string): DrError {
 }
 
 export const restorePointKind: PlanKind<RestorePointPlan> = {
+  steps: restoreSteps,
   text: (plan, out) => restorePointText(plan, out.table),
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
   apply: async (plan, { cluster, journal }) => {
@@ -264,3 +276,5 @@ function restorePointText(
 function pointRestoredText({ cluster, logs, point }: RestorePointPlan): string {
   return `OK: ${cluster.name} has the ${logs.length} logs of ${pointTitle(point)}, each up to its end there. They take appends.`;
 }
+
+export const planRestorePoint = planner(draftRestorePoint, restoreSteps);

@@ -10,7 +10,7 @@ import {
 import type { LogId } from '../../../core/ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
-import { type PlanAction, planHead, plannedResult, withPlanId } from '../../../plans/plan.ts';
+import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 import { listOf, unsignedAssumption } from '../../../plans/text.ts';
 import { pointNameSchema } from '../../../repository/snapshots/restorePoint.ts';
 import type { HeldLog, PointLook } from './observe.ts';
@@ -51,28 +51,24 @@ export const restorePointResultSchema = plannedResult(restorePointPlanSchema.sha
   restored: z.array(z.object({ logId: logIdSchema, from: positionSchema, end: positionSchema })),
 });
 
-/** What became of one log. */
-export const refilledStepSchema = z.object({ end: positionSchema });
-
-/** Names of steps, the same in the plan, in the journal and on a resume. */
-export const stepOf = (logId: LogId): string => `log ${logId}: restore`;
-
 /** Pure. All logs come back, or none: without one of them the others would lack causes of what they hold. */
-export function planRestorePoint(look: PointLook): RestorePointPlan {
+export function draftRestorePoint(look: PointLook): Draft<RestorePointPlan> {
   const { cluster, point, repository, servers } = look;
   const logs = look.logs.map((held) => plannedLog(look, held));
   const problems = problemsOf(look);
   const open = logs.filter(({ state }) => state !== 'there');
   const decision = problems.length > 0 ? 'refuse' : open.length > 0 ? 'apply' : 'nothing to do';
   const held = new Set(point.logs.map(({ logId }) => logId));
-  return withPlanId({
-    schemaVersion: 1 as const,
-    kind: 'restore-point' as const,
-    command: 'restore' as const,
+  return {
+    schemaVersion: 1,
+    kind: 'restore-point',
+    command: 'restore',
     cluster: { id: cluster.clusterId, name: cluster.name },
-    ...({ decision, problems, needs: [], given: [] } as const),
+    decision,
+    problems,
+    needs: [],
+    given: [],
     assumptions: decision === 'apply' ? [...ASSUMPTIONS, ...unsignedAssumption(look)] : [],
-    actions: decision === 'apply' ? open.map(actionOf) : [],
     repository,
     point: {
       id: point.id,
@@ -83,7 +79,7 @@ export function planRestorePoint(look: PointLook): RestorePointPlan {
     servers: [...servers],
     logs,
     createdLater: look.knownLogs.filter((logId) => !held.has(logId)),
-  });
+  };
 }
 
 const ASSUMPTIONS = [
@@ -146,12 +142,4 @@ function problemsOf({
     servers.length === 0 && `No server can take the logs${complaints && `: ${complaints}`}.`,
     ...logs.flatMap(({ problems }) => problems),
   );
-}
-
-function actionOf({ logId, from, end, bytes, state }: RestorePointPlan['logs'][number]): PlanAction {
-  const write = `Write the entries ${from} to ${end} of log ${logId} (${bytes} bytes) to new servers, then let it take appends from ${end} on.`;
-  return {
-    step: stepOf(logId),
-    says: state === 'to restore' ? write : `Let log ${logId} take appends: its entries are there.`,
-  };
 }

@@ -6,13 +6,12 @@ import { registersAtPoint } from '../../../core/restate/atPoint.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import { restateParts } from '../../../engines/connection.ts';
 import { keepSet, takeSet } from '../../../engines/restate/backup.ts';
-import type { NodePlace, RegisterKeep } from '../../../engines/restate/Cluster.ts';
+import type { RegisterKeep } from '../../../engines/restate/Cluster.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
 import {
   awaitNodesJoined,
   identAt,
   missingStepSchema,
-  placeOf,
   pollNodes,
 } from '../../../engines/restate/nodeControl.ts';
 import type { RestateParts } from '../../../engines/restate/observe.ts';
@@ -21,7 +20,10 @@ import { freezeElections, mayPassWhileFilling } from '../../../engines/restate/p
 import { findTail } from '../../../engines/restate/tails.ts';
 import { restatePoint } from '../../../engines/restorePoints.ts';
 import { type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import { nodeStep } from '../../../plans/nodeSteps.ts';
+import type { Draft } from '../../../plans/plan.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
+import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
 import { endingText, listOf, notJoined, pointTitle, titleOf } from '../../../plans/text.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
@@ -30,6 +32,7 @@ import { retry } from '../../../system/retry.ts';
 import { askForCopies, lackingText, setOf } from './copies.ts';
 import {
   copiesStepSchema,
+  draftRestore,
   findFrozenElections,
   type HeldLog,
   hasCopy,
@@ -39,7 +42,6 @@ import {
   type RestoredLog,
   type RestoreRegistersPlan,
   restoredLogsStepSchema,
-  STEPS,
 } from './plan.ts';
 
 interface RestoreInput {
@@ -57,55 +59,112 @@ interface RestoreInput {
 const FILLING = { forMs: 120_000, everyMs: 250 };
 
 /**
- * A cluster begins again at a point. The order, and what each place in it survives:
+ * Starts a cluster again at a point. The order matters:
  *
- *   1. stop       all nodes, before any is changed: a part of the old cluster must not go on.
- *   2. set aside  of each copy, its part of the metadata store and the state of its partitions. They are of different moments, and
- *                 later than the point. Logs stay as they are.
- *   3. start      nodes wait for a metadata store. Until then they take no records, and tell what their logs hold.
- *   4. check      every record up to the point is on some node. Else it ends here, with nothing written.
- *      Where Restate keeps snapshots of partitions, it is pointed to those from before the point.
- *   5. keep, fill the registers of the point, every log cut at its end, in a new segment that no copy has anything of.
- *   6. join, back up  the log-servers still have what was left out. Whoever rebuilt the metadata from them alone would bring it back.
- *   7. verify     partitions apply their logs up to the point, and answer calls.
+ *   - All nodes stop before any is changed, so that no part of the old cluster continues.
+ *   - The copies of the metadata store and of the partitions' state are from different moments after the point, so they are set aside.
+ *   - Nodes that wait for a store take no records, but report what their logs hold. Missing records end the run before any write.
+ *   - The log-servers keep the records after the point. Without the backup, a rebuild from them alone would bring those back.
  *
- * Killed anywhere it is resumed, or begun again with the same copies: nothing is deleted.
+ * Nothing is deleted, so a killed run can be resumed or started again with the same copies.
  */
-async function applyRestateRestore(input: RestoreInput): Promise<Restored> {
-  const { plan, journal, keep, parts } = input;
-  await journal.step(STEPS.look, () => mustServeNobodyElse(input));
-  const { hands } = parts;
-  const onEach = async (
-    nodes: RestoreRegistersPlan['nodes'],
-    step: (name: string) => string,
-    run: (place: NodePlace) => Promise<void>,
-  ) => {
-    for (const { name } of nodes) await journal.step(step(name), () => run(placeOf(hands.places, name)));
+function restoreSteps({
+  nodes,
+  point,
+  store,
+  hasSnapshots,
+}: Draft<RestoreRegistersPlan>): Procedure<RestoreInput, Restored> {
+  const [held, kept] = [stepResult(copiesStepSchema), stepResult(keptAsStepSchema)];
+  const [missing, tails] = [stepResult(missingStepSchema), stepResult(restoredLogsStepSchema)];
+  return {
+    steps: [
+      {
+        name: 'look again',
+        describe: 'Go on only if no node serves calls that did not when this was planned.',
+        run: mustServeNobodyElse,
+      },
+      ...nodes.map(({ name }) =>
+        nodeStep(name, `stop ${name}`, `Stop ${name}, if it runs.`, (hands, place) =>
+          hands.stop(place, 'at once'),
+        ),
+      ),
+      ...nodes.filter(hasCopy).map(({ name }) =>
+        nodeStep(
+          name,
+          `set aside ${name}`,
+          `Take ${store === 'builtin' ? 'the metadata store and ' : ''}the state of partitions out of the copy of ${name}, and keep them beside it. Its logs stay.`,
+          async (hands, place, runId) => {
+            await hands.setMetadataAside(place, runId);
+            await hands.setPartitionsAside(place, runId);
+          },
+        ),
+      ),
+      ...nodes
+        .filter(isPart)
+        .map(({ name }) =>
+          nodeStep(name, `start ${name}`, `Start ${name}: it waits for a metadata store.`, (hands, place) =>
+            hands.start(place),
+          ),
+        ),
+      held.from({
+        name: 'check the copies',
+        describe: 'Go on only if the copies together hold every record up to the point.',
+        run: checkCopies,
+      }),
+      hasSnapshots && {
+        name: 'partition snapshots',
+        describe:
+          'Have Restate begin its partitions with the snapshots from before the point, and keep its lists of now beside them. Nothing is deleted.',
+        run: beginWithSnapshots,
+      },
+      kept.from({
+        name: 'keep',
+        describe: 'Keep the registers to be written in a file that only you can read.',
+        run: (input) => keepRegisters(input, held.value),
+      }),
+      {
+        name: 'fill',
+        describe: `Write the registers of ${momentText(point.at)}. Each log ends where it ended then, and goes on in a new segment.`,
+        run: (input) => fill(input, kept.value),
+      },
+      missing.from({
+        name: 'await the nodes',
+        describe: 'Wait until every node has joined with these registers.',
+        run: awaitJoined,
+      }),
+      {
+        name: 'back up',
+        describe: 'Back up these registers: the log-servers alone would tell of records that were left out.',
+        run: backUp,
+      },
+      tails.from({
+        name: 'verify',
+        describe: 'Call every partition as a client does, until it has applied its log and answers.',
+        run: findTails,
+      }),
+      {
+        name: 'freeze elections',
+        describe:
+          'Freeze the leader elections that were frozen at the point. They are unfrozen until then, so that leaders can be elected.',
+        isNeeded: (input) => findFrozenElections(setOf(input.point)).length > 0,
+        run: (input) => freezeElections(input, findFrozenElections(setOf(input.point))),
+      },
+    ],
+    result: () => ({
+      logs: held.value.map((log) => ({
+        ...log,
+        ...(tails.value.find(({ logId }) => logId === log.logId) ?? { writable: false }),
+      })),
+      missing: missing.value,
+      keptAs: kept.value,
+    }),
   };
-  await onEach(plan.nodes, STEPS.stop, (place) => hands.stop(place, 'at once'));
-  await onEach(plan.nodes.filter(hasCopy), STEPS.setAside, async (place) => {
-    await hands.setMetadataAside(place, journal.runId);
-    await hands.setPartitionsAside(place, journal.runId);
-  });
-  await onEach(plan.nodes.filter(isPart), STEPS.start, (place) => hands.start(place));
-  const held = await journal.step(STEPS.check, () => checkCopies(input), copiesStepSchema.parse);
-  if (plan.hasSnapshots) await journal.step(STEPS.snapshots, () => beginWithSnapshots(input));
-  const keptAs = await journal.step(STEPS.keep, () => keepRegisters(input, held), keptAsStepSchema.parse);
-  await journal.step(STEPS.fill, async () => {
-    const values = await keep.load(keptAs);
-    // A store that was provisioned a moment ago has no leader yet. Each write finds its own work.
-    await retry(input.clock, FILLING, () => parts.cluster.registers.fill(values), mayPassWhileFilling);
-  });
-  const missing = await journal.step(STEPS.join, () => awaitJoined(input), missingStepSchema.parse);
-  await journal.step(STEPS.backUp, () => backUp(input));
-  const logs = await journal.step(STEPS.verify, () => findTails(input), restoredLogsStepSchema.parse);
-  const frozen = findFrozenElections(setOf(input.point));
-  if (frozen.length > 0) await journal.step(STEPS.freeze, () => freezeElections(input, frozen));
-  const whole = held.map((log) => ({
-    ...log,
-    ...(logs.find((one) => one.logId === log.logId) ?? { writable: false }),
-  }));
-  return { logs: whole, missing, keptAs };
+}
+
+async function fill({ keep, clock, parts }: RestoreInput, keptAs: string): Promise<void> {
+  const values = await keep.load(keptAs);
+  // A store that was provisioned a moment ago has no leader yet. Each write is idempotent.
+  await retry(clock, FILLING, () => parts.cluster.registers.fill(values), mayPassWhileFilling);
 }
 
 async function mustServeNobodyElse({ parts, plan }: RestoreInput): Promise<void> {
@@ -190,13 +249,14 @@ async function findTails({ parts, clock, plan }: RestoreInput): Promise<Restored
 }
 
 export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
+  steps: restoreSteps,
   text: restoreRegistersText,
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE'),
   apply: async (plan, { connection, journal, keep }) => {
     const { repository: _, ...found } = await restatePoint(connection, plan.point.id);
     const { clock } = connection;
-    const restored = await applyRestateRestore({
+    const restored = await runProcedure(restoreSteps(plan), {
       ...found,
       plan,
       journal,
@@ -256,3 +316,5 @@ function restoredRegistersText({ point }: RestoreRegistersPlan, { logs, missing 
     ...notJoined(missing),
   ].join('\n');
 }
+
+export const planRestore = planner(draftRestore, restoreSteps);

@@ -12,8 +12,9 @@ import { isThere } from '../../../engines/restate/partitionSnapshots.ts';
 import type { FoundPoint } from '../../../engines/restorePoints.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
+import { planRestore } from './apply.ts';
 import { askForCopies, lackingText, registersOf } from './copies.ts';
-import { type PlannedNode, planRestore, type RestoreLook, trimmedIn } from './plan.ts';
+import { type PlannedNode, type RestoreLook, trimmedIn } from './plan.ts';
 
 /** The point, and what lies where its nodes were. Changes nothing, and starts nothing. */
 export async function lookForRestore(

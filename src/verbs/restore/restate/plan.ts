@@ -1,5 +1,4 @@
 import { z } from 'zod';
-import { momentText } from '../../../cli/text.ts';
 import {
   type Frozen,
   intervalSchema,
@@ -15,7 +14,7 @@ import { type ClusterNode, serverIdOf } from '../../../core/restate/values.ts';
 import type { NodeHands } from '../../../engines/restate/Cluster.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { PartitionSnapshot } from '../../../engines/restate/format/partitionSnapshots.ts';
-import { actionsIn, type PlanAction, restateHead, withPlanId } from '../../../plans/plan.ts';
+import { type Draft, restateHead } from '../../../plans/plan.ts';
 import { listOf, unsignedAssumption } from '../../../plans/text.ts';
 import { pointNameSchema, type RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
 import { restateLogResultSchema } from '../../rebuild-metastore/restate/schema.ts';
@@ -117,10 +116,10 @@ export interface RestoreLook {
 }
 
 /** What it takes to begin again at a point. Pure. */
-export function planRestore(
+export function draftRestore(
   look: RestoreLook,
   { plannedAt, acceptLoss }: { readonly plannedAt: number; readonly acceptLoss: ReadonlySet<string> },
-): RestoreRegistersPlan {
+): Draft<RestoreRegistersPlan> {
   const { point, repository, hands, store } = look;
   const problems = [
     ...unplacedIn(look),
@@ -132,9 +131,9 @@ export function planRestore(
   const serving = look.nodes.filter(({ state }) => state === 'serves').map(({ node }) => node.name);
   const needs = serving.length > 0 ? ['--accept-loss all'] : [];
   const given = needs.filter(() => acceptLoss.has('all'));
-  const body = {
-    schemaVersion: 1 as const,
-    kind: 'restore-registers' as const,
+  return {
+    schemaVersion: 1,
+    kind: 'restore-registers',
     cluster: { id: point.cluster.fingerprint, name: point.cluster.name },
     point: { id: point.id, ...(point.name !== undefined && { name: point.name }), at: point.at, repository },
     store: store.kind,
@@ -155,7 +154,7 @@ export function planRestore(
       return { logId, end, from: snapshot.lsn + 1n, snapshot };
     }),
     hasSnapshots: look.hasSnapshots,
-    decision: problems.length > 0 || needs.length > given.length ? ('refuse' as const) : ('apply' as const),
+    decision: problems.length > 0 || needs.length > given.length ? 'refuse' : 'apply',
     problems: listOf(
       ...problems,
       serving.length > 0 &&
@@ -163,8 +162,6 @@ export function planRestore(
     ),
     assumptions: assumptionsOf(look),
   };
-  const actions = body.decision === 'apply' ? [...actionsOf(body), ...listFreezeActions(look.set)] : [];
-  return withPlanId({ ...body, actions });
 }
 
 function unplacedIn({ nodes }: RestoreLook): string[] {
@@ -234,22 +231,6 @@ function assumptionsOf({ nodes, isSigned }: RestoreLook): string[] {
   );
 }
 
-/** Names of steps, the same in the plan, in the journal and on a resume. */
-export const STEPS = {
-  look: 'look again',
-  stop: (name: string) => `stop ${name}`,
-  setAside: (name: string) => `set aside ${name}`,
-  start: (name: string) => `start ${name}`,
-  check: 'check the copies',
-  snapshots: 'partition snapshots',
-  keep: 'keep',
-  fill: 'fill',
-  join: 'await the nodes',
-  backUp: 'back up',
-  verify: 'verify',
-  freeze: 'freeze elections',
-} as const;
-
 /** The leader elections that the operator had frozen at the point. A restore unfreezes them until each partition has a leader. */
 export function findFrozenElections({ epochs }: FoundSet): { partitionId: number; reason: string }[] {
   return epochs.flatMap(({ partitionId, freeze }) =>
@@ -265,49 +246,4 @@ export function hasCopy({ copy }: Pick<PlannedNode, 'copy'>): boolean {
 /** The cluster begins with it: with a copy, or as a node that has no logs. */
 export function isPart({ copy }: Pick<PlannedNode, 'copy'>): boolean {
   return copy !== 'missing';
-}
-
-function listFreezeActions(set: FoundSet): PlanAction[] {
-  const ids = findFrozenElections(set).map(({ partitionId }) => partitionId);
-  return actionsIn({
-    [STEPS.freeze]:
-      ids.length > 0 &&
-      `Freeze the leader election of partition ${ids.join(', ')} again. It is unfrozen until then, so that a leader can be elected.`,
-  });
-}
-
-/** In the order of `apply`. */
-function actionsOf({
-  nodes,
-  point,
-  store,
-  hasSnapshots,
-}: Pick<RestoreRegistersPlan, 'nodes' | 'point' | 'store' | 'hasSnapshots'>): PlanAction[] {
-  const aside = `${store === 'builtin' ? 'the metadata store and ' : ''}the state of partitions`;
-  return [
-    ...actionsIn({
-      [STEPS.look]: 'Go on only if no node serves calls that did not when this was planned.',
-    }),
-    ...nodes.map(({ name }) => ({ step: STEPS.stop(name), says: `Stop ${name}, if it runs.` })),
-    ...nodes.filter(hasCopy).map(({ name }) => ({
-      step: STEPS.setAside(name),
-      says: `Take ${aside} out of the copy of ${name}, and keep them beside it. Its logs stay.`,
-    })),
-    ...nodes.filter(isPart).map(({ name }) => ({
-      step: STEPS.start(name),
-      says: `Start ${name}: it waits for a metadata store.`,
-    })),
-    ...actionsIn({
-      [STEPS.check]: 'Go on only if the copies together hold every record up to the point.',
-      [STEPS.snapshots]:
-        hasSnapshots &&
-        'Have Restate begin its partitions with the snapshots from before the point, and keep its lists of now beside them. Nothing is deleted.',
-      [STEPS.keep]: 'Keep the registers to be written in a file that only you can read.',
-      [STEPS.fill]: `Write the registers of ${momentText(point.at)}. Each log ends where it ended then, and goes on in a new segment.`,
-      [STEPS.join]: 'Wait until every node has joined with these registers.',
-      [STEPS.backUp]:
-        'Back up these registers: the log-servers alone would tell of records that were left out.',
-      [STEPS.verify]: 'Call every partition as a client does, until it has applied its log and answers.',
-    }),
-  ];
 }

@@ -4,20 +4,22 @@ import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { compareGenerations } from '../../../core/generation.ts';
 import type { ServerId } from '../../../core/ids.ts';
-import { inferTail, tailAcceptingLoss, tailAnswer } from '../../../core/tail.ts';
+import { endAfterLoss, inferTail, tailAcceptingLoss, tailAnswer } from '../../../core/tail.ts';
 import { logContext } from '../../../engines/native/cluster.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
 import { logletOf } from '../../../log/client/loglets/loglets.ts';
 import { sealLast } from '../../../log/client/reconfigure/seal.ts';
+import { isLossAccepted, missingFlags } from '../../../plans/consent.ts';
 import { type Applying, exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
-import { missingFlags } from '../../../plans/plan.ts';
+import type { Draft } from '../../../plans/plan.ts';
 import type { LogVerb } from '../../../plans/severalLogs/flow.ts';
+import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
 import { eitherOf, names } from '../../../plans/text.ts';
 import { lookAtSeal } from './observe.ts';
 import {
-  isLossAccepted,
+  draftSeal,
   placeText,
   type SealLook,
   type SealPlan,
@@ -29,25 +31,48 @@ import {
 } from './plan.ts';
 
 /**
- * Seals one loglet by force. The order, and what each place in it survives:
+ * Seals one loglet by force. The order matters:
  *
- *   1. prove            the MetaStore takes writes: sealing is for good, and without it the log could not go on.
- *   2. seal             on all who answer, and infer the tail. Killed: sealed again, with the same answers.
- *   3. record the loss  beyond quorum only, before anything is built on the tail: whoever reconfigures, now or after
- *                       a crash, starts the successor where the record says.
- *   4. complete         every responder to the tail.
+ *   - A seal is permanent, and the log can only continue if the MetaStore takes writes. So that is checked first.
+ *   - A loss is recorded before anything is built on the tail. Any client that reconfigures, now or after a crash, then starts the
+ *     successor where the record says.
  */
-export async function applySeal(input: Applying<SealPlan>): Promise<SealStep> {
-  const { journal, plan } = input;
-  if (plan.place === 'last' && plan.metaStore.writable)
-    await journal.step('prove the MetaStore', () => prove(input));
-  const sealed = await journal.step('seal', () => seal(input), sealStepSchema.parse);
-  if (plan.place !== 'last') return sealed;
-  const { lossFrom } = sealed;
-  if (lossFrom !== undefined)
-    await journal.step('record the loss', () => recordLoss(input, lossFrom, sealed.whole));
-  const complete = await journal.step('complete', () => completeTail(input), sealStepSchema.parse);
-  return { ...complete, ...(lossFrom !== undefined && { lossFrom }) };
+function sealSteps(plan: Draft<SealPlan>): Procedure<Applying<SealPlan>, SealStep> {
+  const [sealed, completed] = [stepResult(sealStepSchema), stepResult(sealStepSchema)];
+  const answering = plan.members.filter(({ localTail }) => localTail !== undefined).map(({ id }) => id);
+  const isLast = plan.place === 'last';
+  return {
+    steps: [
+      isLast &&
+        plan.metaStore.writable && {
+          name: 'prove the MetaStore',
+          describe: 'Make sure that the MetaStore takes writes.',
+          run: prove,
+        },
+      sealed.from({
+        name: 'seal',
+        describe: `Seal loglet ${plan.logletId} on ${answering.join(', ')}: it takes no appends any more.`,
+        run: seal,
+      }),
+      isLossAccepted(plan) && {
+        name: 'record the loss',
+        describe: `Write into the chain that from ${plan.tail} on acknowledged entries may be missing.`,
+        isNeeded: () => sealed.value.lossFrom !== undefined,
+        run: (input) => recordLoss(input, sealed.value.tail, sealed.value.whole),
+      },
+      isLast &&
+        completed.from({
+          name: 'complete',
+          describe: `Bring every one of them to the tail, ${plan.tail} as of now.`,
+          run: completeTail,
+        }),
+    ],
+    result: () => ({ ...sealed.value, ...completed.optional }),
+  };
+}
+
+export function applySeal(input: Applying<SealPlan>): Promise<SealStep> {
+  return runProcedure(sealSteps(input.plan), input);
 }
 
 async function prove({ cluster, plan }: Applying<SealPlan>): Promise<void> {
@@ -85,9 +110,7 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   if (inferred.kind === 'tail') return { ...base, tail: inferred.tail, committed: inferred.committed };
   if (!isLossAccepted(plan)) throw unsealable(plan, whole, inferred.wouldSettle);
   mustLoseNoMore(plan, whole);
-  const reached = tailAcceptingLoss(segment, answers);
-  // What was trimmed was acknowledged: the log never goes on below it.
-  const lossFrom = reached > chain.trimPoint ? reached : chain.trimPoint;
+  const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers), chain.trimPoint);
   return { ...base, tail: lossFrom, lossFrom };
 }
 
@@ -148,10 +171,11 @@ async function completeTail(input: Applying<SealPlan>): Promise<SealStep> {
   return { tail, committed, whole: [...whole].sort(), underReplicated };
 }
 
-export const sealKind: LogVerb<SealPlan> = {
+export const sealKind: LogVerb<SealPlan, SealStep> = {
+  steps: sealSteps,
   command: 'seal',
   summary: sealSummary,
-  applyOne: async (input) => isClean(await applySeal(input)),
+  isClean,
   text: sealText,
   exitOf: (plan) => (plan.sealable ? exitByDecision(plan) : EXIT.attention),
   refuseUnlessApplicable,
@@ -185,3 +209,5 @@ function refuseUnlessApplicable(plan: SealPlan): void {
 function isClean({ underReplicated, lossFrom }: SealStep): boolean {
   return !underReplicated && lossFrom === undefined;
 }
+
+export const planSeal = planner(draftSeal, sealSteps);

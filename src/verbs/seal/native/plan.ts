@@ -23,13 +23,14 @@ import {
 import {
   committedLowerBound,
   contradictionText,
+  endAfterLoss,
   foreseenAtSeal,
   inferTail,
   type TailAnswer,
   tailAcceptingLoss,
   tailAnswer,
 } from '../../../core/tail.ts';
-import { actionsIn, type PlanAction, planHead, plannedResult, withPlanId } from '../../../plans/plan.ts';
+import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 import { eitherOf, endingText, listOf, names, settleText, titleOf } from '../../../plans/text.ts';
 
 /** `seal LOG`: ends appends to one loglet with the servers that answer. */
@@ -118,15 +119,16 @@ interface SealPlanInput {
 }
 
 /** What sealing a loglet with the servers that answer would do (protocol §3, §4). Pure. */
-export function planSeal({ cluster, situation, consent }: SealPlanInput): SealPlan {
+export function draftSeal({ cluster, situation, consent }: SealPlanInput): Draft<SealPlan> {
   const { chain, segment, place, metaStore, members } = situation;
-  const facts = factsOf(segment, members);
+  const facts = factsOf(situation);
   const needs = needsOf(situation, facts);
   const given = needs.filter((flag) => isGiven(flag, chain.logId, consent));
-  const body: Omit<SealPlan, 'planId' | 'actions' | 'decision'> = {
+  return {
     schemaVersion: 1,
     kind: 'seal',
     cluster,
+    decision: decide(situation, facts, { needs, given }),
     problems: problemsOf(situation, facts, consent),
     needs,
     given,
@@ -148,9 +150,6 @@ export function planSeal({ cluster, situation, consent }: SealPlanInput): SealPl
     tail: facts.tail,
     committed: facts.committed,
   };
-  const decision = decide(situation, facts, { needs, given });
-  const actions = decision === 'apply' ? actionsOf(body) : [];
-  return withPlanId({ ...body, decision, actions });
 }
 
 interface Facts {
@@ -163,7 +162,7 @@ interface Facts {
   readonly contradiction: string | undefined;
 }
 
-function factsOf(segment: Segment, members: SealLook['members']): Facts {
+function factsOf({ chain, segment, members }: SealLook): Facts {
   const answers = members.flatMap(({ id, localTail, knownCommitted, tailAtSeal }) =>
     localTail === undefined || knownCommitted === undefined
       ? []
@@ -173,7 +172,10 @@ function factsOf(segment: Segment, members: SealLook['members']): Facts {
   const system = quorumSystem(segment.durability, segment.nodeset);
   const sealable = isSealQuorum(system, responders);
   const inferred = inferTail(segment, foreseenAtSeal(answers));
-  const found = inferred.kind === 'tail' ? inferred.tail : tailAcceptingLoss(segment, answers);
+  const found =
+    inferred.kind === 'tail'
+      ? inferred.tail
+      : endAfterLoss(tailAcceptingLoss(segment, answers), chain.trimPoint);
   const tail = endOfSegment(segment) ?? found;
   const gap = inferred.kind === 'tail' ? inferred.contradiction : undefined;
   return {
@@ -185,10 +187,6 @@ function factsOf(segment: Segment, members: SealLook['members']): Facts {
     committed: smallest(tail, committedLowerBound(segment, answers)),
     contradiction: gap && contradictionText(gap, `loglet ${segment.logletId}`),
   };
-}
-
-export function isLossAccepted({ given }: Pick<SealPlan, 'given'>): boolean {
-  return given.some((flag) => flag.startsWith('--accept-loss'));
 }
 
 /** Beyond quorum the loss must be on record before a successor can start there. */
@@ -254,19 +252,6 @@ function assumptionsOf(situation: SealLook, facts: Facts): string[] {
   return [
     `${silent.join(', ')} are cut off for good: they could go on acknowledging entries that this log will never have.`,
   ];
-}
-
-function actionsOf(plan: Omit<SealPlan, 'planId' | 'actions' | 'decision'>): PlanAction[] {
-  const answering = plan.members.filter(({ localTail }) => localTail !== undefined).map(({ id }) => id);
-  const isLast = plan.place === 'last';
-  return actionsIn({
-    'prove the MetaStore': isLast && plan.metaStore.writable && 'Make sure that the MetaStore takes writes.',
-    seal: `Seal loglet ${plan.logletId} on ${answering.join(', ')}: it takes no appends any more.`,
-    'record the loss':
-      isLossAccepted(plan) &&
-      `Write into the chain that from ${plan.tail} on acknowledged entries may be missing.`,
-    complete: isLast && `Bring every one of them to the tail, ${plan.tail} as of now.`,
-  });
 }
 
 /** A seal as the person reads it who has to say yes. */

@@ -1,62 +1,67 @@
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { nodeIdOf } from '../../../core/restate/values.ts';
-import { restateParts } from '../../../engines/connection.ts';
 import { extendBehind, mustTakeChains } from '../../../engines/restate/extend.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
-import type { RestateParts } from '../../../engines/restate/observe.ts';
 import { findTail, type LogTail, logTailSchema } from '../../../engines/restate/tails.ts';
-import { type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
-import type { Journal } from '../../../plans/runs/journal.ts';
+import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../plans/flow.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
 import { eitherOf, endingText, listOf, names, titleOf } from '../../../plans/text.ts';
-import type { Clock } from '../../../system/ports.ts';
-import { type EndLogPlan, endedStepSchema } from './plan.ts';
-
-interface EndLogApplyInput {
-  readonly parts: RestateParts;
-  readonly plan: EndLogPlan;
-  readonly journal: Journal;
-  readonly clock: Clock;
-}
+import { draftEndLog, type EndLogPlan, endedStepSchema } from './plan.ts';
 
 /**
- * Ends a log and lets it go on. The order, and what each place in it survives:
- *
- *   1. prove          the store takes writes: the engine seals first and writes second, and a log that was sealed
- *                     without a store took no records until it was back.
- *   2. settings       before the new segment: one that has less than the settings ask for is sealed again at once.
- *   3. seal, or extend and verify
+ * Ends a log and lets it continue. Restate seals first and writes the chain second, so a log that is sealed without a store takes no
+ * records until the store is back. The settings change before the new segment is made, because Restate immediately seals a segment
+ * that has fewer copies than the settings ask for.
  */
-async function applyEndLog(input: EndLogApplyInput): Promise<LogTail> {
-  const { plan, journal, parts } = input;
-  const { cluster } = parts;
-  const { extension } = plan;
-  const logId = Number(plan.logId);
-  await journal.step('prove the store', () => prove(input));
-  if (extension?.changesSettings === true) {
-    const { replication } = extension;
-    await journal.step('change the settings', () =>
-      cluster.setReplication({ log: replication, partition: replication }),
-    );
-  }
-  const isSealing = !plan.last.sealedInChain && plan.command === 'seal';
-  const sealed = isSealing
-    ? await journal.step('seal', () => cluster.seal({ logId, reason: 'vlog-dr' }), endedStepSchema.parse)
-    : undefined;
-  if (extension === undefined)
-    return { logId: plan.logId, writable: false, ...(sealed !== undefined && { tail: sealed.lsn }) };
-  await journal.step('extend', () =>
-    extendBehind(cluster, plan.last.index, {
-      logId,
-      replication: extension.replication,
-      nodeset: extension.nodeset.map(nodeIdOf),
-      sequencer: nodeIdOf(extension.sequencer),
-    }),
-  );
-  return await journal.step('verify', () => findTail(input, { logId: plan.logId }), logTailSchema.parse);
+function endLogSteps({
+  extension,
+  last,
+  logId,
+  command,
+}: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogPlan>, LogTail> {
+  const [sealed, tail] = [stepResult(endedStepSchema), stepResult(logTailSchema)];
+  return {
+    steps: [
+      { name: 'prove the store', describe: 'Make sure that the metadata store takes writes.', run: prove },
+      extension?.changesSettings && {
+        name: 'change the settings',
+        describe: `Set the replication of logs and partitions to ${formatReplication(extension.replication)}: Restate would end the new segment again if it could not have what its settings ask for.`,
+        run: ({ parts }) =>
+          parts.cluster.setReplication({ log: extension.replication, partition: extension.replication }),
+      },
+      !last.sealedInChain &&
+        command === 'seal' &&
+        sealed.from({
+          name: 'seal',
+          describe: `Seal loglet ${last.logletId}: log ${logId} ends there. Restate lets it go on in a new segment with its next record.`,
+          run: ({ parts }) => parts.cluster.seal({ logId: Number(logId), reason: 'vlog-dr' }),
+        }),
+      extension && {
+        name: 'extend',
+        describe: `Put a new segment behind it, on ${extension.nodeset.join(', ')} with ${formatReplication(extension.replication)}.`,
+        run: ({ parts }) =>
+          extendBehind(parts.cluster, last.index, {
+            logId: Number(logId),
+            replication: extension.replication,
+            nodeset: extension.nodeset.map(nodeIdOf),
+            sequencer: nodeIdOf(extension.sequencer),
+          }),
+      },
+      extension &&
+        tail.from({
+          name: 'verify',
+          describe: 'Find the tail of the log: it takes records again.',
+          run: (input) => findTail(input, { logId }),
+        }),
+    ],
+    result: () =>
+      tail.optional ?? { logId, writable: false, ...(sealed.optional && { tail: sealed.optional.lsn }) },
+  };
 }
 
-async function prove({ parts }: EndLogApplyInput): Promise<void> {
+async function prove({ parts }: RestateApplying<EndLogPlan>): Promise<void> {
   try {
     await mustTakeChains(parts.cluster);
   } catch (error) {
@@ -69,6 +74,7 @@ async function prove({ parts }: EndLogApplyInput): Promise<void> {
 }
 
 export const endLogKind: PlanKind<EndLogPlan> = {
+  steps: endLogSteps,
   text: endLogText,
   refuseUnlessApplicable: (plan) => {
     if (plan.decision === 'refuse' && plan.store.state !== 'serves')
@@ -78,13 +84,8 @@ export const endLogKind: PlanKind<EndLogPlan> = {
       });
     refuseByDecision(plan, 'E_UNSEALABLE');
   },
-  apply: async (plan, { connection, journal }) => {
-    const result = await applyEndLog({
-      plan,
-      journal,
-      clock: connection.clock,
-      parts: restateParts(connection),
-    });
+  apply: async (plan, parts) => {
+    const result = await runProcedure(endLogSteps(plan), { ...parts, plan });
     const isDone = plan.command === 'seal' || result.writable;
     return {
       results: { result },
@@ -122,3 +123,5 @@ function endedText(plan: EndLogPlan, { tail, writable, detail }: LogTail): strin
     ? `Log ${plan.logId} takes records again; its tail is ${tail}.`
     : `Log ${plan.logId} TAKES NO RECORDS yet (${detail ?? 'no answer'}).`;
 }
+
+export const planEndLog = planner(draftEndLog, endLogSteps);

@@ -13,13 +13,7 @@ import {
   serverIdOf,
 } from '../../../core/restate/values.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
-import {
-  actionsIn,
-  type PlanAction,
-  replicationSchema,
-  restateHead,
-  withPlanId,
-} from '../../../plans/plan.ts';
+import { type Draft, replicationSchema, restateHead } from '../../../plans/plan.ts';
 import { eitherOf, listOf } from '../../../plans/text.ts';
 
 export const endLogPlanSchema = z.strictObject({
@@ -85,16 +79,14 @@ interface EndLogPlanInput {
   readonly wish: EndLogWish;
 }
 
-type Body = Omit<EndLogPlan, 'planId' | 'actions' | 'assumptions'>;
-
 /** How a log of Restate is ended, and goes on. Pure. */
-export function planEndLog(input: EndLogPlanInput): EndLogPlan {
+export function draftEndLog(input: EndLogPlanInput): Draft<EndLogPlan> {
   const { situation, command, cluster } = input;
   const { logId, end, last, segments } = situation;
   const extension = command === 'reconfigure' ? extensionIn(input) : undefined;
   const problems = problemsOf(input, extension);
   const isMarked = segments.at(-1)?.kind === 'sealed';
-  const body: Body = {
+  return {
     schemaVersion: 1,
     kind: 'end-log',
     command,
@@ -116,11 +108,10 @@ export function planEndLog(input: EndLogPlanInput): EndLogPlan {
     ...(extension !== undefined && { extension }),
     needs: [],
     given: [],
+    assumptions: [],
     problems,
     decision: problems.length > 0 ? 'refuse' : isMarked && command === 'seal' ? 'nothing to do' : 'apply',
   };
-  const actions = body.decision === 'apply' ? actionsOf(body) : [];
-  return withPlanId({ ...body, actions, assumptions: [] });
 }
 
 function extensionIn(input: EndLogPlanInput): EndLogPlan['extension'] {
@@ -172,23 +163,4 @@ function problemsOf(input: EndLogPlanInput, extension: EndLogPlan['extension']):
       !canExtend(replication, nodeset.map(nodeIdOf), nodes) &&
       `${nodeset.join(', ')} cannot hold ${formatReplication(replication)}: start more log-servers, or lower it with \`--replication\`.`,
   );
-}
-
-/** The steps of an apply in their order, in words for the person who says yes. */
-function actionsOf({ extension, last, logId, command }: Body): PlanAction[] {
-  const replication = extension && formatReplication(extension.replication);
-  return actionsIn({
-    'prove the store': 'Make sure that the metadata store takes writes.',
-    'change the settings':
-      extension?.changesSettings === true &&
-      `Set the replication of logs and partitions to ${replication}: Restate would end the new segment again if it could not have what its settings ask for.`,
-    seal:
-      !last.sealedInChain &&
-      command === 'seal' &&
-      `Seal loglet ${last.logletId}: log ${logId} ends there. Restate lets it go on in a new segment with its next record.`,
-    extend:
-      extension !== undefined &&
-      `Put a new segment behind it, on ${extension.nodeset.join(', ')} with ${replication}.`,
-    verify: extension !== undefined && 'Find the tail of the log: it takes records again.',
-  });
 }

@@ -4,7 +4,7 @@ import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { acceptingLosses } from '../../../../src/core/findings/checks/segments.ts';
 import { situationOf } from '../../../../src/core/findings/situation.ts';
 import { logId, logletId, serverId } from '../../../../src/core/ids.ts';
-import { planRepair } from '../../../../src/verbs/repair/native/plan.ts';
+import { planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { CLUSTER, generation, healthyWorld, type World } from '../../../support/evidence.ts';
 import { found, foundAs, look, saidAs, wrong } from './look.ts';
 

@@ -2,12 +2,10 @@ import { expect, it } from 'vitest';
 import { logId, serverId } from '../../../../src/core/ids.ts';
 import { lookAt } from '../../../../src/engines/native/clusterState.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
-import { applyAdmit } from '../../../../src/verbs/admit/apply.ts';
+import { applyAdmit, planAdmit } from '../../../../src/verbs/admit/apply.ts';
 import { lookAtAdmit } from '../../../../src/verbs/admit/observe.ts';
-import { planAdmit } from '../../../../src/verbs/admit/plan.ts';
 import { assess } from '../../../../src/verbs/assess/native/assess.ts';
-import { applyRepair } from '../../../../src/verbs/repair/native/apply.ts';
-import { planRepair } from '../../../../src/verbs/repair/native/plan.ts';
+import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../../support/cluster.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 

@@ -8,13 +8,13 @@ import { PROBE_SERVICE } from '../../../../src/engines/restate/format/commands.t
 import { encodePartitionTable } from '../../../../src/engines/restate/format/encode.ts';
 import { decodeRecord } from '../../../../src/engines/restate/format/envelope.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
+import { runProcedure } from '../../../../src/plans/steps.ts';
 import type { KeptInput } from '../../../../src/verbs/rebuild-metastore/restate/again.ts';
-import { checkApplication } from '../../../../src/verbs/rebuild-metastore/restate/application.ts';
+import { applicationSteps } from '../../../../src/verbs/rebuild-metastore/restate/application.ts';
 import {
   describeApplication,
   needsAttention,
 } from '../../../../src/verbs/rebuild-metastore/restate/applicationText.ts';
-import type { RestateLogResult } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
 const partitions = equalRanges(2);
@@ -93,7 +93,14 @@ async function check({
       logs: [{ logId: '0', fillers: { count: 0n } }],
     },
   } as unknown as KeptInput;
-  const result = await checkApplication(input, [{ writable: true } as RestateLogResult]);
+  const result = await runProcedure(
+    applicationSteps(
+      input.plan,
+      () => input,
+      () => true,
+    ),
+    input,
+  );
   return { result, text: describeApplication(result).join('\n'), probes };
 }
 

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { Segment } from '../../../../src/core/restate/values.ts';
+import { planCopies } from '../../../../src/verbs/repair/restate/apply.ts';
 import {
   type CopiesSituation,
   copiesOf,
   newSegments,
-  planCopies,
   thinLogs,
   withoutThin,
 } from '../../../../src/verbs/repair/restate/plan.ts';

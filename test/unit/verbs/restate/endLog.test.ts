@@ -1,11 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { endOfLog } from '../../../../src/core/restate/endLog.ts';
 import { serverIdOf } from '../../../../src/core/restate/values.ts';
-import {
-  type EndLogSituation,
-  type EndLogWish,
-  planEndLog,
-} from '../../../../src/verbs/seal/restate/plan.ts';
+import { planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
+import type { EndLogSituation, EndLogWish } from '../../../../src/verbs/seal/restate/plan.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 
 const nodes = [node(1), node(2), node(3)];

@@ -11,9 +11,11 @@ import {
 import { observeRestate } from '../../../../src/engines/restate/observe.ts';
 import type { RegisterStore } from '../../../../src/log/RegisterStore.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
-import { lookAgainAndKeep } from '../../../../src/verbs/rebuild-metastore/restate/again.ts';
-import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
-import { fillAsItIsNow } from '../../../../src/verbs/rebuild-metastore/restate/write.ts';
+import { runProcedure, StepResult } from '../../../../src/plans/steps.ts';
+import { type KeptInput, lookAgainAndKeep } from '../../../../src/verbs/rebuild-metastore/restate/again.ts';
+import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
+import { keptStepSchema } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
+import { fillSteps } from '../../../../src/verbs/rebuild-metastore/restate/write.ts';
 import { REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
@@ -115,18 +117,27 @@ describe('a cluster does not stand still between a plan and its apply', () => {
   });
 });
 
+async function fill(input: KeptInput) {
+  const kept = new StepResult(keptStepSchema);
+  kept.optional = { plan: input.plan, keptAs: input.keptAs };
+  return await runProcedure(
+    { steps: fillSteps(kept, { describe: 'Fill.' }), result: () => kept.value },
+    input,
+  );
+}
+
 describe('between the last look and the write', () => {
   test('a leader is elected: the later epoch stands', async () => {
     const { input } = await planThen(() => undefined);
     meanwhile = [() => store.set(EPOCH, epoch(6))];
-    const { keptAs } = await fillAsItIsNow(input);
+    const { keptAs } = await fill(input);
     expect([keptAs, store.get(EPOCH)]).toEqual(['0', (await input.keep.load('0')).get(EPOCH)]);
   });
 
   test('the chains are written: everything is looked at again, and nothing of theirs is written over unseen', async () => {
     const { input } = await planThen(() => undefined);
     meanwhile = [() => store.set(CHAINS, chains(2_000))];
-    const { keptAs, plan } = await fillAsItIsNow(input);
+    const { keptAs, plan } = await fill(input);
     expect([keptAs, plan.registers.find(({ key }) => key === CHAINS)?.before]).toEqual(['1', 2_000]);
     expect(store.get(CHAINS)?.version).toBe(1_800_000_000);
   });

@@ -10,8 +10,8 @@ import {
 } from '../../../../src/engines/restate/format/encode.ts';
 import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
+import { planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
 import { lookAtEnd } from '../../../../src/verbs/seal/restate/observe.ts';
-import { planEndLog } from '../../../../src/verbs/seal/restate/plan.ts';
 import { verifyRestate } from '../../../../src/verbs/verify/restate.ts';
 import { REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';

@@ -7,8 +7,10 @@ import { encodeEpoch, encodePartitionTable } from '../../../../src/engines/resta
 import { observeRestate } from '../../../../src/engines/restate/observe.ts';
 import type { RegisterStore } from '../../../../src/log/RegisterStore.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
-import { settle } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
-import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/plan.ts';
+import { runProcedure, StepResult } from '../../../../src/plans/steps.ts';
+import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
+import { keptStepSchema } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
+import { settleSteps } from '../../../../src/verbs/rebuild-metastore/restate/settle.ts';
 import { REPLICATION } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
@@ -73,15 +75,17 @@ async function settled(
   const { plan } = planRegisters({ command: 'rebuild-metastore', observation, consent, stated: STATED });
   const { journal } = memoryJournal({ runId: 'run', clock });
   const keep = { save: async () => '0', load: async () => new Map() };
-  const { results } = await settle({
+  const kept = new StepResult(keptStepSchema);
+  kept.optional = { keptAs: '0', plan: { ...plan, stated: { ...plan.stated, ...stated } } };
+  const input = {
     parts,
     journal,
     keep,
     clock,
-    keptAs: '0',
+    plan: kept.value.plan,
     extra: { ...EXTRA, stated: { ...STATED, ...stated } },
-    plan: { ...plan, stated: { ...plan.stated, ...stated } },
-  });
+  };
+  const { results } = await runProcedure(settleSteps(input.plan, kept), input);
   expect(results).toMatchObject([{ logId: '0', writable: true }]);
   return { ...written(), now: clock.now() / 1_000 };
 }

@@ -11,9 +11,8 @@ import { RestorePoints } from '../../../../src/repository/snapshots/restorePoint
 import { assess } from '../../../../src/verbs/assess/native/assess.ts';
 import { newestPoint } from '../../../../src/verbs/assess/newestPoint.ts';
 import { testRestorePoint } from '../../../../src/verbs/backups/testPoint.ts';
-import { applyRestorePoint } from '../../../../src/verbs/restore/native/apply.ts';
+import { applyRestorePoint, planRestorePoint } from '../../../../src/verbs/restore/native/apply.ts';
 import { lookAtPoint } from '../../../../src/verbs/restore/native/observe.ts';
-import { planRestorePoint } from '../../../../src/verbs/restore/native/plan.ts';
 import { type CreatedPoint, createNativePoint } from '../../../../src/verbs/restore-point/native/create.ts';
 import { verify } from '../../../../src/verbs/verify/command.ts';
 import { payloads, TestCluster, texts } from '../../../support/cluster.ts';

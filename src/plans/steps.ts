@@ -1,0 +1,163 @@
+import type { Frozen } from '../core/codec/common.ts';
+import { DrError } from '../core/errors.ts';
+import { type Draft, hasWork, type Plan, type PlanAction, withPlanId } from './plan.ts';
+import type { Journal } from './runs/journal.ts';
+
+/**
+ * One step of an apply. A plan prints the same list of steps that the apply runs, so the operator consents to everything that
+ * can happen. A step must be idempotent: if a run is killed in the middle of it, the resumed run repeats it.
+ */
+export interface Step<Context> {
+  /** Unique within a run, and stored in journals, so it must not change between releases. */
+  readonly name: string;
+  readonly describe: string;
+  /** Decides at run time whether the step is run. The plan marks such a step "if needed". */
+  readonly isNeeded?: (context: Context) => boolean;
+  readonly run: (context: Context) => Promise<unknown>;
+  /** Lets the run continue after this step has failed. It stops the run by throwing. */
+  readonly onError?: (error: unknown, context: Context) => void;
+  /** Steps that `run` runs itself. */
+  readonly inner?: Steps<never>;
+  readonly result?: StepResult<unknown>;
+}
+
+/** Steps that are not simply run in order, for example because several logs are handled at once. */
+export interface StepGroup<Context> {
+  readonly inner: Steps<never>;
+  readonly run: (context: Context) => Promise<unknown>;
+}
+
+/** `false` and `undefined` stand for steps that a plan does not need. */
+export type Steps<Context> = readonly (Step<Context> | StepGroup<Context> | false | undefined)[];
+
+/** The steps of one run, and what they amount to when they are done. */
+export interface Procedure<Context, Result> {
+  readonly steps: Steps<Context>;
+  readonly result: (context: Context) => Result | Promise<Result>;
+}
+
+interface Journaled {
+  readonly journal: Journal;
+}
+
+/** A value that one step produces for later ones. A resumed run reads it from the journal. If several steps set it, the last one counts. */
+export class StepResult<T> {
+  readonly schema: { parse(stored: unknown): T };
+  /** `undefined` until a step has set it. */
+  optional: T | undefined;
+
+  constructor(schema: { parse(stored: unknown): T }) {
+    this.schema = schema;
+  }
+
+  get value(): T {
+    if (this.optional === undefined) throw new Error('a result was read before its step was run');
+    return this.optional;
+  }
+
+  from<Context>(step: Step<Context> & { readonly run: (context: Context) => Promise<T> }): Step<Context> {
+    return { ...step, result: this };
+  }
+}
+
+/** A result whose type is the read-only form of the schema's. */
+export function stepResult<T>(schema: { parse(stored: unknown): T }): StepResult<Frozen<T>> {
+  return new StepResult(schema as { parse(stored: unknown): Frozen<T> });
+}
+
+export function listActions(steps: Steps<never>): PlanAction[] {
+  return steps.flatMap((step) => {
+    if (!step) return [];
+    const inner = listActions(step.inner ?? []);
+    if (!('name' in step)) return inner;
+    const { name, describe, isNeeded } = step;
+    return [{ step: name, says: describe, ...(isNeeded && { when: 'if needed' as const }) }, ...inner];
+  });
+}
+
+export type StepLister<P> = (plan: Draft<P>) => { readonly steps: Steps<never> };
+
+/** Completes a draft with the actions of its steps, and with its id. */
+export function completePlan<P extends Plan>(draft: Draft<P>, listSteps: StepLister<P>): P {
+  return withPlanId({
+    ...draft,
+    actions: hasWork(draft) ? listActions(listSteps(draft).steps) : [],
+  }) as Plan as P;
+}
+
+/** A verb's planning function: its pure draft, completed with its steps. */
+export function planner<Args extends unknown[], P extends Plan>(
+  draft: (...args: Args) => Draft<P>,
+  listSteps: StepLister<P>,
+): (...args: Args) => P {
+  return (...args) => completePlan(draft(...args), listSteps);
+}
+
+/** Runs a procedure. A step that is not in its list is refused before it begins, even if a group tries to run it. */
+export async function runProcedure<Context extends Journaled, Result>(
+  { steps, result }: Procedure<Context, Result>,
+  context: Context,
+): Promise<Result> {
+  const shown = new Set(listActions(steps).map(({ step }) => step));
+  const journal = mapStepNames(context.journal, (name) => {
+    if (shown.has(name)) return name;
+    throw new DrError('E_PLAN_OUT_OF_DATE', {
+      message: `The step "${name}" has become necessary, but the reviewed plan does not list it. It was not run; the steps before it were.`,
+      hint: 'Plan again.',
+    });
+  });
+  await runSteps(steps, { ...context, journal });
+  return await result(context);
+}
+
+export async function runSteps<Context extends Journaled>(
+  steps: Steps<Context>,
+  context: Context,
+): Promise<void> {
+  for (const step of steps) {
+    if (!step) continue;
+    if (!('name' in step)) await step.run(context);
+    else if (step.isNeeded?.(context) !== false) await runStep(step, context);
+  }
+}
+
+async function runStep<Context extends Journaled>(step: Step<Context>, context: Context): Promise<void> {
+  const { name, run, result, onError } = step;
+  try {
+    const value = await context.journal.step(
+      name,
+      () => run(context),
+      (stored) => result?.schema.parse(stored),
+    );
+    if (result !== undefined) result.optional = value;
+  } catch (error) {
+    if (onError === undefined) throw error;
+    onError(error, context);
+  }
+}
+
+/** The same steps, named `log LOG: …` in the plan and in the journal. */
+export function forLog<Context>(logId: string, steps: Steps<Context>): Steps<Context> {
+  return steps.map((step) =>
+    step && 'name' in step ? { ...step, name: `log ${logId}: ${step.name}` } : step,
+  );
+}
+
+/** The same steps, run only if the condition holds when their turn comes. */
+export function ifNeeded<Context>(
+  isNeeded: (context: Context) => boolean,
+  steps: readonly Step<Context>[],
+): Step<Context>[] {
+  return steps.map((step) => ({
+    ...step,
+    isNeeded: (context) => isNeeded(context) && step.isNeeded?.(context) !== false,
+  }));
+}
+
+function mapStepNames(journal: Journal, map: (name: string) => string): Journal {
+  return {
+    runId: journal.runId,
+    step: async (name, run, decode) => await journal.step(map(name), run, decode),
+    report: () => journal.report(),
+  };
+}

@@ -1,0 +1,207 @@
+import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import { missingStepSchema, restartNode } from '../../../engines/restate/nodeControl.ts';
+import { observeRestate } from '../../../engines/restate/observe.ts';
+import { freezeElections } from '../../../engines/restate/patch.ts';
+import { TAIL_MS } from '../../../engines/restate/tails.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import {
+  ifNeeded,
+  type Procedure,
+  type Step,
+  type StepResult,
+  type Steps,
+  stepResult,
+} from '../../../plans/steps.ts';
+import {
+  consentOf,
+  type KeptInput,
+  type KeptPlan,
+  liveNodes,
+  type RegistersApplyInput,
+  withKept,
+} from './again.ts';
+import { applicationSteps } from './application.ts';
+import { awaitJoined, findTails, replaceAll } from './fill.ts';
+import { checkFeatures } from './patch.ts';
+import { draftRegisters } from './plan.ts';
+import {
+  type ApplicationResult,
+  featuresStepSchema,
+  type RegistersPlan,
+  type RestateLogResult,
+  sequencersStepSchema,
+  tailsStepSchema,
+} from './schema.ts';
+import { correctSequencers } from './sequencers.ts';
+
+export interface RegistersApplied extends ApplicationResult {
+  /** As it was carried out: the cluster has gone on since it was reviewed. */
+  readonly plan: RegistersPlan;
+  readonly results: readonly RestateLogResult[];
+  /** Nodes that did not join in time. */
+  readonly missing: readonly string[];
+  readonly keptAs: string;
+}
+
+/** Nodes that have joined take five seconds to believe that others live, and elect then. */
+const ELECTION_MS = 20_000;
+
+/**
+ * The steps after the registers are written. Nodes join, guesses are checked, and every partition answers a call.
+ *
+ *   - Log-servers name the sequencer of a loglet only once they have joined. A wrong guess stops a log whose last records must be
+ *     completed, and a running node keeps the guess until it is restarted.
+ *   - If a partition answers no call, its log knows of a later leader than the evidence did, so its epoch is raised above that one.
+ *   - Features are guessed only if the services are lost too, so no call is accepted before they are corrected.
+ */
+export function settleSteps(
+  plan: Draft<RegistersPlan>,
+  kept: StepResult<KeptPlan>,
+): Procedure<RegistersApplyInput, RegistersApplied> {
+  const [missing, toRestart] = [stepResult(missingStepSchema), stepResult(missingStepSchema)];
+  const [corrected, features] = [stepResult(sequencersStepSchema), stepResult(featuresStepSchema)];
+  const tails = stepResult(tailsStepSchema);
+  const now = (input: RegistersApplyInput): KeptInput => withKept(input, kept);
+  const failed = (): number[] =>
+    tails.value.flatMap(({ logId, writable }) => (writable ? [] : [Number(logId)]));
+  const verifyAgain = (name: string) =>
+    tails.from<RegistersApplyInput>({
+      name,
+      describe: 'Call every partition again.',
+      run: (input) => findTails(now(input), TAIL_MS),
+    });
+  // Only a segment that was found on the log-servers has a sequencer that must be guessed.
+  const mayGuess = plan.guessedSequencers !== undefined || plan.logs.some(({ completed }) => completed > 0);
+  const application = applicationSteps(plan, now, () => failed().length === 0);
+  const steps: Steps<RegistersApplyInput> = [
+    missing.from({
+      name: 'await the nodes',
+      describe: 'Wait until every node that answers has joined with these registers.',
+      run: (input) => awaitJoined(now(input)),
+    }),
+    ...(!mayGuess
+      ? []
+      : [
+          corrected.from<RegistersApplyInput>({
+            name: 'sequencers',
+            describe: `Ask the nodes that joined who wrote ${plan.guessedSequencers?.join(', ') ?? 'the segments that were found'}: not every record there is on enough nodes, and log-servers take the missing copies in the name of its sequencer only. If the guess is wrong, write the chains again.`,
+            isNeeded: () => kept.value.plan.guessedSequencers !== undefined,
+            run: (input) => correctSequencers(now(input), kept.value.plan.guessedSequencers ?? []),
+          }),
+          ...ifNeeded<RegistersApplyInput>(
+            () => typeof corrected.optional === 'number',
+            [
+              ...restartSteps(plan, '', 'to load the corrected chains'),
+              missing.from({
+                name: 'await the restarted nodes',
+                describe: 'Wait until they have joined again.',
+                run: (input) => awaitJoined(now(input), corrected.optional ?? undefined),
+              }),
+            ],
+          ),
+        ]),
+    tails.from({
+      name: 'verify',
+      describe:
+        'Find the tail of every log, and call every partition as a client does: each answers again. A log that a failed reconfiguration left sealed gets a new segment.',
+      // If nodes were given up, the others may have to read whole logs before they lead.
+      run: (input) =>
+        findTails(
+          now(input),
+          plan.stated.lost === undefined ? ELECTION_MS : TAIL_MS + fillerMs(kept.value.plan),
+        ),
+    }),
+    toRestart.from({
+      name: 'raise epochs',
+      describe: 'Raise the leader epoch of each partition that answers no call.',
+      isNeeded: () => failed().length > 0,
+      run: (input) => raiseEpochs(now(input), failed()),
+    }),
+    ...ifNeeded(
+      () => toRestart.optional !== undefined,
+      [
+        ...restartSteps(plan, ' for its epoch', 'to elect new leaders for those partitions', (name) =>
+          toRestart.value.includes(name),
+        ),
+        verifyAgain('verify again'),
+      ],
+    ),
+    ...(plan.guessedFeatures === undefined
+      ? []
+      : [
+          features.from<RegistersApplyInput>({
+            name: 'check the features',
+            describe:
+              'Compare the features with the invocations that the partitions have stored, and correct them if they differ.',
+            isNeeded: () => failed().length === 0 && kept.value.plan.guessedFeatures !== undefined,
+            run: (input) => checkFeatures(now(input)),
+          }),
+          ...ifNeeded(
+            () => features.optional === 'corrected',
+            [
+              ...restartSteps(plan, ' for its features', 'to load the corrected features'),
+              verifyAgain('verify with the features'),
+            ],
+          ),
+        ]),
+    plan.frozenElections && {
+      name: 'freeze elections',
+      describe: `Freeze the leader election of partition ${plan.frozenElections.map(({ partitionId }) => partitionId).join(', ')} again. It is unfrozen until then, so that a leader can be elected.`,
+      run: (input) => freezeElections(input, kept.value.plan.frozenElections ?? []),
+    },
+    ...application.steps,
+  ];
+  const result = async (input: RegistersApplyInput): Promise<RegistersApplied> => ({
+    ...kept.value,
+    results: tails.value,
+    missing: missing.value,
+    ...(kept.value.plan.guessedFeatures && { features: features.optional ?? 'unchecked' }),
+    ...application.result(input),
+  });
+  return { steps, result };
+}
+
+/** One step for each live node. They share a description, so the plan prints them as one line. */
+export function restartSteps(
+  plan: Pick<RegistersPlan, 'nodes'>,
+  suffix: string,
+  why: string,
+  isNeeded?: (name: string) => boolean,
+): Step<RegistersApplyInput>[] {
+  const nodes = liveNodes(plan).map(({ name }) => name);
+  return nodes.map((name) => ({
+    name: `restart ${name}${suffix}`,
+    describe: `Restart ${nodes.join(', ')}${nodes.length > 1 ? ', one at a time,' : ''} ${why}.`,
+    ...(isNeeded && { isNeeded: () => isNeeded(name) }),
+    run: ({ parts }) => restartNode(parts.hands, name),
+  }));
+}
+
+/** Partitions apply their fillers before they lead. This allows a millisecond for each. */
+function fillerMs({ logs }: RegistersPlan): number {
+  return logs.reduce((sum, { fillers }) => sum + Number(fillers?.count ?? 0n), 0);
+}
+
+/**
+ * A node that lived on tells the last leaders that it heard of. Nodes that were started know later ones, from the logs, once they have
+ * joined; and their partitions keep to those. Answers which nodes go on with an epoch that is passed over.
+ */
+async function raiseEpochs(input: KeptInput, unverified: readonly number[]): Promise<string[]> {
+  const { parts, extra, clock, plan: written } = input;
+  // Lost nodes are given up by now: what is left is an ordinary cluster.
+  const { lost: _, ...rest } = extra.stated;
+  // Raised from the plan's second once more, versions would run ahead of the clock, and the next recovery would stay below them.
+  const stated = { ...rest, plannedAt: Math.floor(clock.now() / 1_000) };
+  const observed = await observeRestate(parts, { ...extra, stated });
+  const observation = { ...observed, evidence: { ...observed.evidence, unverified } };
+  const consent = consentOf(written);
+  const { plan, values } = draftRegisters({
+    command: 'rebuild-metastore',
+    observation,
+    consent,
+    stated: written.stated,
+  });
+  const registers = plan.registers.filter(({ key }) => key.startsWith(EPOCH_PREFIX));
+  await replaceAll(parts.cluster.registers, { registers }, values);
+  return plan.nodes.flatMap(({ name, restart }) => (restart ? [name] : []));
+}
