@@ -8,6 +8,12 @@ import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from './loglet
 
 export type AccessFailure = 'credentials' | 'tls';
 
+/** A server that other servers can reach. */
+export interface Sighting {
+  readonly storeId: StoreId;
+  readonly seenBy: readonly ServerId[];
+}
+
 /** What a server told us when it was asked for everything it knows. */
 export type ServerAnswer =
   | {
@@ -24,6 +30,8 @@ export type ServerAnswer =
       readonly detail: string;
       /** The server is running, but it rejected our credentials, or the TLS handshake failed. */
       readonly accessFailure?: AccessFailure;
+      /** Other servers can reach it. Only an assessment asks them; no proof rests on this. */
+      readonly sighting?: Sighting;
     }
   /** A formatted store without a generation: its disk is new, it knows nothing and proves nothing. */
   | { readonly kind: 'unadmitted'; readonly status: ServerStatus }
@@ -35,6 +43,14 @@ export interface ObservedServer {
   readonly location: Location;
   readonly configured: boolean;
   readonly answer: ServerAnswer;
+}
+
+/** Whether a server is demonstrably running, although this machine could not examine it. With `storeId`: and is not known to have another disk. */
+export function isRunningUnseen(server: ObservedServer | undefined, storeId?: StoreId): boolean {
+  if (server?.answer.kind !== 'silent') return false;
+  const { accessFailure, sighting } = server.answer;
+  if (sighting === undefined) return accessFailure !== undefined;
+  return storeId === undefined || sighting.storeId === storeId;
 }
 
 /** A chain that somebody read from the register once: a snapshot, a client's cache, a surviving MetaStore member. */

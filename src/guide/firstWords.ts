@@ -9,6 +9,15 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'The restore of this cluster was not finished: logs are missing.',
     'Do not create the missing logs, and do not start applications yet.',
   ],
+  METASTORE_SPLIT: [
+    "The MetaStore's endpoints belong to different etcd clusters.",
+    'Do not rebuild the MetaStore, and do not restart clients.',
+  ],
+  CLUSTER_LOST: [
+    'The MetaStore and the disks of all servers are empty. The repository holds a restore point.',
+    'Do not create the logs again, and do not discard any old disk.',
+  ],
+  METASTORE_ACCESS_FAILED: ['This machine has no access to the MetaStore.', 'Do not rebuild it.'],
   FORK: [
     'Two control planes have extended a log, each its own way.',
     'Do not change anything on either side.',
@@ -83,10 +92,10 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'Do not wipe or replace a node yet.',
   ],
   SERVER_UNREACHABLE_FROM_HERE: [
-    'Nodes are running, but this machine cannot reach them.',
+    'Servers are running, but this machine cannot reach them.',
     'Do not declare them lost.',
   ],
-  REPLICATION_TOO_LOW: ['The cluster keeps fewer copies than its nodes are configured for.'],
+  REPLICATION_TOO_LOW: ['The cluster keeps fewer copies than it is configured for.'],
   PARTITION_SNAPSHOTS_UNCHECKED: ['The partition snapshots could not be examined.'],
   LOG_NOT_EXAMINED: ['A log uses a kind of loglet that cannot be examined.'],
   ADDRESS_OUTDATED: ['The configuration lists an address that no node uses any more.'],

@@ -56,6 +56,9 @@ interface Explanation {
 const CODES = {
   // Before all that one of its logs lacks: it brings that.
   RESTORE_UNFINISHED: { severity: 'critical' },
+  METASTORE_SPLIT: { severity: 'critical', next: nextCommand('force-new-cluster') },
+  CLUSTER_LOST: { severity: 'critical', playbook: 'all-disks-lost', next: nextCommand('restore-point list') },
+  METASTORE_ACCESS_FAILED: { severity: 'critical', next: nextCommand('doctor') },
   FORK: {
     severity: 'critical',
     playbook: 'split-brain',
@@ -74,7 +77,7 @@ const CODES = {
     playbook: 'metastore-lost',
     next: REBUILD,
     many: ({ logs }) =>
-      `The registers of ${logs} are empty, and their entries are there. No entry is gone with them; do not create the logs again.`,
+      `The registers of ${logs} are empty. Their chains can be rebuilt; do not create the logs again.`,
   },
   METASTORE_STALE: {
     severity: 'critical',
@@ -149,8 +152,18 @@ const CODES = {
     many: ({ logs }) =>
       `The partitions of ${logs} answer no call, although their logs take records. \`vlog-dr assess --verbose\` shows what is known of the cause.`,
   },
-  CREDENTIALS_REFUSED: { severity: 'warning', next: nextCommand('doctor') },
-  TLS_FAILED: { severity: 'warning', next: nextCommand('doctor') },
+  CREDENTIALS_REFUSED: {
+    severity: 'warning',
+    next: nextCommand('doctor'),
+    many: ({ servers }) =>
+      `${servers} are running, but reject this machine's credentials. They were not examined. Check the token and its role.`,
+  },
+  TLS_FAILED: {
+    severity: 'warning',
+    next: nextCommand('doctor'),
+    many: ({ servers }) =>
+      `The TLS handshakes with ${servers} failed. They were not examined. Check the CA file, the certificates and the clocks.`,
+  },
   STORAGE_FAILED: {
     severity: 'warning',
     many: ({ servers }) =>
@@ -240,7 +253,7 @@ const CODES = {
     many: ({ servers }) => `The disks of ${servers} have little room left, or none.`,
   },
   WRONG_CLUSTER: {
-    severity: 'warning',
+    severity: 'critical',
     next: nextCommand('doctor'),
     many: ({ servers }) => `At the addresses of ${servers} servers of another cluster answer.`,
   },

@@ -1,4 +1,6 @@
+import { accessChecks } from './checks/access.ts';
 import { backupChecks } from './checks/backups.ts';
+import { isSplit } from './checks/etcd.ts';
 import { lastLogletChecks } from './checks/lastLoglet.ts';
 import { metaStoreChecks } from './checks/metaStore.ts';
 import { recoveryChecks } from './checks/recovery.ts';
@@ -10,6 +12,7 @@ import type { LogSituation, Situation } from './situation.ts';
 /** Those of Restate are in `verbs/assess`. */
 const CHECKS = [
   ...metaStoreChecks,
+  ...accessChecks,
   ...recoveryChecks,
   ...serverChecks,
   ...lastLogletChecks,
@@ -22,8 +25,21 @@ const RANK = new Map(Object.keys(EXPLAINED).map((code, rank) => [code, rank]));
 
 /** Everything that is wrong, worst first. Pure: the same situation gives the same list. */
 export function findingsOf(situation: Situation): Finding[] {
-  return CHECKS.flatMap((check) => check(situation)).sort(worstFirst);
+  const findings = CHECKS.flatMap((check) => check(situation)).sort(worstFirst);
+  return isSplit(situation.metaStore)
+    ? findings.filter(({ code }) => !DEPEND_ON_ENDPOINT.has(code))
+    : findings;
 }
+
+/** While the MetaStore is split, these describe whichever side happened to answer, and their remedies would write to it. */
+const DEPEND_ON_ENDPOINT: ReadonlySet<FindingCode> = new Set<FindingCode>([
+  'METASTORE_LOST',
+  'METASTORE_STALE',
+  'METASTORE_UNREACHABLE',
+  'METASTORE_DEGRADED',
+  'BACKUP_MISSING',
+  'BACKUP_BEHIND',
+]);
 
 type Weighed = Pick<Finding, 'code' | 'severity'>;
 
@@ -51,7 +67,9 @@ const BARRING: ReadonlySet<FindingCode> = new Set<FindingCode>([
 ]);
 
 export function isUsable(log: LogSituation, findings: readonly Finding[]): boolean {
-  const isBarred = findings.some((one) => BARRING.has(one.code) && one.logId === log.logId);
+  const isBarred = findings.some(
+    ({ code, logId }) => code === 'METASTORE_SPLIT' || (BARRING.has(code) && logId === log.logId),
+  );
   return log.register !== undefined && !isBarred;
 }
 
@@ -61,5 +79,7 @@ export function barred({ observation }: Situation, findings: readonly Finding[])
     return [
       'The MetaStore does not answer: which segments have ended, and where, is not certain without it.',
     ];
-  return findings.filter((one) => BARRING.has(one.code)).map((one) => one.message);
+  return findings
+    .filter(({ code }) => BARRING.has(code) || code === 'METASTORE_SPLIT')
+    .map((one) => one.message);
 }

@@ -1,5 +1,5 @@
 import { type Durability, zoneOf } from '../durability.ts';
-import type { Copy, ObservedServer } from '../evidence.ts';
+import { type Copy, isRunningUnseen, type ObservedServer } from '../evidence.ts';
 import type { LogletId, ServerId } from '../ids.ts';
 import {
   containsCommitQuorum,
@@ -11,6 +11,7 @@ import {
 } from '../quorum.ts';
 import { liveMembers } from '../reconstruct/candidates.ts';
 import type { LogletFacts } from '../reconstruct/facts.ts';
+import { NOT_EXAMINED } from './service.ts';
 
 /** Whether a log's last loglet takes appends, and if not, what is in the way. */
 type Taking =
@@ -22,7 +23,11 @@ type Taking =
   /** Not activated, whoever returns. */
   | 'nothing: not activated'
   /** Too few members answer. */
-  | 'nothing: members missing';
+  | 'nothing: members missing'
+  /** Enough members answer, but too few of them can store entries. */
+  | 'nothing: disks full'
+  /** It depends on members that are running, and that this machine could not examine. */
+  | typeof NOT_EXAMINED;
 
 export interface LastLoglet {
   readonly facts: LogletFacts;
@@ -30,7 +35,12 @@ export interface LastLoglet {
   /** Members that do not answer, or answer with another store or without the loglet. */
   readonly missing: readonly ServerId[];
   readonly taking: Taking;
+  /** Of the members that answer. */
   readonly margin: Margin;
+  /** The same, if the members that are running unseen are counted too. Findings are based on this one. */
+  readonly runningMargin: Margin;
+  /** Members that answer, and cannot store entries. */
+  readonly full: readonly ServerId[];
 }
 
 /** `undefined` when only a close record names it: nobody here knows its policy. */
@@ -48,18 +58,31 @@ export function lastLoglet(
     .filter((id) => !answering.has(id))
     .sort();
   const margin = marginOf({ nodeset: facts.nodeset, durability }, answering);
-  const taking = takingOf({ ...facts, durability }, { live, servers, refused });
-  return { facts, live, missing, taking, margin };
+  const unseen = facts.nodeset
+    .filter(({ serverId, storeId }) => isRunningUnseen(servers.get(serverId), storeId))
+    .map(({ serverId }) => serverId);
+  const runningMargin =
+    unseen.length === 0
+      ? margin
+      : marginOf({ nodeset: facts.nodeset, durability }, new Set([...answering, ...unseen]));
+  const full = idsOf(live).filter((id) => {
+    const answer = servers.get(id)?.answer;
+    return answer?.kind === 'answered' && answer.status.room === 'none';
+  });
+  const taking = takingOf({ ...facts, durability }, { live, unseen, full, servers, refused });
+  return { facts, live, missing, taking, margin, runningMargin, full };
 }
 
 interface Seen {
   readonly live: readonly Copy[];
+  readonly unseen: readonly ServerId[];
+  readonly full: readonly ServerId[];
   readonly servers: ReadonlyMap<ServerId, ObservedServer>;
   readonly refused: ReadonlySet<LogletId> | undefined;
 }
 
 function takingOf(facts: LogletFacts & { readonly durability: Durability }, seen: Seen): Taking {
-  const { live } = seen;
+  const { live, unseen, full } = seen;
   // The log goes on elsewhere, though all who had the rest may be back, and open.
   if (facts.segment?.loss !== undefined) return 'nothing: sealed';
   const system = quorumSystem(facts.durability, facts.nodeset);
@@ -68,7 +91,12 @@ function takingOf(facts: LogletFacts & { readonly durability: Durability }, seen
   const absent = facts.nodeset.map((member) => member.serverId).filter((id) => !held.has(id));
   const open = live.filter((copy) => !copy.state.sealed);
   const active = open.filter((copy) => copy.state.activatedAt !== undefined);
-  if (commits(idsOf(active))) return hasSequencer(facts, seen) ? 'appends' : 'appends after a new sequencer';
+  const storing = idsOf(active).filter((id) => !full.includes(id));
+  const isSequencerUnseen = unseen.some((id) => id === facts.descriptor?.sequencer.serverId);
+  if (commits(storing) && !isSequencerUnseen)
+    return hasSequencer(facts, seen) ? 'appends' : 'appends after a new sequencer';
+  if (commits([...storing, ...unseen])) return NOT_EXAMINED;
+  if (commits([...idsOf(active), ...unseen])) return 'nothing: disks full';
   if (!commits([...idsOf(open), ...absent])) return 'nothing: sealed';
   if (active.length < open.length && !commits([...idsOf(active), ...absent])) return 'nothing: not activated';
   return 'nothing: members missing';

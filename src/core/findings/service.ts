@@ -36,9 +36,13 @@ export interface Served {
 /** Which positions can be read and written now, and for whom: the first thing that is said of a cluster. */
 export function serviceOf({ cluster, verdict, logs, findings }: Served): string {
   if (verdict === 'unreachable') return 'Nothing answers: no server, and no MetaStore.';
-  if (logs.length === 0) return 'No log is known.';
+  if (logs.length === 0)
+    return findings.some(({ code }) => code === 'METASTORE_ACCESS_FAILED')
+      ? 'The logs could not be examined.'
+      : 'No log is known.';
   // Which of Restate's records can be read, `verify` finds out; and its clients know nothing of logs.
   if (cluster.engine === 'restate') return appendsOf(logs);
+  if (logs.some(({ taking }) => taking === NOT_EXAMINED)) return appendsOf(logs);
   const said = logs.length > MOST_WITH_POSITIONS ? ofMany(logs) : logs.map((log) => ofOne(log, findings));
   const isServed = logs.some((log) => log.writable || isReadable(log));
   return [...said, ...(isServed ? forWhom(findings) : [])].join(' ');
@@ -57,6 +61,7 @@ function forWhom(findings: Served['findings']): string[] {
 function ofOne(log: ServedLog, findings: Served['findings']): string {
   const { logId, trimPoint, tail, writable, segments } = log;
   const takes = `Log ${logId} takes ${writable ? 'appends' : 'no appends'}`;
+  if (tail === null && segments.length > 1) return `${takes}, and its tail is unknown.`;
   if (!isReadable(log))
     return isWhole(log) ? `${takes}. It is empty.` : `${takes}, and nothing of it can be read.`;
   const gaps = segments.flatMap(({ missing }) => missing).length;

@@ -1,6 +1,6 @@
 import type { Chain } from '../chain.ts';
 import type { MetaStoreHealth } from '../codec/chain.ts';
-import type { Observation, ObservedServer } from '../evidence.ts';
+import type { AccessFailure, Observation, ObservedServer } from '../evidence.ts';
 import { compareGenerations, type Generation, greatestGeneration } from '../generation.ts';
 import type { LogId, LogletId, ServerId, StoreId } from '../ids.ts';
 import { liveCopies, liveMembers } from '../reconstruct/candidates.ts';
@@ -18,12 +18,15 @@ export interface Look {
   readonly unreadable: ReadonlyMap<LogId, string>;
   /** As the user wrote it; absent when none is configured. */
   readonly repositoryUrl?: string;
+  /** The configured number of servers for a new loglet. */
+  readonly nodesetSize?: number;
 }
 
 export interface MetaStoreLook extends MetaStoreHealth {
   readonly kind: string;
   /** Why it did not answer, when it did not. */
   readonly problem?: string;
+  readonly accessFailure?: AccessFailure;
 }
 
 /** `foreign`: a server of another cluster answers at its address. */

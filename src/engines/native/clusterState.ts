@@ -1,4 +1,5 @@
 import { isPortError, PortError } from '../../core/errors.ts';
+import type { AccessFailure } from '../../core/evidence.ts';
 import type { Finding } from '../../core/findings/finding.ts';
 import { findingsOf } from '../../core/findings/findings.ts';
 import type { LastLoglet } from '../../core/findings/lastLoglet.ts';
@@ -8,6 +9,8 @@ import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { askAll } from '../../log/client/askAll.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import type { Cluster } from './cluster.ts';
+import { classifyAccessFailure } from './inventories.ts';
+import { withSightings } from './liveness.ts';
 import { observe } from './observe.ts';
 
 /**
@@ -17,7 +20,7 @@ import { observe } from './observe.ts';
 export async function lookAt(cluster: Cluster): Promise<Look> {
   const reading = new TolerantReading(cluster.metaStore);
   const [observation, health] = await Promise.all([
-    observe(cluster, {}, reading.metaStore),
+    observe(cluster, {}, reading.metaStore).then((seen) => withSightings(cluster, seen)),
     healthOf(cluster.metaStore),
   ]);
   const problem = reading.problem ?? health.problem;
@@ -27,7 +30,9 @@ export async function lookAt(cluster: Cluster): Promise<Look> {
       ...health,
       ...(observation.registerReadable ? {} : { health: 'lost' }),
       ...(problem !== undefined && { problem }),
+      ...(reading.accessFailure && { accessFailure: reading.accessFailure }),
     },
+    nodesetSize: cluster.policy.nodesetSize,
     unreadable: reading.unreadable,
     ...(cluster.snapshots && { repositoryUrl: cluster.snapshots.repository.url }),
   };
@@ -48,6 +53,7 @@ class TolerantReading {
   readonly metaStore: MetaStore;
   readonly unreadable = new Map<LogId, string>();
   problem: string | undefined;
+  accessFailure: AccessFailure | undefined;
   readonly #inner: MetaStore;
 
   constructor(inner: MetaStore) {
@@ -86,7 +92,8 @@ class TolerantReading {
     } catch (error) {
       if (!isPortError(error)) throw error;
       this.problem = error.message;
-      // For a look at the cluster it is the same whether the MetaStore is silent or says no.
+      this.accessFailure = classifyAccessFailure(error);
+      // The registers are unreadable either way, and the rest of the cluster can still be examined.
       throw new PortError('unavailable', { subject: error.subject, message: error.message, cause: error });
     }
   }

@@ -1,18 +1,32 @@
 import { DrError, isPortError } from '../../core/errors.ts';
+import type { Observation, Sighting } from '../../core/evidence.ts';
 import type { ServerId, StoreId } from '../../core/ids.ts';
 import type { ServerStatus } from '../../core/logletState.ts';
 import { listed } from '../../core/logNames.ts';
 import { askAll, type Reply } from '../../log/client/askAll.ts';
 import type { Cluster } from './cluster.ts';
 
-/** A server that other servers can reach. */
-export interface Sighting {
-  readonly storeId: StoreId;
-  readonly seenBy: readonly ServerId[];
+/** Adds to each unreachable server which of the other servers can reach it. */
+export async function withSightings(cluster: Cluster, observation: Observation): Promise<Observation> {
+  const { servers } = observation;
+  const sightings = await findSightings(cluster, {
+    unreachable: servers.flatMap(({ serverId, answer }) => (answer.kind === 'silent' ? serverId : [])),
+    witnesses: servers.flatMap(({ serverId, answer }) => (answer.kind === 'answered' ? serverId : [])),
+  });
+  if (sightings.size === 0) return observation;
+  return {
+    ...observation,
+    servers: servers.map((server) => {
+      const sighting = sightings.get(server.serverId);
+      return sighting && server.answer.kind === 'silent'
+        ? { ...server, answer: { ...server.answer, sighting } }
+        : server;
+    }),
+  };
 }
 
 /** Asks the `witnesses` which of the `unreachable` servers they can reach. A server of an earlier release cannot answer this. */
-export async function findSightings(
+async function findSightings(
   { logServers, clusterId }: Pick<Cluster, 'logServers' | 'clusterId'>,
   { unreachable, witnesses }: Record<'unreachable' | 'witnesses', readonly ServerId[]>,
 ): Promise<Map<ServerId, Sighting>> {

@@ -24,7 +24,8 @@ function metaStoreText({ metaStore, cluster, findings, logs }: Assessment): stri
   const without = logs.filter((log) => log.chainFrom === 'evidence').map((log) => log.logId);
   const wrong = findings.find(({ code }) => code in METASTORE_STATES);
   const [word, state] =
-    health === 'lost' && wrong?.code !== 'METASTORE_UNREACHABLE'
+    health === 'lost' &&
+    !['METASTORE_UNREACHABLE', 'METASTORE_ACCESS_FAILED', 'METASTORE_SPLIT'].includes(wrong?.code ?? '')
       ? ['LOST', `; it has no chain of ${logsText(without)}`]
       : wrong === undefined
         ? [health === 'ok' ? 'OK' : 'WARN', '']
@@ -35,6 +36,8 @@ function metaStoreText({ metaStore, cluster, findings, logs }: Assessment): stri
 /** Weighs as much as the finding does. */
 const METASTORE_STATES: Readonly<Record<string, string>> = {
   METASTORE_UNREACHABLE: ', does not answer',
+  METASTORE_ACCESS_FAILED: ', no access',
+  METASTORE_SPLIT: ', split into several clusters',
   METASTORE_STALE: ', out of date',
   METASTORE_FILLING: ', has little room or none',
 };

@@ -31,6 +31,7 @@ function dataText({ data, segments, trimPoint }: AssessedLog): string[] {
 const TAKING: Readonly<Record<string, string>> = {
   'nothing: sealed': 'no appends (sealed)',
   'nothing: not activated': 'no appends (not activated)',
+  'nothing: disks full': 'no appends (disks full)',
   'nothing: members missing': 'no appends (members missing)',
   'nothing: its last loglet is not known': 'no appends (its last loglet is not known)',
 };

@@ -66,7 +66,9 @@ export function assessLine(assessment: Assessment): string {
   const { cluster, takenAt, causes, logs } = assessment;
   const wrong = causes.filter((one) => one.severity !== 'info').map((one) => one.code);
   const time = new Date(takenAt).toISOString().slice(11, 19);
-  const tails = logs.map((log) => `${log.logId}@${log.tail ?? '?'}`).join(' ');
+  const tails = logs
+    .map((log) => `${log.logId}@${log.tail ?? '?'}${log.tailKind === 'lowerBound' ? '+' : ''}`)
+    .join(' ');
   const stuck = logs.filter((log) => !log.writable).length;
   const state =
     logs.length > MOST_IN_FULL ? `${logs.length - stuck} of ${logs.length} logs take appends` : tails;

@@ -80,6 +80,8 @@ const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = 
   METASTORE_LOST: 'risk',
   METASTORE_STALE: 'risk',
   METASTORE_UNREACHABLE: 'risk',
+  METASTORE_ACCESS_FAILED: 'risk',
+  METASTORE_SPLIT: 'risk',
   REGISTER_UNREADABLE: 'risk',
   REGISTERS_DIFFER: 'risk',
   DESCRIPTORS_DIFFER: 'risk',

@@ -7,9 +7,14 @@ import { code, page, table } from './markdown.ts';
 const MEANINGS: Readonly<Record<FindingCode, string>> = {
   RESTORE_UNFINISHED:
     'A restore to a restore point was interrupted. Run the same `restore --to` command again to resume it.',
+  METASTORE_SPLIT:
+    "The MetaStore's endpoints belong to different etcd clusters. vlog-dr writes to none of them until the outdated members are stopped or removed from the configuration.",
+  CLUSTER_LOST: 'The MetaStore and all disks are empty, and the repository holds a restore point.',
+  METASTORE_ACCESS_FAILED:
+    "The MetaStore rejects this machine's credentials, or the TLS handshake with it fails. Do not rebuild it.",
   FORK: 'Two control planes wrote different chains for one log. Change nothing on either side.',
   CONTRADICTION: "The servers' data contradicts the chain.",
-  METASTORE_LOST: "A log's register is empty, but its entries still exist. Do not create the log again.",
+  METASTORE_LOST: "A log's register is empty, but the log exists. Do not create the log again.",
   METASTORE_STALE: 'The MetaStore holds an outdated chain. Do not reconfigure the log.',
   REGISTER_UNREADABLE: "A log's register exists but cannot be read.",
   METASTORE_UNREACHABLE: 'The MetaStore does not respond. Running clients can still append.',
@@ -32,7 +37,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   PARTITION_SNAPSHOT_MISSING:
     'Restate: the newest snapshot of a partition is absent, incomplete, or older than the trim point of its log. Run `vlog-dr repair`.',
   REPLICATION_TOO_LOW:
-    "Restate: the cluster keeps fewer copies than its nodes' `default-replication`. Run `vlog-dr repair --replication COPIES`.",
+    "New entries get fewer copies than configured. On a native cluster, run `vlog-dr reconfigure LOG`. On Restate, the measure is the nodes' `default-replication`; run `vlog-dr repair --replication COPIES`.",
   PARTITION_SNAPSHOTS_UNCHECKED:
     'Restate: the partition snapshots were not examined, because `partitionSnapshots` is not configured or cannot be read.',
   LOG_NOT_EXAMINED:
@@ -59,8 +64,9 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   SERVER_UNADMITTED: 'A server has a new, empty store, and refuses all requests until it is admitted.',
   GIVEN_UP_SERVED:
     'A server has returned with entries whose loss was accepted, and still serves them to clients with an older chain.',
-  DISK_FILLING: "A server's disk is full or nearly full.",
-  WRONG_CLUSTER: 'A server at a configured address belongs to a different cluster.',
+  DISK_FILLING: "A server's disk is full or nearly full, or a write to it has failed.",
+  WRONG_CLUSTER:
+    'A server at a configured address belongs to a different cluster. No plan is applied to a native cluster until that is corrected.',
   SEGMENT_UNDER_REPLICATED: 'A sealed segment has too few complete copies.',
   RECOVERY_NOT_VERIFIED: 'A rebuilt log has not been read back yet. Trimming is disabled until then.',
   METASTORE_FILLING: 'The MetaStore is full or nearly full. Once it is full, no log can be reconfigured.',

@@ -7,6 +7,7 @@ import { listed } from '../../logNames.ts';
 import { quorumSystem, setsThatWouldSeal } from '../../quorum.ts';
 import type { Check, Finding } from '../finding.ts';
 import type { LastLoglet } from '../lastLoglet.ts';
+import { NOT_EXAMINED } from '../service.ts';
 import type { LogSituation, Situation } from '../situation.ts';
 
 /** A log that takes no appends, and what is in the way. */
@@ -20,12 +21,19 @@ const notTaking: Check = (situation) =>
 
 function inTheWay(
   logId: LogId,
-  { taking, missing, margin, facts, live }: LastLoglet,
+  { taking, missing, runningMargin: margin, facts, live, full }: LastLoglet,
   canGoOn: boolean,
 ): Finding | undefined {
   switch (taking) {
     case 'appends':
+    case NOT_EXAMINED:
       return undefined;
+    case 'nothing: disks full':
+      return {
+        code: 'LOG_NOT_WRITABLE',
+        serverIds: full,
+        message: `Log ${logId} takes no appends: ${listed(full)} cannot store entries, and the other members of its last loglet are no commit quorum. Free disk space, or move the log to other servers.`,
+      };
     case 'nothing: not activated':
       return {
         code: 'LOG_NOT_ACTIVATED',
@@ -86,8 +94,8 @@ function placesIn({ servers }: Situation): ObservedServer[] {
  */
 const logletOneLoss: Check = ({ logs }) =>
   logs.flatMap(({ logId, last }) => {
-    if (last?.margin.losses !== 1) return [];
-    const { servers, zones } = last.margin;
+    if (last?.runningMargin.losses !== 1) return [];
+    const { servers, zones } = last.runningMargin;
     const or = zones.length > 0 ? `, or of zone ${listed(zones)}` : '';
     const why = last.missing.length > 0 ? ` (${listed(last.missing)} missing already)` : ' by its policy';
     return [
@@ -102,10 +110,41 @@ const logletOneLoss: Check = ({ logs }) =>
     ];
   });
 
+/**
+ * A last loglet below the log's own minimum is a warning. One that is only smaller than configured is what a failover leaves behind, and
+ * is worth knowing once enough servers are back.
+ */
+const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
+  const usable = [...servers.values()].filter(
+    ({ state, server: { answer } }) =>
+      state === 'ok' && answer.kind === 'answered' && answer.status.room === undefined,
+  ).length;
+  return logs.flatMap(({ logId, register }): Finding[] => {
+    if (register === undefined) return [];
+    const { logletId, nodeset } = lastSegment(register);
+    const minimum = Math.min(...register.nextRules.map(({ minNodesetSize }) => minNodesetSize));
+    const isBelowMinimum = register.nextRules.length > 0 && nodeset.length < minimum;
+    if (!isBelowMinimum && nodeset.length >= Math.min(nodesetSize, usable)) return [];
+    const wanted = isBelowMinimum
+      ? `its minimum is ${minimum} servers`
+      : `the configuration asks for ${nodesetSize} servers`;
+    return [
+      {
+        code: 'REPLICATION_TOO_LOW',
+        severity: isBelowMinimum ? 'warning' : 'info',
+        logId,
+        logletId,
+        next: nextCommand('reconfigure', logId),
+        message: `Log ${logId} stores new entries only on ${listed(nodeset.map(({ serverId }) => serverId))}, but ${wanted}. A reconfiguration moves it to more servers.`,
+      },
+    ];
+  });
+};
+
 /** Entries may have been acknowledged on the silent servers alone: nobody can say where the log ends. */
 const logletUnsealable: Check = ({ logs }) =>
   logs.flatMap(({ logId, last, register }) => {
-    if (last === undefined || last.margin.sealable) return [];
+    if (last === undefined || last.runningMargin.sealable) return [];
     // An operator has decided where it ends: what is missing is a successor.
     const inRegister = register?.segments.find(({ logletId }) => logletId === last.facts.logletId);
     if (inRegister?.loss !== undefined) return [];
@@ -137,5 +176,6 @@ export const lastLogletChecks: readonly Check[] = [
   notTaking,
   successorImpossible,
   logletOneLoss,
+  replicationTooLow,
   logletUnsealable,
 ];

@@ -2,6 +2,7 @@ import { listed } from '../../logNames.ts';
 import type { Check, Finding } from '../finding.ts';
 import { outdated } from '../outdated.ts';
 import type { Situation } from '../situation.ts';
+import { describeCompaction, findSplit } from './etcd.ts';
 
 const metaStoreDegraded: Check = ({ metaStore, observation }) => {
   if (metaStore.health === 'lost' && observation.registerReadable) {
@@ -9,16 +10,18 @@ const metaStoreDegraded: Check = ({ metaStore, observation }) => {
       'The MetaStore answered one read and failed another. It may be electing a leader: run `vlog-dr assess` again.';
     return [{ code: 'METASTORE_DEGRADED', message }];
   }
-  const gone = metaStore.members
-    .filter((member) => member.state === 'unreachable')
-    .map((member) => member.id);
   if (metaStore.health !== 'degraded') return [];
-  return [
-    {
-      code: 'METASTORE_DEGRADED',
-      message: `The MetaStore works without ${listed(gone)}, of ${metaStore.members.length} members. Losing more may stop it.`,
-    },
+  // etcd's own member list decides the size of the majority. The configuration may name members that were removed.
+  const members = metaStore.members.filter(({ isMember }) => isMember !== false);
+  const gone = members.filter(({ state }) => state === 'unreachable').map(({ id }) => id);
+  const strays = metaStore.members.filter(({ isMember }) => isMember === false).map(({ id }) => id);
+  const sentences = [
+    gone.length > 0 &&
+      `The MetaStore works without ${listed(gone)}, of ${members.length} members. Losing more may stop it.`,
+    strays.length > 0 &&
+      `The configuration names ${listed(strays)}, but etcd's member list has only ${listed(members.map(({ id }) => id))}. Add the missing members to etcd, or remove them from the configuration.`,
   ];
+  return [{ code: 'METASTORE_DEGRADED', message: sentences.filter(Boolean).join(' ') }];
 };
 
 /** Then nothing that changes a chain helps before there is room again. */
@@ -34,10 +37,7 @@ export function fillingFound({ kind, members }: Pick<Situation['metaStore'], 'ki
   const said = isFull({ members })
     ? `The MetaStore (${who}) is full: appends go on, and no log can be reconfigured.`
     : `The MetaStore (${who}) has little room left. Once it is full, no log can be reconfigured.`;
-  const help =
-    kind === 'etcd'
-      ? 'Compact and defragment this etcd (`etcdctl compact`, `etcdctl defrag`), then run `etcdctl alarm disarm`.'
-      : 'Give its disk more room.';
+  const help = kind === 'etcd' ? describeCompaction({ members }) : 'Give its disk more room.';
   return [{ code: 'METASTORE_FILLING' as const, message: `${said} ${help}` }];
 }
 
@@ -48,12 +48,17 @@ const metaStoreLost: Check = ({ observation, logs, unreadable }) => {
     const { path } = rebuilt.branching;
     if (register !== undefined || path.length === 0 || unreadable.has(logId)) return [];
     const exist = path.length === 1 ? '1 segment of it exists' : `${path.length} segments of it exist`;
+    const { lost, possiblyLost } = rebuilt.loss;
+    const entries =
+      lost.length + possiblyLost.length === 0
+        ? 'No entry is gone with it; do not create the log again.'
+        : 'The servers that answer may not hold all of its entries. Do not create the log again.';
     return [
       {
         code: 'METASTORE_LOST',
         logId,
         ...(snapshot !== undefined && { playbook: 'metastore-lost-backup' }),
-        message: `The register of log ${logId} is empty, and ${exist}. Its chain can be rebuilt: ${rebuilt.verdict}. No entry is gone with it; do not create the log again.`,
+        message: `The register of log ${logId} is empty, and ${exist}. Its chain can be rebuilt: ${rebuilt.verdict}. ${entries}`,
       },
     ];
   });
@@ -95,7 +100,7 @@ const metaStoreStale: Check = ({ logs, observation }) =>
   });
 
 const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
-  if (observation.registerReadable) return [];
+  if (observation.registerReadable || metaStore.accessFailure !== undefined) return [];
   const why = metaStore.problem === undefined ? '' : ` (${metaStore.problem})`;
   return [
     {
@@ -122,6 +127,7 @@ const registerUnreadable: Check = ({ unreadable, logs }) =>
   }));
 
 export const metaStoreChecks: readonly Check[] = [
+  ({ metaStore }) => findSplit(metaStore),
   metaStoreDegraded,
   ({ metaStore }) => fillingFound(metaStore),
   metaStoreLost,

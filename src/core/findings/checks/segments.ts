@@ -1,10 +1,11 @@
 import { positionsIn, type Span, within, without } from '../../archive.ts';
 import { consentArgs, type NextCommand, nextCommand } from '../../commandLine.ts';
 import { largest } from '../../compare.ts';
+import { isRunningUnseen } from '../../evidence.ts';
 import type { ServerId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
 import type { LogletFacts } from '../../reconstruct/facts.ts';
-import { joined, type MissingInterval } from '../../reconstruct/segments.ts';
+import { joined, type MissingInterval, type SegmentVerdict } from '../../reconstruct/segments.ts';
 import type { Check } from '../finding.ts';
 import { redundancyOf } from '../redundancy.ts';
 import type { LogSituation, Situation } from '../situation.ts';
@@ -102,7 +103,7 @@ export function acceptingLosses(logs: readonly LogSituation[]): NextCommand {
 /** One line for each log: a long chain on a lost server would otherwise fill the page. */
 const segmentUnderReplicated: Check = (situation) =>
   situation.logs.flatMap((log) => {
-    const few = thin(log);
+    const few = thin(log).filter((segment) => !lacksOnlyUnseenCopies(situation, segment));
     if (few.length === 0) return [];
     const indices = few.map((segment) => String(segment.index));
     const shown = indices.length > 6 ? `${indices.slice(0, 6).join(', ')}, …` : indices.join(', ');
@@ -122,6 +123,15 @@ function thin({ rebuilt }: LogSituation) {
   return rebuilt.segments.filter(
     (segment) =>
       segment.state === 'sealed' && segment.underReplicated && segment.logletId !== rebuilt.end?.tip.logletId,
+  );
+}
+
+/** Copies on servers that are running, and that this machine could not examine, are not known to be missing. */
+function lacksOnlyUnseenCopies({ servers }: Situation, { nodeset, responders }: SegmentVerdict): boolean {
+  const absent = nodeset.filter(({ serverId }) => !responders.includes(serverId));
+  return (
+    absent.length > 0 &&
+    absent.every(({ serverId, storeId }) => isRunningUnseen(servers.get(serverId)?.server, storeId))
   );
 }
 
@@ -152,9 +162,13 @@ function silentHolders(situation: Situation, log: LogSituation): ServerId[] {
 }
 
 /** Unreachable is not lost: servers that are silent may have them. */
-const segmentUnreadable: Check = ({ logs }) =>
+const segmentUnreadable: Check = ({ logs, servers }) =>
   logs.flatMap((log) => {
-    const gaps = gapsOf(log, (gap) => gap.wouldReturn.length > 0 && !gap.accepted);
+    const isRunning = (id: ServerId): boolean => isRunningUnseen(servers.get(id)?.server);
+    const gaps = gapsOf(
+      log,
+      ({ wouldReturn, accepted }) => wouldReturn.length > 0 && !accepted && !wouldReturn.some(isRunning),
+    );
     if (gaps === undefined) return [];
     const { mayReturn } = gaps;
     return [

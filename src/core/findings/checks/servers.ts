@@ -1,5 +1,5 @@
 import { nextCommand } from '../../commandLine.ts';
-import type { ObservedServer } from '../../evidence.ts';
+import { isRunningUnseen, type ObservedServer } from '../../evidence.ts';
 import { describeGeneration, type Generation } from '../../generation.ts';
 import type { ServerId } from '../../ids.ts';
 import type { DamagedRecord } from '../../logletState.ts';
@@ -50,7 +50,7 @@ const serverUnadmitted: Check = ({ servers, observation }) =>
 
 const serverUnreachable: Check = (situation) =>
   [...situation.servers.values()]
-    .filter(({ state }) => state === 'unreachable')
+    .filter(({ server, state }) => state === 'unreachable' && !isRunningUnseen(server))
     .map(({ server }) => ({
       code: 'SERVER_UNREACHABLE',
       serverIds: [server.serverId],
@@ -151,7 +151,7 @@ const diskFilling: Check = ({ servers }) =>
     const help = `Give it more room, or trim logs of entries that nobody needs: \`vlog-dr log trim --help\`.`;
     const said =
       room === 'none'
-        ? `The disk of ${serverId} is full. It takes no entries; new loglets go to other servers where the rules allow it.`
+        ? `The disk of ${serverId} is full, or a write to it has failed. It takes no entries; new loglets go to other servers where the rules allow it.`
         : `The disk of ${serverId} has little room left. New loglets go to other servers where that costs no copy.`;
     return [{ code: 'DISK_FILLING' as const, serverIds: [serverId], message: `${said} ${help}` }];
   });
@@ -164,7 +164,7 @@ const wrongCluster: Check = ({ servers }) =>
       {
         code: 'WRONG_CLUSTER',
         serverIds: [serverId],
-        message: `The address of ${serverId} is answered by ${answer.status.serverId} of cluster ${answer.status.clusterId}. Nothing of this cluster is on it.`,
+        message: `The address of ${serverId} is answered by ${answer.status.serverId} of cluster ${answer.status.clusterId}. Nothing of this cluster is on it. No plan is applied until you correct or remove that address, or stop that server.`,
       },
     ];
   });

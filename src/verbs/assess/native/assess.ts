@@ -7,6 +7,7 @@ import type { Cluster } from '../../../engines/native/cluster.ts';
 import { type Judged, judge } from '../../../engines/native/clusterState.ts';
 import { newestPoint } from '../newestPoint.ts';
 import type { Assessment } from '../result.ts';
+import { findClusterLost } from './clusterLost.ts';
 import { nextStep } from './nextStep.ts';
 import { dataOf, reportOf } from './report.ts';
 import { withUnfinishedRestore } from './unfinishedRestore.ts';
@@ -21,7 +22,7 @@ export async function assess(cluster: Cluster): Promise<Assessment> {
   const seen = isDoubtful ? confirmed(first, await judge(cluster)) : first;
   const { sequencers } = seen;
   const { repository } = cluster.archive ?? {};
-  const { situation, findings } = await withUnfinishedRestore(
+  const { situation, findings: found } = await withUnfinishedRestore(
     { situation: seen.situation, findings: await withRestore(cluster, seen) },
     repository,
   );
@@ -30,6 +31,7 @@ export async function assess(cluster: Cluster): Promise<Assessment> {
     dataOf(cluster, situation),
     newestPoint(repository, cluster.clusterId, takenAt),
   ]);
+  const findings = [...findClusterLost(situation, point.restorePoint), ...found];
   const report = reportOf({
     cluster: { id: cluster.clusterId, name: cluster.name },
     takenAt,

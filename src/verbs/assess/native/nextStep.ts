@@ -28,6 +28,7 @@ type HasWork = (cluster: Cluster, situation: Situation, proposal: Proposal) => b
 /**
  * The commands in the order in which they help: each needs what those before it give back.
  *
+ *   first        a split MetaStore, a lost cluster or a wrong address or credential: no other advice holds until that is settled.
  *   admit        new disks first: a successor, a rebuilt chain and new copies need servers to lie on.
  *   fence        what slept through a recovery must not be used before it is under the cluster's generation.
  *   restore --to the logs that a killed restore of the whole cluster did not come to.
@@ -41,6 +42,9 @@ type HasWork = (cluster: Cluster, situation: Situation, proposal: Proposal) => b
  * A command is proposed only where its own plan has something to do: what is proposed changes something.
  */
 const ORDER: readonly (readonly [verb: string, hasWork: HasWork, flag?: string])[] = [
+  ['force-new-cluster', always],
+  ['restore-point list', always],
+  ['doctor', (_, __, { finding }) => BLOCK_ALL.has(finding.code)],
   ['admit', canAdmit],
   ['fence', (cluster, { observation }) => isToDo(planFence({ observation, clusterName: cluster.name }))],
   ['restore', always, '--to'],
@@ -57,6 +61,11 @@ const ORDER: readonly (readonly [verb: string, hasWork: HasWork, flag?: string])
   ['doctor', always],
   ['verify', always],
 ];
+
+const BLOCK_ALL: ReadonlySet<Finding['code']> = new Set<Finding['code']>([
+  'WRONG_CLUSTER',
+  'METASTORE_ACCESS_FAILED',
+]);
 
 /** `null` when no command helps now: servers must come back, or what is lost is lost. */
 export function nextStep(
@@ -158,7 +167,12 @@ function canReconfigure(
   const { mode, repositoryId } = register.snapshots;
   if (mode === 'required' && repositoryId !== repository?.repositoryId) return false;
   const places = [...servers.values()].flatMap(({ server: { serverId, location, answer } }) =>
-    answer.kind === 'answered' && !answer.offline && !answer.status.retired ? [{ serverId, location }] : [],
+    answer.kind === 'answered' &&
+    !answer.offline &&
+    !answer.status.retired &&
+    !(last.taking === 'nothing: disks full' && answer.status.room === 'none')
+      ? [{ serverId, location }]
+      : [],
   );
   const hasEnd = last.margin.sealable || lastSegment(register).loss !== undefined;
   return hasEnd && canHostSuccessor(register.nextRules, places);

@@ -2,6 +2,7 @@ import { coverageOf } from '../../../core/archive.ts';
 import { type Chain, versionsBehind } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
 import { describeDurability } from '../../../core/durability.ts';
+import { isRunningUnseen } from '../../../core/evidence.ts';
 import { causesOf, commandFor } from '../../../core/findings/causes.ts';
 import { EXPLAINED, type Finding } from '../../../core/findings/finding.ts';
 import { severityOf } from '../../../core/findings/findings.ts';
@@ -39,7 +40,7 @@ export function reportOf(input: ReportInput): Assessment {
   const { situation, findings, takenAt } = input;
   const logs = situation.logs.map((log) => reportLog(log, input));
   const hasLostLog = findings.some((finding) => finding.code === 'METASTORE_LOST');
-  const { problem, ...metaStore } = situation.metaStore;
+  const { problem, accessFailure: _, ...metaStore } = situation.metaStore;
   const reported = findings.map(reportFinding);
   return {
     cluster: { ...input.cluster, engine: 'native', generation: situation.generation ?? null },
@@ -61,8 +62,11 @@ export function reportOf(input: ReportInput): Assessment {
 }
 
 function verdictOf(situation: Situation, findings: readonly Finding[]): Assessment['verdict'] {
-  const heard = [...situation.servers.values()].some(({ state }) => state !== 'unreachable');
-  if (!heard && !situation.observation.registerReadable) return 'unreachable';
+  const heard = [...situation.servers.values()].some(
+    ({ server, state }) => state !== 'unreachable' || isRunningUnseen(server),
+  );
+  if (!heard && situation.metaStore.accessFailure === undefined && !situation.observation.registerReadable)
+    return 'unreachable';
   return findings.some((finding) => severityOf(finding) !== 'info') ? 'attention' : 'ok';
 }
 
@@ -243,7 +247,9 @@ interface KnownTail {
 }
 
 /** The tail of each log: what its sequencer has acknowledged, else what is known to be determined. */
-function tailOf(last: LastLoglet, { acknowledged }: Sequencers): KnownTail {
+function tailOf(last: LastLoglet, { acknowledged }: Sequencers): KnownTail | undefined {
+  // Without any copy, the start of the loglet would pass for its tail.
+  if (last.live.length === 0 && last.facts.segment?.loss === undefined) return undefined;
   const tail = acknowledged.get(last.facts.logletId);
   return tail === undefined ? { tail: lowerBound(last), kind: 'lowerBound' } : { tail, kind: 'acknowledged' };
 }

@@ -160,7 +160,10 @@ function partitionsTable({ partitions = [] }: Assessment): Markup {
 }
 
 function logSection(log: AssessedLog, { logServers }: Assessment): Markup {
-  const tail = log.tail === null ? 'Its tail is not known.' : `Its tail is ${log.tail}.`;
+  const tail =
+    log.tail === null
+      ? 'Its tail is not known.'
+      : `Its tail is ${log.tailKind === 'lowerBound' ? 'at least ' : ''}${log.tail}.`;
   return section(
     `Log ${log.logId}`,
     html`<p class="note ${log.writable ? 'good' : 'bad'}">${inline(`It ${takingText(log)}. ${tail}`)}</p>\n`,

@@ -1,4 +1,5 @@
 import { nextCommand } from '../../../core/commandLine.ts';
+import { findSplit } from '../../../core/findings/checks/etcd.ts';
 import { fillingFound } from '../../../core/findings/checks/metaStore.ts';
 import { EXPLAINED, type FindingCode } from '../../../core/findings/finding.ts';
 import { worstFirst } from '../../../core/findings/findings.ts';
@@ -72,6 +73,8 @@ const CHECKS: Checks = {
       message: `The metadata store serves without ${listed(down.map(({ id }) => id))}. Restart no node before every address of the store answers: it may not come up.`,
     };
   },
+
+  METASTORE_SPLIT: ({ metaStore }) => findSplit(metaStore)[0],
 
   METASTORE_FILLING: ({ metaStore }) => fillingFound(metaStore)[0],
 

@@ -63,7 +63,7 @@ describe('servers', () => {
 
   test.each([
     ['little', 'The disk of s1 has little room left.'],
-    ['none', 'The disk of s1 is full.'],
+    ['none', 'The disk of s1 is full,'],
   ] as const)('tell when the room on their disks is %s', (room, said) => {
     const world = healthyWorld({ size: 1, on: ['s1'] });
     const servers = world.observe().servers.map(({ answer, ...server }) => ({

@@ -1,0 +1,38 @@
+import { shellText } from '../../commandLine.ts';
+import { grouped, largest } from '../../compare.ts';
+import { listed } from '../../logNames.ts';
+import type { MetaStoreLook } from '../situation.ts';
+
+type Members = Pick<MetaStoreLook, 'members'>;
+
+/** Whether the endpoints belong to more than one etcd cluster. */
+export function isSplit({ members }: Members): boolean {
+  return new Set(members.flatMap(({ clusterId }) => clusterId ?? [])).size > 1;
+}
+
+/** The same for every engine that keeps its registers in etcd. */
+export function findSplit({
+  members,
+}: Members): { readonly code: 'METASTORE_SPLIT'; readonly message: string }[] {
+  if (!isSplit({ members })) return [];
+  const answering = members.filter(({ clusterId }) => clusterId !== undefined);
+  const clusters = [...grouped(answering, ({ clusterId = '' }) => clusterId)].map(([id, group]) => {
+    const names = listed(group.map((member) => `${member.id} (${member.endpoint})`));
+    return `cluster ${id} has ${names}, at revision ${latestRevision(group)}`;
+  });
+  const message = `The MetaStore's endpoints belong to ${clusters.length} different etcd clusters: ${clusters.join('; ')}. Clients see different data depending on the endpoint that they ask, and vlog-dr writes to none of them. Decide which cluster is current. Then stop the members of the others, or remove their endpoints from every configuration.`;
+  return [{ code: 'METASTORE_SPLIT', message }];
+}
+
+/** The commands that free space in etcd, ready to be typed. */
+export function describeCompaction({ members }: Members): string {
+  const answering = members.filter(({ state }) => state === 'ok');
+  const endpoints = shellText([answering.map(({ endpoint }) => endpoint).join(',')]);
+  const revision = latestRevision(answering);
+  const compact = revision === 0n ? '' : `\`etcdctl compact --physical ${revision}\`, `;
+  return `To free space, run \`export ETCDCTL_ENDPOINTS=${endpoints}\`, then ${compact}\`etcdctl defrag --command-timeout 60s\` and \`etcdctl alarm disarm\`. If it stays full, raise etcd's --quota-backend-bytes.`;
+}
+
+function latestRevision(members: Members['members']): bigint {
+  return members.map(({ revision = '0' }) => BigInt(revision)).reduce(largest, 0n);
+}

@@ -1,0 +1,34 @@
+import { isRunningUnseen } from '../../../core/evidence.ts';
+import type { Finding } from '../../../core/findings/finding.ts';
+import type { Situation } from '../../../core/findings/situation.ts';
+import { listed } from '../../../core/logNames.ts';
+import type { Assessment } from '../result.ts';
+
+/** Reports that the restore point is the way back if the MetaStore is empty and no server holds a loglet. */
+export function findClusterLost(
+  { observation, unreadable, servers }: Situation,
+  point: Assessment['restorePoint'],
+): Finding[] {
+  if (point === undefined || !observation.registerReadable) return [];
+  if (observation.registers.length > 0 || unreadable.size > 0) return [];
+  const answers = observation.servers.map(({ answer }) => answer);
+  const holdsData = answers.some(
+    (answer) => answer.kind === 'answered' && answer.loglets.length + answer.damaged.length > 0,
+  );
+  if (holdsData || observation.servers.some((server) => isRunningUnseen(server))) return [];
+  const unheard = [...servers].flatMap(([id, { state }]) =>
+    state === 'unreachable' || state === 'foreign' ? id : [],
+  );
+  // Spare servers hold no loglet either. While others are unreachable, only new disks everywhere else suggest a total loss.
+  const hasOnlyNewDisks =
+    answers.some(({ kind }) => kind === 'unadmitted') && answers.every(({ kind }) => kind !== 'answered');
+  if (unheard.length > 0 && !hasOnlyNewDisks) return [];
+  const mayReturn =
+    unheard.length === 0 ? '' : ` ${listed(unheard)} did not answer, and may still hold entries.`;
+  return [
+    {
+      code: 'CLUSTER_LOST',
+      message: `The MetaStore is empty, and no server that answers holds an entry.${mayReturn} The repository has restore point ${point.name ?? point.id}. If the old disks are gone, set up a cluster with a new id and the same repository, and restore the point there: \`vlog-dr restore --to ${point.id} --config new.yaml\`. Entries appended after the point are not in it.`,
+    },
+  ];
+}
