@@ -48,3 +48,22 @@ describeWith('etcd', 'two etcd clusters', () => {
     await expect(store.proveWritable(LOG)).rejects.toThrow(/database space exceeded/);
   });
 });
+
+describeWith('etcd', 'an etcd in which only another member is full', () => {
+  test('fails the check before a seal, although the member that is asked has room', async ({
+    onTestFinished,
+  }) => {
+    const etcd = await Etcd.start({ members: 2 });
+    onTestFinished(() => etcd.stop());
+    const { dbSize } = await etcd.call<{ dbSize: string }>(
+      '/v3/maintenance/status',
+      {},
+      etcd.endpointOf('m2'),
+    );
+    await etcd.kill('m2');
+    await etcd.begin('m2', { flags: ['--quota-backend-bytes', String(Number(dbSize) + 24 * 1024)] });
+    await expect(etcd.store().proveWritable(LOG)).rejects.toThrow(
+      `${etcd.endpointOf('m2')}: database space exceeded`,
+    );
+  });
+});

@@ -30,7 +30,7 @@ export function describeCompaction({ members }: Members): string {
   const endpoints = shellText([answering.map(({ endpoint }) => endpoint).join(',')]);
   const revision = latestRevision(answering);
   const compact = revision === 0n ? '' : `\`etcdctl compact --physical ${revision}\`, `;
-  return `To free space, run \`export ETCDCTL_ENDPOINTS=${endpoints}\`, then ${compact}\`etcdctl defrag --command-timeout 60s\` and \`etcdctl alarm disarm\`. If it stays full, raise etcd's --quota-backend-bytes.`;
+  return `To free space, run \`export ETCDCTL_ENDPOINTS=${endpoints}\`, then ${compact}\`etcdctl defrag --cluster --command-timeout 60s\` and \`etcdctl alarm disarm\`. If it stays full, raise etcd's --quota-backend-bytes.`;
 }
 
 function latestRevision(members: Members['members']): bigint {

@@ -35,6 +35,9 @@ export class EtcdGateway {
   readonly #options: GatewayOptions;
   readonly #agent: Agent;
   readonly #splitGuard: SplitGuard;
+  /** From the status requests of the split guard. */
+  readonly #dbSizes = new Map<string, bigint>();
+  readonly #quotas = new Map<string, bigint>();
   /** Place of the endpoint that answered last. */
   #preferred = 0;
   #token: Promise<string> | undefined;
@@ -49,10 +52,12 @@ export class EtcdGateway {
       bodyTimeout: requestTimeoutMs,
       maxResponseSize: REPLY_BYTES,
     });
-    this.#splitGuard = new SplitGuard(
-      options.endpoints,
-      async (endpoint) => (await this.ask(endpoint, STATUS, {})).header.cluster_id,
-    );
+    this.#splitGuard = new SplitGuard(options.endpoints, async (endpoint) => {
+      this.#dbSizes.delete(endpoint);
+      const { header, dbSize } = await this.ask(endpoint, STATUS, {});
+      this.#dbSizes.set(endpoint, dbSize);
+      return header.cluster_id;
+    });
   }
 
   /**
@@ -84,6 +89,23 @@ export class EtcdGateway {
       (endpoint) => this.ask(endpoint, call, request),
       (error) => error.effect === 'notDone',
     );
+  }
+
+  /**
+   * Throws if any configured member lacks room for `sizeBytes`. The member that receives a write checks only its own quota. Another
+   * member that is full then raises the alarm, and the next write fails.
+   */
+  async assertRoomFor(sizeBytes: number): Promise<void> {
+    await this.#splitGuard.assertOneCluster();
+    const checks = [...this.#dbSizes].map(async ([endpoint, dbSize]) => {
+      const fits = (quota: bigint | undefined): boolean =>
+        quota !== undefined && (quota === 0n || dbSize + BigInt(sizeBytes) < quota);
+      if (fits(this.#quotas.get(endpoint))) return;
+      // Read it again before refusing, because the operator may have raised it.
+      this.#quotas.set(endpoint, await this.readQuota(endpoint));
+      if (!fits(this.#quotas.get(endpoint))) throw refusal(429, `${endpoint}: database space exceeded`);
+    });
+    await Promise.all(checks);
   }
 
   /** A member's database quota in bytes, or 0 if it is unknown. Before etcd 3.6, only its metrics contain it. */

@@ -141,6 +141,7 @@ export class EtcdRegisters {
    * etcd charges the larger branch of a transaction to its quota. So the probe fails if a value of `sizeBytes` would not fit.
    */
   async probe(logId: LogId, sizeBytes: number): Promise<void> {
+    await this.#gateway.assertRoomFor(sizeBytes);
     const key = encodeText(this.keys.register(logId));
     await this.#gateway.change(TXN, {
       compare: [{ key, target: 'VERSION', result: 'LESS', version: '0' }],
