@@ -13,7 +13,7 @@ import { COMMAND_TABLE } from './commands.ts';
 import type { AnyConfig, Config, RestateConfig } from './engines/config/config.ts';
 import { nativeOnly } from './engines/config/parse.ts';
 import { connect, openMetaStoreAt, openRepositoryAt } from './engines/native/connect.ts';
-import { runsDirectory } from './plans/runs/directory.ts';
+import { RunsDirectory } from './plans/runs/directory.ts';
 import {
   openLogServerAt,
   ping,
@@ -134,9 +134,10 @@ export async function createApp(
     filesAt: (path) => filesAt(resolve(io.cwd, path)),
     registerKeep: ({ stateDir, driver, cluster: { name } }) =>
       registerKeep({ stateDir, owner: { engine: driver, name, writtenBy: `vlog-dr ${version}` } }),
-    runs: (config) => runsDirectory({ ...surroundings, config, of: 'commands', stateDir: config.stateDir }),
+    runs: (config) =>
+      new RunsDirectory({ ...surroundings, config, of: 'commands', stateDir: config.stateDir }),
     playbookRuns: (config) =>
-      runsDirectory({
+      new RunsDirectory({
         ...surroundings,
         config,
         of: 'playbooks',

@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 import type * as api from './api.ts';
 import { loadConfig } from './cli/configFile.ts';
 import { logIdOf } from './cli/options.ts';
-import { createPrompter } from './cli/terminal/prompter.ts';
+import { unattendedPrompter } from './cli/terminal/prompter.ts';
 import { DrError } from './core/errors.ts';
 import { type LogId, serverId } from './core/ids.ts';
 import { openLog } from './engines/connection.ts';
@@ -25,7 +25,7 @@ export const connect: typeof api.connect = async ({ onWarning = () => {}, ...fla
       clock: systemClock,
       random: systemRandom(),
       reporter: { ...silentReporter, warn: onWarning },
-      prompter: createPrompter({ interactive: false, asker: nobody }),
+      prompter: unattendedPrompter,
       version,
       create,
     });
@@ -168,8 +168,4 @@ class ConnectedLog implements api.Log {
       });
     });
   }
-}
-
-async function nobody(): Promise<never> {
-  throw new Error('a library asks nobody');
 }

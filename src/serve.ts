@@ -153,12 +153,10 @@ export const serveMetrics: App['serveMetrics'] = async ({ host, port, metrics, i
       if (samples.length === 0) continue;
       const labelNames = [...new Set(samples.flatMap(({ labels }) => Object.keys(labels)))];
       const settings = { name, help, labelNames, registers: [registry] };
-      const gauge = type === 'gauge' ? new Gauge(settings) : undefined;
-      const counter = type === 'counter' ? new Counter(settings) : undefined;
-      for (const { labels, value } of samples) {
-        gauge?.set(labels, value);
-        counter?.inc(labels, value);
-      }
+      const metric = type === 'gauge' ? new Gauge(settings) : new Counter(settings);
+      for (const { labels, value } of samples)
+        if (metric instanceof Gauge) metric.set(labels, value);
+        else metric.inc(labels, value);
     }
     return { type: registry.contentType, text: await registry.metrics() };
   };

@@ -28,3 +28,7 @@ export function grouped<K, T>(all: Iterable<T>, keyOf: (one: T) => K | undefined
   }
   return groups;
 }
+
+export function sumBy<T>(all: readonly T[], count: (one: T) => number): number {
+  return all.reduce((sum, one) => sum + count(one), 0);
+}

@@ -129,17 +129,28 @@ export async function probeRepository(repository: Repository, key: string): Prom
     createIfAbsent = outcome !== 'several';
   }
   const guarantees = { ...found, createIfAbsent: createIfAbsent && won > 0 };
-  return { ...guarantees, problems: problemsOf(guarantees) };
+  const broken = PROMISES.filter(([name]) => !guarantees[name]);
+  return { ...guarantees, problems: broken.map(([, problem]) => problem) };
 }
 
 type Promises = Omit<RepositoryGuarantees, 'problems'>;
+
+/** Each guarantee, and what to report if it does not hold. */
+const PROMISES = [
+  [
+    'createIfAbsent',
+    'It lets a second writer have a key that exists: two recoveries could both take one place.',
+  ],
+  ['readAfterWrite', 'It does not give out an object that was just written.'],
+  ['listAfterWrite', 'It does not list an object that was just written.'],
+] as const;
 
 async function probeOnce(
   repository: Repository,
   key: string,
 ): Promise<Promises & { readonly keepsVersions: boolean }> {
-  await repository.putIfAbsent(key, bytesOf('the first writer'));
-  const again = await repository.putIfAbsent(key, bytesOf('a second writer'));
+  await repository.putIfAbsent(key, Buffer.from('the first writer'));
+  const again = await repository.putIfAbsent(key, Buffer.from('a second writer'));
   const held = await textAt(repository, key);
   const listAfterWrite = await lists(repository, key);
   const keepsVersions = (await repository.timesWritten?.(key)) !== undefined;
@@ -150,23 +161,12 @@ async function probeOnce(
 
 async function raceFor(repository: Repository, key: string): Promise<'none' | 'one' | 'several'> {
   const writers = Array.from({ length: WRITERS }, (_, index) => `writer ${index}`);
-  const outcomes = await Promise.all(writers.map((text) => repository.putIfAbsent(key, bytesOf(text))));
+  const outcomes = await Promise.all(writers.map((text) => repository.putIfAbsent(key, Buffer.from(text))));
   const held = await textAt(repository, key);
   await repository.delete(key).catch(mayNotDelete);
   const winners = writers.filter((_, index) => outcomes[index] === 'created');
   if (winners.length === 0 && held !== undefined) return 'none';
   return winners.length === 1 && winners[0] === held ? 'one' : 'several';
-}
-
-function problemsOf(found: Promises): string[] {
-  const problems: string[] = [];
-  if (!found.createIfAbsent)
-    problems.push(
-      'It lets a second writer have a key that exists: two recoveries could both take one place.',
-    );
-  if (!found.readAfterWrite) problems.push('It does not give out an object that was just written.');
-  if (!found.listAfterWrite) problems.push('It does not list an object that was just written.');
-  return problems;
 }
 
 async function lists(repository: Repository, wanted: string): Promise<boolean> {
@@ -177,10 +177,6 @@ async function lists(repository: Repository, wanted: string): Promise<boolean> {
 async function textAt(repository: Repository, key: string): Promise<string | undefined> {
   const bytes = await repository.get(key);
   return bytes && new TextDecoder().decode(bytes);
-}
-
-function bytesOf(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
 }
 
 /** A repository that nobody may delete from is a good one; the probe stays. */

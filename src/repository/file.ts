@@ -87,7 +87,9 @@ class FileRepository implements Repository {
       await this.#mustBeWithin(dirname(path));
       return await write(path, linked);
     } catch (error) {
-      throw isVisible ? unknown(`put ${key}`, error) : fileFailure(`put ${key}`, error);
+      const subject = `put ${key}`;
+      if (!isVisible) throw fileFailure(subject, error);
+      throw new PortError('outcomeUnknown', { subject, message: messageOf(error), cause: error });
     }
   }
 
@@ -178,8 +180,4 @@ function directoryOf(url: string): string {
       cause,
     });
   }
-}
-
-function unknown(subject: string, cause: unknown): PortError {
-  return new PortError('outcomeUnknown', { subject, message: messageOf(cause), cause });
 }

@@ -40,9 +40,7 @@ export interface RegisterSetDocument {
 }
 
 export function encodeRegisterSet({ set, cluster, ...rest }: RegisterSetDocument): Uint8Array {
-  const registers = [...set]
-    .sort(([one], [other]) => (one < other ? -1 : 1))
-    .map(([key, { version, bytes }]) => [key, { version, bytes: Buffer.from(bytes).toString('base64') }]);
+  const sorted = new Map([...set].sort(([one], [other]) => (one < other ? -1 : 1)));
   return encodeDocument(
     withDigest({
       schemaVersion: 1,
@@ -50,8 +48,17 @@ export function encodeRegisterSet({ set, cluster, ...rest }: RegisterSetDocument
       ...rest,
       cluster: { name: cluster.name, fingerprint: cluster.fingerprint.toString() },
       setDigest: registerSetDigest(set),
-      registers: Object.fromEntries(registers),
+      registers: encodeRegisters(sorted),
     }),
+  );
+}
+
+export function encodeRegisters(set: RegisterSet): Record<string, z.infer<typeof registerSchema>> {
+  return Object.fromEntries(
+    [...set].map(([key, { version, bytes }]) => [
+      key,
+      { version, bytes: Buffer.from(bytes).toString('base64') },
+    ]),
   );
 }
 
@@ -67,15 +74,6 @@ export function decodeRegisterSet(bytes: Uint8Array): Decoded<RegisterSetDocumen
   );
   if (registerSetDigest(set) !== setDigest)
     return { ok: false, problem: 'Its registers do not match their digest.' };
-  return {
-    ok: true,
-    value: {
-      engine,
-      source,
-      set,
-      takenAt,
-      writtenBy,
-      cluster: { name: cluster.name, fingerprint: BigInt(cluster.fingerprint) },
-    },
-  };
+  const owner = { name: cluster.name, fingerprint: BigInt(cluster.fingerprint) };
+  return { ok: true, value: { engine, source, set, takenAt, writtenBy, cluster: owner } };
 }

@@ -107,13 +107,7 @@ export class SetBackups {
 
 /** What people name a backup by. */
 export function idOf(key: string): string {
-  return (
-    key
-      .split('/')
-      .at(-1)
-      ?.replace(/^0*/, '')
-      .replace(/\.json$/, '') ?? key
-  );
+  return key.replace(/^(.*\/)?0*/, '').replace(/\.json$/, '');
 }
 
 const PREFIX = 'restate/';

@@ -19,26 +19,22 @@ import {
   type RepositoryGuarantees,
 } from './Repository.ts';
 import {
-  type Encryption,
   encryptionHeaders,
   encryptionProblems,
   isMissingKey,
   type Protection,
-  type Retention,
   retentionHeaders,
   statusOf,
   translate,
 } from './s3Failures.ts';
 
-export interface S3Options {
+export interface S3Options extends Protection {
   readonly endpoint?: string;
   readonly region?: string;
   readonly pathStyle?: boolean;
   readonly requestTimeoutMs?: number;
   /** How long the first answer may take. */
   readonly firstAnswerMs?: number;
-  readonly encryption?: Encryption;
-  readonly retention?: Retention;
 }
 
 /** How often the SDK itself sends one request. */
@@ -82,11 +78,9 @@ class S3Repository implements Repository {
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
     mustBeKey(key);
-    try {
-      await this.#send(key, bytes, sha256(bytes));
-    } catch (error) {
+    await this.#send(key, bytes, sha256(bytes)).catch((error: unknown) => {
       throw translate(`put ${key}`, error, { writes: true });
-    }
+    });
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
@@ -103,11 +97,7 @@ class S3Repository implements Repository {
     const { bucket, prefix: own } = this.#location;
     let token: string | undefined;
     do {
-      const page = await this.#page({
-        Bucket: bucket,
-        Prefix: own + prefix,
-        ...(token === undefined ? {} : { ContinuationToken: token }),
-      });
+      const page = await this.#page({ Bucket: bucket, Prefix: own + prefix, ContinuationToken: token });
       for (const { Key } of page.Contents ?? []) if (Key !== undefined) yield Key.slice(own.length);
       token = page.NextContinuationToken;
     } while (token !== undefined);
@@ -194,7 +184,7 @@ class S3Repository implements Repository {
     await this.#client.send(put);
   }
 
-  async #page(input: { Bucket: string; Prefix: string; ContinuationToken?: string }) {
+  async #page(input: { Bucket: string; Prefix: string; ContinuationToken: string | undefined }) {
     try {
       const page = await this.#client.send(new ListObjectsV2Command(input));
       if (page.IsTruncated === true && page.NextContinuationToken === undefined)

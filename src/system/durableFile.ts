@@ -54,18 +54,20 @@ async function makeOne(dir: string): Promise<boolean> {
   return true;
 }
 
-export async function exists(path: string): Promise<boolean> {
-  return await stat(path).then(
+/** Whether the promise fulfils. The reason for a rejection is dropped. */
+export function succeeds(promise: Promise<unknown>): Promise<boolean> {
+  return promise.then(
     () => true,
     () => false,
   );
 }
 
+export function exists(path: string): Promise<boolean> {
+  return succeeds(stat(path));
+}
+
 async function isDirectory(path: string): Promise<boolean> {
-  return await stat(path).then(
-    (found) => found.isDirectory(),
-    () => false,
-  );
+  return (await stat(path).catch(() => undefined))?.isDirectory() === true;
 }
 
 /** Whole, or as it is made: a large file need not fit in memory. */

@@ -3,6 +3,7 @@ import { randomInt, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { monotonicFactory } from 'ulidx';
+import { succeeds } from './durableFile.ts';
 import type { Clock, Random } from './ports.ts';
 
 /** About 25 days. A timer that is set for longer goes off at once. */
@@ -41,7 +42,7 @@ export function systemRandom(): Random {
   return { ulid: () => nextUlid(), uuid: () => randomUUID(), below: (bound) => randomInt(bound) };
 }
 
-const BIN = fileURLToPath(new URL('../../bin/vlog-dr.js', import.meta.url));
+export const BIN = fileURLToPath(new URL('../../bin/vlog-dr.js', import.meta.url));
 
 /**
  * Starts a command of this program that is to do something should this process die. It waits for the end of its standard input, which comes
@@ -60,10 +61,7 @@ export async function startWatchdog(
   child.stdin.on('error', () => undefined);
   const isReady = await Promise.race([
     once(child.stdout, 'data').then(() => true),
-    once(child, 'close').then(
-      () => false,
-      () => false,
-    ),
+    succeeds(once(child, 'close')).then(() => false),
   ]);
   if (!isReady) return undefined;
   child.unref();

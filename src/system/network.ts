@@ -4,6 +4,7 @@ import { mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { succeeds } from './durableFile.ts';
 
 /** Whether what listens there is reached from this machine only. Everything else needs TLS and credentials. */
 export function isLoopback(host: string): boolean {
@@ -94,23 +95,14 @@ export async function freePorts(count: number): Promise<number[]> {
       const server = createServer();
       servers.push(server);
       const port = randomInt(LOWEST, below);
-      if ((await listens(server, port)) && (await claim(port))) ports.push(port);
+      server.listen({ host: '127.0.0.1', port });
+      if ((await succeeds(once(server, 'listening'))) && (await claim(port))) ports.push(port);
     }
   } finally {
     for (const server of servers) server.close();
   }
   if (ports.length < count) throw new Error(`no ${count} ports are free on loopback`);
   return ports;
-}
-
-async function listens(server: Server, port: number): Promise<boolean> {
-  server.listen({ host: '127.0.0.1', port });
-  try {
-    await once(server, 'listening');
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** One file for each port that was given away lately, by whichever process of this user. */
@@ -121,10 +113,7 @@ async function claim(port: number): Promise<boolean> {
   if (claimedAt > Date.now() - CLAIMED_MS) return false;
   await mkdir(claims, { recursive: true });
   await rm(file, { force: true });
-  return await writeFile(file, '', { flag: 'wx' }).then(
-    () => true,
-    () => false,
-  );
+  return await succeeds(writeFile(file, '', { flag: 'wx' }));
 }
 
 /** Elsewhere than on Linux, and where there is hardly anything below, what Linux has by default. */

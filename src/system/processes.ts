@@ -1,9 +1,11 @@
 import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { access, constants, open, readFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { z } from 'zod';
+import { succeeds } from './durableFile.ts';
 import { errorCode, replaceFile } from './files.ts';
 import type { Clock } from './ports.ts';
 
@@ -75,19 +77,12 @@ async function startFromProc(pid: number): Promise<string | undefined> {
 }
 
 async function ps(pid: number, column: 'lstart' | 'state'): Promise<string | undefined> {
-  try {
-    const { stdout } = await run('ps', ['-o', `${column}=`, '-p', String(pid)]);
-    return stdout.trim() || undefined;
-  } catch {
-    return undefined;
-  }
+  const result = await run('ps', ['-o', `${column}=`, '-p', String(pid)]).catch(() => undefined);
+  return result?.stdout.trim() || undefined;
 }
 
 export async function isProgram(path: string): Promise<boolean> {
-  return await access(path, constants.X_OK).then(
-    () => true,
-    () => false,
-  );
+  return await succeeds(access(path, constants.X_OK));
 }
 
 export async function programInPath(name: string): Promise<string | undefined> {
@@ -119,10 +114,7 @@ export async function startInBackground(
   const log = await open(output, 'a');
   try {
     const child = spawn(program, args, { ...options, detached: true, stdio: ['ignore', log.fd, log.fd] });
-    await new Promise<void>((resolve, reject) => {
-      child.once('spawn', resolve);
-      child.once('error', reject);
-    });
+    await once(child, 'spawn');
     child.unref();
     const identity = await identifyProcess(child.pid ?? 0);
     if (identity !== undefined) await replaceFile(file, JSON.stringify(identity));

@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { Config } from '../../src/engines/config/config.ts';
-import { runsDirectory } from '../../src/plans/runs/directory.ts';
+import { RunsDirectory } from '../../src/plans/runs/directory.ts';
 import { systemClock, systemRandom } from '../../src/system/machine.ts';
 import { CliSandbox } from '../support/cli.ts';
 import { runMain, validated } from '../support/inProcess.ts';
@@ -123,7 +123,7 @@ describe('rebuild-metastore and apply', () => {
     await sandbox.must(0, 'sandbox', 'kill', 's1');
     await sandbox.must(0, 'sandbox', 'lose-metastore');
     await json(0, 'rebuild-metastore', '--apply', '--yes');
-    const other = await runsDirectory({
+    const other = await new RunsDirectory({
       stateDir: sandbox.file('state'),
       of: 'commands',
       clock: systemClock,

@@ -9,6 +9,7 @@ import {
 } from '../../core/errors.ts';
 import { originOf, type Part } from '../../engines/origin.ts';
 import { REGISTER_DAMAGED } from '../../log/client/chainView.ts';
+import { isFileError } from '../../system/durableFile.ts';
 import type { Typed } from '../app.ts';
 import { pasteable } from '../typed.ts';
 import { fitted, paint, type Terminal } from './terminal.ts';
@@ -55,8 +56,7 @@ export function toDrError(error: unknown): DrError {
       cause: error,
     });
   }
-  const reason = systemReason(error);
-  if (reason !== undefined) return fromSystem(reason, error);
+  if (isFileError(error)) return fromSystem(String(error.code), error);
   return new DrError('E_UNEXPECTED', {
     message: `${messageOf(error)}. It is not known how far the command came; it is safe to run it again.`,
     cause: error,
@@ -120,10 +120,6 @@ function truthAfter({ failure }: PortError): string {
     default:
       return 'This last step was not done; nothing stored was harmed.';
   }
-}
-
-function systemReason(error: unknown): string | undefined {
-  return error instanceof Error && 'code' in error && 'syscall' in error ? String(error.code) : undefined;
 }
 
 function fromSystem(reason: string, cause: unknown): DrError {

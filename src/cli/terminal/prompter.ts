@@ -31,7 +31,7 @@ export function createPrompter(options: {
       return await question(await options.asker());
     } catch (error) {
       if (!(error instanceof Error) || error.name !== 'ExitPromptError') throw error;
-      throw new DrError('E_INTERRUPTED', { message: 'The question was not answered. Nothing was changed.' });
+      throw closed();
     }
   };
   return {
@@ -45,6 +45,12 @@ export function createPrompter(options: {
   };
 }
 
+/** For a library or a drill, where there is nobody to ask. */
+export const unattendedPrompter: Prompter = createPrompter({
+  interactive: false,
+  asker: () => Promise.reject(new Error('an unattended prompter asks nobody')),
+});
+
 function noInput(flag: string, message: string): DrError {
   return new DrError('E_NO_INPUT', {
     message: `"${message}" cannot be asked: there is no terminal, or \`--no-input\` or CI is set. Nothing was changed.`,
@@ -54,13 +60,7 @@ function noInput(flag: string, message: string): DrError {
 }
 
 /** Questions as numbered lines, for terminals where nothing can be drawn over: `TERM=dumb`, a serial console. */
-export function plainAsker({
-  input,
-  terminal,
-}: {
-  readonly input: Readable;
-  readonly terminal: Terminal;
-}): Asker {
+export function plainAsker({ input, terminal }: { input: Readable; terminal: Terminal }): Asker {
   const read = (message: string): Promise<string> => {
     terminal.write(`${message} `);
     const lines = createInterface({ input, terminal: false });

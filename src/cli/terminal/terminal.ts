@@ -17,14 +17,14 @@ export interface Terminal {
 }
 
 /** `NO_COLOR` wins over `FORCE_COLOR`; a dumb terminal has none (no-color.org, force-color.org). */
-export function wantsColour(isTerminal: boolean, env: Readonly<Record<string, string | undefined>>): boolean {
+export function wantsColour(isTerminal: boolean, env: Environment): boolean {
   if (env.NO_COLOR !== undefined && env.NO_COLOR !== '') return false;
   if (env.FORCE_COLOR !== undefined) return env.FORCE_COLOR !== '0' && env.FORCE_COLOR !== 'false';
   return isTerminal && env.TERM !== 'dumb';
 }
 
 /** The locale says it, as everywhere in Unix: the first of the three that is set. */
-function wantsUnicode(env: Readonly<Record<string, string | undefined>>): boolean {
+function wantsUnicode(env: Environment): boolean {
   const locale = env.LC_ALL || env.LC_CTYPE || env.LANG || '';
   return /utf-?8/i.test(locale) && env.TERM !== 'dumb';
 }
@@ -46,11 +46,11 @@ function asciiOf(text: string): string {
 }
 
 /** Moving text only where it can be taken back: a dumb terminal cannot. */
-export function wantsMotion(isTerminal: boolean, env: Readonly<Record<string, string | undefined>>): boolean {
+export function wantsMotion(isTerminal: boolean, env: Environment): boolean {
   return isTerminal && env.TERM !== 'dumb' && !isCi(env);
 }
 
-export function isCi(env: Readonly<Record<string, string | undefined>>): boolean {
+export function isCi(env: Environment): boolean {
   return env.CI !== undefined && env.CI !== '' && env.CI !== 'false' && env.CI !== '0';
 }
 
@@ -184,7 +184,7 @@ export interface ProcessIo {
   readonly stdin: Readable & { readonly isTTY?: boolean };
   readonly stdout: Writable & { readonly isTTY?: boolean; readonly columns?: number };
   readonly stderr: Writable & { readonly isTTY?: boolean; readonly columns?: number };
-  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly env: Environment;
   readonly cwd: string;
   /** Aborted when the user wants to stop. */
   readonly signal: AbortSignal;

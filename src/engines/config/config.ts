@@ -4,14 +4,25 @@ import type { Tolerance } from '../../core/placement/tolerance.ts';
 import type { MemberPlace } from '../MetaStoreAdmin.ts';
 import type { EtcdConfigInput, RepositoryConfigInput, RestateConfigInput } from './schema.ts';
 
-/** A cluster as the rest of the program sees it: complete, checked, paths absolute. Holds no secret. */
-export interface Config {
+interface CommonConfig {
   readonly file: string;
+  readonly repository?: RepositoryConfig;
+  /** Journals, plans, locks and cached chains of this machine. */
+  readonly stateDir: string;
+  /** The user's own playbooks. */
+  readonly playbooksDir?: string;
+}
+
+/** A cluster as the rest of the program sees it: complete, checked, paths absolute. Holds no secret. */
+export interface Config extends CommonConfig {
   readonly driver: 'native';
   readonly cluster: { readonly name: string; readonly id: ClusterId };
   readonly metaStore: MetaStoreConfig;
-  readonly logServers: readonly LogServerConfig[];
-  readonly repository?: RepositoryConfig;
+  readonly logServers: readonly {
+    readonly id: ServerId;
+    readonly url: string;
+    readonly location: Location;
+  }[];
   readonly durability: Durability;
   readonly nodesetSize: number;
   /** The smallest nodeset, and the fewest zones, that a successor may have. */
@@ -20,13 +31,9 @@ export interface Config {
   /** Losses that no policy of this cluster may lose acknowledged entries with. */
   readonly tolerate?: Tolerance;
   readonly timeouts: { readonly requestMs: number; readonly appendMs: number; readonly suspectMs: number };
-  /** Journals, plans, locks and cached chains of this machine. */
-  readonly stateDir: string;
   /** Where this client keeps the chains that it read last; in the state directory unless it is said. */
   readonly chainCacheDir?: string;
   readonly credentials: CredentialFiles;
-  /** The user's own playbooks. */
-  readonly playbooksDir?: string;
 }
 
 /** What this client shows to LogServers and to the MetaStore server, and trusts them by. */
@@ -50,20 +57,13 @@ export type EtcdConfig = Omit<EtcdConfigInput, 'members'> & {
   readonly members?: readonly MemberPlace[];
 };
 
-interface LogServerConfig {
-  readonly id: ServerId;
-  readonly url: string;
-  readonly location: Location;
-}
-
 export type RepositoryConfig = RepositoryConfigInput & {
   /** Whether a chain version must be in the repository before its loglet takes appends. */
   readonly mode: 'required' | 'best-effort' | 'off';
 };
 
 /** A Restate cluster. Holds no secret. */
-export interface RestateConfig {
-  readonly file: string;
+export interface RestateConfig extends CommonConfig {
   readonly driver: 'restate';
   /** The fingerprint is the engine's identity of a cluster; absent where it was never reachable. */
   readonly cluster: { readonly name: string; readonly fingerprint?: bigint };
@@ -77,13 +77,10 @@ export interface RestateConfig {
   readonly localRunDir?: string;
   /** How an operator stops and starts them elsewhere. */
   readonly processControl: ProcessControl;
-  readonly repository?: RepositoryConfig;
   /** Where the engine itself keeps snapshots of its partitions. */
   readonly partitionSnapshots?: RepositoryConfig;
   readonly timeouts: { readonly requestMs: number };
-  readonly stateDir: string;
   readonly tls?: { readonly caFile?: string; readonly certFile?: string; readonly keyFile?: string };
-  readonly playbooksDir?: string;
 }
 
 export type ProcessControl =

@@ -4,6 +4,7 @@ import type { MemberPlace } from '../MetaStoreAdmin.ts';
 import type {
   Config,
   ConfigProblem,
+  CredentialFiles,
   EtcdConfig,
   MetaStoreConfig,
   ProcessControl,
@@ -19,17 +20,13 @@ import type {
 } from './schema.ts';
 
 /** Values that win over the file: from flags first, then from `VLOG_DR_*`. */
-export interface ConfigOverrides {
+export interface ConfigOverrides extends CredentialFiles {
   readonly stateDir?: string;
   readonly chainCacheDir?: string;
   readonly repository?: string;
   readonly metaStore?: string;
   readonly durability?: string;
   readonly requestTimeoutMs?: string;
-  readonly tokenFile?: string;
-  readonly caFile?: string;
-  readonly certFile?: string;
-  readonly keyFile?: string;
 }
 
 /** What the file cannot know; paths in it are relative to its own directory, those of flags to the working one. */
@@ -84,11 +81,7 @@ const CREDENTIALS = ['tokenFile', 'caFile', 'certFile', 'keyFile'] as const;
 
 /** What every cluster keeps on this machine. */
 function placesOf(
-  {
-    cluster,
-    stateDir,
-    playbooks,
-  }: Pick<ClusterConfigInput, 'stateDir' | 'playbooks'> & { cluster: { name: string } },
+  { cluster, stateDir, playbooks }: ClusterConfigInput | RestateConfigInput,
   overrides: ConfigOverrides,
   { resolveFromFile, resolveFromHere, defaultStateDir }: Surroundings,
 ): { readonly stateDir: string; readonly playbooksDir?: string } {
@@ -234,15 +227,12 @@ function requestMsOf(
   override: string | undefined,
   problems: ConfigProblem[],
 ): number {
-  const requestMs = override === undefined ? undefined : Number(override);
-  if (requestMs !== undefined && !(Number.isInteger(requestMs) && requestMs > 0)) {
-    problems.push({
-      path: 'timeouts.requestMs',
-      expected: 'a whole number of milliseconds',
-      received: JSON.stringify(override),
-    });
-  }
-  return requestMs ?? own ?? DEFAULTS.requestMs;
+  if (override === undefined) return own ?? DEFAULTS.requestMs;
+  const requestMs = Number(override);
+  const expected = 'a whole number of milliseconds';
+  if (!Number.isInteger(requestMs) || requestMs <= 0)
+    problems.push({ path: 'timeouts.requestMs', expected, received: JSON.stringify(override) });
+  return requestMs;
 }
 
 /** `etcd+http://host:port,host:port/prefix` (or `etcd+https`): an etcd where one address must name it. */
@@ -333,10 +323,7 @@ function restateMetaStoreOf(
 }
 
 /** Restate's keys have none. */
-function withoutPrefix({
-  prefix: _,
-  ...etcd
-}: ReturnType<typeof etcdOf>): Extract<RestateConfig['metaStore'], { kind: 'etcd' }> {
+function withoutPrefix({ prefix: _, ...etcd }: EtcdConfig): Omit<EtcdConfig, 'prefix'> {
   return etcd;
 }
 

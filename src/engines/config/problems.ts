@@ -49,10 +49,10 @@ function expectationOf(issue: z.core.$ZodIssue): string {
       return `at least ${issue.minimum}`;
     case 'too_big':
       return `at most ${issue.maximum}`;
-    case 'invalid_format':
-      return issue.format === 'uuid' ? 'a UUID' : issue.message.replace(/^expected /, '');
     default:
-      return issue.message.replace(/^expected /, '');
+      return issue.code === 'invalid_format' && issue.format === 'uuid'
+        ? 'a UUID'
+        : issue.message.replace(/^expected /, '');
   }
 }
 

@@ -49,30 +49,17 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
   requiredSnapshotsCanBeSigned: ({ repository }) =>
     repository?.mode !== 'required' || repository.keys === undefined || repository.keys.file !== undefined
       ? []
-      : [
-          {
-            path: 'repository.keys.file',
-            expected: 'the file of the private key, since new loglets wait for a signed snapshot',
-            received: 'nothing',
-          },
-        ],
-  nodesetFits: (config) =>
-    config.nodesetSize <= config.logServers.length
-      ? []
       : problem(
-          'nodesetSize',
-          `at most ${config.logServers.length}, the servers there are`,
-          config.nodesetSize,
+          'repository.keys.file',
+          'the file of the private key, since new loglets wait for a signed snapshot',
         ),
-  successorIsNotLarger: (config) =>
-    config.minNodesetSize <= config.nodesetSize
-      ? []
-      : problem('minNodesetSize', `at most nodesetSize, ${config.nodesetSize}`, config.minNodesetSize),
-  zonesExist: (config) => {
-    const zones = countZones(config.logServers);
-    return config.minZones <= zones
-      ? []
-      : problem('minZones', `at most ${zones}, the zones there are`, config.minZones);
+  nodesetFits: ({ nodesetSize, logServers: { length } }) =>
+    atMost('nodesetSize', nodesetSize, length, `${length}, the servers there are`),
+  successorIsNotLarger: ({ minNodesetSize, nodesetSize }) =>
+    atMost('minNodesetSize', minNodesetSize, nodesetSize, `nodesetSize, ${nodesetSize}`),
+  zonesExist: ({ minZones, logServers }) => {
+    const zones = countZones(logServers);
+    return atMost('minZones', minZones, zones, `${zones}, the zones there are`);
   },
   durabilityMakesSense: (config) =>
     durabilityProblems(config.durability, widestNodeset(config)).map((sentence) => ({
@@ -126,18 +113,19 @@ export function ruleProblems(config: AnyConfig): ConfigProblem[] {
   return [...own, ...Object.values(COMMON_RULES).flatMap((rule) => rule(config))];
 }
 
-function problem(path: string, expected: string, received: string | number): ConfigProblem[] {
+function problem(path: string, expected: string, received?: string | number): ConfigProblem[] {
   return [{ path, expected, received: describeValue(received) }];
 }
 
+function atMost(path: string, value: number, limit: number, limitText: string): ConfigProblem[] {
+  return value <= limit ? [] : problem(path, `at most ${limitText}`, value);
+}
+
 function repeated(config: Config, member: 'id' | 'url'): ConfigProblem[] {
-  const first = new Map<string, number>();
+  const first = new Map(config.logServers.map((server, index) => [server[member], index] as const).reverse());
   return config.logServers.flatMap((server, index) => {
     const before = first.get(server[member]);
-    if (before === undefined) {
-      first.set(server[member], index);
-      return [];
-    }
+    if (before === index) return [];
     const path = `logServers[${index}].${member}`;
     return problem(path, `another than logServers[${before}] has`, server[member]);
   });
@@ -148,24 +136,18 @@ function etcdProblems(etcd: Omit<EtcdConfig, 'prefix'>): ConfigProblem[] {
     (etcd[one] === undefined) === (etcd[other] === undefined)
       ? []
       : [{ path: 'metaStore', expected: `both ${one} and ${other}, or neither`, received: 'one of them' }];
-  const isWebAddress = (endpoint: string) => /^https?:\/\/[^/]+$/.test(endpoint);
+  const checkUrl = (path: string, url: string) =>
+    /^https?:\/\/[^/]+$/.test(url) ? [] : problem(path, 'http://host:port or https://host:port', url);
+  const { endpoints, members = [] } = etcd;
   return [
-    ...etcd.endpoints.flatMap((endpoint, index) =>
-      isWebAddress(endpoint)
-        ? []
-        : problem(`metaStore.endpoints[${index}]`, 'http://host:port or https://host:port', endpoint),
-    ),
-    ...(etcd.members ?? []).flatMap(({ name, clientUrl, peerUrl }, index) => [
-      ...[clientUrl, peerUrl].flatMap((url) =>
-        isWebAddress(url)
-          ? []
-          : problem(`metaStore.members[${index}]`, 'http://host:port or https://host:port', url),
-      ),
-      ...((etcd.members ?? []).findIndex((one) => one.name === name || one.peerUrl === peerUrl) < index
+    ...endpoints.flatMap((endpoint, index) => checkUrl(`metaStore.endpoints[${index}]`, endpoint)),
+    ...members.flatMap(({ name, clientUrl, peerUrl }, index) => [
+      ...[clientUrl, peerUrl].flatMap((url) => checkUrl(`metaStore.members[${index}]`, url)),
+      ...(members.findIndex((one) => one.name === name || one.peerUrl === peerUrl) < index
         ? problem(`metaStore.members[${index}]`, 'a name and a peerUrl of its own', name)
         : []),
     ]),
-    ...(etcd.members ?? []).flatMap((member, index) => memberTlsProblems(etcd, member, index)),
+    ...members.flatMap((member, index) => memberTlsProblems(etcd, member, index)),
     ...both('certFile', 'keyFile'),
     ...both('username', 'passwordFile'),
   ];
@@ -185,13 +167,10 @@ function memberTlsProblems(
 
 function urlsOf(config: Config): [path: string, url: string][] {
   const urls: [string, string][] = config.logServers.map(({ url }, i) => [`logServers[${i}].url`, url]);
-  if (config.metaStore.kind === 'file-http') {
-    urls.push(['metaStore.endpoints[0]', config.metaStore.url]);
-  }
-  if (config.metaStore.kind === 'etcd')
-    urls.push(
-      ...config.metaStore.endpoints.map((url, i): [string, string] => [`metaStore.endpoints[${i}]`, url]),
-    );
+  const { metaStore } = config;
+  const endpoints =
+    'url' in metaStore ? [metaStore.url] : metaStore.kind === 'etcd' ? metaStore.endpoints : [];
+  for (const [index, url] of endpoints.entries()) urls.push([`metaStore.endpoints[${index}]`, url]);
   if (config.repository !== undefined) urls.push(['repository.url', config.repository.url]);
   return urls.filter(([, url]) => URL.canParse(url));
 }

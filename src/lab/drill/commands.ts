@@ -130,14 +130,8 @@ export const drillListCommand: Command<App> = async (app) => {
   const scenarios = await Promise.all(
     SCENARIOS.map(async (scenario) => {
       const { name, title, about, playbook, cluster } = scenario;
-      return {
-        name,
-        title,
-        about,
-        playbook,
-        metaStores: [...cluster.metaStores],
-        missing: await missingFor(scenario),
-      };
+      const missing = await missingFor(scenario);
+      return { name, title, about, playbook, metaStores: [...cluster.metaStores], missing };
     }),
   );
   app.out.result({ scenarios }, () =>
@@ -273,16 +267,11 @@ function stageOf(app: App, request: DrillRequest, steps: DrillResult['steps']): 
         record(true, detail);
         return value;
       } catch (error) {
-        record(false, describeFailure(error));
+        record(false, error instanceof DrError ? `${error.code}: ${error.message}` : messageOf(error));
         throw error;
       }
     },
   };
-}
-
-function describeFailure(error: unknown): string {
-  if (error instanceof DrError) return `${error.code}: ${error.message}`;
-  return messageOf(error);
 }
 
 /** Whole numbers in [0, bound) from a seed: what a drill varies is varied the same way again (mulberry32). */

@@ -99,14 +99,13 @@ export async function play<S extends DrillStage>(
   return { playbook: operator.playbook, records };
 }
 
-function timesOf(times: {
+interface Times extends PlaybookTimes {
   readonly disasterAt: number;
   readonly detectedAt: number;
-  readonly plannedAt?: number;
-  readonly recoveredAt?: number;
-  readonly appendedAt?: number | undefined;
-  readonly completedAt?: number;
-}): Pick<DrillResult, 'phases' | 'rtoMs'> {
+  readonly appendedAt: number | undefined;
+}
+
+function timesOf(times: Times): Pick<DrillResult, 'phases' | 'rtoMs'> {
   const since = (at: number | undefined) => (at === undefined ? null : Math.max(0, at - times.disasterAt));
   const phases = {
     detectedMs: since(times.detectedAt),

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { Options } from '../../cli/options.ts';
-import { createPrompter } from '../../cli/terminal/prompter.ts';
+import { unattendedPrompter } from '../../cli/terminal/prompter.ts';
 import { createHands } from '../../guide/commandRunner.ts';
 import { unmet } from '../../guide/conditions.ts';
 import type { Hands } from '../../guide/context.ts';
@@ -20,7 +20,7 @@ export async function findOperator(stage: DrillStage, id: string): Promise<Opera
   const difference: Partial<App> = {
     flags: { json: false, yes: true, verbose: false },
     reporter: silentReporter,
-    prompter: createPrompter({ interactive: false, asker: nobody }),
+    prompter: unattendedPrompter,
   };
   const { app } = await stage.app.within(values, difference, { alone: true });
   const options = new Options(values);
@@ -29,10 +29,6 @@ export async function findOperator(stage: DrillStage, id: string): Promise<Opera
   const results: object[] = [];
   const hands = createHands(app, options, (document) => results.push(document));
   return { app, hands, results, playbook, playbooks: known.map((one) => one.playbook) };
-}
-
-function nobody(): Promise<never> {
-  return Promise.reject(new Error('nobody is asked in a drill'));
 }
 
 /** One command of the tool, planned and applied as an operator would; part of what went before a disaster. */

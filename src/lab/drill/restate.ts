@@ -2,6 +2,7 @@ import { DrError, isPortError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import type { RestateCluster } from '../../engines/restate/Cluster.ts';
 import { silentReporter } from '../../system/ports.ts';
+import { pollUntil } from '../../system/retry.ts';
 import type { App } from '../../verbs/app.ts';
 import { applicationResultSchema } from '../../verbs/rebuild-metastore/restate/schema.ts';
 import { openSandbox, paths } from '../sandbox/layout.ts';
@@ -154,22 +155,20 @@ const NODES = 3;
 /** Not a power of two, because those hide rounding errors in the partitions' key ranges. */
 const PARTITIONS = 3;
 
-const LOOK_AGAIN_MS = 100;
-const PATIENCE_MS = 60_000;
-
 /** A node listens before it answers; people look later than that. */
 async function allAnswer(cluster: RestateCluster, { clock, signal }: App): Promise<void> {
-  const deadline = clock.now() + PATIENCE_MS;
-  for (;;) {
-    const silent = (await cluster.look()).filter(({ answer }) => answer.kind !== 'answered');
-    if (silent.length === 0) return;
-    if (clock.now() > deadline)
-      throw new DrError('E_UNREACHABLE', {
-        message: `${silent.map(({ address }) => address).join(', ')} was restarted and does not answer. It is this machine's doing, not the disaster's: its output is in the drill's directory.`,
-        hint: 'Run the drill again.',
-      });
-    await clock.sleep(LOOK_AGAIN_MS, signal);
-  }
+  const listSilent = async () => (await cluster.look()).filter(({ answer }) => answer.kind !== 'answered');
+  const silent = await pollUntil(
+    clock,
+    { forMs: 60_000, everyMs: 100, signal },
+    listSilent,
+    (nodes) => nodes.length === 0,
+  );
+  if (silent.length === 0) return;
+  throw new DrError('E_UNREACHABLE', {
+    message: `${silent.map(({ address }) => address).join(', ')} was restarted and does not answer. It is this machine's doing, not the disaster's: its output is in the drill's directory.`,
+    hint: 'Run the drill again.',
+  });
 }
 
 /** Starts three Restate nodes and the application's service. */
@@ -218,9 +217,8 @@ async function startRestate(
   };
 }
 
-const CALL_AGAIN_MS = 20;
 /** How long callers wait for a cluster that is said to be whole. */
-const CALLS_MS = 120_000;
+const CALLING = { forMs: 120_000, everyMs: 20 };
 
 /** Clients that make payments throughout a drill and know nothing about it. */
 class Callers {
@@ -263,15 +261,10 @@ class Callers {
 
   async #until<T>(what: string, found: () => T | undefined): Promise<T> {
     const { clock, signal } = this.#scene.app;
-    const deadline = clock.now() + CALLS_MS;
-    for (;;) {
-      const value = found();
-      if (value !== undefined) return value;
-      if (clock.now() > deadline)
-        throw new Error(
-          `${what} should have been acknowledged by now; the last failure was: ${this.load.whyUnknown}`,
-        );
-      await clock.sleep(CALL_AGAIN_MS, signal);
-    }
+    const value = await pollUntil(clock, { ...CALLING, signal }, found);
+    if (value !== undefined) return value;
+    throw new Error(
+      `${what} should have been acknowledged by now; the last failure was: ${this.load.whyUnknown}`,
+    );
   }
 }

@@ -19,7 +19,7 @@ export function findAllowance(
     partitions,
     checkpoints,
     until,
-  }: { readonly partitions: number; readonly checkpoints: readonly Checkpoint[]; readonly until: number },
+  }: { partitions: number; checkpoints: readonly Checkpoint[]; until: number },
 ): Allowance {
   const point = applied.find((plan) => plan.kind === 'restore-registers')?.point;
   if (point !== undefined) return { restorePoint: { at: point.at, until } };

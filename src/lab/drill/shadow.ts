@@ -2,8 +2,8 @@ import { z } from 'zod';
 import { folded } from '../../cli/text.ts';
 import type { Chain, Segment } from '../../core/chain.ts';
 import { type Frozen, logIdSchema, serverIdSchema } from '../../core/codec/common.ts';
-import type { Observation } from '../../core/evidence.ts';
 import { type LogId, recoveryId } from '../../core/ids.ts';
+import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
@@ -21,6 +21,8 @@ export async function shadow(cluster: Cluster, throwAway: () => Promise<MetaStor
   return first.verdict === 'moved' ? await look(cluster, await throwAway()) : first;
 }
 
+const WORST_FIRST = ['differs', 'not proven', 'moved'] as const;
+
 async function look(cluster: Cluster, into: MetaStore): Promise<ShadowResult> {
   const { chainCache: _, ...withoutCache } = cluster;
   const { clock } = cluster;
@@ -29,12 +31,19 @@ async function look(cluster: Cluster, into: MetaStore): Promise<ShadowResult> {
   const observeAt = clock.now();
   const observation = await observe(withoutCache, { useRepository: false }, into);
   const planAt = clock.now();
-  const plan = planWithout(cluster, observation);
+  // Without consents, the plan shows what a rebuild is worth on the evidence alone.
+  const plan = planRebuild({
+    observation,
+    clusterName: cluster.name,
+    consent: NO_CONSENT,
+    recoveryId: recoveryId(cluster.random.ulid()),
+  });
   const restoreAt = clock.now();
   const rebuilt = await restore(plan, into);
   const compareAt = clock.now();
   const after = await registersOf(cluster.metaStore);
-  const logs = logsOf(before, after, plan).map((logId) =>
+  const logIds = new Set([...before.keys(), ...after.keys(), ...plan.logs.map((log) => log.logId)]);
+  const logs = [...logIds].sort().map((logId) =>
     compareLog({
       logId,
       before: before.get(logId),
@@ -44,7 +53,7 @@ async function look(cluster: Cluster, into: MetaStore): Promise<ShadowResult> {
     }),
   );
   const endedAt = clock.now();
-  const verdict = worstOf(logs);
+  const verdict = WORST_FIRST.find((worst) => logs.some((log) => log.verdict === worst)) ?? 'same';
   return {
     ok: verdict === 'same',
     cluster: { id: cluster.clusterId, name: cluster.name },
@@ -65,16 +74,6 @@ async function look(cluster: Cluster, into: MetaStore): Promise<ShadowResult> {
   };
 }
 
-/** Nothing is accepted and nothing is stated: what a rebuild would be worth without anybody's word. */
-function planWithout(cluster: Cluster, observation: Observation): RebuildPlan {
-  return planRebuild({
-    observation,
-    clusterName: cluster.name,
-    consent: { acceptLoss: new Set(), acceptUnproven: new Set(), oldMetaStoreDestroyed: false },
-    recoveryId: recoveryId(cluster.random.ulid()),
-  });
-}
-
 async function restore(plan: RebuildPlan, into: MetaStore): Promise<Map<LogId, Chain>> {
   const restored = new Map<LogId, Chain>();
   for (const { logId, chain } of plan.logs) {
@@ -88,19 +87,6 @@ async function restore(plan: RebuildPlan, into: MetaStore): Promise<Map<LogId, C
 
 async function registersOf(metaStore: MetaStore): Promise<Map<LogId, Chain>> {
   return new Map((await readRegisters(metaStore)).map((chain) => [chain.logId, chain]));
-}
-
-function logsOf(
-  before: ReadonlyMap<LogId, Chain>,
-  after: ReadonlyMap<LogId, Chain>,
-  plan: RebuildPlan,
-): LogId[] {
-  return [...new Set([...before.keys(), ...after.keys(), ...plan.logs.map((log) => log.logId)])].sort();
-}
-
-function worstOf(logs: readonly ShadowLog[]): ShadowResult['verdict'] {
-  const order = ['differs', 'not proven', 'moved'] as const;
-  return order.find((verdict) => logs.some((log) => log.verdict === verdict)) ?? 'same';
 }
 
 interface Compared {
@@ -118,10 +104,12 @@ function compareLog({ logId, before, after, plan, rebuilt }: Compared): ShadowLo
   const register = after ?? before;
   const { same, differences } = differencesOf(register, rebuilt);
   const rebuild = plan?.verdict ?? 'not found';
-  const hasMoved = before?.version !== after?.version;
+  let verdict: ShadowLog['verdict'] = differences.length === 0 ? 'same' : 'differs';
+  if (verdict === 'differs' && before?.version !== after?.version) verdict = 'moved';
+  else if (rebuild !== 'proven') verdict = 'not proven';
   return {
     logId,
-    verdict: verdictOf({ hasMoved, isProven: rebuild === 'proven', isSame: differences.length === 0 }),
+    verdict,
     rebuild,
     version: register?.version ?? null,
     segments: register?.segments.length ?? 0,
@@ -129,16 +117,6 @@ function compareLog({ logId, before, after, plan, rebuilt }: Compared): ShadowLo
     differences,
     problems: plan?.problems.map((problem) => problem.message) ?? [],
   };
-}
-
-function verdictOf(found: {
-  readonly hasMoved: boolean;
-  readonly isProven: boolean;
-  readonly isSame: boolean;
-}): ShadowLog['verdict'] {
-  if (found.hasMoved && !found.isSame) return 'moved';
-  if (!found.isProven) return 'not proven';
-  return found.isSame ? 'same' : 'differs';
 }
 
 function differencesOf(register: Chain | undefined, rebuilt: Chain | undefined) {
@@ -220,6 +198,13 @@ const HEADLINE: Readonly<Record<ShadowResult['verdict'], string>> = {
   differs: 'CRITICAL, a rebuild would not give what the MetaStore has',
 };
 
+const NEXT: Readonly<Record<ShadowResult['verdict'], string>> = {
+  same: 'nothing to do.',
+  moved: '`vlog-dr drill shadow` at a quieter moment.',
+  'not proven': 'bring back the silent servers, or have a repository: `vlog-dr backup --follow`.',
+  differs: '`vlog-dr assess`',
+};
+
 /** What a rebuild would be worth now. */
 export function shadowText(result: ShadowResult): string {
   const { cluster, verdict, servers, phases, durationMs, logs } = result;
@@ -232,7 +217,7 @@ export function shadowText(result: ShadowResult): string {
     `Took      ${durationMs} ms: asking ${phases.observeMs}, planning ${phases.planMs}, restoring ${phases.restoreMs}, comparing ${phases.compareMs}`,
     ...logs.flatMap(logText),
     '',
-    nextText(verdict),
+    `Next: ${NEXT[verdict]}`,
   ].join('\n');
 }
 
@@ -244,17 +229,4 @@ function logText(log: ShadowLog): string[] {
     ...log.differences.flatMap((text) => folded(text, '  DIFFERS   ')),
     ...log.problems.flatMap((text) => folded(text, '  UNPROVEN  ')),
   ];
-}
-
-function nextText(verdict: ShadowResult['verdict']): string {
-  switch (verdict) {
-    case 'same':
-      return 'Next: nothing to do.';
-    case 'moved':
-      return 'Next: `vlog-dr drill shadow` at a quieter moment.';
-    case 'not proven':
-      return 'Next: bring back the silent servers, or have a repository: `vlog-dr backup --follow`.';
-    case 'differs':
-      return 'Next: `vlog-dr assess`';
-  }
 }

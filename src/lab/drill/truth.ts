@@ -1,3 +1,4 @@
+import { type Span, spanAt, union } from '../../core/archive.ts';
 import { assertNever } from '../../core/errors.ts';
 import { type Interval, isWithin } from '../../core/evidence.ts';
 import type { LogId, Position } from '../../core/ids.ts';
@@ -86,14 +87,8 @@ export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
 }
 
 /** Neighbours together. */
-export function rangesOf(positions: readonly Position[]): { from: Position; to: Position }[] {
-  const ranges: { from: Position; to: Position }[] = [];
-  for (const position of [...positions].sort((a, b) => (a < b ? -1 : 1))) {
-    const last = ranges.at(-1);
-    if (last?.to === position) last.to = position + 1n;
-    else ranges.push({ from: position, to: position + 1n });
-  }
-  return ranges;
+export function rangesOf(positions: readonly Position[]): Span[] {
+  return union(positions.map(spanAt));
 }
 
 /** The longest time without an acknowledgement that touches [from, to]. */

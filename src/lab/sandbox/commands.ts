@@ -273,7 +273,8 @@ export const sandboxLoadCommand: Command<App> = async (app, _, options) => {
     signal: app.signal,
   });
   app.out.result({ dir: sandbox.dir, ...summary }, () => summaryText(summary));
-  return exitCodeOf(summary);
+  if (summary.acknowledged === summary.entries) return EXIT.done;
+  return summary.acknowledged === 0 ? EXIT.unreachable : EXIT.attention;
 };
 
 function summaryText(summary: LoadSummary): string {
@@ -284,9 +285,4 @@ function summaryText(summary: LoadSummary): string {
     `${failed} certainly not in the log, ${unknown} unknown, ${reconfigurations} reconfigurations.`,
     `Next: \`vlog-dr verify --acked ${shellText([summary.ackedFile])}\``,
   ].join('\n');
-}
-
-function exitCodeOf({ entries, acknowledged }: LoadSummary): ExitCode {
-  if (acknowledged === entries) return EXIT.done;
-  return acknowledged === 0 ? EXIT.unreachable : EXIT.attention;
 }

@@ -50,16 +50,17 @@ export async function startEtcdMember(
 /** What is said of the cluster has no meaning for a member that has data. */
 function flagsOf(sandbox: Sandbox, members: readonly EtcdMember[], member: EtcdMember, joined?: string) {
   return [
-    ...memberFlags(placeOf(member), metaStoreDataOf(sandbox, member.id)),
+    ...memberFlags(describeEtcdMember(member), metaStoreDataOf(sandbox, member.id)),
     ...['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'warn'],
-    ...['--initial-cluster', joined ?? initialCluster(members.map(placeOf))],
+    ...['--initial-cluster', joined ?? initialCluster(members.map(describeEtcdMember))],
     ...['--initial-cluster-token', sandbox.state.clusterId],
     ...['--initial-cluster-state', joined === undefined ? 'new' : 'existing'],
   ];
 }
 
-function placeOf({ id, port, peerPort }: EtcdMember) {
-  return { name: id, clientUrl: urlOf(port), peerUrl: urlOf(peerPort) };
+/** The member as a configuration file lists it. `dataDir` is relative to the sandbox. */
+export function describeEtcdMember({ id, port, peerPort }: EtcdMember) {
+  return { name: id, clientUrl: urlOf(port), peerUrl: urlOf(peerPort), dataDir: `metastore/${id}` };
 }
 
 async function runningOf(sandbox: Sandbox, members: readonly EtcdMember[]): Promise<number> {
@@ -134,7 +135,9 @@ function isAwaited(listed: Listed, member: EtcdMember): boolean {
 }
 
 function clusterOf(listed: Listed, members: readonly EtcdMember[]): string {
-  return initialCluster(members.filter((member) => entryOf(listed, member) !== undefined).map(placeOf));
+  return initialCluster(
+    members.filter((member) => entryOf(listed, member) !== undefined).map(describeEtcdMember),
+  );
 }
 
 function notTaken({ id }: EtcdMember, why: string, cause?: unknown): DrError {
@@ -142,7 +145,7 @@ function notTaken({ id }: EtcdMember, why: string, cause?: unknown): DrError {
     message: `${id} has no data, and the members that run could not take it in again (${why}). It was not started; their data is as it was.`,
     hint: 'Without a majority an etcd takes no new members: `sandbox lose-metastore` begins an empty one.',
     context: { id },
-    ...(cause === undefined ? {} : { cause }),
+    cause,
   });
 }
 

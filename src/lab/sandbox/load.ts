@@ -1,7 +1,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { sha256 } from '../../core/canonical.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
-import type { LogId, Position } from '../../core/ids.ts';
+import type { LogId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { AppendResult } from '../../log/client/appendLane.ts';
 import type { VirtualLog } from '../../log/client/VirtualLog.ts';
@@ -36,24 +36,21 @@ const RETRY_MS = 200;
  */
 export async function runLoad(options: LoadOptions): Promise<LoadSummary> {
   const file = await orDiskError(options.ackedFile, () => open(options.ackedFile, 'a'));
-  const load = new Load(options, file);
-  try {
-    return await load.run();
-  } finally {
-    await file.close();
-  }
+  return await new Load(options, file).run().finally(() => file.close());
 }
 
 class Load {
   readonly #options: LoadOptions;
   readonly #file: FileHandle;
-  #given = 0;
-  #acknowledged = 0;
-  #failed = 0;
-  #unknown = 0;
-  #reconfigurations = 0;
-  #first: Position | null = null;
-  #last: Position | null = null;
+  readonly #counts: Omit<LoadSummary, 'logId' | 'ackedFile' | 'elapsedMs'> = {
+    entries: 0,
+    acknowledged: 0,
+    failed: 0,
+    unknown: 0,
+    reconfigurations: 0,
+    first: null,
+    last: null,
+  };
 
   constructor(options: LoadOptions, file: FileHandle) {
     this.#options = options;
@@ -66,23 +63,12 @@ class Load {
     const stage = reporter.stage(`appending to log ${logId}`);
     for (let size = this.#nextBatch(); size > 0; size = this.#nextBatch()) {
       if (!(await this.#appendBatch(size))) break;
-      stage.update(`${this.#acknowledged} acknowledged`);
+      stage.update(`${this.#counts.acknowledged} acknowledged`);
       await this.#reconfigureIfDue();
       if (pauseMs !== undefined) await clock.sleep(pauseMs);
     }
-    stage.done(`${this.#acknowledged} of ${this.#given} acknowledged`);
-    return {
-      logId,
-      entries: this.#given,
-      acknowledged: this.#acknowledged,
-      failed: this.#failed,
-      unknown: this.#unknown,
-      reconfigurations: this.#reconfigurations,
-      first: this.#first,
-      last: this.#last,
-      ackedFile,
-      elapsedMs: clock.now() - startedAt,
-    };
+    stage.done(`${this.#counts.acknowledged} of ${this.#counts.entries} acknowledged`);
+    return { logId, ...this.#counts, ackedFile, elapsedMs: clock.now() - startedAt };
   }
 
   /** Batches end where a reconfiguration is due, so that `--reconfigure-every` means what it says. */
@@ -90,23 +76,23 @@ class Load {
     const { entries, reconfigureEvery, signal, sizeBytes } = this.#options;
     if (signal.aborted) return 0;
     const fitting = Math.max(1, Math.floor(LIMITS.batchBytes / Math.max(1, sizeBytes)));
-    const left = entries === undefined ? BATCH : entries - this.#given;
+    const left = entries === undefined ? BATCH : entries - this.#counts.entries;
     const untilDue =
-      reconfigureEvery === undefined ? BATCH : reconfigureEvery - (this.#given % reconfigureEvery);
+      reconfigureEvery === undefined ? BATCH : reconfigureEvery - (this.#counts.entries % reconfigureEvery);
     return Math.min(BATCH, fitting, left, untilDue);
   }
 
   /** Answers whether to go on. */
   async #appendBatch(size: number): Promise<boolean> {
-    const payloads = Array.from({ length: size }, (_, place) => this.#payload(this.#given + place));
-    this.#given += size;
+    const payloads = Array.from({ length: size }, (_, place) => this.#payload(this.#counts.entries + place));
+    this.#counts.entries += size;
     try {
       const result = await this.#options.log.append(payloads);
       await this.#record(result, payloads);
       return true;
     } catch (error) {
       if (!isFailedAppend(error)) throw error;
-      this.#failed += size;
+      this.#counts.failed += size;
       this.#options.reporter.warn(error.message);
       if (this.#options.entries !== undefined) return false;
       await this.#options.clock.sleep(RETRY_MS, this.#options.signal).catch(() => undefined);
@@ -126,20 +112,20 @@ class Load {
       await this.#file.appendFile(lines.join(''));
       await this.#file.datasync();
     });
-    this.#acknowledged += acked.length;
-    this.#first ??= acked[0] ?? null;
-    this.#last = acked.at(-1) ?? this.#last;
-    if (result.outcome === 'partial') this.#failed += result.missing;
-    if (result.outcome === 'unknown') this.#unknown += payloads.length - acked.length;
+    this.#counts.acknowledged += acked.length;
+    this.#counts.first ??= acked[0] ?? null;
+    this.#counts.last = acked.at(-1) ?? this.#counts.last;
+    if (result.outcome === 'partial') this.#counts.failed += result.missing;
+    if (result.outcome === 'unknown') this.#counts.unknown += payloads.length - acked.length;
   }
 
   async #reconfigureIfDue(): Promise<void> {
     const { reconfigureEvery, entries, log, reporter, signal } = this.#options;
-    const isDue = reconfigureEvery !== undefined && this.#given % reconfigureEvery === 0;
-    if (!isDue || this.#given === entries || signal.aborted) return;
+    const isDue = reconfigureEvery !== undefined && this.#counts.entries % reconfigureEvery === 0;
+    if (!isDue || this.#counts.entries === entries || signal.aborted) return;
     try {
       await log.reconfigure();
-      this.#reconfigurations += 1;
+      this.#counts.reconfigurations += 1;
     } catch (error) {
       // The load goes on in the loglet that there is: appends do not need the MetaStore.
       if (!(error instanceof DrError) && !isPortError(error)) throw error;

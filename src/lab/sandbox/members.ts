@@ -1,4 +1,4 @@
-import { isPortError } from '../../core/errors.ts';
+import { attempt, isPortError } from '../../core/errors.ts';
 import { type ServerId, serverId } from '../../core/ids.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { LogServer } from '../../log/LogServer.ts';
@@ -35,12 +35,8 @@ export async function startLogServerMember(access: SandboxAccess, id: string): P
 
 /** Starts a MetaStore member on its own address and waits until it answers. */
 export async function startMetaStoreMember(access: SandboxAccess, id: string): Promise<void> {
-  if (access.sandbox.state.metaStore.kind === 'etcd') await startEtcdMember(access, id);
-  else await startFileServer(access, id);
-}
-
-async function startFileServer(access: SandboxAccess, id: string): Promise<void> {
   const { sandbox, metaStore } = access;
+  if (sandbox.state.metaStore.kind === 'etcd') return await startEtcdMember(access, id);
   const member = sandbox.state.metaStore.members.find((one) => one.id === id);
   if (member === undefined) throw new Error(`${id} is no MetaStore member of this sandbox`);
   await startProcess(access, id, {
@@ -50,13 +46,7 @@ async function startFileServer(access: SandboxAccess, id: string): Promise<void>
 }
 
 async function answers(ask: () => Promise<unknown>): Promise<boolean> {
-  try {
-    await ask();
-    return true;
-  } catch (error) {
-    if (isPortError(error, 'unavailable', 'outcomeUnknown')) return false;
-    throw error;
-  }
+  return !isPortError(await attempt(ask, 'unavailable', 'outcomeUnknown'));
 }
 
 /** A sandbox with drivers for its members, made from its own configuration whatever the command line names. */

@@ -1,15 +1,14 @@
 import { readFile, rm } from 'node:fs/promises';
-import { fileURLToPath } from 'node:url';
 import { request } from 'undici';
 import { DrError } from '../../core/errors.ts';
+import { BIN } from '../../system/machine.ts';
 import type { Clock } from '../../system/ports.ts';
 import { endProcess, processIn, processState, startInBackground } from '../../system/processes.ts';
+import { pollUntil } from '../../system/retry.ts';
 import { paths, type Sandbox, type Startable } from './layout.ts';
 
-const BIN = fileURLToPath(new URL('../../../bin/vlog-dr.js', import.meta.url));
-const LOOK_AGAIN_MS = 20;
 const ASK_MS = 1_000;
-const START_TIMEOUT_MS = 60_000;
+const STARTING = { forMs: 60_000, everyMs: 20 };
 
 interface Start {
   readonly args: readonly string[];
@@ -32,12 +31,12 @@ export async function startProcess(
   const options = { file: paths.process(dir, id), output: paths.output(dir, id), cwd: dir, env };
   const ended = () => failedStart(dir, id, 'ended as soon as it was started');
   if (!(await startInBackground(path, all, options))) throw await ended();
-  const deadline = clock.now() + START_TIMEOUT_MS;
-  while (!(await ready())) {
+  const isReady = await pollUntil(clock, STARTING, async () => {
+    if (await ready()) return true;
     if ((await stateOf(sandbox, id)).state === 'stopped') throw await ended();
-    if (clock.now() > deadline) throw await failedStart(dir, id, 'does not answer');
-    await clock.sleep(LOOK_AGAIN_MS);
-  }
+    return false;
+  });
+  if (!isReady) throw await failedStart(dir, id, 'does not answer');
 }
 
 export async function stateOf({ dir }: Sandbox, id: string): Promise<{ state: MemberState; pid?: number }> {

@@ -12,7 +12,7 @@ import { replaceFile } from '../../system/files.ts';
 import { Lanes } from '../../system/lanes.ts';
 import { freePorts } from '../../system/network.ts';
 import type { App } from '../../verbs/app.ts';
-import { etcdProgram } from './etcd.ts';
+import { describeEtcdMember, etcdProgram } from './etcd.ts';
 import { memberIds, openSandbox, paths, type Sandbox, saveSandbox, urlOf } from './layout.ts';
 import { accessSandbox, type SandboxAccess, startableSandbox } from './members.ts';
 import type { SandboxState, SandboxStatus } from './results.ts';
@@ -227,11 +227,8 @@ function localMembers({ metaStore, logServers }: SandboxState) {
   if (metaStore.kind !== 'etcd') return {};
   const zones = [...new Set(logServers.map(({ location }) => zoneOf(location)))];
   return {
-    members: metaStore.members.map(({ id, port, peerPort }, place) => ({
-      name: id,
-      clientUrl: urlOf(port),
-      peerUrl: urlOf(peerPort),
-      dataDir: `metastore/${id}`,
+    members: metaStore.members.map((member, place) => ({
+      ...describeEtcdMember(member),
       location: zones[place % zones.length],
     })),
     localRunDir: 'run',

@@ -42,15 +42,13 @@ export async function sandboxStatus(sandbox: Sandbox): Promise<SandboxStatus> {
     },
     repository: state.repository ?? null,
     logs: state.logs,
-    ...(state.restate === undefined
-      ? {}
-      : {
-          restate: {
-            ingress: state.restate.nodes.map(({ ingressPort }) => urlOf(ingressPort)),
-            admin: state.restate.nodes.map(({ adminPort }) => urlOf(adminPort)),
-            counters: await statusOf(state.restate.counters, ''),
-          },
-        }),
+    ...(state.restate && {
+      restate: {
+        ingress: state.restate.nodes.map(({ ingressPort }) => urlOf(ingressPort)),
+        admin: state.restate.nodes.map(({ adminPort }) => urlOf(adminPort)),
+        counters: await statusOf(state.restate.counters, ''),
+      },
+    }),
   };
 }
 

@@ -19,8 +19,6 @@ export interface ConnectionOptions {
   readonly requestTimeoutMs: number;
   /** Asked at every use. It answers the same object until something in it changes. */
   readonly credentials?: () => Credentials;
-  /** How long a stream may be silent; as long as an answer may take unless told. */
-  readonly silenceMs?: number;
   /** At most so many at once; without it a connection for each stream that is open. */
   readonly connections?: number;
 }
@@ -55,14 +53,14 @@ export class Connection {
   readonly #agent: Agent;
 
   constructor(options: ConnectionOptions) {
-    const { url, requestTimeoutMs, credentials = () => NONE, silenceMs, connections } = options;
+    const { url, requestTimeoutMs, credentials = () => NONE, connections } = options;
     this.#origin = socketPathOf(url) === undefined ? url.replace(/\/+$/, '') : 'http://localhost';
     this.#isOverheard = isOverheard(this.#origin);
     this.#credentials = credentials;
     this.#agent = new Agent({
       connect: connectorOf(options, credentials),
       headersTimeout: requestTimeoutMs,
-      bodyTimeout: silenceMs ?? requestTimeoutMs,
+      bodyTimeout: requestTimeoutMs,
       ...(connections !== undefined && { connections }),
       // Below the server's own limit, so that a connection is never used while the server closes it.
       keepAliveTimeout: 30_000,

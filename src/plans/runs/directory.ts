@@ -30,36 +30,26 @@ interface Place {
  * Runs of one cluster under `<stateDir>/runs/<ulid>/{plan.json, journal.jsonl}`, with the lock beside them. Clusters may share the
  * directory: runs of another one are neither listed nor gone on with, for what was consented to there was not consented to here.
  */
-export function runsDirectory(place: Place): RunStore {
-  return new RunsDirectory(place);
-}
-
-class RunsDirectory implements RunStore {
+export class RunsDirectory implements RunStore {
+  readonly #place: Place;
   readonly #runs: string;
   readonly #lock: string;
-  readonly #config: AnyConfig;
-  readonly #of: Place['of'];
-  readonly #clock: Clock;
-  readonly #random: Random;
 
-  constructor({ stateDir, config, of, clock, random }: Place) {
-    this.#config = config;
-    this.#of = of;
-    this.#runs = join(stateDir, 'runs');
-    this.#lock = join(stateDir, 'lock');
-    this.#clock = clock;
-    this.#random = random;
+  constructor(place: Place) {
+    this.#place = place;
+    this.#runs = join(place.stateDir, 'runs');
+    this.#lock = join(place.stateDir, 'lock');
   }
 
   async open(...[run, planJson]: Parameters<RunStore['open']>): Promise<OpenRun> {
-    const runId = this.#random.ulid();
+    const runId = this.#place.random.ulid();
     const lock = await acquireLock(this.#lock, runId);
     try {
       const directory = join(this.#runs, runId);
       await orDiskError(directory, () => makeDirectory(directory));
       await createFile(join(directory, 'plan.json'), planJson);
       const by = operatorName();
-      const head: RunHead = { type: 'run', schemaVersion: 1, runId, ...run, by, at: this.#clock.now() };
+      const head: RunHead = { type: 'run', schemaVersion: 1, runId, ...run, by, at: this.#place.clock.now() };
       const file = await JournalFile.open(this.#journalPath(runId));
       await file.append(head);
       await syncDirectory(directory);
@@ -77,7 +67,7 @@ class RunsDirectory implements RunStore {
       const file = await JournalFile.open(this.#journalPath(runId));
       // A cut last line must go: what is written next would otherwise make it a broken line in the middle.
       await file.truncate(soundBytes);
-      await file.append({ type: 'resumed', at: this.#clock.now() });
+      await file.append({ type: 'resumed', at: this.#place.clock.now() });
       return { ...this.#openRun(runId, file, lock, records), planJson, head };
     } catch (error) {
       await lock.release();
@@ -120,14 +110,14 @@ class RunsDirectory implements RunStore {
       const text = await readFile(this.#journalPath(runId), 'utf8');
       const planJson = await readText(join(this.#runs, runId, 'plan.json'));
       const journal = decodeJournal(text, runId);
-      if (isOfCluster(this.#config, journal.head.cluster)) return { ...journal, planJson };
-      throw wrongCluster(journal.head, this.#config);
+      if (isOfCluster(this.#place.config, journal.head.cluster)) return { ...journal, planJson };
+      throw wrongCluster(journal.head, this.#place.config);
     } catch (cause) {
       if (errorCode(cause) !== 'ENOENT') throw cause;
       throw new DrError('E_USAGE', {
         message: `There is no run ${runId} in ${this.#runs}. Nothing was done.`,
         hint:
-          this.#of === 'commands'
+          this.#place.of === 'commands'
             ? '`vlog-dr runs list` shows the runs of this machine.'
             : '`vlog-dr guide` shows the playbooks that were not finished on this machine.',
         cause,
@@ -136,10 +126,10 @@ class RunsDirectory implements RunStore {
   }
 
   #openRun(runId: string, file: JournalFile, lock: RunLock, earlier: readonly JournalRecord[]): OpenRun {
-    const journal = createJournal({ runId, sink: file, clock: this.#clock, earlier });
+    const journal = createJournal({ runId, sink: file, clock: this.#place.clock, earlier });
     const finish = async (outcome: RunOutcome) => {
       try {
-        const end = file.append({ type: 'end', at: this.#clock.now(), outcome });
+        const end = file.append({ type: 'end', at: this.#place.clock.now(), outcome });
         // Of a run that failed its own error is told, also when that was the journal's.
         await (outcome === 'done' ? end : end.catch(() => undefined));
       } finally {
@@ -188,11 +178,7 @@ class JournalFile implements JournalSink {
   }
 
   static async open(path: string): Promise<JournalFile> {
-    try {
-      return new JournalFile(path, await open(path, 'a', 0o600));
-    } catch (cause) {
-      throw diskError(path, cause);
-    }
+    return new JournalFile(path, await orDiskError(path, () => open(path, 'a', 0o600)));
   }
 
   append(record: JournalRecord): Promise<void> {

@@ -1,7 +1,7 @@
 import { type ArchivePlace, type DataObject, OBJECT_BYTES, type Span } from '../../core/archive.ts';
 import { sha256 } from '../../core/canonical.ts';
 import type { Entry, Segment } from '../../core/chain.ts';
-import { isPortError, PortError } from '../../core/errors.ts';
+import { attempt, isPortError, PortError } from '../../core/errors.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../core/ids.ts';
 import { listed, type Repository } from '../Repository.ts';
 import { encodeDocument, withDigest } from '../snapshots/format.ts';
@@ -28,6 +28,9 @@ const TRIES = 3;
 /** Objects kept decoded: those that a reader is in, and the next. */
 const OBJECTS_KEPT = 3;
 const MANIFESTS_KEPT = 8;
+
+type EndedSegment = Pick<Segment, 'index' | 'logletId' | 'start'> & { readonly end: Position };
+type Contents = { readonly spans: readonly Span[]; readonly objects: readonly DataObject[] };
 
 /**
  * The entries of one cluster's logs in a repository. Objects are immutable, named by their content and created only
@@ -97,11 +100,7 @@ export class LogArchive {
   }
 
   /** What says that a segment is held; its objects are durable before. */
-  async putManifest(
-    logId: LogId,
-    segment: Pick<Segment, 'index' | 'logletId' | 'start'> & { readonly end: Position },
-    held: { readonly spans: readonly Span[]; readonly objects: readonly DataObject[] },
-  ): Promise<DataManifest> {
+  async putManifest(logId: LogId, segment: EndedSegment, held: Contents): Promise<DataManifest> {
     const manifest = this.#describe(logId, segment, held);
     await this.#create(manifestKey(this.clusterId, manifest), encodeDocument(manifest));
     return manifest;
@@ -120,16 +119,7 @@ export class LogArchive {
     return { key, digest };
   }
 
-  #describe(
-    logId: LogId,
-    {
-      index,
-      logletId,
-      start,
-      end,
-    }: Pick<Segment, 'index' | 'logletId' | 'start'> & { readonly end: Position },
-    held: { readonly spans: readonly Span[]; readonly objects: readonly DataObject[] },
-  ) {
+  #describe(logId: LogId, { index, logletId, start, end }: EndedSegment, held: Contents) {
     return withDigest({
       schemaVersion: 1 as const,
       kind: 'data' as const,
@@ -167,12 +157,9 @@ export class LogArchive {
   /** Content-addressed: whoever was quicker wrote the same. */
   async #create(key: string, bytes: Uint8Array, digest?: string): Promise<void> {
     for (let tries = 1; ; tries += 1) {
-      try {
-        await this.repository.putIfAbsent(key, bytes, digest);
-        return;
-      } catch (error) {
-        if (!isPortError(error, 'outcomeUnknown') || tries === TRIES) throw error;
-      }
+      const outcome = await attempt(() => this.repository.putIfAbsent(key, bytes, digest), 'outcomeUnknown');
+      if (!isPortError(outcome)) return;
+      if (tries === TRIES) throw outcome;
     }
   }
 }

@@ -1,4 +1,4 @@
-import { isPortError, PortError } from '../../core/errors.ts';
+import { ignorePortError, PortError } from '../../core/errors.ts';
 import type { Repository, RepositoryGuarantees } from '../Repository.ts';
 import type { AgeKeys } from './age.ts';
 
@@ -88,9 +88,7 @@ export class EncryptedRepository implements Repository {
     if (this.#hasLooked || cluster === undefined) return;
     this.#hasLooked = true;
     for await (const name of this.list(`clusters/${cluster}/config/`))
-      await this.get(name).catch((error: unknown) => {
-        if (!isPortError(error, 'corrupt')) throw error;
-      });
+      await ignorePortError(() => this.get(name), 'corrupt');
   }
 }
 

@@ -1,4 +1,5 @@
 import { DrError } from '../../core/errors.ts';
+import { withMethods } from '../../system/ports.ts';
 import type { Repository } from '../Repository.ts';
 import { partsOf } from './names.ts';
 
@@ -8,18 +9,7 @@ import { partsOf } from './names.ts';
  */
 export function keyless(repository: Repository): Repository {
   if (repository.signed !== undefined) return repository;
-  return {
-    url: repository.url,
-    putIfAbsent: (...args) => repository.putIfAbsent(...args),
-    put: (key, bytes) => repository.put(key, bytes),
-    get: (key) => repository.get(key),
-    list: (prefix) => unsignedNames(repository, prefix),
-    delete: (key) => repository.delete(key),
-    probe: () => repository.probe(),
-    timesWritten: async (key) => await repository.timesWritten?.(key),
-    storedAt: async (key) => await repository.storedAt?.(key),
-    close: () => repository.close(),
-  };
+  return withMethods(repository, { list: (prefix) => unsignedNames(repository, prefix) });
 }
 
 async function* unsignedNames(repository: Repository, prefix: string): AsyncIterable<string> {

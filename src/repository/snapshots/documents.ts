@@ -101,15 +101,12 @@ export async function createObject(repository: Repository, key: string, bytes: U
     const there = await repository.get(key);
     if (there !== undefined)
       return sameBytes(there, bytes) ? { outcome: 'created' } : { outcome: 'exists', bytes: there };
-    if (tries === TRIES) throw notThere(repository, key);
+    if (tries === TRIES)
+      throw new DrError('E_REPOSITORY_UNSAFE', {
+        message: `${repository.url} does not take ${key} because it exists, and does not give it out. Nothing may be concluded from what it lists.`,
+        context: { key },
+      });
   }
-}
-
-function notThere(repository: Repository, key: string): DrError {
-  return new DrError('E_REPOSITORY_UNSAFE', {
-    message: `${repository.url} does not take ${key} because it exists, and does not give it out. Nothing may be concluded from what it lists.`,
-    context: { key },
-  });
 }
 
 export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {

@@ -24,13 +24,11 @@ export interface SnapshotPlace {
 }
 
 /** A document that is there, or why what is there is none. A broken one never hides the others. */
-export type Found =
-  | { readonly ref: SnapshotRef; readonly document: LogDocument; readonly sizeBytes: number }
+export type Found<Document = LogDocument> =
+  | { readonly ref: SnapshotRef; readonly document: Document; readonly sizeBytes: number }
   | { readonly ref: SnapshotRef; readonly problem: string };
 
-export type SnapshotItem =
-  | { readonly ref: SnapshotRef; readonly document: SnapshotDocument; readonly sizeBytes: number }
-  | { readonly ref: SnapshotRef; readonly problem: string };
+export type SnapshotItem = Found<SnapshotDocument>;
 
 /** `undefined` when nothing has the key. */
 export async function findDocument(place: SnapshotPlace, ref: SnapshotRef): Promise<Found | undefined> {

@@ -57,7 +57,8 @@ export class RestorePoints {
     const name = point.name === undefined ? '' : `-${point.name}`;
     const key = `${PREFIX}${clusterKey(point.cluster)}/${String(point.at).padStart(TIME_DIGITS, '0')}-${point.id}${name}.json`;
     await createObject(this.repository, key, encodeDocument(document));
-    const ref = mustBeRef(key);
+    const ref = refOf(key);
+    if (ref === undefined) throw new Error(`${key} is no name of a restore point`);
     const written = await this.read(ref);
     if ('point' in written && written.point.digest === document.digest) return point;
     throw bad(this.repository, ref, 'problem' in written ? written.problem : 'It is another one.');
@@ -86,7 +87,10 @@ export class RestorePoints {
     if (ref === undefined) throw unknownPoint(this.repository, wanted);
     const others = refs.filter((one) => one.cluster !== ref.cluster);
     if (!ref.id.startsWith(wanted.toUpperCase()) && pickPoint(others, wanted) !== undefined)
-      throw ofSeveralClusters(this.repository, wanted);
+      throw new DrError('E_USAGE', {
+        message: `Several clusters have restore points in ${this.repository.url}, and ${wanted} could be of any. Nothing was changed.`,
+        hint: 'Name the point by its id: `vlog-dr restore-point list` shows whose it is.',
+      });
     const item = await this.read(ref);
     if ('point' in item) return item.point;
     throw bad(this.repository, ref, item.problem);
@@ -114,23 +118,10 @@ export function refOf(key: string): PointRef | undefined {
   return { key, cluster, id, at: Number(at), ...(name !== undefined && { name }) };
 }
 
-function mustBeRef(key: string): PointRef {
-  const ref = refOf(key);
-  if (ref === undefined) throw new Error(`${key} is no name of a restore point`);
-  return ref;
-}
-
 export function unknownPoint({ url }: Repository, wanted: string): DrError {
   return new DrError('E_UNKNOWN_POINT', {
     message: `${url} has no restore point ${wanted}. Nothing was changed.`,
     hint: '`vlog-dr restore-point list` shows what is there.',
-  });
-}
-
-function ofSeveralClusters({ url }: Repository, wanted: string): DrError {
-  return new DrError('E_USAGE', {
-    message: `Several clusters have restore points in ${url}, and ${wanted} could be of any. Nothing was changed.`,
-    hint: 'Name the point by its id: `vlog-dr restore-point list` shows whose it is.',
   });
 }
 

@@ -1,13 +1,4 @@
-import {
-  type Cli,
-  type Clusters,
-  type Command,
-  type Endpoints,
-  type Files,
-  type Output,
-  orInterrupted,
-  type Servers,
-} from '../../cli/app.ts';
+import { type Command, type Output, orInterrupted } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { type Chain, type RegisterState, registerState } from '../../core/chain.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
@@ -22,7 +13,7 @@ import { ownRepository, requirementOf } from '../../engines/native/ownRepository
 import { byLogs, listOf, ranges, someOf } from '../../plans/text.ts';
 import { describeRef } from '../../repository/snapshots/read.ts';
 import { Lanes } from '../../system/lanes.ts';
-import { follow } from './follow/command.ts';
+import { type BackupApp, follow } from './follow/command.ts';
 import { backupSet } from './restate.ts';
 import type { BackupResult } from './results.ts';
 import { keepBeside, PastVersions, versionsInHistory } from './versions.ts';
@@ -37,11 +28,7 @@ const OF_FOLLOW = [
 ];
 
 /** `backup`: a snapshot of every chain, now, and of the configuration; `--data`: of entries too. `--follow`: see `follow`. */
-export const backupCommand: Command<Cli & Files & Clusters & Endpoints & Servers> = async (
-  app,
-  _,
-  options,
-) => {
+export const backupCommand: Command<BackupApp> = async (app, _, options) => {
   const isFollow = options.flag('follow');
   if (!isFollow && OF_FOLLOW.some((name) => options.text(name) !== undefined))
     throw usageError('Checks, metrics, heartbeats, webhooks and regular restore points belong to --follow.');
@@ -50,14 +37,9 @@ export const backupCommand: Command<Cli & Files & Clusters & Endpoints & Servers
   if (connection.engine === 'restate') return await backupRegisters(app, connection, options);
   const chains = await orInterrupted(app, backupChains(app, connection, options));
   // After the chains: whoever restores finds entries only by a chain that names their segment.
+  const logIds = chains.logs.map((log) => logId(log.logId));
   const data = options.flag('data')
-    ? await orInterrupted(
-        app,
-        backupData(
-          dataDeps(connection),
-          chains.logs.map((log) => logId(log.logId)),
-        ),
-      )
+    ? await orInterrupted(app, backupData(dataDeps(connection), logIds))
     : undefined;
   const ok = chains.ok && (data ?? []).every(({ outcome }) => outcome === 'done');
   const result = { ...chains, ok, ...(data && { data }) };
@@ -67,7 +49,7 @@ export const backupCommand: Command<Cli & Files & Clusters & Endpoints & Servers
 
 /** Of a Restate cluster: all registers together. */
 async function backupRegisters(
-  app: Cli & Files & Clusters & Endpoints & Servers,
+  app: BackupApp,
   connection: RestateConnection,
   options: Options,
 ): Promise<ExitCode> {
@@ -87,11 +69,7 @@ async function backupRegisters(
   return result.ok ? EXIT.done : EXIT.attention;
 }
 
-async function backupChains(
-  app: Cli & Files & Clusters & Endpoints & Servers,
-  connection: Connection,
-  options: Options,
-): Promise<BackupResult> {
+async function backupChains(app: BackupApp, connection: Connection, options: Options): Promise<BackupResult> {
   const logs = options.texts('log').map(logId);
   const stage = app.reporter.stage('backing up the chains');
   // An old register that is backed up as the newest one hides what came after it from the next recovery.
@@ -177,7 +155,10 @@ async function readRegisters(deps: BackupDeps, logs: readonly LogId[], isAsked: 
   });
   for (const { logId, chain, newest } of found) {
     if (chain !== undefined) chains.push(chain);
-    if (chain === undefined && newest === undefined && isAsked) throw unknownLog(logId);
+    if (chain === undefined && newest === undefined && isAsked)
+      throw new DrError('E_UNKNOWN_LOG', {
+        message: `Neither the MetaStore nor the repository knows a log ${logId}. Nothing was written.`,
+      });
     if (newest !== undefined && 'problem' in newest && chain === undefined)
       lost.push(`Log ${logId}: the register is empty, and the repository has a damaged snapshot of it.`);
     if (newest === undefined || 'problem' in newest) continue;
@@ -190,12 +171,6 @@ async function readRegisters(deps: BackupDeps, logs: readonly LogId[], isAsked: 
       context: { logs: lost },
     });
   return chains;
-}
-
-function unknownLog(logId: LogId): DrError {
-  return new DrError('E_UNKNOWN_LOG', {
-    message: `Neither the MetaStore nor the repository knows a log ${logId}. Nothing was written.`,
-  });
 }
 
 function lossOf(state: RegisterState, newest: string, chain: Chain | undefined): string | undefined {

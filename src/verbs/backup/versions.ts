@@ -47,12 +47,7 @@ export class PastVersions {
   async #reconstruct(version: number): Promise<Chain | undefined> {
     this.#descriptors ??= await descriptorsOf(this.#above, this.#logServers);
     this.#below ??= await this.#newestKept();
-    const forgotten = {
-      version,
-      below: this.#below,
-      above: this.#above,
-      descriptors: this.#descriptors,
-    };
+    const forgotten = { version, below: this.#below, above: this.#above, descriptors: this.#descriptors };
     const found = extendedBelow(forgotten) ?? witnessed(forgotten);
     if (found !== undefined) this.reconstructed.push(version);
     return found;
@@ -172,12 +167,12 @@ function isIn(chain: Chain, { logletId }: Descriptor): boolean {
 }
 
 /** All that the version can have been, given which segments were installed by then. Only one has the digest. */
-function* candidates({ version, below, above, descriptors }: Forgotten): Generator<Chain> {
+function* candidates(forgotten: Forgotten): Generator<Chain> {
+  const { version, below, above, descriptors } = forgotten;
   const installed = descriptors.find((one) => isOf(one, above, version) && isIn(above, one));
-  const lasts = lastIndexes({ version, below, above, installed, descriptors });
-  const rules = installed ?? (sameAs(below, above) ? below : undefined) ?? above;
   const older = sameAs(below, above) ? below : undefined;
-  for (const last of lasts)
+  const rules = installed ?? older ?? above;
+  for (const last of lastIndexes(forgotten, installed))
     for (const trimPoint of distinct([older?.trimPoint, above.trimPoint, 0n]))
       for (const retired of distinct([installed?.retired, older?.retired, above.retired]))
         for (const dismissed of distinct([older?.dismissed ?? [], above.dismissed ?? []]))
@@ -195,13 +190,7 @@ function* candidates({ version, below, above, descriptors }: Forgotten): Generat
             };
 }
 
-function lastIndexes({
-  version,
-  below,
-  above,
-  installed,
-  descriptors,
-}: Forgotten & { installed: Descriptor | undefined }): number[] {
+function lastIndexes({ version, below, above, descriptors }: Forgotten, installed?: Descriptor): number[] {
   if (installed !== undefined) return [installed.index];
   // It installed nothing: a trim, say. Its last segment is the one before the next that was installed.
   const later = descriptors.filter((one) => isOf(one, above, version + 1)).map((one) => one.index - 1);

@@ -130,13 +130,28 @@ export async function diffBackups(
 
 /** What changed from one chain of a log to another, in words. Pure. */
 export function diffChains(from: Chain, to: Chain): ChainChange[] {
-  return [...generationChange(from, to), ...segmentChanges(from, to), ...restChanges(from, to)];
-}
-
-function generationChange(from: Chain, to: Chain): ChainChange[] {
-  if (sameGeneration(from.generation, to.generation)) return [];
+  const changes: ChainChange[] = [];
+  const add = (change: ChainChange['change'], message: string) => changes.push({ change, message });
   const [before, after] = [describeGeneration(from.generation), describeGeneration(to.generation)];
-  return [{ change: 'generation', message: `A recovery: generation ${before} became ${after}.` }];
+  if (!sameGeneration(from.generation, to.generation))
+    add('generation', `A recovery: generation ${before} became ${after}.`);
+  changes.push(...segmentChanges(from, to));
+  if (from.trimPoint !== to.trimPoint)
+    add('trimPoint', `The trim point went from ${from.trimPoint} to ${to.trimPoint}.`);
+  for (const store of to.retired)
+    if (!from.retired.includes(store)) add('storeRetired', `Store ${store} was retired.`);
+  for (const store of from.retired)
+    if (!to.retired.includes(store))
+      add('storeReturned', `Store ${store} is not listed as retired any more.`);
+  if (!same(from.nextRules, to.nextRules)) add('rules', 'What the next loglet may be has changed.');
+  if (!same(from.snapshots, to.snapshots))
+    add('snapshots', `Snapshots were ${from.snapshots.mode}; they are ${to.snapshots.mode}.`);
+  if ((from.frozen ?? false) !== (to.frozen ?? false))
+    add('frozen', `Trim and collection are ${to.frozen ? 'frozen' : 'free again'}.`);
+  for (const loglet of to.dismissed ?? [])
+    if (!from.dismissed?.includes(loglet))
+      add('dismissed', `The entries of loglet ${loglet}, beside the chain, were dealt with.`);
+  return changes;
 }
 
 function segmentChanges(from: Chain, to: Chain): ChainChange[] {
@@ -175,40 +190,6 @@ function describe({ logletId, start, end, nodeset, durability, loss, archive, co
   const later =
     copies === undefined ? '' : `, later copies on ${copies.map((one) => one.serverId).join(', ')}`;
   return `loglet ${logletId} ${range} on ${servers}, ${describeDurability(durability)}${lost}${kept}${later}`;
-}
-
-function restChanges(from: Chain, to: Chain): ChainChange[] {
-  const changes: ChainChange[] = [];
-  if (from.trimPoint !== to.trimPoint)
-    changes.push({
-      change: 'trimPoint',
-      message: `The trim point went from ${from.trimPoint} to ${to.trimPoint}.`,
-    });
-  for (const store of to.retired)
-    if (!from.retired.includes(store))
-      changes.push({ change: 'storeRetired', message: `Store ${store} was retired.` });
-  for (const store of from.retired)
-    if (!to.retired.includes(store))
-      changes.push({ change: 'storeReturned', message: `Store ${store} is not listed as retired any more.` });
-  if (!same(from.nextRules, to.nextRules))
-    changes.push({ change: 'rules', message: 'What the next loglet may be has changed.' });
-  if (!same(from.snapshots, to.snapshots))
-    changes.push({
-      change: 'snapshots',
-      message: `Snapshots were ${from.snapshots.mode}; they are ${to.snapshots.mode}.`,
-    });
-  if ((from.frozen ?? false) !== (to.frozen ?? false))
-    changes.push({
-      change: 'frozen',
-      message: `Trim and collection are ${to.frozen ? 'frozen' : 'free again'}.`,
-    });
-  for (const loglet of to.dismissed ?? [])
-    if (!from.dismissed?.includes(loglet))
-      changes.push({
-        change: 'dismissed',
-        message: `The entries of loglet ${loglet}, beside the chain, were dealt with.`,
-      });
-  return changes;
 }
 
 function same(a: unknown, b: unknown): boolean {

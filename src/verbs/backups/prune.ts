@@ -1,6 +1,7 @@
 import { type Cli, type Clusters, type Command, confirmApply } from '../../cli/app.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import type { Chain } from '../../core/chain.ts';
+import { smallest, sumBy } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
@@ -24,9 +25,8 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
     ...(days === undefined ? {} : { keepFrom: app.clock.now() - days * DAY_MS }),
   };
   const plan = await planPruneBackups(deps, retention, archive);
-  const sum = (countOf: (log: (typeof plan.logs)[number]) => number) =>
-    plan.logs.reduce((all, log) => all + countOf(log), 0);
-  const [snapshots, objects] = [sum((log) => log.delete.length), sum((log) => log.data?.length ?? 0)];
+  const snapshots = sumBy(plan.logs, (log) => log.delete.length);
+  const objects = sumBy(plan.logs, (log) => log.data?.length ?? 0);
   const count = snapshots + objects;
   const isConfirmed = options.flag('confirm') && count > 0;
   if (isConfirmed)
@@ -210,13 +210,9 @@ function prunableData(
   kept: readonly Chain[],
   pointsFrom: Position = NEVER,
 ): string[] {
-  const [first, ...rest] = kept;
   // Nobody tells what is needed.
-  if (first === undefined) return [];
-  const trimmed = rest.reduce(
-    (least, { trimPoint }) => (trimPoint < least ? trimPoint : least),
-    first.trimPoint < pointsFrom ? first.trimPoint : pointsFrom,
-  );
+  if (kept.length === 0) return [];
+  const trimmed = kept.map(({ trimPoint }) => trimPoint).reduce(smallest, pointsFrom);
   return all
     .filter(({ named, superfluous }) => superfluous || endOf(named, kept) <= trimmed)
     .map(({ named }) => named.key);
@@ -245,7 +241,9 @@ async function namedData(archive: LogArchive, logId: LogId): Promise<NamedObject
   const needed = new Map<LogletId, Set<string> | 'all'>();
   for (const named of all) {
     if (named.kind === 'object') continue;
-    const digests = await shasNamedBy(archive, named);
+    const digest = named.kind === 'segment' ? named.ref.digest : named.digest;
+    const manifest = await archive.manifest(named.key, digest).catch(() => undefined);
+    const digests = manifest?.objects.map(({ sha256 }) => sha256);
     const before = needed.get(named.logletId);
     needed.set(
       named.logletId,
@@ -260,17 +258,4 @@ async function namedData(archive: LogArchive, logId: LogId): Promise<NamedObject
       named.kind !== 'object' || shas === undefined || shas === 'all' || shas.has(named.object.sha256);
     return { named, superfluous: !isNamed && whole.has(named.logletId) };
   });
-}
-
-async function shasNamedBy(
-  archive: LogArchive,
-  named: Exclude<NamedData, { kind: 'object' }>,
-): Promise<string[] | undefined> {
-  const digest = named.kind === 'segment' ? named.ref.digest : named.digest;
-  try {
-    const manifest = await archive.manifest(named.key, digest);
-    return manifest.objects.map(({ sha256 }) => sha256);
-  } catch {
-    return undefined;
-  }
 }

@@ -5,7 +5,7 @@ import { type Chain, chainDigest, registerState, type Segment, versionsBehind } 
 import { generationSchema } from '../../core/codec/common.ts';
 import { descriptorDigest, isDescribedBy } from '../../core/descriptor.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
 import { type BackupDeps, backupDeps, findSnapshot, idOf } from '../../engines/backups.ts';
@@ -101,12 +101,9 @@ export async function testRestore(run: TestRestore, ids: readonly string[] = [])
 async function knownLogs({ deps }: TestRestore): Promise<LogId[]> {
   const known = new Set<LogId>();
   for await (const logId of deps.snapshots.listLogs()) known.add(logId);
-  try {
-    for (const logId of await deps.metaStore.list()) known.add(logId);
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    deps.reporter.warn(`The MetaStore does not answer: ${error.message}`);
-  }
+  const listed = await attempt(() => deps.metaStore.list());
+  if (isPortError(listed)) deps.reporter.warn(`The MetaStore does not answer: ${listed.message}`);
+  else for (const logId of listed) known.add(logId);
   return [...known].sort();
 }
 
@@ -194,7 +191,9 @@ async function compareWithLoglets(
   const problems: Problem[] = [];
   let confirmed = 0;
   for (const segment of chain.segments) {
-    const copies = await copiesOf(logServers, segment);
+    const members = segment.nodeset.map(({ serverId }) => serverId);
+    const replies = await askStates(logServers, members, segment.logletId);
+    const copies = replies.flatMap((reply) => (reply.said === 'yes' ? [reply.value] : []));
     const found = compareSegment(chain, segment, copies);
     problems.push(...found);
     if (copies.length > 0 && !found.some(({ kind }) => kind === 'mismatch')) confirmed += 1;
@@ -202,50 +201,30 @@ async function compareWithLoglets(
   return { confirmed, problems };
 }
 
-async function copiesOf(
-  logServers: ReadonlyMap<ServerId, LogServer>,
-  segment: Segment,
-): Promise<LogletState[]> {
-  const members = segment.nodeset.map(({ serverId }) => serverId);
-  const replies = await askStates(logServers, members, segment.logletId);
-  return replies.flatMap((reply) => (reply.said === 'yes' ? [reply.value] : []));
-}
-
+/** The first problem that any copy shows. */
 function compareSegment(chain: Chain, segment: Segment, copies: readonly LogletState[]): Problem[] {
-  const name = `Segment ${segment.index} of log ${chain.logId}`;
-  if (copies.length === 0) {
-    const mayBeGone = segment.end !== undefined && segment.end <= chain.trimPoint;
-    if (mayBeGone || segment.loss !== undefined) return [];
-    return [
-      { kind: 'unproven', message: `${name}: no server that answers holds loglet ${segment.logletId}.` },
-    ];
+  const problem = (kind: Problem['kind'], text: string) => [
+    { kind, message: `Segment ${segment.index} of log ${chain.logId}${text}` },
+  ];
+  const { end, loss, logletId } = segment;
+  const mayBeGone = (end !== undefined && end <= chain.trimPoint) || loss !== undefined;
+  if (copies.length === 0 && !mayBeGone)
+    return problem('unproven', `: no server that answers holds loglet ${logletId}.`);
+  for (const { descriptor, close, descriptorDigest: digest } of copies) {
+    if (descriptorDigest(descriptor) !== digest)
+      return problem('unproven', ': a copy of its descriptor is damaged.');
+    if (descriptor.logId !== chain.logId || !isDescribedBy(segment, descriptor))
+      return problem('mismatch', " is another one in the loglet's own descriptor.");
+    if (close === undefined) continue;
+    if (end !== undefined && close.end !== end)
+      return problem('mismatch', ` ends at ${end}, and its loglet was closed at ${close.end}.`);
+    const { chainVersion } = close.successor;
+    if (end === undefined && chainVersion > chain.version)
+      return problem(
+        'behind',
+        ` is the last one in the snapshot, and was continued since by version ${chainVersion}.`,
+      );
   }
-  return copies.flatMap((copy) => compareCopy(name, { chain, segment, copy })).slice(0, 1);
-}
-
-function compareCopy(
-  name: string,
-  { chain, segment, copy }: { chain: Chain; segment: Segment; copy: LogletState },
-): Problem[] {
-  const { descriptor, close } = copy;
-  if (descriptorDigest(descriptor) !== copy.descriptorDigest)
-    return [{ kind: 'unproven', message: `${name}: a copy of its descriptor is damaged.` }];
-  if (descriptor.logId !== chain.logId || !isDescribedBy(segment, descriptor))
-    return [{ kind: 'mismatch', message: `${name} is another one in the loglet's own descriptor.` }];
-  if (segment.end !== undefined && close !== undefined && close.end !== segment.end)
-    return [
-      {
-        kind: 'mismatch',
-        message: `${name} ends at ${segment.end}, and its loglet was closed at ${close.end}.`,
-      },
-    ];
-  if (segment.end === undefined && close !== undefined && close.successor.chainVersion > chain.version)
-    return [
-      {
-        kind: 'behind',
-        message: `${name} is the last one in the snapshot, and was continued since by version ${close.successor.chainVersion}.`,
-      },
-    ];
   return [];
 }
 
@@ -258,23 +237,13 @@ interface RegisterComparison {
 /** How a snapshot stands to the register as it is now. */
 async function compareWithRegister(
   { metaStore }: Pick<BackupDeps, 'metaStore'>,
-  document: SnapshotDocument,
+  { logId, version, chain }: SnapshotDocument,
 ): Promise<RegisterComparison> {
-  let register: Chain | undefined;
-  try {
-    register = await metaStore.get(document.logId);
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    const message = `The register of log ${document.logId} cannot be read: ${error.message}`;
+  const register = await attempt(() => metaStore.get(logId));
+  if (isPortError(register)) {
+    const message = `The register of log ${logId} cannot be read: ${register.message}`;
     return { standing: 'unknown', behind: null, problems: [{ kind: 'unproven', message }] };
   }
-  return compare(register, document);
-}
-
-function compare(
-  register: Chain | undefined,
-  { logId, version, chain }: SnapshotDocument,
-): RegisterComparison {
   const state = registerState(register, chain);
   const standing = REPORTED[state];
   if (state === 'same') return { standing, behind: 0, problems: [] };

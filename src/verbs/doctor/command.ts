@@ -2,9 +2,10 @@ import type { Command, Endpoints } from '../../cli/app.ts';
 import { folded, momentText } from '../../cli/text.ts';
 import type { Location } from '../../core/durability.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError, isPortError, reasonOf } from '../../core/errors.ts';
+import { attempt, DrError, isPortError, reasonOf } from '../../core/errors.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
+import type { ServerStatus } from '../../core/logletState.ts';
 import { logsText } from '../../core/logNames.ts';
 import { type AnyConfig, clusterIdIn } from '../../engines/config/config.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
@@ -142,26 +143,22 @@ async function examineCluster(request: DoctorRequest): Promise<DoctorCheck[]> {
 async function checkServer(request: DoctorRequest, server: LogServer): Promise<DoctorCheck> {
   const { cluster, software } = request;
   const check = `LogServer ${server.serverId}`;
-  try {
-    const status = await server.status();
-    const place = cluster.locations.get(server.serverId);
-    const problem =
-      wrongServer(cluster, server.serverId, status) ??
-      misplaced(place, status.location) ??
-      filling(status) ??
-      outdated(software, status);
-    if (problem !== undefined) return { check, ...problem };
-    const generation = status.generation === undefined ? 'none' : describeGeneration(status.generation);
-    return { check, state: 'ok', detail: `generation ${generation}, ${status.software}` };
-  } catch (error) {
-    return { check, state: 'failed', detail: describe(error) };
-  }
+  const status = await attempt(() => server.status());
+  if (isPortError(status)) return { check, state: 'failed', detail: status.message };
+  const place = cluster.locations.get(server.serverId);
+  const problem =
+    wrongServer(cluster, server.serverId, status) ??
+    misplaced(place, status.location) ??
+    filling(status) ??
+    outdated(software, status);
+  if (problem !== undefined) return { check, ...problem };
+  const generation = status.generation === undefined ? 'none' : describeGeneration(status.generation);
+  return { check, state: 'ok', detail: `generation ${generation}, ${status.software}` };
 }
 
 type Problem = Pick<DoctorCheck, 'state' | 'detail'>;
-type Status = Awaited<ReturnType<LogServer['status']>>;
 
-function wrongServer(cluster: Cluster, serverId: ServerId, status: Status): Problem | undefined {
+function wrongServer(cluster: Cluster, serverId: ServerId, status: ServerStatus): Problem | undefined {
   if (status.clusterId !== cluster.clusterId)
     return { state: 'failed', detail: `it belongs to cluster ${status.clusterId}` };
   if (status.serverId !== serverId)
@@ -179,13 +176,13 @@ function misplaced(configured: Location | undefined, actual: Location): Problem 
   return { state: 'warning', detail };
 }
 
-function filling({ room }: Status): Problem | undefined {
+function filling({ room }: ServerStatus): Problem | undefined {
   if (room === undefined) return undefined;
   const detail = room === 'none' ? 'its disk is full: it takes no entries' : 'its disk has little room left';
   return { state: 'warning', detail: `${detail} (how to free some: \`vlog-dr log trim --help\`)` };
 }
 
-function outdated(software: string, status: Status): Problem | undefined {
+function outdated(software: string, status: ServerStatus): Problem | undefined {
   if (status.software === software) return undefined;
   return { state: 'warning', detail: `it runs ${status.software}, this is ${software}` };
 }
@@ -196,7 +193,8 @@ async function lookAt(cluster: Cluster): Promise<Assessment | string> {
     return await assess(cluster);
   } catch (error) {
     // Servers of another cluster are told of one by one.
-    return error instanceof DrError ? error.message : describe(error);
+    if (error instanceof DrError || isPortError(error)) return error.message;
+    throw error;
   }
 }
 
@@ -223,19 +221,11 @@ async function checkRepository({ snapshots }: Cluster): Promise<DoctorCheck> {
     return { check: 'Repository', state: 'warning', detail };
   }
   const check = `Repository ${snapshots.repository.url}`;
-  try {
-    const { problems } = await snapshots.repository.probe();
-    if (problems.length > 0) return { check, state: 'failed', detail: problems.join(' ') };
-    return { check, state: 'ok', detail: 'creates only what is absent, reads and lists what was written' };
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return { check, state: 'failed', detail: reasonOf(error) };
-  }
-}
-
-function describe(error: unknown): string {
-  if (isPortError(error)) return error.message;
-  throw error;
+  const probed = await attempt(() => snapshots.repository.probe());
+  if (isPortError(probed)) return { check, state: 'failed', detail: reasonOf(probed) };
+  const { problems } = probed;
+  if (problems.length > 0) return { check, state: 'failed', detail: problems.join(' ') };
+  return { check, state: 'ok', detail: 'creates only what is absent, reads and lists what was written' };
 }
 
 /**

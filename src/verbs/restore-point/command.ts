@@ -9,7 +9,7 @@ import { restateParts } from '../../engines/connection.ts';
 import { letGoOn } from '../../engines/restate/barrier.ts';
 import { pointsOf, restatePoint } from '../../engines/restorePoints.ts';
 import { pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
-import { pickPoint, type RestorePoints, unknownPoint } from '../../repository/snapshots/restorePoints.ts';
+import { pickPoint, unknownPoint } from '../../repository/snapshots/restorePoints.ts';
 import { type VerifiedPoint, verifyPoint } from '../restore/native/observe.ts';
 import { verifyRestatePoint } from '../restore/restate/observe.ts';
 import { createPoint } from './create.ts';
@@ -108,11 +108,7 @@ export const restorePointShowCommand: Command<Cli & Clusters & Servers> = async 
     pauseMs,
     repository: held.repository.url,
     ...(name !== undefined && { name }),
-    logs: logs.map((log) => ({
-      logId: log.logId,
-      end: log.end,
-      ...('from' in log && { from: log.from }),
-    })),
+    logs: logs.map((log) => ({ logId: log.logId, end: log.end, ...('from' in log && { from: log.from }) })),
   };
   app.out.result(shown, () => pointShownText(shown, app.out.table));
   return EXIT.done;
@@ -146,7 +142,12 @@ async function verifyNative(connection: Connection, names: readonly string[]): P
   const { cluster } = connection;
   const held = pointsOf(connection);
   const refs = await held.list(names.length === 0 ? cluster.clusterId : undefined);
-  const wanted = names.length === 0 ? refs.slice(-1) : names.map((name) => pickOne(held, refs, name));
+  const pick = (name: string) => {
+    const ref = pickPoint(refs, name);
+    if (ref === undefined) throw unknownPoint(held.repository, name);
+    return ref;
+  };
+  const wanted = names.length === 0 ? refs.slice(-1) : names.map(pick);
   const points: VerifiedPoint[] = [];
   for (const ref of wanted) points.push(await verifyPoint(held, ref, cluster.reporter));
   return points;
@@ -162,10 +163,4 @@ async function verifyOfRestate(connection: RestateConnection, names: readonly st
     points.push({ id, at, ...check, ...(name !== undefined && { name }) });
   }
   return points;
-}
-
-function pickOne(held: RestorePoints, refs: Awaited<ReturnType<RestorePoints['list']>>, name: string) {
-  const ref = pickPoint(refs, name);
-  if (ref === undefined) throw unknownPoint(held.repository, name);
-  return ref;
 }

@@ -3,7 +3,6 @@ import { DrError } from '../../core/errors.ts';
 import { dataDeps, setBackupDeps } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
 import { ownKeyOf, pointsOf } from '../../engines/restorePoints.ts';
-import type { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
 import { createNativePoint } from './native/create.ts';
 import { createRestatePoint } from './restate/create.ts';
 import type { PointCreated } from './results.ts';
@@ -15,31 +14,23 @@ export async function createPoint(
   name?: string,
 ): Promise<PointCreated> {
   const points = pointsOf(connection);
-  if (name !== undefined) await mustBeFree(points, connection, name);
+  const taken = name && (await points.list(ownKeyOf(connection))).find((ref) => ref.name === name);
+  if (taken)
+    throw new DrError('E_EXISTS', {
+      message: `${points.repository.url} has a restore point ${name} already, ${taken.id}. Nothing was changed.`,
+      hint: 'Choose another name.',
+    });
   return connection.engine === 'restate'
-    ? await createOfRestate(app, connection, { points, name })
-    : await createNative(app, connection, { points, name });
-}
-
-async function mustBeFree(points: RestorePoints, connection: AnyConnection, name: string): Promise<void> {
-  const taken = (await points.list(ownKeyOf(connection))).find((ref) => ref.name === name);
-  if (taken === undefined) return;
-  throw new DrError('E_EXISTS', {
-    message: `${points.repository.url} has a restore point ${name} already, ${taken.id}. Nothing was changed.`,
-    hint: 'Choose another name.',
-  });
-}
-
-interface Wanted {
-  readonly points: RestorePoints;
-  readonly name: string | undefined;
+    ? await createOfRestate(app, connection, name)
+    : await createNative(app, connection, name);
 }
 
 async function createNative(
   app: Cli & Servers,
   connection: Connection,
-  { points, name }: Wanted,
+  name?: string,
 ): Promise<PointCreated> {
+  const points = pointsOf(connection);
   const deps = { ...dataDeps(connection), points, writtenBy: `vlog-dr ${app.version}` };
   const { point, tries, warnings } = await orInterrupted(app, createNativePoint(deps, name));
   return {
@@ -60,8 +51,9 @@ const RELEASE = ['restore-point', 'release', '--when-left-alone'];
 async function createOfRestate(
   app: Cli & Servers,
   connection: RestateConnection,
-  { points, name }: Wanted,
+  name?: string,
 ): Promise<PointCreated> {
+  const points = pointsOf(connection);
   const { cluster, clock, reporter, config, random, partitionSnapshots } = connection;
   const stage = reporter.stage('having all logs stand still at once');
   const created = await createRestatePoint(

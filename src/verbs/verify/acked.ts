@@ -1,6 +1,8 @@
 import { z } from 'zod';
 import { sha256 } from '../../core/canonical.ts';
+import { decodeJson } from '../../core/codec/chain.ts';
 import type { Frozen } from '../../core/codec/common.ts';
+import { ascending, grouped } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, Position } from '../../core/ids.ts';
 import type { VirtualLog } from '../../log/client/VirtualLog.ts';
@@ -90,7 +92,7 @@ function stopOf(error: unknown): Stop {
 function inOrder(entries: readonly AckedEntry[]): Acked[] {
   return entries
     .map((entry) => ({ position: BigInt(entry.position), sha256: entry.sha256 }))
-    .sort((a, b) => (a.position < b.position ? -1 : a.position > b.position ? 1 : 0));
+    .sort((a, b) => ascending(a.position, b.position));
 }
 
 /** One line of `acked.jsonl`: an append that was acknowledged to the load. */
@@ -109,27 +111,15 @@ export type AckedEntry = z.infer<typeof ackedEntrySchema>;
  * what it announces was acknowledged to nobody. Any other damaged line is an error: the check would be worth nothing.
  */
 export function parseAcked(text: string, file: string): Map<string, AckedEntry[]> {
-  const byLog = new Map<string, AckedEntry[]>();
   const lines = text.split('\n');
   const isCut = lines.pop() !== '';
-  for (const [index, line] of lines.entries()) {
-    const parsed = ackedEntrySchema.safeParse(jsonOf(line));
-    if (!parsed.success) throw badLine(file, index + 1);
-    const log = parsed.data.log ?? '1';
-    const entries = byLog.get(log) ?? [];
-    entries.push(parsed.data);
-    byLog.set(log, entries);
-  }
-  if (isCut && byLog.size === 0 && lines.length === 0) throw badLine(file, 1);
-  return byLog;
-}
-
-function jsonOf(line: string): unknown {
-  try {
-    return JSON.parse(line);
-  } catch {
-    return undefined;
-  }
+  if (isCut && lines.length === 0) throw badLine(file, 1);
+  const entries = lines.map((line, index) => {
+    const decoded = decodeJson(ackedEntrySchema, line);
+    if (!decoded.ok) throw badLine(file, index + 1);
+    return decoded.value;
+  });
+  return grouped(entries, ({ log }) => log ?? '1');
 }
 
 function badLine(file: string, line: number): DrError {

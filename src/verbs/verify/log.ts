@@ -1,8 +1,9 @@
 import { positionsIn, type Span, within, without } from '../../core/archive.ts';
 import type { Chain, Segment } from '../../core/chain.ts';
 import { nextCommand } from '../../core/commandLine.ts';
+import { sumBy } from '../../core/compare.ts';
 import { isDescribedBy } from '../../core/descriptor.ts';
-import { isPortError, type PortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, type PortError } from '../../core/errors.ts';
 import type { LogSituation, Situation } from '../../core/findings/situation.ts';
 import type { Position } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
@@ -12,7 +13,6 @@ import { givenTail } from '../../core/reconstruct/segments.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { type Compared, type CopySpan, common, compareCopies } from '../../engines/native/compareCopies.ts';
 import { ranges } from '../../plans/text.ts';
-import type { LogArchive } from '../../repository/data/LogArchive.ts';
 import { lowerBound } from '../assess/native/report.ts';
 import type { VerifyProblem } from './result.ts';
 
@@ -74,14 +74,10 @@ async function compareSegment(
   for (let { trimPoint } = rebuilt; ; ) {
     const compared = await compareCopies(logServers, facts.logletId, spansOf(facts, trimPoint, end));
     if (compared.stopped.size === 0) return compared;
-    const now = await metaStore.get(logId).catch(orSilent);
+    const now = await ignorePortError(() => metaStore.get(logId));
     if (now === undefined || now.trimPoint <= trimPoint) return compared;
     trimPoint = now.trimPoint;
   }
-}
-
-function orSilent(error: unknown): undefined {
-  if (!isPortError(error)) throw error;
 }
 
 /**
@@ -233,42 +229,21 @@ async function verifyArchived(
       bytes: 0,
     };
   }
-  const total = { entries: 0, bytes: 0 };
-  const failed: { readonly spans: readonly Span[]; readonly error: PortError }[] = [];
-  for (const { spans, read } of await partsOf(archive, { logId, segment, place })) {
-    try {
-      const entries = await read();
-      total.entries += entries.length;
-      total.bytes += entries.reduce((sum, { payload }) => sum + payload.length, 0);
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      failed.push({ spans, error });
+  const manifest = await attempt(() => archive.manifestAt(logId, segment, place));
+  const result = { problems: [] as VerifyProblem[], entries: 0, bytes: 0 };
+  const report = (spans: readonly Span[], error: PortError) =>
+    result.problems.push({ ...about, ...problemOf(where, spans, error) });
+  if (isPortError(manifest)) report(place.spans, manifest);
+  for (const object of isPortError(manifest) ? [] : manifest.objects) {
+    const entries = await attempt(() => archive.readObject(logId, logletId, object));
+    if (isPortError(entries)) {
+      report(within(object, place.spans), entries);
+      continue;
     }
+    result.entries += entries.length;
+    result.bytes += sumBy(entries, ({ payload }) => payload.length);
   }
-  return {
-    problems: failed.map(({ spans, error }) => ({ ...about, ...problemOf(where, spans, error) })),
-    ...total,
-  };
-}
-
-type Part = { readonly spans: readonly Span[]; readonly read: () => ReturnType<LogArchive['readObject']> };
-
-/** Object by object; the whole, where the manifest itself cannot be read. */
-async function partsOf(
-  archive: LogArchive,
-  of: { logId: Chain['logId']; segment: Segment; place: NonNullable<Segment['archive']> },
-): Promise<Part[]> {
-  const { logId, segment, place } = of;
-  try {
-    const { objects } = await archive.manifestAt(logId, segment, place);
-    return objects.map((object) => ({
-      spans: within(object, place.spans),
-      read: () => archive.readObject(logId, segment.logletId, object),
-    }));
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return [{ spans: place.spans, read: () => Promise.reject(error) }];
-  }
+  return result;
 }
 
 function problemOf(

@@ -1,5 +1,6 @@
+import type { Span } from '../../core/archive.ts';
 import { ascending } from '../../core/compare.ts';
-import { isPortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
 import { logId as asLogId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { containsCommitQuorum } from '../../core/quorum.ts';
@@ -99,13 +100,10 @@ async function verifyLog(request: LogRequest): Promise<LogCheck> {
   const logId = asLogId(String(id));
   const problems: VerifyProblem[] = [];
   const orProblem = async <T>(kind: VerifyProblem['kind'], what: string, ask: () => Promise<T>) => {
-    try {
-      return await ask();
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      problems.push({ weighs: 'risk', kind, logId, message: `${what}: ${error.message}.`, next: null });
-      return undefined;
-    }
+    const answer = await attempt(ask);
+    if (!isPortError(answer)) return answer;
+    problems.push({ weighs: 'risk', kind, logId, message: `${what}: ${answer.message}.`, next: null });
+    return undefined;
   };
   const tail = await orProblem('no tail', `The tail of log ${id} is not found`, () => cluster.findTail(id));
   const checked: RecordCheck[] = [];
@@ -172,11 +170,6 @@ function oldRegisters({ logServers, metaStore: { registers = {} } }: Assessment)
   });
 }
 
-interface Range {
-  readonly from: bigint;
-  readonly to: bigint;
-}
-
 /** What the nodes of a loglet hold, each by its id. Offsets. */
 type Held = ReadonlyMap<number, readonly DigestRange[]>;
 
@@ -191,9 +184,9 @@ interface RecordCheck {
   readonly positions: bigint;
   readonly copies: number;
   /** On no node that answers. */
-  readonly missing: readonly Range[];
+  readonly missing: readonly Span[];
   /** On fewer nodes than make a record durable. */
-  readonly thin: readonly Range[];
+  readonly thin: readonly Span[];
   /** Members that do not say what they hold, and that nobody has given up. */
   readonly silent: readonly string[];
 }
@@ -215,15 +208,17 @@ async function checkRecords(
   const own = nodes.filter(({ node }) => segment.nodeset.includes(node.id));
   await Promise.all(
     own.map(async ({ node, address }) => {
-      const ranges = address && (await digestOf(cluster, address, segment.logletId, last));
+      // With many records the request may time out, although they are all there.
+      const request = { logletId: segment.logletId, from: 1n, to: last };
+      const ranges = address && (await ignorePortError(() => cluster.digest(address, request)));
       if (ranges) held.set(node.id, ranges);
       else if (node.storageState !== 'disabled') silent.push(node.name);
     }),
   );
   const known = nodes.map(({ node }) => node);
   const system = writeSystem(segment.replication, membersOf(segment.nodeset, known));
-  const missing: Range[] = [];
-  const thin: Range[] = [];
+  const missing: Span[] = [];
+  const thin: Span[] = [];
   for (const { from, to } of piecesOf(held, last)) {
     const holders = [...held].filter(([, ranges]) => isIn(ranges, from)).map(([id]) => serverIdOf(id));
     const range = { from: segment.base + from - 1n, to: segment.base + to - 1n };
@@ -233,23 +228,8 @@ async function checkRecords(
   return { positions: last, copies: held.size, missing, thin, silent: silent.sort() };
 }
 
-/** `undefined`: it does not say. With many records that takes longer than a question may; they are there all the same. */
-async function digestOf(
-  cluster: RestateCluster,
-  address: string,
-  logletId: bigint,
-  last: bigint,
-): Promise<readonly DigestRange[] | undefined> {
-  try {
-    return await cluster.digest(address, { logletId, from: 1n, to: last });
-  } catch (error) {
-    if (isPortError(error)) return undefined;
-    throw error;
-  }
-}
-
 /** Pieces of [1, last] in which every node either holds all or nothing. */
-function piecesOf(held: Held, last: bigint): Range[] {
+function piecesOf(held: Held, last: bigint): Span[] {
   const cuts = new Set<bigint>([1n, last + 1n]);
   for (const { from, to } of [...held.values()].flat()) {
     if (from > 1n && from <= last) cuts.add(from);

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Config } from '../../../src/engines/config/config.ts';
-import { runsDirectory } from '../../../src/plans/runs/directory.ts';
+import { RunsDirectory } from '../../../src/plans/runs/directory.ts';
 import { encodeLine, type OpenRun } from '../../../src/plans/runs/store.ts';
 import { systemClock, systemRandom } from '../../../src/system/machine.ts';
 import { identifyProcess, isAlive } from '../../../src/system/processes.ts';
@@ -27,7 +27,7 @@ afterEach(async () => {
 const configOf = (id: string) =>
   ({ file: `${id}.yaml`, driver: 'native', cluster: { name: 'prod', id } }) as Config;
 const store = (id = 'c') =>
-  runsDirectory({ stateDir, config: configOf(id), of: 'commands', clock: systemClock, random });
+  new RunsDirectory({ stateDir, config: configOf(id), of: 'commands', clock: systemClock, random });
 const journalOf = (runId: string) => join(stateDir, 'runs', runId, 'journal.jsonl');
 
 /** A run that was killed after its first step: the lock of a process that is gone, and a journal without end. */

@@ -1,12 +1,12 @@
 import { NODES } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
-import { decodeNodes } from '../../../engines/restate/format/decode.ts';
+import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { patchNodes } from '../../../engines/restate/format/encode.ts';
 import { createPoint } from '../../../verbs/restore-point/create.ts';
 import { settle } from '../../sandbox/restate/settle.ts';
 import { awaitServing } from '../../sandbox/restate/up.ts';
 import { again } from '../restate.ts';
-import type { RestateScenario } from '../scenario.ts';
+import type { RestateScenario, RestateScene } from '../scenario.ts';
 import { PROVEN } from '../truth.ts';
 
 /** Restarted log-servers tell no sealed tail that they were told: what may have been acknowledged ends a segment, unproven. */
@@ -109,10 +109,7 @@ export const restateSilentLogServers: RestateScenario = {
     return `${first} and ${second} killed`;
   },
   answers: { back: 'wait', returned: 'wait' },
-  byHand: (scene) => {
-    const [first = '', second = ''] = scene.nodes;
-    return scene.start(first, second);
-  },
+  byHand: (scene) => scene.start(...scene.nodes.slice(0, 2)),
 };
 
 const MISSED_PAYMENTS = 10;
@@ -156,7 +153,7 @@ export const restateLostLogServers: RestateScenario = {
 };
 
 /** All nodes but one. The survivor is a node that keeps every partition, if there is one. */
-async function allButOne({ cluster, nodes }: Parameters<RestateScenario['disaster']>[0]): Promise<string[]> {
+async function allButOne({ cluster, nodes }: RestateScene): Promise<string[]> {
   const [looks, replicas = []] = await Promise.all([cluster.look(), cluster.replicas()]);
   const partitions = new Set(replicas.map(({ partitionId }) => partitionId));
   const keeps = (id: number) =>
@@ -170,7 +167,7 @@ async function allButOne({ cluster, nodes }: Parameters<RestateScenario['disaste
   return nodes.filter((_, other) => other !== Math.max(0, place));
 }
 
-async function silent({ cluster, nodes }: Parameters<RestateScenario['disaster']>[0]): Promise<string[]> {
+async function silent({ cluster, nodes }: RestateScene): Promise<string[]> {
   const looks = await cluster.look();
   return nodes.filter((_, place) => looks[place]?.answer.kind === 'silent');
 }
@@ -215,9 +212,9 @@ export const restateStuckLog: RestateScenario = {
 /** Nothing where they are disabled already. */
 async function disable({ registers }: RestateCluster, lost: readonly string[]): Promise<void> {
   const current = await registers.get(NODES);
-  const nodes = current && decodeNodes(current.bytes);
-  if (current === undefined || nodes?.ok !== true) throw new Error(`the store has no sound ${NODES}`);
-  const changes = nodes.value.nodes.flatMap(({ id, name, storageState }) =>
+  const nodes = decodedOrUndefined(current, decodeNodes);
+  if (current === undefined || nodes === undefined) throw new Error(`the store has no sound ${NODES}`);
+  const changes = nodes.nodes.flatMap(({ id, name, storageState }) =>
     lost.includes(name) && storageState !== 'disabled'
       ? [[id, { storageState: 'disabled' as const }] as const]
       : [],

@@ -111,13 +111,9 @@ export const returnedServer: Scenario = {
     return `the MetaStore was lost and rebuilt while ${first} was dead`;
   },
   disaster: async (scene) => {
-    const { sandbox } = scene.access;
-    const ids = sandbox.state.logServers.map((one) => one.id);
-    const { members } = await startMembers(scene.access, ids);
-    return `${members
-      .filter((one) => one.was === 'stopped')
-      .map((one) => one.id)
-      .join()} started with its old disk`;
+    const { members } = await startMembers(scene.access, serverIds(scene));
+    const started = members.filter((one) => one.was === 'stopped').map((one) => one.id);
+    return `${started.join()} started with its old disk`;
   },
 };
 

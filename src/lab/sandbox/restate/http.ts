@@ -1,6 +1,8 @@
 import { Agent } from 'undici';
 import { messageOf } from '../../../core/errors.ts';
+import { errorCode } from '../../../system/files.ts';
 import type { Clock } from '../../../system/ports.ts';
+import { pollUntil } from '../../../system/retry.ts';
 
 export interface HttpRequest {
   readonly path: string;
@@ -51,14 +53,9 @@ export class HttpApi {
 
   /** Repeats an idempotent request until it has a final answer or the time is up. With `mayBeGone`, a refusal is final. */
   async retry(request: HttpRequest, { mayBeGone = false } = {}): Promise<Reply> {
-    const deadline = this.#clock.now() + PATIENCE_MS;
-    for (;;) {
-      const reply = await this.send(request);
-      const isFinal = reply.outcome === 'refused' ? mayBeGone : reply.outcome !== 'unknown';
-      if (isFinal || this.#clock.now() > deadline) return reply;
-      await this.#clock.sleep(RETRY_MS);
-      this.#signal?.throwIfAborted();
-    }
+    const isFinal = ({ outcome }: Reply) => (outcome === 'refused' ? mayBeGone : outcome !== 'unknown');
+    const schedule = { forMs: PATIENCE_MS, everyMs: RETRY_MS, signal: this.#signal };
+    return await pollUntil(this.#clock, schedule, () => this.send(request), isFinal);
   }
 
   /** Like `retry`, but returns the response body, and throws if the request is not acknowledged. */
@@ -94,7 +91,7 @@ export class HttpApi {
       if (statusCode === 404) return { outcome: 'refused', reason };
       return { outcome: statusCode === 409 ? 'failed' : 'unknown', reason };
     } catch (error) {
-      const code = error instanceof Error && 'code' in error ? error.code : '';
+      const code = errorCode(error);
       const isRefused = code === 'ECONNREFUSED' || code === 'UND_ERR_CONNECT_TIMEOUT';
       return { outcome: isRefused ? 'refused' : 'unknown', reason: `${origin}: ${messageOf(error)}` };
     }

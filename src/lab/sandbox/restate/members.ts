@@ -4,7 +4,7 @@ import { stringify } from 'yaml';
 import { probeAddress } from '../../../engines/restate/client.ts';
 import { serverProgram } from '../../../engines/restate/local.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { startEtcdMember } from '../etcd.ts';
+import { describeEtcdMember, startEtcdMember } from '../etcd.ts';
 import { metaStoreDataOf, paths, requireMember, type Sandbox, type Startable, urlOf } from '../layout.ts';
 import { startProcess } from '../processes.ts';
 import type { SandboxState } from '../results.ts';
@@ -96,22 +96,14 @@ export function restateSandboxConfig(sandbox: Sandbox, fingerprint?: bigint): st
   const nodes = [...state.logServers, ...(metaStore.kind === 'builtin' ? metaStore.members : [])];
   return stringify({
     driver: 'restate',
-    cluster: {
-      name: state.name,
-      ...(fingerprint === undefined ? {} : { fingerprint: fingerprint.toString() }),
-    },
+    cluster: { name: state.name, fingerprint: fingerprint?.toString() },
     addresses: nodes.map(({ port }) => urlOf(port)),
     metaStore:
       metaStore.kind === 'etcd'
         ? {
             kind: 'etcd',
             endpoints: metaStore.members.map(({ port }) => urlOf(port)),
-            members: metaStore.members.map(({ id, port, peerPort }) => ({
-              name: id,
-              clientUrl: urlOf(port),
-              peerUrl: urlOf(peerPort),
-              dataDir: join('metastore', id),
-            })),
+            members: metaStore.members.map(describeEtcdMember),
             localRunDir: 'run',
           }
         : { kind: 'builtin' },

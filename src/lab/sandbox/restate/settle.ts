@@ -1,6 +1,6 @@
-import { isPortError } from '../../../core/errors.ts';
+import { ignorePortError } from '../../../core/errors.ts';
 import { CHAINS, type Chains } from '../../../core/restate/values.ts';
-import type { ExtendRequest, RestateCluster } from '../../../engines/restate/Cluster.ts';
+import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { decodeChains } from '../../../engines/restate/format/decode.ts';
 import type { Clock } from '../../../system/ports.ts';
 
@@ -42,20 +42,11 @@ export async function settle(cluster: RestateCluster, clock: Clock, signal?: Abo
     });
     if (chains.version !== still.version) still = { version: chains.version, since: clock.now() };
     if (hasHeard && (apart.length === 0 || clock.now() - still.since > STILL_MS)) return;
-    // One after the other: all chains are one register.
+    // One after the other: all chains are one register. A move that fails is tried again in the next round.
     for (const { logId, last, leader } of hasHeard ? apart : [])
       if (last?.kind === 'replicated' && leader !== undefined)
-        await tryToExtend(cluster, { logId, ...last, sequencer: leader.id });
+        await ignorePortError(() => cluster.sealAndExtend({ logId, ...last, sequencer: leader.id }));
     await clock.sleep(LOOK_AGAIN_MS, signal);
-  }
-}
-
-/** Restate may be quicker, or not be able to yet: whoever asked looks again. */
-export async function tryToExtend(cluster: RestateCluster, request: ExtendRequest): Promise<void> {
-  try {
-    await cluster.sealAndExtend(request);
-  } catch (error) {
-    if (!isPortError(error)) throw error;
   }
 }
 

@@ -1,19 +1,20 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { request as httpRequest } from 'undici';
-import { DrError, isPortError, messageOf } from '../../../core/errors.ts';
+import { DrError, ignorePortError, messageOf } from '../../../core/errors.ts';
 import { lastReplicated, NODES } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { RestateClient } from '../../../engines/restate/client.ts';
-import { decodeNodes } from '../../../engines/restate/format/decode.ts';
+import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { freePorts } from '../../../system/network.ts';
+import { pollUntil } from '../../../system/retry.ts';
 import type { App } from '../../../verbs/app.ts';
 import { paths, type Sandbox, urlOf } from '../layout.ts';
 import type { SandboxState, SandboxStatus } from '../results.ts';
 import { designMetaStore, ETCD_MEMBERS, type MadeWith, makeSandbox } from '../up.ts';
 import { nodeConfig, nodeConfigPath, restateSandbox, restateSandboxConfig } from './members.ts';
-import { readChains, tryToExtend } from './settle.ts';
+import { readChains } from './settle.ts';
 
 interface RestateUpRequest {
   readonly dir: string;
@@ -29,7 +30,6 @@ interface RestateUpRequest {
 
 const PARTITIONS = 2;
 const READY_MS = 60_000;
-const LOOK_AGAIN_MS = 100;
 
 /** A new Restate cluster with counters deployed on it, or a stopped one started again. */
 export async function upRestateSandbox(app: App, request: RestateUpRequest): Promise<SandboxStatus> {
@@ -128,15 +128,11 @@ export async function awaitServing(
   cluster: RestateCluster,
   wanted: Wanted,
 ): Promise<void> {
-  const deadline = app.clock.now() + READY_MS;
-  while (!(await serves(cluster, wanted))) {
-    app.signal.throwIfAborted();
-    if (app.clock.now() > deadline)
-      throw new DrError('E_UNREACHABLE', {
-        message: 'The Restate nodes were started and did not form a cluster. The sandbox holds no data.',
-      });
-    await app.clock.sleep(LOOK_AGAIN_MS);
-  }
+  const schedule = { forMs: READY_MS, everyMs: 100, signal: app.signal };
+  if (await pollUntil(app.clock, schedule, () => serves(cluster, wanted))) return;
+  throw new DrError('E_UNREACHABLE', {
+    message: 'The Restate nodes were started and did not form a cluster. The sandbox holds no data.',
+  });
 }
 
 async function serves(cluster: RestateCluster, { nodes, partitions }: Wanted): Promise<boolean> {
@@ -169,14 +165,14 @@ async function widenLogs(cluster: RestateCluster): Promise<boolean> {
     return last !== undefined && last.nodeset.length < NODESET ? { logId, ...last } : [];
   });
   // Restate adds nodes to those that are asked for, up to three.
-  for (const log of narrow) await tryToExtend(cluster, { ...log, sequencer: log.sequencer.id });
+  for (const log of narrow)
+    await ignorePortError(() => cluster.sealAndExtend({ ...log, sequencer: log.sequencer.id }));
   return narrow.length === 0;
 }
 
 async function fingerprintOf(cluster: RestateCluster): Promise<bigint> {
-  const register = await cluster.registers.get(NODES);
-  const nodes = register && decodeNodes(register.bytes);
-  if (nodes?.ok === true) return nodes.value.fingerprint;
+  const nodes = decodedOrUndefined(await cluster.registers.get(NODES), decodeNodes);
+  if (nodes !== undefined) return nodes.fingerprint;
   throw new DrError('E_CORRUPT', {
     message: `${NODES} of the new cluster cannot be read. Nothing was changed.`,
   });
@@ -196,7 +192,6 @@ async function deployCounters(state: SandboxState): Promise<void> {
       last = await response.body.text();
       if (response.statusCode < 300) return;
     } catch (error) {
-      if (isPortError(error)) throw error;
       last = messageOf(error);
     }
   }

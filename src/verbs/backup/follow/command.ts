@@ -1,6 +1,7 @@
 import type { Cli, Clusters, Endpoints, Files, Servers } from '../../../cli/app.ts';
 import { type Options, usageError } from '../../../cli/options.ts';
 import { durationText } from '../../../cli/text.ts';
+import { sumBy } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf } from '../../../core/errors.ts';
 import { describeGeneration } from '../../../core/generation.ts';
@@ -20,15 +21,13 @@ import { PointKeeper } from './points.ts';
 import { SetFollower } from './restate.ts';
 import { backOff, FOLLOW_DEFAULTS, type FollowDeps, type FollowEvent } from './status.ts';
 
+export type BackupApp = Cli & Files & Clusters & Endpoints & Servers;
+
 /**
  * `backup --follow`: every version of every log, until it is told to stop; then it ends after the snapshot in hand.
  * Exit 0: everything is backed up; 3: something is not.
  */
-export async function follow(
-  app: Cli & Files & Clusters & Endpoints & Servers,
-  connection: AnyConnection,
-  options: Options,
-): Promise<ExitCode> {
+export async function follow(app: BackupApp, connection: AnyConnection, options: Options): Promise<ExitCode> {
   if (options.texts('log').length > 0) throw usageError('--follow follows every log; leave --log out.');
   const webhook = await openWebhook(app, options);
   const tell = (event: FollowEvent) => {
@@ -65,21 +64,28 @@ interface Asked {
 }
 
 async function beginNative(
-  app: Cli & Files & Clusters & Endpoints & Servers,
+  app: BackupApp,
   connection: Connection,
   { options, tell }: Asked,
 ): Promise<Begun | undefined> {
   const { snapshots } = backupDeps(connection);
   const deps: FollowDeps = { cluster: connection.cluster, snapshots, options: optionsOf(options), tell };
   const config = await app.readText(connection.config.file);
-  const prepared = await prepare(deps, { config, signal: app.signal });
+  // Transient failures are retried. Wrong credentials and a missing bucket fail at once.
+  const prepared = await whenReady(deps.cluster, app.signal, async () => {
+    const guarantees = await snapshots.repository.probe();
+    const repositoryId = await ownRepository(snapshots, await requirementsOf(deps.cluster));
+    await snapshots.saveConfig(config);
+    await deps.cluster.metaStore.list();
+    return { guarantees, repositoryId };
+  });
   if (prepared === undefined) return undefined;
   const follower = new Follower(deps, prepared.guarantees);
   return { ...prepared, follower, repository: snapshots.repository.url };
 }
 
 async function beginRestate(
-  { signal }: Cli & Files & Clusters & Endpoints & Servers,
+  { signal }: BackupApp,
   connection: RestateConnection,
   { options, tell }: Asked,
 ): Promise<Begun | undefined> {
@@ -96,7 +102,7 @@ const POINTS = { keep: 100, keepMs: 86_400_000 } as const;
 
 /** `--restore-points`: one moment of the whole cluster at intervals, beside every version of the chains. */
 function keeperOf(
-  app: Cli & Files & Clusters & Endpoints & Servers,
+  app: BackupApp,
   connection: AnyConnection,
   { options, tell, alarms }: Asked & { readonly alarms: Alarms },
 ): PointKeeper | undefined {
@@ -133,7 +139,7 @@ function optionsOf(options: Options): FollowDeps['options'] {
 }
 
 async function serveMetrics(
-  app: Cli & Files & Clusters & Endpoints & Servers,
+  app: BackupApp,
   options: Options,
   follower: BackupFollower,
 ): Promise<string | null> {
@@ -150,11 +156,7 @@ async function serveMetrics(
 }
 
 /** A dead man's switch, told only when everything is backed up. One that does not answer is said once, and stops nothing. */
-function heartbeat(
-  app: Cli & Files & Clusters & Endpoints & Servers,
-  url: string | undefined,
-  follower: BackupFollower,
-): () => Promise<void> {
+function heartbeat(app: BackupApp, url: string | undefined, follower: BackupFollower): () => Promise<void> {
   let isSilent = false;
   return async () => {
     if (url === undefined || !follower.status().isBackedUp) return;
@@ -171,17 +173,15 @@ function heartbeat(
 
 function lastWord(follower: BackupFollower, tell: FollowDeps['tell']): ExitCode {
   const { logs, registers, alarms } = follower.status();
-  const sum = (count: (log: (typeof logs)[number]) => number) =>
-    logs.reduce((all, log) => all + count(log), 0);
-  const gaps = sum((log) => log.gaps);
-  const ok = alarms.length === 0 && gaps === 0 && sum((log) => log.behind) === 0;
+  const gaps = sumBy(logs, (log) => log.gaps);
+  const ok = alarms.length === 0 && gaps === 0 && sumBy(logs, (log) => log.behind) === 0;
   tell({
     event: 'ended',
     ok,
     logs: logs.length,
-    snapshots: sum((log) => log.snapshots) + (registers?.snapshots ?? 0),
+    snapshots: sumBy(logs, (log) => log.snapshots) + (registers?.snapshots ?? 0),
     gaps,
-    failures: sum((log) => log.failures) + (registers?.failures ?? 0),
+    failures: sumBy(logs, (log) => log.failures) + (registers?.failures ?? 0),
     alarms,
   });
   return ok ? EXIT.done : EXIT.attention;
@@ -217,28 +217,6 @@ function lineOf(event: FollowEvent): string {
     case 'ended':
       return `ended: ${event.snapshots} snapshots${event.logs === 0 ? '' : ` of ${event.logs} logs`}, ${event.gaps} gaps, ${event.failures} failed tries${event.ok ? '' : '; attention is needed'}`;
   }
-}
-
-interface Prepared {
-  readonly guarantees: RepositoryGuarantees;
-  readonly repositoryId: string;
-}
-
-/**
- * Tries the very bucket, gives it an identity if it has none, and keeps the configuration. What may pass is waited
- * for; wrong credentials and a bucket that is not there are errors at once. `undefined`: told to stop before.
- */
-async function prepare(
-  { cluster, snapshots }: FollowDeps,
-  { config, signal }: { readonly config?: string; readonly signal: AbortSignal },
-): Promise<Prepared | undefined> {
-  return await whenReady(cluster, signal, async () => {
-    const guarantees = await snapshots.repository.probe();
-    const repositoryId = await ownRepository(snapshots, await requirementsOf(cluster));
-    if (config !== undefined) await snapshots.saveConfig(config);
-    await cluster.metaStore.list();
-    return { guarantees, repositoryId };
-  });
 }
 
 const PATIENCE_MS = 30_000;

@@ -1,8 +1,9 @@
 import type { LogId } from '../../../core/ids.ts';
 import type { Room } from '../../../core/logletState.ts';
 import type { MetaStoreHealth } from '../../../log/MetaStore.ts';
-import type { Repository, RepositoryGuarantees } from '../../../repository/Repository.ts';
+import type { RepositoryGuarantees } from '../../../repository/Repository.ts';
 import { Lanes } from '../../../system/lanes.ts';
+import { withMethods } from '../../../system/ports.ts';
 import { assess } from '../../assess/native/assess.ts';
 import { Alarms, LogFollower } from './log.ts';
 import {
@@ -200,7 +201,8 @@ async function assessLogs(
   guarantees: RepositoryGuarantees,
   statusOf: (logId: LogId) => LogStatus | undefined,
 ): Promise<void> {
-  const known = snapshots.through((repository) => probedBefore(repository, guarantees));
+  // A probe writes, and where objects are locked it stays for ever: one when the follower starts is enough.
+  const known = snapshots.through((repository) => withMethods(repository, { probe: async () => guarantees }));
   try {
     const assessment = await assess({ ...cluster, snapshots: known });
     for (const log of assessment.logs) {
@@ -213,19 +215,4 @@ async function assessLogs(
     if (!mayHeal(error)) throw error;
     cluster.reporter.warn(`The cluster could not be assessed: ${error.message}`);
   }
-}
-
-/** A probe writes, and where objects are locked it stays for ever: one when the follower starts is enough. */
-function probedBefore(repository: Repository, guarantees: RepositoryGuarantees): Repository {
-  return {
-    url: repository.url,
-    ...(repository.signed && { signed: repository.signed }),
-    putIfAbsent: (key, bytes) => repository.putIfAbsent(key, bytes),
-    put: (key, bytes) => repository.put(key, bytes),
-    get: (key) => repository.get(key),
-    list: (prefix) => repository.list(prefix),
-    delete: (key) => repository.delete(key),
-    probe: async () => guarantees,
-    close: async () => {},
-  };
 }

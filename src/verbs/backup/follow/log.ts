@@ -1,5 +1,5 @@
 import { type Chain, chainDigest, identityOf, registerState, versionsBehind } from '../../../core/chain.ts';
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import { describeGeneration } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { cachedChain, THIS_MACHINE } from '../../../engines/native/observe.ts';
@@ -118,12 +118,9 @@ export class LogFollower {
 
   async #remember(chain: Chain): Promise<void> {
     const { chainCache, reporter } = this.#deps.cluster;
-    try {
-      await chainCache?.save(chain);
-    } catch (error) {
-      if (!isPortError(error)) throw error;
+    const error = await attempt(async () => await chainCache?.save(chain));
+    if (isPortError(error))
       reporter.warn(`The chain of log ${chain.logId} could not be cached: ${error.message}`);
-    }
   }
 
   async #keep(chain: Chain): Promise<void> {

@@ -64,7 +64,11 @@ export function metricsOf(status: FollowStatus, now: number): Metric[] {
       'Whether everything is backed up as far as is known; the heartbeat follows it.',
       Number(status.isBackedUp),
     ),
-    one('metastore_health', '2: ok, 1: degraded, 0: lost or silent.', healthOf(status)),
+    one(
+      'metastore_health',
+      '2: ok, 1: degraded, 0: lost or silent.',
+      { ok: 2, degraded: 1, lost: 0 }[status.metaStore ?? 'lost'],
+    ),
     status.metaStoreRoom !== undefined &&
       one(
         'metastore_has_room',
@@ -108,11 +112,6 @@ function ofRegisters(name: string, registers: RegistersStatus | undefined): Metr
 
 function one(name: string, help: string, value: number): Metric {
   return { name: `vlog_dr_${name}`, help, type: 'gauge', samples: [{ labels: {}, value }] };
-}
-
-function healthOf({ metaStore }: FollowStatus): number {
-  if (metaStore === 'ok') return 2;
-  return metaStore === 'degraded' ? 1 : 0;
 }
 
 function seconds(ms: number): number {

@@ -1,4 +1,4 @@
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
 import { keepSet, type SetBackupDeps, type TakenSet, takeSet } from '../../../engines/restate/backup.ts';
 import type { MetaStoreHealth } from '../../../log/MetaStore.ts';
 import type { RepositoryGuarantees } from '../../../repository/Repository.ts';
@@ -62,7 +62,7 @@ export class SetFollower implements BackupFollower {
   }
 
   async #check(): Promise<void> {
-    const seen = await this.#seenVersions();
+    const seen = await ignorePortError(() => this.#deps.cluster.registers.versions());
     const isKept = this.#standsNothingBut('repositoryUnsafe', 'restorePointFailing');
     if (seen !== undefined && isKept && sameVersions(seen, this.#versions)) return;
     const taken = await this.#orAlarm('metaStoreFailing', () =>
@@ -81,16 +81,6 @@ export class SetFollower implements BackupFollower {
     if (kept.outcome === 'there') return;
     this.#snapshots += 1;
     this.#deps.tell({ event: 'registers', ...kept });
-  }
-
-  /** `undefined`: the store does not say. */
-  async #seenVersions(): Promise<ReadonlyMap<string, number> | undefined> {
-    try {
-      return await this.#deps.cluster.registers.versions();
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      return undefined;
-    }
   }
 
   #judge({ source, because }: TakenSet): void {

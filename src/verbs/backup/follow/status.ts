@@ -12,12 +12,12 @@ import type { Clock, Random } from '../../../system/ports.ts';
 export interface LogStatus {
   readonly logId: LogId;
   /** The newest snapshot that is known to be in the repository. One of each log is held, whatever is written. */
-  held: SnapshotDocument | undefined;
+  held?: SnapshotDocument | undefined;
   /** Of the register, when it was last read. */
-  registerVersion: number | undefined;
+  registerVersion?: number | undefined;
   behind: number;
   /** Since when it is behind, in milliseconds since 1970. */
-  behindSince: number | undefined;
+  behindSince?: number | undefined;
   /** Written by this follower, lower versions included. */
   snapshots: number;
   bytes: number;
@@ -31,18 +31,7 @@ export interface LogStatus {
 }
 
 export function newLogStatus(logId: LogId): LogStatus {
-  return {
-    logId,
-    held: undefined,
-    registerVersion: undefined,
-    behind: 0,
-    behindSince: undefined,
-    snapshots: 0,
-    bytes: 0,
-    gaps: 0,
-    reconstructed: 0,
-    failures: 0,
-  };
+  return { logId, behind: 0, snapshots: 0, bytes: 0, gaps: 0, reconstructed: 0, failures: 0 };
 }
 
 /** What may heal: a part of the cluster failed, or gave out what it should not. Anything else is a bug. */

@@ -1,6 +1,6 @@
 import { coverageOf, type Span } from '../../../core/archive.ts';
 import { type Chain, endOfSegment, lastSegment, type Segment } from '../../../core/chain.ts';
-import { DrError, isPortError, NotOffered } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError, NotOffered } from '../../../core/errors.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
@@ -270,12 +270,9 @@ async function lookAfter(cluster: Cluster, chains: readonly Chain[]): Promise<Lo
 }
 
 async function readRegisters(cluster: Cluster): Promise<ReadonlyMap<LogId, Chain | undefined>> {
-  try {
-    return await registersOf(cluster);
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    throw metaStoreFailed(error, 'No restore point was made.');
-  }
+  const registers = await attempt(() => registersOf(cluster));
+  if (isPortError(registers)) throw metaStoreFailed(registers, 'No restore point was made.');
+  return registers;
 }
 
 function idOf({ logletId }: { readonly logletId: LogletId }): LogletId {

@@ -6,6 +6,7 @@ import { type BarrierDeps, standStill } from '../../../engines/restate/barrier.t
 import { decodeSet } from '../../../engines/restate/look.ts';
 import { newestOf } from '../../../engines/restate/partitionSnapshots.ts';
 import type { Repository } from '../../../repository/Repository.ts';
+import { encodeRegisters } from '../../../repository/registerSet.ts';
 import type { SetBackups } from '../../../repository/registerSets.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
 import type { RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
@@ -56,7 +57,7 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
       pauseMs,
       logs: [...ends].map(([log, end]) => ({ logId: logId(String(log)), end })),
       cluster: { name: owner.name, fingerprint: owner.fingerprint.toString() },
-      registers: encoded(registers),
+      registers: encodeRegisters(registers),
       ...(partitionSnapshots !== undefined && { partitionSnapshots }),
     };
     return { point, tries, warnings, missing: await findMissingRecords(cluster, point) };
@@ -101,10 +102,7 @@ async function snapshotsBefore(
         'Restate keeps snapshots of its partitions, and the configuration does not say where. A restored partition would begin with the newest one, later than the point. No log was sealed.',
       hint: 'Add `partitionSnapshots: {url: s3://bucket/prefix}`, as `worker.snapshots.destination` in Restate’s own configuration.',
     });
-  if (repository === undefined)
-    return {
-      warnings: kept === 'none' ? [] : [UNKNOWN_SNAPSHOTS],
-    };
+  if (repository === undefined) return { warnings: kept === 'none' ? [] : [UNKNOWN_SNAPSHOTS] };
   // The store names them all. Nodes that are busy tell of none, and a point without them cannot be restored.
   const { table } = decodeSet('store', 'the store', registers).set;
   const partitionSnapshots = await Promise.all(
@@ -128,13 +126,4 @@ async function keepsSnapshots({ cluster, clock }: BarrierDeps): Promise<'configu
     if (kept !== 'unknown' || tries === TRIES) return kept;
     await clock.sleep(ASK_AGAIN_MS);
   }
-}
-
-function encoded(registers: RegisterSet): RestatePoint['registers'] {
-  return Object.fromEntries(
-    [...registers].map(([key, { version, bytes }]) => [
-      key,
-      { version, bytes: Buffer.from(bytes).toString('base64') },
-    ]),
-  );
 }

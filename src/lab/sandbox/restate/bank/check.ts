@@ -97,11 +97,8 @@ async function repeat({ ingress, clock }: Bank, payments: readonly Payment[]): P
 }
 
 /** Each account makes its share of the probes in one invocation. Every probe is a separate message between two partitions. */
-async function probe({
-  ledger,
-  ingress,
-  clock,
-}: Bank): Promise<Pick<Observation, 'probes' | 'probeVersions'>> {
+async function probe(bank: Bank): Promise<Pick<Observation, 'probes' | 'probeVersions'>> {
+  const { ledger, ingress, clock } = bank;
   const probes = probeRoutes(ledger.partitions.length).map((route) => addPayment(ledger, route, clock.now()));
   const versions = listAccounts(ledger).map(async (account) => {
     const batch = probes.filter(({ from }) => from === account);
@@ -145,15 +142,8 @@ function writeOff({ ledger, clock }: Bank, { excused, killed }: Judgement, allow
 }
 
 /** One line for a report. */
-export function describeCheck({
-  probes,
-  repeated,
-  jobs,
-  lost,
-  killed,
-  imbalance,
-  faults,
-}: CheckResult): string {
+export function describeCheck(result: CheckResult): string {
+  const { probes, repeated, jobs, lost, killed, imbalance, faults } = result;
   return [
     `${probes} new calls and sends, ${repeated} repeated keys, ${jobs} jobs finished`,
     `${lost.length} acknowledged payments lost${killed.length > 0 ? `, ${killed.length} ended by a kill` : ''}`,

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../../system/ports.ts';
+import { pollUntil } from '../../../../system/retry.ts';
 import { urlOf } from '../../layout.ts';
 import type { SandboxState } from '../../results.ts';
 import { HttpApi, type HttpRequest, PATIENCE_MS, query, type Reply } from '../http.ts';
@@ -126,18 +127,14 @@ export class Bank {
 
   /** Polls until `find` returns a value. */
   async waitFor<T>(what: string, find: () => Promise<T | undefined>): Promise<T> {
-    const deadline = this.clock.now() + PATIENCE_MS;
-    for (;;) {
-      const found = await find();
-      if (found !== undefined) return found;
-      if (this.clock.now() > deadline) throw new Error(`Timed out waiting for ${what}.`);
-      await this.pause();
-    }
+    const schedule = { forMs: PATIENCE_MS, everyMs: POLL_MS, signal: this.#options.signal };
+    const found = await pollUntil(this.clock, schedule, find, (value) => value !== undefined);
+    if (found === undefined) throw new Error(`Timed out waiting for ${what}.`);
+    return found;
   }
 
   async pause(): Promise<void> {
-    await this.clock.sleep(POLL_MS);
-    this.#options.signal?.throwIfAborted();
+    await this.clock.sleep(POLL_MS, this.#options.signal);
   }
 
   async close(): Promise<void> {
