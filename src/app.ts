@@ -3,13 +3,14 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Typed } from './cli/app.ts';
-import { credentialsIn, loadAnyConfig, loadConfig, present } from './cli/configFile.ts';
+import { credentialsIn, loadAnyConfig, loadConfig } from './cli/configFile.ts';
 import { createOutput, lineReporter, spinnerReporter } from './cli/terminal/output.ts';
 import { type Asker, createPrompter, plainAsker } from './cli/terminal/prompter.ts';
 import { isCi, type ProcessIo, terminalOf, wantsMotion } from './cli/terminal/terminal.ts';
 import { sayingPasteable } from './cli/typed.ts';
 import { filesAt, inventoryOf, isThere, openDataDir, readGiven, registerKeep } from './cli/userFiles.ts';
 import { COMMAND_TABLE } from './commands.ts';
+import { omitUndefined } from './core/compare.ts';
 import type { AnyConfig, Config, RestateConfig } from './engines/config/config.ts';
 import { nativeOnly } from './engines/config/parse.ts';
 import { connect, openMetaStoreAt, openRepositoryAt } from './engines/native/connect.ts';
@@ -115,7 +116,7 @@ export async function createApp(
       return opened(await openRegisterStoreAdmin(loaded, metaStore, surroundings));
     },
     openLogServer: async (url) => {
-      const server = await openLogServerAt(url, present(credentialsIn(values, io.env)));
+      const server = await openLogServerAt(url, omitUndefined(credentialsIn(values, io.env)));
       defer(() => server.disconnect());
       return server;
     },

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { omitUndefined } from '../core/compare.ts';
 import { DrError } from '../core/errors.ts';
 import { type AnyConfig, type Config, type CredentialFiles, ENVIRONMENT } from '../engines/config/config.ts';
 import type { Surroundings } from '../engines/config/normalize.ts';
@@ -30,7 +31,7 @@ export async function loadAnyConfig(
   return parseConfig({
     text: await readConfig(file),
     around: surroundingsOf(file, env, cwd),
-    overrides: present({
+    overrides: omitUndefined({
       stateDir: pick('stateDir'),
       chainCacheDir: pick('chainCache'),
       repository: pick('repository'),
@@ -107,13 +108,4 @@ function homeOf(env: Environment): string {
   } catch {
     return '/';
   }
-}
-
-/** Without the members that nobody gave. */
-export function present<Name extends string>(
-  values: Readonly<Record<Name, string | undefined>>,
-): { readonly [name in Name]?: string } {
-  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as {
-    [name in Name]?: string;
-  };
 }

@@ -32,3 +32,10 @@ export function grouped<K, T>(all: Iterable<T>, keyOf: (one: T) => K | undefined
 export function sumBy<T>(all: readonly T[], count: (one: T) => number): number {
   return all.reduce((sum, one) => sum + count(one), 0);
 }
+
+/** A copy without the properties whose value is `undefined`, for types and formats in which they must be absent. */
+export function omitUndefined<const T extends object>(
+  values: T,
+): { [K in keyof T]?: Exclude<T[K], undefined> } {
+  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as object;
+}

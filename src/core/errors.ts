@@ -29,7 +29,15 @@ export class DrError extends Error {
  * The few ways in which a port fails. Drivers translate once, at their edge.
  * `unavailable`: it was certainly not done. `outcomeUnknown`: it may or may not have been done: read back, then decide.
  */
-export type PortFailure = 'notFound' | 'conflict' | 'unavailable' | 'denied' | 'corrupt' | 'outcomeUnknown';
+export const PORT_FAILURES = [
+  'notFound',
+  'conflict',
+  'unavailable',
+  'denied',
+  'corrupt',
+  'outcomeUnknown',
+] as const;
+export type PortFailure = (typeof PORT_FAILURES)[number];
 
 export class PortError extends Error {
   readonly failure: PortFailure;

@@ -1,4 +1,5 @@
 import { Agent, request } from 'undici';
+import { omitUndefined } from '../core/compare.ts';
 import { socketPathOf } from '../system/network.ts';
 import type { Clock, ClockReading } from '../system/ports.ts';
 import type { Config } from './config/config.ts';
@@ -55,7 +56,7 @@ async function skewOf(
   { clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs: number },
 ): Promise<number | undefined> {
   const { cert, key } = certificates;
-  const own = { ...(cert !== undefined && { cert }), ...(key !== undefined && { key }) };
+  const own = omitUndefined({ cert, key });
   const agent = new Agent({ connect: { timeout: timeoutMs, rejectUnauthorized: false, ...own } });
   const asked = clock.now();
   try {

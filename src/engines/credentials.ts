@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { omitUndefined } from '../core/compare.ts';
 import { DrError } from '../core/errors.ts';
 import type { Credentials } from '../log/http/connection.ts';
 import { EtcdMetaStore, type EtcdMetaStoreOptions } from '../log/metastore/etcd/etcdMetaStore.ts';
@@ -63,7 +64,6 @@ export function etcdOptions(etcd: EtcdConfig, around: Around): EtcdMetaStoreOpti
     prefix,
     ...around,
     tls,
-    ...(user === undefined ? {} : { user }),
-    ...(maxRequestBytes === undefined ? {} : { maxRequestBytes }),
+    ...omitUndefined({ user, maxRequestBytes }),
   };
 }

@@ -1,9 +1,11 @@
+import { ascending } from '../core/compare.ts';
 import { DrError, isPortError } from '../core/errors.ts';
 import type {
   MemberLook,
   MetaStoreAdmin,
   RegisterStoreAdmin,
   SurvivorContents,
+  SurvivorCopy,
   SurvivorPlace,
   SurvivorSet,
 } from './MetaStoreAdmin.ts';
@@ -19,15 +21,8 @@ type Reading<Contents> = Pick<MetaStoreAdmin<unknown, Contents>, 'read' | 'leftH
 /** Members that answer and do not serve, what the operator named, and what lies here. Only copies are opened. */
 export async function readSurvivors<Contents>(
   admin: Reading<Contents>,
-  {
-    members,
-    serving,
-    given,
-  }: {
-    readonly members: readonly MemberLook[];
-    readonly serving: readonly MemberLook[];
-    readonly given: readonly SurvivorPlace[];
-  },
+  { members, serving }: Pick<EtcdRemains, 'members' | 'serving'>,
+  given: readonly SurvivorPlace[],
 ): Promise<FoundSurvivor<Contents>[]> {
   const left = members.filter((one) => one.state !== 'silent' && !serving.includes(one));
   const answering = left.map(({ name }): SurvivorPlace => ({ origin: 'member', name }));
@@ -81,7 +76,7 @@ export async function lookAtEtcd(
   const members = await admin.look();
   const serving = members.filter(({ state }) => state === 'serves');
   mustBeOneCluster(serving);
-  const survivors = await readSurvivors(admin, { members, serving, given });
+  const survivors = await readSurvivors(admin, { members, serving }, given);
   return { members, serving, survivors, chosen: serving.length > 0 ? undefined : chooseSet(survivors) };
 }
 
@@ -116,7 +111,6 @@ function newer(one: FoundSet, other: FoundSet): number {
   ).length;
 }
 
-function compareRevisions(a: FoundSet, b: FoundSet): number {
-  const difference = BigInt(a.contents?.revision ?? '0') - BigInt(b.contents?.revision ?? '0');
-  return difference > 0n ? 1 : difference < 0n ? -1 : 0;
+export function compareRevisions(a: FoundSurvivor<SurvivorCopy>, b: FoundSurvivor<SurvivorCopy>): number {
+  return ascending(BigInt(a.contents?.revision ?? '0'), BigInt(b.contents?.revision ?? '0'));
 }

@@ -1,4 +1,4 @@
-import { isPortError } from '../../core/errors.ts';
+import { ignorePortError } from '../../core/errors.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { logletName } from '../../core/restate/loglets.ts';
@@ -91,12 +91,7 @@ async function describeLog(
 }
 
 async function findTail(cluster: RestateCluster, logId: number): Promise<bigint | null> {
-  try {
-    return (await cluster.findTail(logId)).lsn;
-  } catch (error) {
-    if (isPortError(error)) return null;
-    throw error;
-  }
+  return (await ignorePortError(() => cluster.findTail(logId)))?.lsn ?? null;
 }
 
 async function describePartitions(cluster: RestateCluster): Promise<object[]> {

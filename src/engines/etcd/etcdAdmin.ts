@@ -2,6 +2,7 @@ import { readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, PortError } from '../../core/errors.ts';
 import { makeDirectory } from '../../system/durableFile.ts';
+import { pollUntil, retry } from '../../system/retry.ts';
 import type {
   MemberLook,
   MemberPlace,
@@ -62,12 +63,13 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   /** A majority that answers is electing its leader, and not lost: it is given the time. */
   async look(): Promise<readonly MemberLook[]> {
     const { clock } = this.#options;
-    const deadline = clock.now() + ELECTION_MS;
-    for (;;) {
-      const looks = await this.#lookOnce();
-      if (!isElecting(looks) || clock.now() >= deadline) return looks;
-      await clock.sleep(ASK_AGAIN_MS);
-    }
+    const schedule = { forMs: ELECTION_MS, everyMs: ASK_AGAIN_MS };
+    return await pollUntil(
+      clock,
+      schedule,
+      () => this.#lookOnce(),
+      (looks) => !isElecting(looks),
+    );
   }
 
   #lookOnce(): Promise<readonly MemberLook[]> {
@@ -231,23 +233,11 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   }
 
   /** Until it succeeds, or the patience ends: then with what was said last. */
-  async #until(what: string, attempt: () => Promise<void>): Promise<void> {
-    const { clock } = this.#options;
-    const deadline = clock.now() + this.#hands.patienceMs;
-    for (;;) {
-      try {
-        await attempt();
-        return;
-      } catch (error) {
-        if (clock.now() < deadline) await clock.sleep(ASK_AGAIN_MS);
-        else
-          throw new PortError('unavailable', {
-            subject: `etcd ${what}`,
-            message: messageOf(error),
-            cause: error,
-          });
-      }
-    }
+  async #until(what: string, act: () => Promise<void>): Promise<void> {
+    const schedule = { forMs: this.#hands.patienceMs, everyMs: ASK_AGAIN_MS };
+    await retry(this.#options.clock, schedule, act, () => true).catch((cause: unknown) => {
+      throw new PortError('unavailable', { subject: `etcd ${what}`, message: messageOf(cause), cause });
+    });
   }
 
   #run(runId: string): HandsRun {

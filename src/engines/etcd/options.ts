@@ -1,5 +1,5 @@
 import type { Chain } from '../../core/chain.ts';
-import { isPortError, PortError } from '../../core/errors.ts';
+import { attempt, isPortError, PortError } from '../../core/errors.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import type { EtcdGateway } from '../../log/metastore/etcd/gateway.ts';
@@ -137,10 +137,7 @@ async function newestReadable(store: MetaStore, logId: Chain['logId']): Promise<
 export async function registersIn(
   store: RegisterStore,
 ): Promise<{ registers: RegisterSet; problems: string[] }> {
-  try {
-    return { registers: await store.readAll(), problems: [] };
-  } catch (error) {
-    if (!isPortError(error, 'corrupt')) throw error;
-    return { registers: new Map(), problems: [`Its registers are damaged: ${error.message}.`] };
-  }
+  const registers = await attempt(() => store.readAll(), 'corrupt');
+  if (!isPortError(registers)) return { registers, problems: [] };
+  return { registers: new Map(), problems: [`Its registers are damaged: ${registers.message}.`] };
 }

@@ -5,6 +5,7 @@ import { DrError, PortError } from '../../core/errors.ts';
 import { exists, makeDirectory, syncDirectory } from '../../system/durableFile.ts';
 import type { Reporter } from '../../system/ports.ts';
 import { endProcess, processIn, processState, startInBackground } from '../../system/processes.ts';
+import { pollUntil } from '../../system/retry.ts';
 import type { MemberPlace } from '../MetaStoreAdmin.ts';
 import { cleanEnvironment, programFailed } from './isolated.ts';
 import { type EtcdAdminOptions, type Hands, type HandsRun, initialCluster, memberFlags } from './options.ts';
@@ -91,13 +92,9 @@ export class LocalHands implements Hands {
   async #hasSnapshot(member: MemberPlace): Promise<boolean> {
     const { clock } = this.#options;
     const dir = join(dataDirOf(member), 'member', 'snap');
-    const deadline = clock.now() + SNAPSHOT_MS;
-    while (clock.now() < deadline) {
-      const names = await readdir(dir).catch(() => []);
-      if (names.some((name) => name.endsWith('.snap'))) return true;
-      await clock.sleep(LOOK_AGAIN_MS);
-    }
-    return false;
+    return await pollUntil(clock, { forMs: SNAPSHOT_MS, everyMs: LOOK_AGAIN_MS }, async () =>
+      (await readdir(dir).catch(() => [])).some((name) => name.endsWith('.snap')),
+    );
   }
 
   #file({ name }: MemberPlace): string {

@@ -3,7 +3,7 @@ import { coverageOf, type DataObject, type Span, without } from '../../core/arch
 import { type Chain, type Entry, endOfSegment, type Segment } from '../../core/chain.ts';
 import { positionSchema } from '../../core/codec/common.ts';
 import { largest } from '../../core/compare.ts';
-import { DrError, isPortError, messageOf } from '../../core/errors.ts';
+import { DrError, ignorePortError, messageOf } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { joined } from '../../core/reconstruct/segments.ts';
 import { describeReplies, type Reply } from '../../log/client/askAll.ts';
@@ -140,13 +140,8 @@ async function determined(ctx: LogContext, segment: Segment): Promise<Position> 
 }
 
 async function acknowledgedBy(loglet: Loglet): Promise<Position | undefined> {
-  try {
-    const answer = await loglet.acknowledgedTail();
-    return answer.ok ? answer.value.tail : undefined;
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return undefined;
-  }
+  const answer = await ignorePortError(() => loglet.acknowledgedTail());
+  return answer?.ok ? answer.value.tail : undefined;
 }
 
 function byLoglet(refs: readonly SegmentRef[]): Map<LogletId, SegmentRef[]> {

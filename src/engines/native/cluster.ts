@@ -1,6 +1,6 @@
 import type { Chain } from '../../core/chain.ts';
 import type { Location } from '../../core/durability.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import type { ClusterId, LogId, ServerId } from '../../core/ids.ts';
 import { askAll } from '../../log/client/askAll.ts';
 import { ChainView, metaStoreFailed } from '../../log/client/chainView.ts';
@@ -100,12 +100,9 @@ export async function registerOf(cluster: Cluster, logId: LogId): Promise<Chain>
 }
 
 async function readRegister(cluster: Cluster, logId: LogId): Promise<Chain | undefined> {
-  try {
-    return await cluster.metaStore.get(logId);
-  } catch (error) {
-    if (!isPortError(error, 'unavailable', 'outcomeUnknown')) throw error;
-    throw metaStoreFailed(error, 'Nothing was changed; appends go on.');
-  }
+  const chain = await attempt(() => cluster.metaStore.get(logId), 'unavailable', 'outcomeUnknown');
+  if (isPortError(chain)) throw metaStoreFailed(chain, 'Nothing was changed; appends go on.');
+  return chain;
 }
 
 async function holdersOf(cluster: Cluster, logId: LogId): Promise<string[]> {

@@ -1,5 +1,5 @@
 import { descriptorDigest } from '../../core/descriptor.ts';
-import { isPortError, reasonOf } from '../../core/errors.ts';
+import { attempt, isPortError, reasonOf } from '../../core/errors.ts';
 import type {
   AccessFailure,
   ChainEvidence,
@@ -201,11 +201,8 @@ function evidenceOf({ version, chain, takenAt }: SnapshotDocument): ChainEvidenc
 async function probed({
   repository,
 }: Snapshots): Promise<RepositoryGuarantees & { readonly readOnly?: string }> {
-  try {
-    return await repository.probe();
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    const none = { createIfAbsent: false, readAfterWrite: false, listAfterWrite: false, problems: [] };
-    return { ...none, readOnly: error.message };
-  }
+  const guarantees = await attempt(() => repository.probe());
+  if (!isPortError(guarantees)) return guarantees;
+  const none = { createIfAbsent: false, readAfterWrite: false, listAfterWrite: false, problems: [] };
+  return { ...none, readOnly: guarantees.message };
 }

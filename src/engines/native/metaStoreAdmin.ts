@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { omitUndefined } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import { EtcdMetaStore } from '../../log/metastore/etcd/etcdMetaStore.ts';
@@ -91,9 +92,7 @@ async function optionsOf(
 function credentialsOf(etcd: Omit<EtcdConfig, 'prefix'>): Record<string, string> {
   const { caFile, certFile, keyFile, username, passwordFile } = etcd;
   return {
-    ...(caFile !== undefined && { ETCDCTL_CACERT: caFile }),
-    ...(certFile !== undefined && { ETCDCTL_CERT: certFile }),
-    ...(keyFile !== undefined && { ETCDCTL_KEY: keyFile }),
+    ...omitUndefined({ ETCDCTL_CACERT: caFile, ETCDCTL_CERT: certFile, ETCDCTL_KEY: keyFile }),
     ...(username !== undefined &&
       passwordFile !== undefined && {
         ETCDCTL_USER: `${username}:${readCredential(passwordFile, 'password file')}`,

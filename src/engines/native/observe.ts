@@ -1,7 +1,8 @@
 import type { Chain } from '../../core/chain.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
 import type { Location } from '../../core/durability.ts';
-import { DrError, isPortError, UnknownVersion } from '../../core/errors.ts';
+import { attempt, DrError, ignorePortError, isPortError, UnknownVersion } from '../../core/errors.ts';
 import type {
   ChainEvidence,
   Observation,
@@ -49,7 +50,7 @@ export async function observe(
 ): Promise<Observation> {
   const useRepository = extra.useRepository ?? true;
   const { only, checkMs } = extra;
-  const query = { ...(checkMs !== undefined && { checkMs }), ...(only !== undefined && { logId: only }) };
+  const query = omitUndefined({ checkMs, logId: only });
   // Before the registers: a register that is older than this went backwards, whatever happens meanwhile.
   const cache = await readCache(cluster, only);
   const [answers, offline, repository, registers, survivors] = await Promise.all([
@@ -161,15 +162,9 @@ async function readIfThere(
   metaStore: Registers,
   only?: LogId,
 ): Promise<ReadChains & { readonly readable: boolean }> {
-  try {
-    return {
-      ...(await readSound({ source: 'register', name: 'the register' }, metaStore, only)),
-      readable: true,
-    };
-  } catch (error) {
-    if (!isPortError(error, 'unavailable', 'outcomeUnknown')) throw error;
-    return { chains: [], rejected: [], readable: false };
-  }
+  const read = () => readSound({ source: 'register', name: 'the register' }, metaStore, only);
+  const found = await ignorePortError(read, 'unavailable', 'outcomeUnknown');
+  return found ? { ...found, readable: true } : { chains: [], rejected: [], readable: false };
 }
 
 /** A survivor is evidence, not authority: what it holds was read from the register once. */
@@ -181,12 +176,8 @@ async function readSurvivor({
   metaStore: MetaStore;
 }): Promise<ReadChains> {
   const source = 'metastore';
-  try {
-    return await readSound({ source, name }, metaStore);
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return { chains: [], rejected: [{ source, name, problem: error.message }] };
-  }
+  const found = await attempt(() => readSound({ source, name }, metaStore));
+  return isPortError(found) ? { chains: [], rejected: [{ source, name, problem: found.message }] } : found;
 }
 
 /** A register whose value is damaged is told of, and hides none of the others. */
@@ -233,12 +224,8 @@ async function readCache(
   const chains: ChainEvidence[] = [];
   const rejected: RejectedEvidence[] = [];
   const tried = async (name: string, read: () => Promise<void>): Promise<void> => {
-    try {
-      await read();
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      rejected.push({ source: 'cache', name, problem: error.message });
-    }
+    const error = await attempt(read);
+    if (isPortError(error)) rejected.push({ source: 'cache', name, problem: error.message });
   };
   await tried('the cache of this machine', async () => {
     for (const logId of only === undefined ? ((await chainCache?.list()) ?? []) : [only])

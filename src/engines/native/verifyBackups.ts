@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { type Chain, type RegisterState, registerState, rewrittenSegments } from '../../core/chain.ts';
-import { isPortError } from '../../core/errors.ts';
+import { attempt, isPortError } from '../../core/errors.ts';
 import { type Generation, sameGeneration } from '../../core/generation.ts';
 import type { LogId, Position } from '../../core/ids.ts';
 import type { DataManifest, NamedData } from '../../repository/data/format.ts';
@@ -111,12 +111,8 @@ async function registerOf(
   { metaStore }: BackupDeps,
   logId: LogId,
 ): Promise<'unknown' | { chain: Chain | undefined }> {
-  try {
-    return { chain: await metaStore.get(logId) };
-  } catch (error) {
-    if (isPortError(error)) return 'unknown';
-    throw error;
-  }
+  const chain = await attempt(() => metaStore.get(logId));
+  return isPortError(chain) ? 'unknown' : { chain };
 }
 
 /**

@@ -1,3 +1,4 @@
+import { omitUndefined } from '../../core/compare.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 import { SetBackups } from '../../repository/registerSets.ts';
@@ -33,8 +34,7 @@ export async function connectRestate(
     clock,
     random,
     reporter,
-    ...(backups === undefined ? {} : { backups }),
-    ...(partitionSnapshots === undefined ? {} : { partitionSnapshots }),
+    ...omitUndefined({ backups, partitionSnapshots }),
   };
   const disconnect = async () => {
     if (decodedOrUndefined(cluster.lastChains, decodeChains)?.isWithheld)

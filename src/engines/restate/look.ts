@@ -1,5 +1,5 @@
 import type { Decoded } from '../../core/codec/chain.ts';
-import { largest } from '../../core/compare.ts';
+import { largest, omitUndefined } from '../../core/compare.ts';
 import { attempt, isPortError } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import type { RegisterSet, RegisterValue } from '../../core/registerSet.ts';
@@ -44,9 +44,7 @@ export function decodeSet(
     name,
     epochs,
     registers: sound,
-    ...(nodes !== undefined && { nodes }),
-    ...(chains !== undefined && { chains }),
-    ...(table !== undefined && { table }),
+    ...omitUndefined({ nodes, chains, table }),
   };
   return { set, damaged };
 }

@@ -2,6 +2,7 @@ import { createReadStream } from 'node:fs';
 import { open, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Decompress } from 'fzstd';
+import { omitUndefined } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { OfflineMarker } from '../../core/restate/evidence.ts';
 import {
@@ -35,8 +36,7 @@ export async function readMarker(directory: string, nodeName?: string): Promise<
   ]);
   return {
     ...cluster,
-    ...(partitions === undefined ? {} : { partitions }),
-    ...(nodeId === undefined ? {} : { nodeId }),
+    ...omitUndefined({ partitions, nodeId }),
     nodeName: nodeDir.split('/').at(-1) ?? '',
   };
 }

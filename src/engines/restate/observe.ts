@@ -1,3 +1,4 @@
+import { omitUndefined } from '../../core/compare.ts';
 import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import type { AccessFailure } from '../../core/evidence.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
@@ -113,10 +114,7 @@ export async function observeRestate(
     looks,
     stored,
     signsOfLife,
-    ...(partitions !== undefined && { partitions }),
-    ...(replicas !== undefined && { replicas }),
-    ...(sequencers !== undefined && { sequencers }),
-    ...(defaultFeatures !== undefined && { defaultFeatures }),
+    ...omitUndefined({ partitions, replicas, sequencers, defaultFeatures }),
     stated: extra.stated,
   };
   // Where nodes are given up, every partition gets a new leader anyway.

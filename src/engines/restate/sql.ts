@@ -1,4 +1,5 @@
 import { tableFromIPC } from '@uwdata/flechette';
+import { omitUndefined } from '../../core/compare.ts';
 import { ignorePortError, isPortError } from '../../core/errors.ts';
 import type {
   NodeSettings,
@@ -86,11 +87,13 @@ export async function replicaLooks(query: Query): Promise<readonly ReplicaLook[]
         leads: textOf(row.effective_mode).toLowerCase() === 'leader',
         replay: textOf(row.replay_status),
         appliedLsn: lsnOf(row.applied_log_lsn) ?? 0n,
-        ...present('durableLsn', lsnOf(row.durable_log_lsn)),
-        ...present('archivedLsn', lsnOf(row.archived_log_lsn)),
-        ...present('leaderEpoch', lsnOf(row.leader_epoch)),
-        ...present('schemaVersion', versionOf(row.applied_schema_version)),
-        ...present('broken', textOf(row.broken_reason) || undefined),
+        ...omitUndefined({
+          durableLsn: lsnOf(row.durable_log_lsn),
+          archivedLsn: lsnOf(row.archived_log_lsn),
+          leaderEpoch: lsnOf(row.leader_epoch),
+          schemaVersion: versionOf(row.applied_schema_version),
+          broken: textOf(row.broken_reason) || undefined,
+        }),
       },
     ];
   });
@@ -102,7 +105,7 @@ export async function sequencerLooks(query: Query): Promise<readonly SequencerLo
     nodeNumber(textOf(row.plain_node_id)).map((nodeId) => ({
       logletId: logletIdOf(Number(row.log_id), Number(row.segment_index)),
       nodeId,
-      ...present('sequencer', parseIncarnation(textOf(row.sequencer))),
+      ...omitUndefined({ sequencer: parseIncarnation(textOf(row.sequencer)) }),
     })),
   );
 }
@@ -137,12 +140,14 @@ export async function nodeSettings(query: Query): Promise<readonly NodeSettings[
     const addresses = listed(settings.get('metadata-client.addresses'));
     return {
       nodeId,
-      ...present('baseDir', settings.get('base-dir')),
-      ...present('store', store),
-      ...present('durabilityMode', settings.get('worker.durability-mode')),
-      ...present('logWalDir', settings.get('log-server.rocksdb-wal-dir')),
+      ...omitUndefined({
+        baseDir: settings.get('base-dir'),
+        store,
+        durabilityMode: settings.get('worker.durability-mode'),
+        logWalDir: settings.get('log-server.rocksdb-wal-dir'),
+      }),
       ...(settings.get('log-server.in-memory') === 'true' && { isLogInMemory: true as const }),
-      ...present('defaultReplication', replicationOf(settings.get('default-replication'))),
+      ...omitUndefined({ defaultReplication: replicationOf(settings.get('default-replication')) }),
       ...(store === 'builtin' && { metadataAddresses: addresses }),
       etcd: store === 'etcd' ? addresses : [],
     };
@@ -186,8 +191,4 @@ function versionOf(cell: unknown): number | undefined {
 function nodeNumber(text: string): number[] {
   const found = /^\s*N(\d+)\s*$/.exec(text);
   return found === null ? [] : [Number(found[1])];
-}
-
-function present<K extends string, T>(key: K, value: T | undefined): { readonly [P in K]?: T } {
-  return value === undefined ? {} : ({ [key]: value } as { readonly [P in K]?: T });
 }

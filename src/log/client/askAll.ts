@@ -1,4 +1,4 @@
-import { isPortError, NotOffered, type PortError, reasonOf } from '../../core/errors.ts';
+import { attempt, isPortError, NotOffered, type PortError, reasonOf } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import type { Answer, LogServer, Refusal } from '../LogServer.ts';
 
@@ -26,15 +26,11 @@ async function askOne<T, Server>(
   ask: (server: Server) => Promise<Answer<T>>,
 ): Promise<Reply<T>> {
   if (server === undefined) return { serverId, said: 'nothing', error: undefined };
-  try {
-    const answer = await ask(server);
-    return answer.ok
-      ? { serverId, said: 'yes', value: answer.value }
-      : { serverId, said: 'no', refusal: answer.refusal };
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return { serverId, said: 'nothing', error };
-  }
+  const answer = await attempt(() => ask(server));
+  if (isPortError(answer)) return { serverId, said: 'nothing', error: answer };
+  return answer.ok
+    ? { serverId, said: 'yes', value: answer.value }
+    : { serverId, said: 'no', refusal: answer.refusal };
 }
 
 /** The servers that said yes. */

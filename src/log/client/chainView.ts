@@ -1,6 +1,6 @@
 import { type Chain, chainDigest, chainProblems, extendChain, lastSegment } from '../../core/chain.ts';
 import { descriptorDigest, segmentOf } from '../../core/descriptor.ts';
-import { DrError, isPortError, type PortError } from '../../core/errors.ts';
+import { attempt, DrError, isPortError, type PortError } from '../../core/errors.ts';
 import { compareGenerations, compareMoments, describeGeneration } from '../../core/generation.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import type { CloseRecord, LogletState } from '../../core/logletState.ts';
@@ -143,12 +143,9 @@ export class ChainView {
   }
 
   async #save(chain: Chain): Promise<void> {
-    try {
-      await this.#cache?.save(chain);
-    } catch (error) {
-      if (!isPortError(error)) throw error;
+    const error = await attempt(async () => await this.#cache?.save(chain));
+    if (isPortError(error))
       this.#reporter.warn(`The chain of log ${this.#logId} could not be cached: ${error.message}`);
-    }
   }
 }
 

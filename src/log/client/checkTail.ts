@@ -1,5 +1,5 @@
 import { type Chain, lastSegment, type Segment, segmentAt } from '../../core/chain.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { DrError, ignorePortError, isPortError } from '../../core/errors.ts';
 import type { Position, ServerId } from '../../core/ids.ts';
 import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
 import { describeReplies } from './askAll.ts';
@@ -58,10 +58,7 @@ export async function assertTailObservable(ctx: LogContext): Promise<void> {
 async function acknowledgedTail(ctx: LogContext, chain: Chain): Promise<Position | undefined> {
   const segment = lastSegment(chain);
   const loglet = logletOf(segment, ctx.logServers);
-  const asked = loglet.acknowledgedTail().catch((error: unknown) => {
-    if (!isPortError(error)) throw error;
-    return undefined;
-  });
+  const asked = ignorePortError(() => loglet.acknowledgedTail());
   const [answer, survey] = await Promise.all([asked, loglet.states()]);
   if (answer?.ok !== true || !showsUnsealed(segment, survey.copies)) return undefined;
   // Not active, its start is not final yet: the log could still be found to end elsewhere.

@@ -1,5 +1,5 @@
 import { type Chain, type Entry, endOfSegment, type Segment, segmentAt } from '../../core/chain.ts';
-import { largest, least } from '../../core/compare.ts';
+import { largest, least, omitUndefined } from '../../core/compare.ts';
 import { ERROR_CATALOGUE } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Position } from '../../core/ids.ts';
@@ -69,10 +69,7 @@ export async function* readToEnd(
   // What came in since the last look is no reason to call the log unreadable: only what was there before that look.
   for (let wasThere = false; ; wasThere = true) {
     const before = from;
-    for await (const entry of read(ctx, {
-      ...(from !== undefined && { from }),
-      ...(to !== undefined && { to }),
-    })) {
+    for await (const entry of read(ctx, omitUndefined({ from, to }))) {
       yield entry;
       from = entry.position + 1n;
     }

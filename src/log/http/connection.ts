@@ -1,4 +1,5 @@
 import { Agent, buildConnector, type Dispatcher } from 'undici';
+import { omitUndefined } from '../../core/compare.ts';
 import { DrError, PortError } from '../../core/errors.ts';
 import { codesOf, isOverheard, NOT_SENT, socketPathOf, tlsFailure } from '../../system/network.ts';
 
@@ -115,8 +116,7 @@ export class Connection {
       path,
       method: body === undefined ? 'GET' : 'POST',
       headers,
-      ...(body === undefined ? {} : { body }),
-      ...(timeoutMs !== undefined && { headersTimeout: timeoutMs }),
+      ...omitUndefined({ body, headersTimeout: timeoutMs }),
     };
   }
 

@@ -10,7 +10,7 @@ import {
   registerReplySchema,
 } from '../../core/codec/chain.ts';
 import { toJson } from '../../core/codec/common.ts';
-import { DrError, messageOf, PortError, type PortFailure, UnknownVersion } from '../../core/errors.ts';
+import { DrError, messageOf, PORT_FAILURES, PortError, UnknownVersion } from '../../core/errors.ts';
 import { compareMoments } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
 import { type Call, Connection, type ConnectionOptions, failureOf, linesOf } from '../http/connection.ts';
@@ -147,15 +147,6 @@ function pathOf(logId: LogId): string {
   return `/v1/logs/${encodeURIComponent(logId)}`;
 }
 
-const FAILURES: readonly PortFailure[] = [
-  'notFound',
-  'conflict',
-  'unavailable',
-  'denied',
-  'corrupt',
-  'outcomeUnknown',
-];
-
 /** What the server said instead of an answer. */
 function refused(call: Call, status: number, text: string): PortError | DrError {
   const decoded = decodeJson(failureReplySchema, text);
@@ -168,7 +159,7 @@ function refused(call: Call, status: number, text: string): PortError | DrError 
   const { failure, message, code } = decoded.value.error;
   if (code === 'E_WRONG_CLUSTER') return new DrError(code, { message });
   if (code === 'E_UNKNOWN_VERSION') return new UnknownVersion(subject);
-  const known = FAILURES.find((one) => one === failure);
+  const known = PORT_FAILURES.find((one) => one === failure);
   if (known !== undefined && status !== 500) return new PortError(known, { subject, message });
   // It broke while it worked: what it had done by then is not known.
   if (known === 'corrupt') return new PortError(known, { subject, message });

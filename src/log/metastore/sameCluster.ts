@@ -2,6 +2,7 @@ import { type Chain, type ChainIdentity, identityOf } from '../../core/chain.ts'
 import { DrError, isPortError } from '../../core/errors.ts';
 import { compareMoments } from '../../core/generation.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
+import { withMethods } from '../../system/ports.ts';
 import type { ChainCache, MetaStore } from '../MetaStore.ts';
 
 /** The same MetaStore; a chain of another cluster in it stops everything: the address or the configuration is wrong. */
@@ -16,17 +17,11 @@ export function ofCluster(clusterId: ClusterId, store: MetaStore): MetaStore {
   async function* allOurs(chains: AsyncIterable<Chain>): AsyncGenerator<Chain> {
     for await (const chain of chains) yield ours(chain);
   }
-  return {
-    description: store.description,
+  return withMethods(store, {
     get: async (logId) => ours(await store.get(logId)),
-    list: () => store.list(),
-    marks: () => store.marks(),
     compareAndSet: (logId, expected, chain) => store.compareAndSet(logId, expected, ours(chain)),
-    proveWritable: (logId) => store.proveWritable(logId),
     history: (logId, after) => allOurs(store.history(logId, after)),
-    health: () => store.health(),
-    close: () => store.close(),
-  };
+  });
 }
 
 /**

@@ -1,6 +1,6 @@
 import { holds, spanAt, union } from '../../core/archive.ts';
 import { crc32c } from '../../core/codec/common.ts';
-import { largest } from '../../core/compare.ts';
+import { largest, omitUndefined } from '../../core/compare.ts';
 import { isPortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
@@ -10,7 +10,8 @@ import type { InventoryItem, LogServer } from '../LogServer.ts';
 import type { StoredLoglet } from '../wire/frames.ts';
 import type { QuarantineItem } from '../wire/logServer.ts';
 import { bareStateOf, mustBeThere, stateOf } from './machine/commands.ts';
-import type { CheckedRecord, LogletRecord, LogStore } from './store.ts';
+import type { CheckedRecord, LogStore } from './store.ts';
+import { ignoreCorruption } from './store.ts';
 
 const PAGE = 256;
 
@@ -97,21 +98,9 @@ async function* logletItem<Loglet>(
     return record && loglet(record);
   } catch (error) {
     if (!isPortError(error, 'corrupt')) throw error;
-    return { item: 'damaged', logletId, detail: error.message, ...descriptorOf(store, logletId) };
-  }
-}
-
-/** Which descriptor it had: in a record of its own, that may be sound. */
-function descriptorOf(
-  store: LogStore,
-  logletId: LogletId,
-): Pick<LogletRecord, 'descriptorDigest'> | undefined {
-  try {
-    const record = store.loglet(logletId);
-    return record && { descriptorDigest: record.descriptorDigest };
-  } catch (error) {
-    if (isPortError(error, 'corrupt')) return undefined;
-    throw error;
+    // The descriptor's digest is in a record of its own, which may be intact.
+    const descriptorDigest = ignoreCorruption(() => store.loglet(logletId))?.descriptorDigest;
+    return { item: 'damaged', logletId, detail: error.message, ...omitUndefined({ descriptorDigest }) };
   }
 }
 
@@ -178,14 +167,9 @@ export async function* quarantineOf(
   query: { readonly logId?: LogId },
 ): AsyncIterable<QuarantineItem> {
   for await (const item of server.inventory(query)) {
-    const found = quarantined(item);
-    if (found !== undefined) yield found;
+    if (item.item !== 'loglet' || item.state.close === undefined) continue;
+    const { localTail, firstHeld, close, descriptor } = item.state;
+    const from = largest(close.end, firstHeld);
+    if (from < localTail) yield { logletId: descriptor.logletId, from, to: localTail };
   }
-}
-
-function quarantined(item: InventoryItem): QuarantineItem | undefined {
-  if (item.item !== 'loglet' || item.state.close === undefined) return undefined;
-  const { localTail, firstHeld, close, descriptor } = item.state;
-  const from = largest(close.end, firstHeld);
-  return from < localTail ? { logletId: descriptor.logletId, from, to: localTail } : undefined;
 }

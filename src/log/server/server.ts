@@ -1,29 +1,12 @@
 import type { FastifyInstance } from 'fastify';
 import { Counter, Gauge, Registry } from 'prom-client';
-import type { ClusterId, Incarnation, ServerId, StoreId } from '../../core/ids.ts';
-import type { Random } from '../../system/ports.ts';
-import type { LogServer } from '../LogServer.ts';
+import type { Incarnation, ServerId, StoreId } from '../../core/ids.ts';
 import { newHttpServer, type Serving } from '../serving/httpServer.ts';
 import { addRoutes, failureReply } from './http/routes.ts';
-import { type Ownership, openStore } from './lmdb/open.ts';
-import { LogServerNode } from './node.ts';
+import { openStore, type StoreOptions } from './lmdb/open.ts';
+import { LogServerNode, type NodeOptions } from './node.ts';
 
-export interface LogServerOptions extends Serving {
-  readonly dataDir: string;
-  readonly serverId: ServerId;
-  readonly clusterId: ClusterId;
-  /** `region/zone/rack`. */
-  readonly location: string;
-  /** Write a new store where there is none; an existing one is left as it is. */
-  readonly format: boolean;
-  /** How the other servers are reached; asked at every use. */
-  readonly connect: (serverId: ServerId) => LogServer | undefined;
-  readonly random: Random;
-  readonly owner: Ownership;
-  readonly software: string;
-  readonly appendTimeoutMs?: number;
-  readonly queueBytes?: number;
-}
+export type LogServerOptions = Serving & StoreOptions & Omit<NodeOptions, 'store' | 'observe'>;
 
 export interface RunningLogServer {
   readonly url: string;
@@ -68,36 +51,13 @@ export async function startLogServer(options: LogServerOptions): Promise<Running
 /** What Prometheus is told. One registry for each server: several may run in one process. */
 class Metrics {
   readonly registry = new Registry();
-  readonly #requests: Counter<'route' | 'status'>;
-  readonly #commits: Counter;
-  readonly #commands: Counter;
-  readonly #writes: Counter;
-
-  constructor() {
-    const registers = [this.registry];
-    const prefix = 'vlog_dr_logserver_';
-    this.#requests = new Counter({
-      name: `${prefix}requests_total`,
-      help: 'Answered requests. Status 409 is a refusal.',
-      labelNames: ['route', 'status'],
-      registers,
-    });
-    this.#commits = new Counter({
-      name: `${prefix}commits_total`,
-      help: 'Batches made durable, each with one flush of the disk.',
-      registers,
-    });
-    this.#commands = new Counter({
-      name: `${prefix}commands_total`,
-      help: 'Commands that these batches held.',
-      registers,
-    });
-    this.#writes = new Counter({
-      name: `${prefix}writes_total`,
-      help: 'Records and entries that these batches wrote.',
-      registers,
-    });
-  }
+  readonly #requests = this.#counter('requests', 'Answered requests. Status 409 is a refusal.', [
+    'route',
+    'status',
+  ]);
+  readonly #commits = this.#counter('commits', 'Batches made durable, each with one flush of the disk.');
+  readonly #commands = this.#counter('commands', 'Commands that these batches held.');
+  readonly #writes = this.#counter('writes', 'Records and entries that these batches wrote.');
 
   /** After each batch of the store. */
   readonly batch = ({ commands, writes }: { readonly commands: number; readonly writes: number }): void => {
@@ -107,33 +67,36 @@ class Metrics {
   };
 
   watch(server: FastifyInstance, node: LogServerNode): void {
-    new Gauge({
-      name: 'vlog_dr_logserver_sequencers',
-      help: 'Loglets whose sequencer runs in this process.',
-      registers: [this.registry],
-      collect() {
-        this.set(node.sequencers.size);
-      },
-    });
-    new Gauge({
-      name: 'vlog_dr_logserver_healthy',
-      help: '1 while the store can be written, 0 after a failed commit.',
-      registers: [this.registry],
-      collect() {
-        this.set(node.failure === undefined ? 1 : 0);
-      },
-    });
-    new Gauge({
-      name: 'vlog_dr_logserver_has_room',
-      help: '1 while its disk has room, 0.5 while it has little, 0 while entries are refused.',
-      registers: [this.registry],
-      async collect() {
-        const { room } = await node.status();
-        this.set(room === undefined ? 1 : room === 'little' ? 0.5 : 0);
-      },
-    });
+    this.#gauge('sequencers', 'Loglets whose sequencer runs in this process.', () => node.sequencers.size);
+    this.#gauge('healthy', '1 while the store can be written, 0 after a failed commit.', () =>
+      node.failure === undefined ? 1 : 0,
+    );
+    this.#gauge(
+      'has_room',
+      '1 while its disk has room, 0.5 while it has little, 0 while entries are refused.',
+      async () => ({ enough: 1, little: 0.5, none: 0 })[(await node.status()).room ?? 'enough'],
+    );
     server.addHook('onResponse', async (request, reply) => {
       this.#requests.inc({ route: request.routeOptions.url ?? 'unknown', status: reply.statusCode });
+    });
+  }
+
+  #counter(name: string, help: string, labelNames: string[] = []): Counter {
+    return new Counter({
+      name: `vlog_dr_logserver_${name}_total`,
+      help,
+      labelNames,
+      registers: [this.registry],
+    });
+  }
+
+  #gauge(name: string, help: string, read: () => number | Promise<number>): void {
+    const collect = async () => gauge.set(await read());
+    const gauge: Gauge = new Gauge({
+      name: `vlog_dr_logserver_${name}`,
+      help,
+      registers: [this.registry],
+      collect,
     });
   }
 }

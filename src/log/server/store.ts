@@ -1,5 +1,6 @@
 import type { Entry } from '../../core/chain.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
+import { isPortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import type { LogletState, LogTrim, Room, ServerStatus } from '../../core/logletState.ts';
 
@@ -81,5 +82,15 @@ export class StoreFullError extends Error {
   constructor(detail: string) {
     super(detail);
     this.name = 'StoreFullError';
+  }
+}
+
+/** Runs a synchronous look-up, and returns `undefined` if the record is damaged. */
+export function ignoreCorruption<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (isPortError(error, 'corrupt')) return undefined;
+    throw error;
   }
 }

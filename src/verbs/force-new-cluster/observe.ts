@@ -10,7 +10,7 @@ import { recoveryId } from '../../core/ids.ts';
 import type { MemberLook, MetaStoreAdmin, SurvivorPlace } from '../../engines/MetaStoreAdmin.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../engines/native/observe.ts';
-import { type FoundSurvivor, readSurvivors } from '../../engines/survivors.ts';
+import { compareRevisions, type FoundSurvivor, readSurvivors } from '../../engines/survivors.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 
 /** Everything that is left of the MetaStore, and of what else knows the chains. */
@@ -37,7 +37,7 @@ interface LookRequest {
 export async function lookAtRemains({ cluster, admin, given, extra }: LookRequest): Promise<Remains> {
   const members = await admin.look();
   const serving = await servingCluster(cluster, admin, members);
-  const survivors = await readSurvivors(admin, { members, serving, given });
+  const survivors = await readSurvivors(admin, { members, serving }, given);
   const chosen = serving.length > 0 || admin.kind === 'file' ? undefined : chooseSurvivor(survivors);
   const into = registersFor(cluster, admin, { serving, chosen });
   try {
@@ -146,9 +146,4 @@ function countNewer(chains: readonly Chain[], than: readonly Chain[]): number {
 
 function isNewer(chain: Chain, than: Chain | undefined): boolean {
   return than === undefined || compareMoments(chain, than) > 0;
-}
-
-function compareRevisions(a: FoundSurvivor, b: FoundSurvivor): number {
-  const difference = BigInt(a.contents?.revision ?? '0') - BigInt(b.contents?.revision ?? '0');
-  return difference > 0n ? 1 : difference < 0n ? -1 : 0;
 }

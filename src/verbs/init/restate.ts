@@ -7,7 +7,7 @@ import type { NodeEvidence, NodeSettings } from '../../core/restate/evidence.ts'
 import { type ClusterNode, NODES, type NodesConfiguration } from '../../core/restate/values.ts';
 import { draftRestateConfig } from '../../engines/config/draft.ts';
 import { parseConfigText } from '../../engines/config/parse.ts';
-import { decodeNodes } from '../../engines/restate/format/decode.ts';
+import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';
 import { newestOf } from '../../engines/restate/look.ts';
 import { listOf } from '../../plans/text.ts';
 
@@ -90,7 +90,6 @@ function whoseIs(
       hint: 'Give the fabric address of a node (port 5122 unless it is configured otherwise), not that of its admin API.',
     });
   }
-  const register = newestOf(answers.map(({ caches }) => caches)).get(NODES);
-  const decoded = register && decodeNodes(register.bytes);
-  return { name: first.ident.clusterName, ...(decoded?.ok === true ? { nodes: decoded.value } : {}) };
+  const nodes = decodedOrUndefined(newestOf(answers.map(({ caches }) => caches)).get(NODES), decodeNodes);
+  return { name: first.ident.clusterName, ...(nodes && { nodes }) };
 }

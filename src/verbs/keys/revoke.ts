@@ -12,7 +12,7 @@ import { type Advice, momentText } from '../../cli/text.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import { sha256 } from '../../core/canonical.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { isPortError } from '../../core/errors.ts';
+import { ignorePortError } from '../../core/errors.ts';
 import {
   digestInKey,
   type Held,
@@ -145,13 +145,8 @@ async function digestOf({ raw }: Pick<Signers, 'raw'>, held: Held): Promise<stri
   if (named !== undefined) return named;
   const bytes = await raw.get(held.name);
   if (bytes === undefined) return undefined;
-  try {
-    opened(key, held, bytes);
-    return sha256(bytes);
-  } catch (error) {
-    if (!isPortError(error, 'corrupt')) throw error;
-    return undefined;
-  }
+  const content = await ignorePortError(async () => opened(key, held, bytes), 'corrupt');
+  return content && sha256(bytes);
 }
 
 function nameOf(revoked: string): string {

@@ -1,4 +1,5 @@
 import { type Cli, orInterrupted, type Servers } from '../../cli/app.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import { dataDeps, setBackupDeps } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
@@ -70,8 +71,7 @@ async function createOfRestate(
       expected: config.cluster,
       id: random.ulid(),
       writtenBy: `vlog-dr ${app.version}`,
-      ...(name !== undefined && { name }),
-      ...(partitionSnapshots !== undefined && { partitionSnapshots }),
+      ...omitUndefined({ name, partitionSnapshots }),
     },
   );
   stage.done(`${created.logs.length} logs`);

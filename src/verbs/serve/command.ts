@@ -1,5 +1,6 @@
 import type { Cli, Command, RunningServer, Servers, ServingLaunch } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 
 export const serveLogServerCommand: Command<Cli & Servers> = async (app, _, options) => {
@@ -36,8 +37,7 @@ function servingOf(options: Options): ServingLaunch {
   return {
     host: options.text('host') ?? '127.0.0.1',
     port: options.count('port') ?? 0,
-    ...(socket === undefined ? {} : { socket }),
-    ...(tokensFile === undefined ? {} : { tokensFile }),
+    ...omitUndefined({ socket, tokensFile }),
     ...tlsOf(options),
   };
 }

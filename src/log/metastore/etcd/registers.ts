@@ -71,13 +71,8 @@ export class EtcdRegisters {
 
   /** The value written at exactly this revision; `undefined` when etcd does not keep it any more. */
   async writtenAt(logId: LogId, place: bigint): Promise<Written | undefined> {
-    try {
-      const written = await this.read(logId, place);
-      return written?.place === place ? written : undefined;
-    } catch (error) {
-      if (error instanceof EtcdError && error.reason === 'compacted') return undefined;
-      throw error;
-    }
+    const written = await this.read(logId, place).catch(ignoreCompacted);
+    return written?.place === place ? written : undefined;
   }
 
   /** The values that etcd keeps, newest first. */
@@ -87,12 +82,7 @@ export class EtcdRegisters {
       yield written;
       // The first write of this key: nothing lies before it but what somebody deleted.
       if (written.count <= 1n) return;
-      try {
-        written = await this.read(logId, written.place - 1n);
-      } catch (error) {
-        if (error instanceof EtcdError && error.reason === 'compacted') return;
-        throw error;
-      }
+      written = await this.read(logId, written.place - 1n).catch(ignoreCompacted);
     }
   }
 
@@ -241,4 +231,8 @@ function unchanged(key: string, value: string | undefined): Compare {
 
 function writtenIn(kv: KeyValue | undefined): Written | undefined {
   return kv && { place: kv.mod_revision, count: kv.version, text: kv.value };
+}
+
+function ignoreCompacted(error: unknown): undefined {
+  if (!(error instanceof EtcdError && error.reason === 'compacted')) throw error;
 }

@@ -32,10 +32,11 @@ export interface Ownership {
   isAlive(owner: string): Promise<boolean>;
 }
 
-interface StoreOptions {
+export interface StoreOptions {
   readonly dataDir: string;
   readonly serverId: ServerId;
   readonly clusterId: ClusterId;
+  /** `region/zone/rack`. */
   readonly location: string;
   /** Write a new, empty store where there is none. An existing one is never formatted again. */
   readonly format: boolean;

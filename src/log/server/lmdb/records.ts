@@ -19,10 +19,11 @@ import {
   serverStatusSchema,
 } from '../../../core/codec/shapes.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
-import { isPortError, PortError, UnknownVersion } from '../../../core/errors.ts';
+import { PortError, UnknownVersion } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import type { LogTrim } from '../../../core/logletState.ts';
 import type { LogletRecord, LogStore, ServerRecord, View } from '../store.ts';
+import { ignoreCorruption } from '../store.ts';
 
 export interface Databases {
   readonly root: RootDatabase<Buffer, string>;
@@ -173,11 +174,7 @@ export function mustKnowAllRecords({ records }: Databases): void {
   ];
   for (const [prefix, schema] of schemas)
     for (const { key, value } of records.getRange({ start: prefix, end: prefix + AFTER_ALL })) {
-      try {
-        decodeRecord(key, value, schema);
-      } catch (error) {
-        if (!isPortError(error, 'corrupt')) throw error;
-      }
+      ignoreCorruption(() => decodeRecord(key, value, schema));
     }
 }
 
@@ -185,12 +182,8 @@ export function mustKnowAllRecords({ records }: Databases): void {
 function soundBody(key: string, stored: Buffer): Buffer {
   const body = stored.subarray(4);
   if (stored.length < 4 || crc32c(body) !== stored.readUInt32BE(0))
-    throw broken(key, 'its checksum is wrong');
+    throw new PortError('corrupt', { subject: `store record ${key}`, message: 'its checksum is wrong' });
   return body;
-}
-
-function broken(key: string, message: string): PortError {
-  return new PortError('corrupt', { subject: `store record ${key}`, message });
 }
 
 export function encodeEntry(entry: Entry): Buffer {

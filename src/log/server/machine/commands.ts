@@ -1,7 +1,7 @@
 import type { Entry } from '../../../core/chain.ts';
 import type { Frozen } from '../../../core/codec/common.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
-import { isPortError, PortError } from '../../../core/errors.ts';
+import { PortError } from '../../../core/errors.ts';
 import {
   compareGenerations,
   FIRST_GENERATION,
@@ -13,6 +13,7 @@ import type { LogletState, LogTrim } from '../../../core/logletState.ts';
 import type { Answer, LogServer, Refusal, SealedLoglet } from '../../LogServer.ts';
 import type { JsonBody } from '../../wire/logServer.ts';
 import type { CheckedRecord, LogletRecord, ServerRecord, View, Write } from '../store.ts';
+import { ignoreCorruption } from '../store.ts';
 
 type Called = 'adopt' | 'admit' | 'pledge' | 'retire' | 'provision' | 'provisionCopy' | 'activate' | 'seal';
 
@@ -126,12 +127,8 @@ export function mustBeThere<T>(record: LogletRecord, descriptor: T | undefined):
  * others from being sealed.
  */
 export function answerFor(logletId: LogletId, answer: () => Answer<LogletState>): SealedLoglet {
-  try {
-    return { logletId, answer: answer() };
-  } catch (error) {
-    if (!isPortError(error, 'corrupt')) throw error;
-    return { logletId, answer: { ok: false, refusal: { code: 'corrupt', position: 0n } } };
-  }
+  const corrupt = { ok: false, refusal: { code: 'corrupt', position: 0n } } as const;
+  return { logletId, answer: ignoreCorruption(answer) ?? corrupt };
 }
 
 export function notProvisioned(logletId: LogletId): Refusal {

@@ -110,12 +110,8 @@ function differs(view: View, copy: number, entry: Entry): Refusal | undefined {
   const { position } = entry;
   const stored = view.entry(copy, position);
   if (stored === undefined || crc32c(stored.payload) !== stored.crc) return { code: 'corrupt', position };
-  const same = stored.crc === entry.crc && sameBytes(stored.payload, entry.payload);
+  const same = stored.crc === entry.crc && Buffer.compare(stored.payload, entry.payload) === 0;
   return same ? undefined : { code: 'conflict', position };
-}
-
-function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  return Buffer.compare(a, b) === 0;
 }
 
 function withoutCorrupt(record: LogletRecord, healed: ReadonlySet<Position>): LogletRecord {

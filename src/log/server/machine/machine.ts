@@ -1,11 +1,11 @@
 import { without } from '../../../core/archive.ts';
 import { type Descriptor, descriptorDigest } from '../../../core/descriptor.ts';
-import { isPortError } from '../../../core/errors.ts';
 import { compareGenerations, type Generation, sameGeneration } from '../../../core/generation.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import type { CloseRecord, LogTrim } from '../../../core/logletState.ts';
 import type { Refusal, SealedLoglet } from '../../LogServer.ts';
 import type { LogletRecord, View, Write } from '../store.ts';
+import { ignoreCorruption } from '../store.ts';
 import {
   answerFor,
   bareStateOf,
@@ -106,7 +106,8 @@ function trim(view: View, command: Commands['trim']): Step<Replies['trim']> {
   const entered = enterControl(view, command.generation);
   if (entered.refusal) return refuse(entered.refusal);
   const { logId, trimPoint, generation } = command;
-  const records = [...view.logletsOf(logId)].flatMap((logletId) => soundRecord(view, logletId) ?? []);
+  // A damaged record keeps what it has; it must not keep the others from being trimmed.
+  const records = [...view.logletsOf(logId)].flatMap((id) => ignoreCorruption(() => view.loglet(id)) ?? []);
   const held = view.trim(logId);
   const isKept = held !== undefined && held.trimPoint >= trimPoint && !isOverruled(view, held, records);
   const kept: LogTrim = isKept ? held : { logId, trimPoint, generation };
@@ -127,16 +128,6 @@ function isOverruled(
     const descriptor = record.start < trimPoint ? soundDescriptor(view, record) : undefined;
     return descriptor !== undefined && compareGenerations(descriptor.generation, generation) > 0;
   });
-}
-
-/** A damaged record keeps what it has; it must not keep the others from being trimmed. */
-function soundRecord(view: View, logletId: LogletId): LogletRecord | undefined {
-  try {
-    return view.loglet(logletId);
-  } catch (error) {
-    if (isPortError(error, 'corrupt')) return undefined;
-    throw error;
-  }
 }
 
 /** Only what this store itself knows to be committed is let go: quarantine and undecided tails outlive a trim. */
@@ -198,17 +189,9 @@ function provision(view: View, command: Commands['provision']): Step<Replies['pr
   });
 }
 
-function soundDescriptor(
-  view: View,
-  { logletId, descriptorDigest: digest }: LogletRecord,
-): Descriptor | undefined {
-  try {
-    const stored = view.descriptor(logletId);
-    return stored !== undefined && descriptorDigest(stored) === digest ? stored : undefined;
-  } catch (error) {
-    if (isPortError(error, 'corrupt')) return undefined;
-    throw error;
-  }
+function soundDescriptor(view: View, record: LogletRecord): Descriptor | undefined {
+  const stored = ignoreCorruption(() => view.descriptor(record.logletId));
+  return stored !== undefined && descriptorDigest(stored) === record.descriptorDigest ? stored : undefined;
 }
 
 /** Marks the loglet as installed, also on a sealed copy: the mark is evidence even when it takes no entries any more. */
