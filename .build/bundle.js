@@ -14,15 +14,12 @@ const OUT = join(ROOT, 'dist', 'bundle');
 /** Has a compiled part, and finds it from its own directory. All else is in the bundle: whoever installs it installs no more. */
 const EXTERNAL = ['@node-rs/crc32'];
 
-/**
- * A module that asks where it is gets the place it has in `dist`, as without a bundle: files are found from there. Of zod only
- * what is used is taken, which takes an import of this form.
- */
+/** A bundled module that asks for its own location gets its place in `dist`, so that it finds files as it would without a bundle. */
 const ownModules = {
   name: 'own-modules',
   setup({ onLoad }) {
     onLoad({ filter: /[\\/]src[\\/].*\.ts$/ }, ({ path }) => {
-      const text = readFileSync(path, 'utf8').replace("import { z } from 'zod'", "import * as z from 'zod'");
+      const text = readFileSync(path, 'utf8');
       const place = join(ROOT, 'dist', relative(join(ROOT, 'src'), path)).replace(/\.ts$/, '.js');
       const from = (target) => JSON.stringify(relative(OUT, target).replaceAll('\\', '/'));
       const contents = text
@@ -50,24 +47,6 @@ const replacements = {
   },
 };
 
-/** What packages load and we never use, by who loads it: to compile a module of Node takes up to a tenth of a short command. */
-const UNUSED = {
-  'node:child_process': /commander/,
-  './client-h2.js': /undici/,
-  '@inquirer/external-editor': /inquirer/,
-};
-
-const unused = {
-  name: 'unused',
-  setup({ onResolve, onLoad }) {
-    const namespace = 'unused';
-    onResolve({ filter: /./ }, ({ path, importer }) =>
-      UNUSED[path]?.test(importer) ? { path, namespace } : undefined,
-    );
-    onLoad({ filter: /./, namespace }, () => ({ contents: 'module.exports = {}' }));
-  },
-};
-
 rmSync(OUT, { recursive: true, force: true });
 const shared = {
   outdir: OUT,
@@ -75,7 +54,7 @@ const shared = {
   platform: 'node',
   target: 'node20.18',
   external: EXTERNAL,
-  plugins: [ownModules, replacements, unused],
+  plugins: [ownModules, replacements],
   // Without `module`: packages that require each other come as CommonJS, which costs nothing until it is run.
   conditions: ['node'],
   minifyWhitespace: true,
@@ -121,7 +100,7 @@ writeFileSync(
 );
 copyFileSync(join(ROOT, 'dist/client/api.d.ts'), join(ROOT, 'dist/client/api.d.cts'));
 const main = join(OUT, 'main.cjs');
-// Read as Latin-1, which takes no time; esbuild leaves letters of regular expressions as they are.
+// The launcher reads the bundle as Latin-1, which saves a tenth of the shortest commands. esbuild does not escape regular expressions.
 const escaped = (letter) => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`;
 const code = readFileSync(main, 'utf8').replace(/[^\0-\x7f]/g, escaped);
 writeFileSync(main, code.replace(/0{32}/, createHash('sha256').update(code).digest('hex').slice(0, 32)));
