@@ -1,5 +1,5 @@
 import { type Chain, lastSegment, type Segment } from '../../core/chain.ts';
-import { attempt, DrError, isPortError } from '../../core/errors.ts';
+import { DrError, isPortError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
 import type { AppendOutcome, Refusal } from '../LogServer.ts';
 import { type LogContext, pause } from './context.ts';
@@ -86,12 +86,15 @@ async function activeSegment(ctx: LogContext, { mayReconfigure }: AppendOptions)
 }
 
 async function tryOnce(ctx: LogContext, segment: Segment, payloads: readonly Uint8Array[]): Promise<Tried> {
-  const outcome = await attempt(() => logletOf(segment, ctx.logServers).append(payloads));
-  if (!isPortError(outcome)) return triedOf(outcome);
-  if (outcome.failure === 'unavailable' || outcome.failure === 'denied')
-    return { tried: 'refused', cause: outcome };
-  // A broken answer is no answer: the request was taken by somebody.
-  return { tried: 'unknown', reason: outcome.message };
+  try {
+    return triedOf(await logletOf(segment, ctx.logServers).append(payloads));
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    if (error.failure === 'unavailable' || error.failure === 'denied')
+      return { tried: 'refused', cause: error };
+    // A broken answer is no answer: the request was taken by somebody.
+    return { tried: 'unknown', reason: error.message };
+  }
 }
 
 function triedOf(outcome: AppendOutcome): Tried {
