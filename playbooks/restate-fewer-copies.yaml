@@ -19,7 +19,8 @@ doNot:
       partitions would move to the new nodes immediately, read their logs from the start, and stop permanently at the first
       lost or trimmed record.
   - command: starting a new node under the name of a lost one
-    because: Restate would mistake it for the old node, find that its records are missing, and stop it.
+    because: >-
+      Restate would mistake it for the old node and stop it. To reuse the name, run `vlog-dr repair --rejoin NAME` instead.
 steps:
   - do: decide
     id: nodes

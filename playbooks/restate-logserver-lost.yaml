@@ -99,6 +99,8 @@ steps:
       Start new nodes with new names, empty directories, and the same cluster-name and metadata settings.
       Then run this command with the names of the lost nodes, which `vlog-dr assess` shows:
         vlog-dr repair --replace NAME --apply
+      If a new node must have the name of a lost one, run this command instead:
+        vlog-dr repair --rejoin NAME --apply
     check: { not: { finding: SERVER_UNREACHABLE } }
     ifItFails: No data is lost. Calls continue with fewer copies.
     undo: This cannot be undone. A disabled node stays out of the logs.

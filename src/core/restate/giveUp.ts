@@ -11,6 +11,7 @@ import {
   CHAINS,
   type ClusterNode,
   NODES,
+  nodeIdOf,
   PARTITIONS,
   type PartitionEpoch,
   type Problem,
@@ -142,15 +143,17 @@ function isWhole({ logId, segments }: RebuiltLog, survivors: Survivors): boolean
   const { nodes, lost, left } = survivors;
   const next = appliedBy(survivors, logId) + 1n;
   const answering = new Set(left.map(({ id }) => serverIdOf(id)));
-  // As it was when the records were written: a node that was disabled since may have held them.
-  const before = nodes.map((node) =>
-    lost.has(node.id) ? { ...node, storageState: 'read-write' as const } : node,
-  );
+  // A node that was disabled or removed after the records were written may have held them.
+  const isGone = (id: number): boolean => lost.has(id) || nodes.every((node) => node.id !== id);
+  const asWritten = (nodeset: readonly number[]) =>
+    membersOf(nodeset, nodes).map((member) =>
+      isGone(nodeIdOf(member.serverId)) ? { ...member, state: 'read-write' as const } : member,
+    );
   return segments.every(
     ({ segment, end }) =>
       segment.kind !== 'replicated' ||
       (end !== undefined && end <= next) ||
-      fMajority(segment.replication, membersOf(segment.nodeset, before), answering) === 'yes',
+      fMajority(segment.replication, asWritten(segment.nodeset), answering) === 'yes',
   );
 }
 

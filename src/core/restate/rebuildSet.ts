@@ -18,6 +18,7 @@ import {
   type ClusterNode,
   EPOCH_PREFIX,
   NODES,
+  type NodesConfiguration,
   PARTITIONS,
   type Problem,
   RULES,
@@ -245,7 +246,7 @@ export function rebuildNodes(evidence: SetEvidence, identity: ClusterIdentity | 
     ...node,
     generation: generations.get(node.id) ?? node.generation,
   }));
-  const { nodes: joined, problems } = joinedSince(evidence, known.nodes);
+  const { nodes: joined, problems } = joinedSince(evidence, known);
   const nodes = [...before, ...joined];
   const content = { kind: 'nodes' as const, base: copy.value, nodes: { ...known, nodes } };
   const names = joined.map(({ name }) => name).join(', ');
@@ -257,10 +258,10 @@ export function rebuildNodes(evidence: SetEvidence, identity: ClusterIdentity | 
  * Nodes that an old configuration does not have yet. They may hold records alone: left out, a log ended before what they had
  * acknowledged. One that holds nothing may be new, and joins by itself.
  */
-function joinedSince(evidence: SetEvidence, known: readonly ClusterNode[]) {
+function joinedSince(evidence: SetEvidence, { nodes: known, removedIds = [] }: NodesConfiguration) {
   const looks = evidence.looks.filter(({ address }) => {
     const id = nodeIdAt(evidence, known, address);
-    if (id !== undefined) return known.every((node) => node.id !== id);
+    if (id !== undefined) return known.every((node) => node.id !== id) && !removedIds.includes(id);
     return evidence.stored.get(address)?.some(showsExistence) === true;
   });
   return makeNodeTable(looks);

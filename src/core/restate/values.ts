@@ -72,6 +72,8 @@ export interface NodesConfiguration {
   readonly fingerprint: bigint;
   readonly features: readonly string[];
   readonly nodes: readonly ClusterNode[];
+  /** The ids of removed nodes, which are never given out again. Absent if there are none. */
+  readonly removedIds?: readonly number[];
 }
 
 /** Copies by failure domain, as written: `{node: 2}`, `{zone: 2, node: 3}`. */

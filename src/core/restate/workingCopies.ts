@@ -1,10 +1,10 @@
 import { largest } from '../compare.ts';
-import type { PartitionLook, ReplicaLook } from './evidence.ts';
+import type { NodeIdent, PartitionLook, ReplicaLook } from './evidence.ts';
 import { canWrite, membersOf } from './loglets.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import type { SetEvidence } from './setEvidence.ts';
 import { showsParticipation } from './signsOfLife.ts';
-import type { ClusterNode } from './values.ts';
+import type { ClusterNode, Segment } from './values.ts';
 
 /**
  * Whether a log takes appends, as far as its log-servers show. The answer is `not examined` for a kind of loglet that has no
@@ -30,6 +30,22 @@ export function judgeAppends(
   if (last === 'active' && suffice(storing)) return 'yes';
   const hidden = signsOfLife.map(({ nodeId }) => nodeId).filter((id) => segment.nodeset.includes(id));
   return hidden.length > 0 && suffice([...storing, ...hidden]) ? 'not examined' : 'no';
+}
+
+/**
+ * Whether a node should join the built-in metadata store and has not. A node that once started under an id that was then removed
+ * keeps trying to join under that id, until its metadata directory is replaced.
+ */
+export function awaitsMembership(
+  { node, metadataServer }: NodeIdent,
+  nodes: readonly ClusterNode[],
+): boolean {
+  const own = nodes.find(({ id }) => id === node?.id);
+  return (
+    own?.metadataState === 'provisioning' &&
+    own.roles.includes('metadata-server') &&
+    metadataServer !== 'MEMBER'
+  );
 }
 
 /** The ids of the nodes that take part in the cluster, whether or not this machine can reach them. */
@@ -83,7 +99,11 @@ function isWorking(history: readonly ReplicaLook[], target: bigint): boolean {
 }
 
 /** The last LSN that has been trimmed from a log, or 0. */
-export function lastTrimmedLsn({ segments }: Pick<RebuiltLog, 'segments'>): bigint {
+export function lastTrimmedLsn({
+  segments,
+}: {
+  readonly segments: readonly { readonly segment: Segment; readonly look?: { readonly trimPoint: bigint } }[];
+}): bigint {
   return segments
     .flatMap(({ segment, look }) =>
       look !== undefined && look.trimPoint > 0n ? segment.base + look.trimPoint - 1n : [],

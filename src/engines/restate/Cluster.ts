@@ -122,8 +122,11 @@ export interface RestateCluster {
   /** Has a node write to its disk what its partitions have applied: they begin there when it is restarted. */
   flushPartitions(address: string): Promise<void>;
 
-  /** Puts a partition's state as it is now into the snapshot repository: a node that is new to it begins there. */
-  snapshotPartition(partitionId: number): Promise<void>;
+  /**
+   * Puts a partition's state as it is now into the snapshot repository: a node that is new to it begins there.
+   * With `minLsn`, it fails unless the snapshot covers that record.
+   */
+  snapshotPartition(partitionId: number, minLsn?: bigint): Promise<void>;
 
   /** Nobody needs the records up to this one any more: whoever would read them begins with a snapshot. */
   trim(logId: number, upTo: bigint): Promise<void>;
@@ -162,6 +165,8 @@ export interface NodeHands {
   setMetadataAside(place: NodePlace, runId: string): Promise<string>;
   /** Takes the state of the stopped node's partitions out of its place: it is made again from their logs. Deletes nothing. */
   setPartitionsAside(place: NodePlace, runId: string): Promise<void>;
+  /** Moves everything in the stopped node's directory into a subdirectory, so that it starts as a new node. Deletes nothing. */
+  setDataAside(place: NodePlace, runId: string): Promise<void>;
   start(place: NodePlace): Promise<void>;
   /** Reads what a stopped node's directory says of whose it is. Never opens a database. */
   marker(dataDir: string, nodeName?: string): Promise<OfflineMarker>;

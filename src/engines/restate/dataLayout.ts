@@ -36,6 +36,11 @@ export async function nodeDirectory(directory: string, nodeName?: string): Promi
   });
 }
 
+/** The node's own directory, by its path alone. The configuration may name either that directory or its `base-dir`. */
+export function ownDirectory(dataDir: string, nodeName: string): string {
+  return basename(dataDir) === nodeName ? dataDir : join(dataDir, nodeName);
+}
+
 function noNode(directory: string, cause?: unknown): DrError {
   return new DrError('E_USAGE', {
     message: `${directory} is no data directory of a Restate node. Nothing was read or changed.`,

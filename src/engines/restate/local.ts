@@ -15,7 +15,7 @@ import {
 import { pollUntil } from '../../system/retry.ts';
 import type { NodeHands, NodePlace } from './Cluster.ts';
 import { probeAddress } from './client.ts';
-import { listPartitionStores, nodeDirectory } from './dataLayout.ts';
+import { listOrEmpty, listPartitionStores, nodeDirectory, ownDirectory } from './dataLayout.ts';
 import { readMarker } from './marker.ts';
 
 /** A node's part of Restate's own metadata store, in the node's directory. */
@@ -77,6 +77,19 @@ export class LocalRestateHands implements NodeHands {
       const aside = `${store}.${runId}.old`;
       if (!(await exists(aside))) await rename(store, aside);
     }
+    await syncDirectory(nodeDir);
+  }
+
+  async setDataAside(place: NodePlace, runId: string): Promise<void> {
+    const nodeDir = ownDirectory(dataDirOf(place), place.name);
+    const names = (await listOrEmpty(nodeDir)).filter(
+      (name) => !name.endsWith('.old') && name !== 'lost+found',
+    );
+    if (names.length === 0) return;
+    const aside = join(nodeDir, `data.${runId}.old`);
+    await mkdir(aside, { recursive: true });
+    for (const name of names) await rename(join(nodeDir, name), join(aside, name));
+    await syncDirectory(aside);
     await syncDirectory(nodeDir);
   }
 

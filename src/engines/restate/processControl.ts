@@ -1,4 +1,4 @@
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { shellText } from '../../core/commandLine.ts';
 import { PortError } from '../../core/errors.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
@@ -6,7 +6,7 @@ import { pollUntil } from '../../system/retry.ts';
 import type { ProcessControl } from '../config/config.ts';
 import type { NodeHands, NodePlace } from './Cluster.ts';
 import { type Probe, probeAddress } from './client.ts';
-import { PARTITION_STORE_PATTERNS } from './dataLayout.ts';
+import { CLUSTER_MARK, ownDirectory, PARTITION_STORE_PATTERNS } from './dataLayout.ts';
 import { METADATA_DIRECTORY } from './local.ts';
 import { readMarker } from './marker.ts';
 
@@ -154,6 +154,18 @@ export class OperatorRestateHands implements NodeHands {
     this.#setAside(place, shellText(['sh', '-c', loop]), 'the state of its partitions');
   }
 
+  async setDataAside(place: NodePlace, runId: string): Promise<void> {
+    const aside = `data.${runId}.old`;
+    const move = `[ ! -e "$d" ] || mv "$d" ${aside}/ || exit`;
+    const loop = `for d in * ${CLUSTER_MARK}; do case "$d" in *.old|lost+found) ;; *) ${move};; esac; done`;
+    // Typed a second time, it must not move the data of the new node.
+    this.#setAside(
+      place,
+      shellText(['sh', '-c', `[ ! -e ${aside} ] || exit 0; mkdir ${aside} && ${loop}`]),
+      'all its old data',
+    );
+  }
+
   async start(place: NodePlace): Promise<void> {
     if (await this.#probe(place.address)) return;
     this.#say(place, ({ start }) => ['# start it again, as it was:', ...start]);
@@ -170,8 +182,7 @@ export class OperatorRestateHands implements NodeHands {
    */
   #setAside(place: NodePlace, script: string, what: string): string {
     const dataDir = place.dataDir ?? commandsFor(this.#control, place).dataDir;
-    // Its own directory is in its `base-dir`, by its name: either may be configured.
-    const own = basename(dataDir) === place.name ? dataDir : join(dataDir, place.name);
+    const own = ownDirectory(dataDir, place.name);
     this.#say(place, ({ offline }) => [
       `# while it is stopped: keep ${what}, and take it out of its place`,
       offline(`(cd ${shellText([own])} && ${script})`),

@@ -109,16 +109,19 @@ export class GrpcRestateCluster implements RestateCluster {
 
   async look(): Promise<readonly NodeEvidence[]> {
     const seen = new Map<string, NodeEvidence>();
-    let asked = this.#known();
+    const found = new Set(this.#known());
+    let asked = [...found];
     while (asked.length > 0) {
       for (const one of await Promise.all(asked.map((address) => evidenceOf(this.#client, address)))) {
         seen.set(one.address, one);
         if (one.answer.kind === 'answered')
-          for (const found of addressesIn(one.answer.caches)) this.#found.add(found);
+          for (const address of addressesIn(one.answer.caches)) found.add(address);
       }
-      asked = this.#known().filter((address) => !seen.has(address));
+      asked = [...found].filter((address) => !seen.has(address));
     }
     const nodes = onceEach([...seen.values()]);
+    // Both change together. Otherwise a concurrent call would count the second address of a node as a silent node.
+    for (const address of found) this.#found.add(address);
     this.#others = new Set(this.#known().filter((known) => nodes.every(({ address }) => address !== known)));
     return nodes;
   }
@@ -289,8 +292,12 @@ export class GrpcRestateCluster implements RestateCluster {
       });
   }
 
-  async snapshotPartition(partitionId: number): Promise<void> {
-    await this.#control('CreatePartitionSnapshot', { partition_id: partitionId }, true, FLUSH_TIMEOUT_MS);
+  async snapshotPartition(partitionId: number, minLsn?: bigint): Promise<void> {
+    const request = {
+      partition_id: partitionId,
+      ...(minLsn !== undefined && { min_target_lsn: minLsn.toString() }),
+    };
+    await this.#control('CreatePartitionSnapshot', request, true, FLUSH_TIMEOUT_MS);
   }
 
   async trim(logId: number, upTo: bigint): Promise<void> {

@@ -9,12 +9,16 @@ import { mustBeCurrent } from '../../engines/native/currentRegister.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { planRepair, repairKind } from './native/apply.ts';
 import { planCopies, restateRepairKind } from './restate/apply.ts';
-import { lookAtCopies } from './restate/observe.ts';
+import { examineCopies } from './restate/observe.ts';
 
 /** `repair`: gives what was written all its copies again, from those that are whole. */
 export const repairCommand: Command<PlanApp> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return repairRestate(app, connection, options);
+  if (['remove', 'rejoin', 'restart', 'resetPartitions'].some((option) => options.texts(option).length > 0))
+    throw usageError(
+      '--remove, --rejoin, --restart and --reset-partitions apply only to Restate. See `retire` and `admit`.',
+    );
   const { clusterId: id, name } = connection.cluster;
   const look = await lookAt(connection.cluster);
   mustAnswer(look);
@@ -49,8 +53,15 @@ export async function repairRestate(
   if (options.text('bandwidth') !== undefined)
     throw usageError('--bandwidth is not for Restate: its nodes make the copies themselves.');
   const replication = replicationIn(options);
-  const replace = options.texts('replace').flatMap((text) => text.split(','));
-  const situation = await lookAtCopies(restateParts(connection), connection.clock);
-  const plan = planCopies(situation, { replace, ...(replication !== undefined && { replication }) });
+  const names = (option: string): string[] => options.texts(option).flatMap((text) => text.split(','));
+  const situation = await examineCopies({ parts: restateParts(connection), clock: connection.clock });
+  const plan = planCopies(situation, {
+    replace: names('replace'),
+    remove: names('remove'),
+    rejoin: names('rejoin'),
+    restart: names('restart'),
+    resetPartitions: names('resetPartitions'),
+    ...(replication !== undefined && { replication }),
+  });
   return finishPlan(app, connection, { plan, kind: restateRepairKind }, options);
 }

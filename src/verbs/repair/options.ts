@@ -16,7 +16,23 @@ export const repair: readonly CommandSpec<App>[] = [
       ],
       [
         '--replication <COPIES>',
-        'Restate: the replication of logs and partitions, such as "{node: 2}" (default: as before)',
+        'Restate: the replication of logs and partitions, such as "{node: 2}" (default: the most that the cluster has had or its nodes ask for)',
+      ],
+      [
+        '--remove <A,…>',
+        'Restate: remove these nodes from the cluster; running nodes are drained and stopped first',
+        'repeat',
+      ],
+      [
+        '--rejoin <A,…>',
+        'Restate: let these stopped nodes join again under their names, with empty directories',
+        'repeat',
+      ],
+      ['--restart <A,…>', 'Restate: restart these nodes, such as after freeing a full disk', 'repeat'],
+      [
+        '--reset-partitions <A,…>',
+        "Restate: rebuild these nodes' partition stores from snapshots and logs",
+        'repeat',
       ],
       ['--bandwidth <MIB>', 'copy at most this many MiB per second'],
       ...PLAN_OPTIONS,

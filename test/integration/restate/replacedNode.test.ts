@@ -18,6 +18,7 @@ test('a new node takes the place of a lost one in every log, also where Restate 
   await eventually(`a write without ${lost}`, () => isDone(sandbox.cluster.registers.proveWritable()));
   await sandbox.cli.must(0, 'repair', '--replace', lost, '--apply', '--yes');
   const ids = await sandbox.idsByName();
+  expect(ids.has(lost)).toBe(false);
   const left = new Set(sandbox.names.map((name) => ids.get(name)));
   for (const segments of (await sandbox.chains()).logs.values()) {
     const last = segments.at(-1);

@@ -40,9 +40,9 @@ test('one survivor of three elects nobody: the store is lost at once', async () 
 });
 
 test.each([
-  ['ignores a silent address that belongs to no member', [1, 2], 'ok'],
-  ['counts a silent member', [1, 2, 3], 'degraded'],
-  ['counts a member that is no node any more', [1, 2, 4], 'degraded'],
+  ['ignores an unreachable address that belongs to no member', [1, 2], 'ok'],
+  ['counts an unreachable member', [1, 2, 3], 'degraded'],
+  ['counts a member that was removed from the cluster', [1, 2, 4], 'degraded'],
 ])('the health of the store %s', async (_, ids, health) => {
   const ask = async (address: string, { method }: Call) => {
     if (address === 'http://n3') throw new PortError('unavailable', { subject: address, message: 'refused' });

@@ -27,13 +27,17 @@ export function decodedOrUndefined<T>(
 
 /** What the registers say, as far as decisions need it. A problem in one line otherwise; never throws. */
 export function decodeNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
-  return decodeAs(nodesSchema, bytes, (raw) => ({
-    version: raw.version,
-    clusterName: raw.cluster_name,
-    fingerprint: raw.cluster_fingerprint ?? 0n,
-    features: raw.features ?? [],
-    nodes: raw.nodes.flatMap(([id, entry]) => nodeOf(id, entry)).sort((a, b) => a.id - b.id),
-  }));
+  return decodeAs(nodesSchema, bytes, (raw) => {
+    const removedIds = raw.nodes.filter(([, entry]) => entry === 'Tombstone').map(([id]) => id);
+    return {
+      version: raw.version,
+      clusterName: raw.cluster_name,
+      fingerprint: raw.cluster_fingerprint ?? 0n,
+      features: raw.features ?? [],
+      nodes: raw.nodes.flatMap(([id, entry]) => nodeOf(id, entry)).sort((a, b) => a.id - b.id),
+      ...(removedIds.length > 0 && { removedIds }),
+    };
+  });
 }
 
 export function decodeChains(bytes: Uint8Array): Decoded<Chains> {

@@ -146,9 +146,10 @@ function segmentValue(segment: Segment): Value {
  * Registers with a few things changed: everything else is kept, also what this tool does not know. Each throws on
  * bytes that were never decoded: nothing is changed in what cannot be read.
  */
-interface NodeChange {
+export interface NodeChange {
   readonly generation?: number;
   readonly storageState?: StorageState;
+  readonly workerState?: 'draining';
 }
 
 /** A nodes configuration with other generations or storage states of some nodes. */
@@ -167,6 +168,17 @@ export function patchNodes(
       : [id ?? null, { ...recordIn(kept), Node: changedNode(node, change) }];
   });
   return encodeValue({ ...fields, nodes, version: BigInt(version) });
+}
+
+/** Removes nodes as `restatectl nodes remove` does: a tombstone keeps each id taken, and the name becomes free. */
+export function removeNodes(bytes: Uint8Array, version: number, ids: readonly number[]): Uint8Array {
+  const fields = fieldsOf(bytes);
+  const nodes = listOf(fields.nodes).map((entry) => {
+    const [id = null] = listOf(entry);
+    return ids.includes(Number(id)) ? [id, 'Tombstone'] : entry;
+  });
+  const names = Object.entries(recordIn(fields.name_lookup)).filter(([, id]) => !ids.includes(Number(id)));
+  return encodeValue({ ...fields, nodes, name_lookup: Object.fromEntries(names), version: BigInt(version) });
 }
 
 export function patchFeatures(bytes: Uint8Array, version: number, features: readonly string[]): Uint8Array {
@@ -188,11 +200,14 @@ function withJoined(bytes: Uint8Array, all: readonly ClusterNode[]): Uint8Array 
   });
 }
 
-function changedNode(node: Fields, { generation, storageState }: NodeChange): Fields {
+function changedNode(node: Fields, { generation, storageState, workerState }: NodeChange): Fields {
   const [id] = listOf(node.current_generation);
   return {
     ...node,
     ...(generation !== undefined && { current_generation: [id ?? null, BigInt(generation)] }),
+    ...(workerState !== undefined && {
+      worker_config: { ...recordIn(node.worker_config), worker_state: workerState },
+    }),
     ...(storageState !== undefined && {
       log_server_config: { ...recordIn(node.log_server_config), storage_state: storageState },
     }),

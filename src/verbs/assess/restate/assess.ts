@@ -75,6 +75,7 @@ function mayPass({ code, servers }: ReportedFinding, { logServers }: Assessment)
   return (
     code === 'LOG_STUCK_SEALED' ||
     code === 'METASTORE_STALE' ||
+    (code === 'METASTORE_DEGRADED' && servers !== undefined) ||
     (code === 'PARTITION_UNDER_REPLICATED' && servers?.length === 0) ||
     (code === 'SEGMENT_UNDER_REPLICATED' && servers !== undefined) ||
     (code === 'LOG_NOT_WRITABLE' && servers?.every(isJoining) === true)

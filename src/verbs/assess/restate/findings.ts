@@ -62,7 +62,13 @@ const CHECKS: Checks = {
     };
   },
 
-  METASTORE_DEGRADED: ({ metaStore, logServers }) => {
+  METASTORE_DEGRADED: ({ metaStore, logServers, outsideStore }) => {
+    if (metaStore.health === 'ok')
+      return outsideStore.map((name) => ({
+        servers: [name],
+        message: `${name} has joined the cluster, but not its metadata store, which therefore survives fewer failures. That happens if a node has replaced one of the same name, and its metadata directory still names the old id. The command restarts it, and replaces that directory if necessary.`,
+        next: nextCommand('repair', '--restart', name),
+      }));
     if (metaStore.health !== 'degraded') return undefined;
     const hidden = logServers.filter((server) => server.state === 'unreachable' && !isDown(server));
     const down = metaStore.members.filter(

@@ -55,14 +55,7 @@ export const NODE_CHECKS: Checks = {
   SERVER_UNREACHABLE: ({ logServers }) =>
     logServers
       .filter((server) => isDown(server) && server.node?.storage !== 'disabled')
-      .map(({ id, node }) => ({
-        playbook: LOST_SERVERS,
-        servers: [id],
-        message:
-          node?.storage === 'data-loss'
-            ? `${id} does not answer. Restate stops a node that has lost its data.`
-            : `${id} does not answer. Do not delete its data: it may have records that no other node has. If it is permanently gone, run \`${nextCommand('repair', '--replace', id)}\`.`,
-      })),
+      .map((server) => ({ playbook: LOST_SERVERS, servers: [server.id], ...describeDown(server) })),
 
   STORAGE_FAILED: ({ logServers }) =>
     logServers
@@ -96,6 +89,18 @@ export const NODE_CHECKS: Checks = {
 /** Whether a node is unreachable, and nothing shows that it is running. */
 export function isDown({ state, node }: AssessedServer): boolean {
   return state === 'unreachable' && node?.signOfLife === undefined && node?.accessFailure === undefined;
+}
+
+function describeDown({ id, node }: AssessedServer): Found {
+  if (node?.storage === 'data-loss')
+    return { message: `${id} does not answer. Restate stops a node that has lost its data.` };
+  if (node?.storage === 'provisioning')
+    return {
+      message: `${id} does not answer, and has never stored a record as ${node.id}. Read its log. If it is a removed node that was started with its old directory, run \`${nextCommand('repair', '--rejoin', id)}\`.`,
+    };
+  return {
+    message: `${id} does not answer. Do not delete its data: it may have records that no other node has. If it is permanently gone, run \`${nextCommand('repair', '--replace', id)}\`.`,
+  };
 }
 
 function describeForeign({ id, detail = '' }: AssessedServer, { renamed }: Facts): string {

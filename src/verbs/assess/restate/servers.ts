@@ -5,6 +5,7 @@ import { nodeIdAt, sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { describeSign, showsParticipation } from '../../../core/restate/signsOfLife.ts';
 import { NODES, serverIdOf } from '../../../core/restate/values.ts';
+import { awaitsMembership } from '../../../core/restate/workingCopies.ts';
 import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { formatIncarnation } from '../../../engines/restate/format/flexbuffers.ts';
 import { cachedNodes, lookAtMetadataAddresses } from '../../../engines/restate/identity.ts';
@@ -21,6 +22,8 @@ export interface NodeFacts {
   }[];
   /** Nodes that answer for another cluster under another `node-name` than the configuration gives for their address. */
   readonly renamed: readonly { readonly name: string; readonly newName: string; readonly dataDir?: string }[];
+  /** Nodes that should be members of the built-in metadata store, and are not. */
+  readonly outsideStore: readonly string[];
   /** Addresses in the nodes' own settings at which another cluster of the same name answers. */
   readonly foreignAddresses: readonly string[];
 }
@@ -47,6 +50,13 @@ export async function assessNodes(
   return {
     logServers: current.map((look) => assessServer(look, observation, rebuilt)),
     outdatedAddresses,
+    outsideStore: rebuilt.nodes
+      .filter((node) =>
+        observation.evidence.looks.some(
+          ({ ident }) => ident && observation.store.kind === 'builtin' && awaitsMembership(ident, [node]),
+        ),
+      )
+      .map(({ name }) => name),
     renamed: current
       .filter((look) => isForeign(look, rebuilt))
       .flatMap((look) => findRename(look, observation) ?? []),

@@ -1,202 +1,115 @@
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
-import { DrError, isPortError } from '../../../core/errors.ts';
-import { CHAINS, type Chains, NODES } from '../../../core/restate/values.ts';
-import type { ExtendRequest } from '../../../engines/restate/Cluster.ts';
-import { mustTakeChains } from '../../../engines/restate/extend.ts';
-import { decodeNodes } from '../../../engines/restate/format/decode.ts';
-import { patchChains, patchNodes } from '../../../engines/restate/format/encode.ts';
+import { DrError } from '../../../core/errors.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
-import type { RestateParts } from '../../../engines/restate/observe.ts';
-import type { PlanKind, RestateApplying } from '../../../plans/flow.ts';
+import type { PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
+import { type Procedure, planner, runProcedure, type Step, StepResult } from '../../../plans/steps.ts';
 import { endingText, listOf, titleOf } from '../../../plans/text.ts';
-import { retry } from '../../../system/retry.ts';
-import { lookAtCopies } from './observe.ts';
+import { awaitCopies } from './awaitCopies.ts';
+import { type CopiesResult, copiesResultSchema } from './copies.ts';
 import {
-  type CopiesResult,
-  copiesOf,
-  copiesResultSchema,
-  draftCopies,
-  newSegments,
-  type RestateRepairPlan,
-  type ThinLog,
-  thinLogs,
-  withoutThin,
-} from './plan.ts';
+  drainStep,
+  forgetStep,
+  joinStoreStep,
+  keepTrying,
+  type RepairInput,
+  removeStep,
+  setDataAsideStep,
+  setPartitionsAsideStep,
+  startStep,
+  stopStep,
+  takeOutStep,
+} from './nodeSteps.ts';
+import { draftCopies, type RestateRepairPlan } from './plan.ts';
 
-type Input = RestateApplying<RestateRepairPlan>;
-
-/** A large state takes its time to be copied; the cluster works meanwhile, and goes on with it alone. */
-const COPIES_MS = 5 * 60_000;
-const TRY_MS = 60_000;
-const LOOK_AGAIN_MS = 250;
-/** A node that has just become the controller takes a trim, and does nothing. */
-const TRIMS = 5;
-const CHANGE_AGAIN_MS = 1_000;
+const TRIMMING =
+  ' Records of which a departing node had a copy are trimmed once a snapshot covers them, because a new replica would wait forever for one that is gone. Earlier restore points can then no longer be restored.';
 
 /**
- * Snapshots first: partitions move to new nodes as soon as the settings let them, and one that begins without a snapshot reads
- * the log from its beginning, and stops before the first record that is gone.
+ * Snapshots come before everything that moves a partition: a replica that starts without one reads the log from its beginning, and
+ * stops at the first record that is gone. Only restarts come earlier, because a node whose disk has failed cannot take a snapshot.
  */
-function repairSteps({
-  replace,
-  gone,
-  partitions,
-  snapshots,
-  replication,
-}: Draft<RestateRepairPlan>): Procedure<Input, readonly CopiesResult[]> {
+function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, readonly CopiesResult[]> {
+  const { replace, gone, partitions, snapshots, replication, skipsCopies } = plan;
+  const { remove = [], drain = [], rejoin = [], restart = [], resetPartitions = [] } = plan;
   const copies = new StepResult<readonly CopiesResult[]>(copiesResultSchema.array());
-  const trimmed =
-    ' Records that lost nodes had a copy of are trimmed, for the snapshots hold what came of them: a new node would wait for ever for one that is gone. Restore points from before then cannot be restored any more.';
+  const rejoins = ({ name }: { readonly name: string }): boolean => rejoin.some((node) => node.name === name);
   return {
     steps: [
-      ...(snapshots ? partitions : []).map((id) => ({
-        name: `snapshot ${id}`,
-        describe: `Put the state of partition ${id} into the snapshot repository: a new node begins there.`,
-        run: (input: Input) => until(input, () => input.parts.cluster.snapshotPartition(id)),
-      })),
-      replace.length > 0 && {
-        name: 'take out',
-        describe: `Take ${replace.map(({ name }) => name).join(', ')} out of all logs, for good. Every record of theirs is on another node.`,
-        run: (input) => until(input, () => takeOut(input)),
-      },
-      ...gone.map(({ id, name }) => ({
-        name: `forget ${id}`,
-        describe: `Take ${name} out of the metadata store: it would count for its majority for ever.`,
-        run: (input: Input) => until(input, () => input.parts.cluster.removeFromStore(Number(id.slice(1)))),
-      })),
-      {
+      ...restart.flatMap((node) => [stopStep(node), startStep(node), joinStoreStep(node)]),
+      ...(snapshots ? partitions : []).map((id) => snapshotStep(id, replace.length === 0)),
+      ...resetPartitions.flatMap((node) => [stopStep(node), setPartitionsAsideStep(node), startStep(node)]),
+      replace.length > 0 && takeOutStep(replace),
+      ...gone.map(forgetStep),
+      ...rejoin.flatMap((node) => [
+        stopStep(node),
+        ...remove.filter(({ name }) => name === node.name).map(removeStep),
+        node.setAside && setDataAsideStep(node),
+        startStep(node),
+        joinStoreStep(node),
+      ]),
+      !skipsCopies && {
         name: 'replication',
-        describe: `Have ${formatReplication(replication)} for logs and partitions: Restate makes the copies.`,
+        describe: `Set the replication of logs and partitions to ${formatReplication(replication)}. Restate makes the copies.`,
         run: (input) =>
-          until(input, () =>
+          keepTrying(input, () =>
             input.parts.cluster.setReplication({ log: replication, partition: replication }),
           ),
       },
-      copies.from({
-        name: 'await the copies',
-        describe: `Wait until every log and every partition has them. A log that still counts on a lost node gets a new segment.${snapshots ? trimmed : ''}`,
-        run: awaitCopies,
-      }),
+      drain.length > 0 && drainStep(drain),
+      !skipsCopies &&
+        copies.from({
+          name: 'await the copies',
+          describe: `Wait until every log and every partition has its copies. A log that still counts on a departing node gets a new segment.${snapshots ? TRIMMING : ''}`,
+          run: awaitCopies,
+        }),
+      ...drain.flatMap((node) => [node.isStoreMember && forgetStep(node), stopStep(node)]),
+      ...remove.filter((node) => !rejoins(node)).map(removeStep),
     ],
-    result: () => copies.value,
+    result: () => copies.optional ?? [],
   };
 }
 
-/** Each step finds its own work, and the cluster changes the same registers meanwhile. */
-function until({ clock }: Input, act: () => Promise<void>): Promise<void> {
-  return retry(clock, { forMs: TRY_MS, everyMs: LOOK_AGAIN_MS }, act);
+/** Restate discards a snapshot that is no newer than the last one, even if that one is damaged. A call without effect advances the log. */
+function snapshotStep(partitionId: number, advancesLog: boolean): Step<RepairInput> {
+  return {
+    name: `snapshot ${partitionId}`,
+    describe: `Take a snapshot of partition ${partitionId}, from which a new replica can start.`,
+    run: async (input) => {
+      const { cluster } = input.parts;
+      if (advancesLog) await cluster.answers(partitionId);
+      await keepTrying(input, () => cluster.snapshotPartition(partitionId));
+    },
+  };
 }
 
-/** Until the store shows it: others write the same register. */
-async function takeOut(input: Input): Promise<void> {
-  const { plan, parts } = input;
-  const { cluster } = parts;
-  const current = await cluster.registers.get(NODES);
-  const nodes = current && decodeNodes(current.bytes);
-  if (current === undefined || nodes?.ok !== true)
-    throw new DrError('E_METASTORE_LOST', {
-      message: `The metadata store has no sound ${NODES}. No node was taken out.`,
-      hint: 'Run `vlog-dr rebuild-metastore`.',
-    });
-  const ids = new Set(plan.replace.map(({ id }) => Number(id.slice(1))));
-  const changes = nodes.value.nodes.flatMap(({ id, storageState }) =>
-    ids.has(id) && storageState !== 'disabled' ? [[id, { storageState: 'disabled' as const }] as const] : [],
-  );
-  if (changes.length === 0) return;
-  const version = current.version + 1;
-  const bytes = patchNodes(current.bytes, version, new Map(changes));
-  await cluster.registers.compareAndSet(NODES, current.version, { version, bytes });
-  await takeOut(input);
-}
-
-/**
- * Restate makes the copies. It does not copy old records, and a node that began to read a log stops for good before one that is gone:
- * it begins again with a snapshot once these are trimmed.
- */
-async function awaitCopies({ plan, parts, clock }: Input): Promise<readonly CopiesResult[]> {
-  const { cluster } = parts;
-  const deadline = clock.now() + COPIES_MS;
-  const trims = new Map<number, number>();
-  let failed = new Map<number, string>();
-  for (;;) {
-    const situation = await lookAtCopies(parts);
-    const copies = plan.partitions.map((id) => copiesOf(situation, id, plan.replication));
-    const thin = plan.snapshots ? thinLogs(situation) : [];
-    const isWhole = copies.every((one) => one.isWhole);
-    if (isWhole && thin.length === 0) return copies;
-    if (clock.now() > deadline)
-      return copies.map((one) => ({
-        ...one,
-        problems: listOf(...one.problems, !one.isWhole && (failed.get(one.partition) ?? false)),
-      }));
-    const moves = newSegments(situation, plan.replication);
-    failed = await extend(parts, moves);
-    const refused = thin.filter(({ logId }) => (trims.get(logId) ?? 0) >= TRIMS);
-    await dropFromChains(parts, situation.chains, refused).catch(passPortErrors);
-    for (const { logId, end, archived } of thin) {
-      const isKept = archived + 1n >= end;
-      if (isKept) trims.set(logId, (trims.get(logId) ?? 0) + 1);
-      await (isKept ? cluster.trim(logId, archived) : cluster.snapshotPartition(logId)).catch(passPortErrors);
-    }
-    await clock.sleep(thin.length + moves.length > 0 ? CHANGE_AGAIN_MS : LOOK_AGAIN_MS);
-  }
-}
-
-/**
- * Restate's trim ends at the first segment that has too few log-servers left, every time, and never reaches those behind it.
- * So its last step is done for it: readers take what is below the first segment for trimmed.
- */
-async function dropFromChains(
-  { cluster }: RestateParts,
-  seen: Chains,
-  thin: readonly ThinLog[],
-): Promise<void> {
-  const shorter = withoutThin(seen, thin);
-  if (shorter.size === 0) return;
-  await mustTakeChains(cluster);
-  const current = await cluster.registers.get(CHAINS);
-  if (current?.version !== seen.version) return;
-  const version = current.version + 1;
-  const bytes = patchChains(current.bytes, version, shorter);
-  await cluster.registers.compareAndSet(CHAINS, current.version, { version, bytes });
-}
-
-/** Ends at the first failure, for the store may be gone. Tells why, for each log that got no segment. */
-async function extend(
-  { cluster }: RestateParts,
-  requests: readonly ExtendRequest[],
-): Promise<Map<number, string>> {
-  let done = 0;
-  try {
-    if (requests.length > 0) await mustTakeChains(cluster);
-    for (const request of requests) {
-      await cluster.sealAndExtend(request);
-      done += 1;
-    }
-    return new Map();
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return new Map(
-      requests.slice(done).map(({ logId }) => [logId, `It got no new segment (${error.message}).`]),
-    );
-  }
-}
-
-/** The next look finds the same work again. */
-function passPortErrors(error: unknown): void {
-  if (!isPortError(error)) throw error;
+function describeResult(plan: RestateRepairPlan, copies: readonly CopiesResult[]): string {
+  const { remove = [], rejoin = [], restart = [], resetPartitions = [] } = plan;
+  const started = [...restart, ...resetPartitions, ...rejoin].map(({ name }) => name);
+  const removed = remove.map(({ name }) => name).filter((name) => !started.includes(name));
+  const short = copies.filter(({ isWhole }) => !isWhole);
+  return listOf(
+    started.length > 0 && `Started and joined: ${started.join(', ')}.`,
+    removed.length > 0 &&
+      `Removed from the cluster: ${removed.join(', ')}. A node can join under such a name only with an empty directory. If none will, delete it from the configuration.`,
+    plan.skipsCopies &&
+      plan.replace.length > 0 &&
+      'Too few nodes are left for the copies. Start more nodes, and run `vlog-dr repair` again.',
+    !plan.skipsCopies &&
+      `${copies.length - short.length} of ${copies.length} partitions and their logs have ${formatReplication(plan.replication)}.`,
+    ...short.map(({ partition, problems }) => `  WARN partition ${partition}: ${problems.join(' ')}`),
+  ).join('\n');
 }
 
 export const restateRepairKind: PlanKind<RestateRepairPlan> = {
   steps: repairSteps,
-  text: (plan) =>
-    [
-      titleOf(plan, `${formatReplication(plan.replication)} for every log and partition`),
-      ...endingText(plan),
-    ].join('\n'),
+  text: (plan) => {
+    const goal = plan.skipsCopies
+      ? 'changes to nodes'
+      : `${formatReplication(plan.replication)} for every log and partition`;
+    return [titleOf(plan, goal), ...endingText(plan)].join('\n');
+  },
   refuseUnlessApplicable: ({ decision, problems }) => {
     if (decision !== 'refuse') return;
     const message = `${problems.join(' ')} Nothing was changed.`;
@@ -204,16 +117,13 @@ export const restateRepairKind: PlanKind<RestateRepairPlan> = {
   },
   apply: async (plan, parts) => {
     const copies = await runProcedure(repairSteps(plan), { ...parts, plan });
-    const short = copies.filter(({ isWhole }) => !isWhole);
-    const text = [
-      `${copies.length - short.length} of ${copies.length} partitions and their logs have ${formatReplication(plan.replication)}.`,
-      ...short.map(({ partition, problems }) => `  WARN partition ${partition}: ${problems.join(' ')}`),
-    ].join('\n');
+    const isShort =
+      copies.some(({ isWhole }) => !isWhole) || (plan.skipsCopies === true && plan.replace.length > 0);
     return {
       results: { copies },
-      text,
-      next: nextCommand(short.length === 0 ? 'backup' : 'assess'),
-      exit: short.length === 0 ? EXIT.done : EXIT.attention,
+      text: describeResult(plan, copies),
+      next: nextCommand(isShort || plan.skipsCopies ? 'assess' : 'backup'),
+      exit: isShort ? EXIT.attention : EXIT.done,
     };
   },
 };

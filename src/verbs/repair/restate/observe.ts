@@ -1,63 +1,144 @@
-import { DrError, isPortError } from '../../../core/errors.ts';
-import type { RegisterSet } from '../../../core/registerSet.ts';
+import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
+import type { NodeSettings, ReplicaLook, StoreKind } from '../../../core/restate/evidence.ts';
+import { type SignOfLife, showsParticipation } from '../../../core/restate/signsOfLife.ts';
+import type { Chains, ClusterNode, PartitionTable } from '../../../core/restate/values.ts';
+import { lastTrimmedLsn, type StalledReplica } from '../../../core/restate/workingCopies.ts';
+import type { NodeHands, NodePlace, RestateCluster } from '../../../engines/restate/Cluster.ts';
+import { assertOneRestateCluster } from '../../../engines/restate/identity.ts';
 import { decodeSet } from '../../../engines/restate/look.ts';
-import { type RestateParts, storeKindOf } from '../../../engines/restate/observe.ts';
-import type { Clock } from '../../../system/ports.ts';
-import type { CopiesSituation } from './plan.ts';
+import { type RestateContext, storeKindOf } from '../../../engines/restate/observe.ts';
+import { watchReplicas } from '../../../engines/restate/replicaProgress.ts';
+import { findSnapshotDefects, type SnapshotDefect } from '../../../engines/restate/snapshotHealth.ts';
+import { pollUntil } from '../../../system/retry.ts';
 
-/** Which copies logs and partitions have, and are to have. With a clock, what nobody tells is asked for again. Changes nothing. */
-export async function lookAtCopies({ cluster, name }: RestateParts, clock?: Clock): Promise<CopiesSituation> {
+export interface CopiesSituation {
+  readonly cluster: { readonly id: string; readonly name: string };
+  readonly nodes: readonly ClusterNode[];
+  readonly removedIds?: readonly number[];
+  /** The ids of the nodes that take part in the cluster, including those that only other nodes can reach. */
+  readonly answering: ReadonlySet<number>;
+  /** The address at which each node answers this machine. */
+  readonly addresses?: ReadonlyMap<number, string>;
+  readonly signsOfLife?: readonly SignOfLife[];
+  readonly storageFailed?: ReadonlySet<number>;
+  readonly chains: Chains;
+  readonly table: PartitionTable;
+  readonly replicas: readonly ReplicaLook[];
+  readonly stalled?: readonly StalledReplica[];
+  readonly snapshots: 'configured' | 'none' | 'unknown';
+  readonly store: StoreKind;
+  readonly hands?: NodeHands['hands'];
+  readonly places?: readonly NodePlace[];
+  /** The last trimmed LSN of each log. This and the following fields are observed only for a plan. */
+  readonly trimmed?: ReadonlyMap<number, bigint>;
+  readonly snapshotDefects?: readonly SnapshotDefect[];
+  readonly settings?: readonly NodeSettings[];
+}
+
+/** Some queries are answered by all nodes together, so a node that is busy or has just died can cost the whole answer. */
+const PATIENCE = { forMs: 20_000, everyMs: 500 };
+
+/** Which copies the logs and partitions have, and which they should have. Changes nothing. */
+export async function lookAtCopies(
+  { parts, clock }: RestateContext,
+  { isPatient = true } = {},
+): Promise<CopiesSituation> {
+  const { cluster, name, hands } = parts;
   const [registers, looks, [replicas, snapshots]] = await Promise.all([
-    readStore(cluster.registers),
+    attempt(() => cluster.registers.readAll()),
     cluster.look(),
-    toldTogether(cluster, clock),
+    pollUntil(
+      clock,
+      PATIENCE,
+      () => Promise.all([cluster.replicas(), cluster.snapshotRepository()]),
+      ([found, repository]) => !isPatient || (found !== undefined && repository !== 'unknown'),
+    ),
   ]);
+  assertOneRestateCluster(looks);
+  if (isPortError(registers)) throw storeUnavailable(registers.message);
   const { nodes, chains, table } = decodeSet('store', 'the store', registers).set;
   if (nodes === undefined || chains === undefined || table === undefined)
-    throw lost('it has no sound chains');
-  const answering = looks.flatMap(({ answer }) =>
-    answer.kind === 'answered' && answer.ident.node !== undefined ? [answer.ident.node.id] : [],
-  );
+    throw storeUnavailable('it has no intact chains');
+  // A node that has lost its data holds no copy. It is visible for a moment whenever it is restarted, and then stops itself.
+  const hasData = (id: number): boolean =>
+    nodes.nodes.some((node) => node.id === id && node.storageState !== 'data-loss');
+  const joined = looks
+    .flatMap(({ address, answer }) =>
+      answer.kind === 'answered' && answer.ident.node !== undefined
+        ? { id: answer.ident.node.id, address, isStorageFailed: answer.ident.isStorageFailed }
+        : [],
+    )
+    .filter(({ id }) => hasData(id));
+  const signsOfLife = (await cluster.signsOfLife(looks)).filter(({ nodeId }) => hasData(nodeId));
   return {
     cluster: { id: nodes.fingerprint.toString(), name },
     nodes: nodes.nodes,
+    removedIds: nodes.removedIds ?? [],
+    answering: new Set([
+      ...joined.map(({ id }) => id),
+      ...signsOfLife.filter(showsParticipation).map(({ nodeId }) => nodeId),
+    ]),
+    addresses: new Map(joined.map(({ id, address }) => [id, address])),
+    signsOfLife,
+    storageFailed: new Set(joined.filter(({ isStorageFailed }) => isStorageFailed).map(({ id }) => id)),
     chains,
     table,
-    snapshots,
-    answering: new Set(answering),
     replicas: replicas ?? [],
+    snapshots,
     store: storeKindOf(cluster.registers),
+    hands: hands.hands,
+    places: hands.places,
   };
 }
 
-export async function toldTogether(cluster: RestateParts['cluster'], clock: Clock | undefined) {
-  const deadline = (clock?.now() ?? 0) + PATIENCE_MS;
-  for (;;) {
-    const told = await Promise.all([cluster.replicas(), cluster.snapshotRepository()]);
-    const [replicas, snapshots] = told;
-    const isWhole = replicas !== undefined && snapshots !== 'unknown';
-    if (isWhole || clock === undefined || clock.now() > deadline) return told;
-    await clock.sleep(ASK_AGAIN_MS);
-  }
+/** Also finds the copies that exist and do not work. That takes ten seconds if a replica is stalled. */
+export async function examineCopies(context: RestateContext): Promise<CopiesSituation> {
+  const { cluster, partitionSnapshots: repository } = context.parts;
+  const situation = await lookAtCopies(context);
+  const [stalled, trimmed, settings] = await Promise.all([
+    findStalled(context, situation),
+    findTrimPoints(cluster, situation),
+    cluster.settings(),
+  ]);
+  const snapshotDefects =
+    repository && (await ignorePortError(() => findSnapshotDefects(repository, trimmed)));
+  return { ...situation, stalled, trimmed, settings, snapshotDefects: snapshotDefects ?? [] };
 }
 
-export async function readStore(store: RestateParts['cluster']['registers']): Promise<RegisterSet> {
-  try {
-    return await store.readAll();
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    throw lost(error.message);
-  }
+export function findStalled(
+  context: RestateContext,
+  { table, answering }: CopiesSituation,
+): Promise<StalledReplica[]> {
+  return watchReplicas(context, { partitionIds: table.partitions.map(({ id }) => id), running: answering });
 }
 
-export function lost(detail: string): DrError {
+async function findTrimPoints(
+  cluster: RestateCluster,
+  { chains, addresses = new Map() }: CopiesSituation,
+): Promise<Map<number, bigint>> {
+  const logletIds = [...chains.logs.values()]
+    .flat()
+    .flatMap((one) => (one.kind === 'replicated' ? one.logletId : []));
+  const answers = await Promise.all(
+    [...addresses.values()].map((address) => ignorePortError(() => cluster.copies(address, logletIds))),
+  );
+  const trimmedCopies = answers.flatMap((copies) => copies ?? []).filter(({ trimPoint }) => trimPoint > 0n);
+  return new Map(
+    [...chains.logs].map(([logId, chain]) => {
+      const segments = chain.flatMap((segment) => [
+        { segment },
+        ...trimmedCopies
+          .filter(({ logletId }) => segment.kind === 'replicated' && segment.logletId === logletId)
+          .map((look) => ({ segment, look })),
+      ]);
+      return [logId, lastTrimmedLsn({ segments })];
+    }),
+  );
+}
+
+function storeUnavailable(detail: string): DrError {
   return new DrError('E_METASTORE_UNAVAILABLE', {
-    message: `The metadata store does not tell which copies there are to be (${detail}). Nothing was changed.`,
+    message: `The metadata store cannot say which copies should exist (${detail}). Nothing was changed.`,
     hint: 'Run `vlog-dr rebuild-metastore` first.',
   });
 }
-
-/** Nodes tell some things together, and one that is busy, or has just died, can cost the whole answer. */
-export const PATIENCE_MS = 20_000;
-
-export const ASK_AGAIN_MS = 500;

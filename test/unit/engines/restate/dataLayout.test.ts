@@ -61,7 +61,7 @@ const reporter = {
   note: (text: string) => void execFileSync('sh', ['-c', text.split('\n').at(-1) ?? '']),
 };
 
-test.each([
+const RUNNERS = [
   ['vlog-dr', () => new LocalRestateHands([], { runDir: dir, clock: realClock })],
   [
     'the printed command',
@@ -72,7 +72,9 @@ test.each([
         clock: realClock,
       }),
   ],
-])('%s sets every partition store aside, once, and nothing else', async (_, open) => {
+] as const;
+
+test.each(RUNNERS)('%s sets every partition store aside, once, and nothing else', async (_, open) => {
   const names = ['log-store', 'db', 'db-0', 'db-11', 'db-0.EARLIER.old', 'db-snapshots'];
   await write(
     Object.fromEntries([
@@ -93,4 +95,19 @@ test.each([
     'log-store',
   ]);
   expect(await readdir(join(dir, 'n1'))).toContain('db');
+});
+
+test.each(RUNNERS)('%s sets all data of a node aside, once', async (_, open) => {
+  await write({
+    'n2/.cluster-marker': '',
+    'n2/log-store/file': '',
+    'n2/db.EARLIER.old/file': '',
+    'n1/db/file': '',
+  });
+  const place = { name: 'n2', address: 'http://n2', dataDir: dir };
+  await open().setDataAside(place, 'RUN');
+  await open().setDataAside(place, 'RUN');
+  expect((await readdir(join(dir, 'n2'))).sort()).toEqual(['data.RUN.old', 'db.EARLIER.old']);
+  expect((await readdir(join(dir, 'n2/data.RUN.old'))).sort()).toEqual(['.cluster-marker', 'log-store']);
+  expect(await readdir(join(dir, 'n1'))).toEqual(['db']);
 });

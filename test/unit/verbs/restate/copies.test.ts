@@ -1,13 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Segment } from '../../../../src/core/restate/values.ts';
 import { planCopies } from '../../../../src/verbs/repair/restate/apply.ts';
-import {
-  type CopiesSituation,
-  copiesOf,
-  newSegments,
-  thinLogs,
-  withoutThin,
-} from '../../../../src/verbs/repair/restate/plan.ts';
+import { copiesOf, newSegments, thinLogs, withoutThin } from '../../../../src/verbs/repair/restate/copies.ts';
+import type { CopiesSituation } from '../../../../src/verbs/repair/restate/observe.ts';
 import { node, segment } from '../../../support/restate/evidence.ts';
 
 const ONE = { node: 1 };
@@ -121,6 +116,11 @@ describe('a Restate cluster that lost copies', () => {
       { logId: 0, end: 40n, archived: 41n },
     ]);
     expect(thinLogs({ ...afterLostMajority([4]), nodes: [1, 2, 3, 4].map((id) => node(id)) })).toEqual([]);
+  });
+
+  it('trims up to a snapshot of this run, although the replicas report an older one that is retained', () => {
+    const situation = { ...afterLostMajority([4]), replicas: [{ ...replica(1), archivedLsn: 30n }] };
+    expect(thinLogs(situation, new Map([[0, 39n]]))).toEqual([{ logId: 0, end: 40n, archived: 39n }]);
   });
 
   it('drops segments from a chain only if the snapshot has all their records, and a loglet is left', () => {

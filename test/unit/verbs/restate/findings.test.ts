@@ -217,6 +217,24 @@ test('a log on the local loglet is healthy if its partition answers, and is repo
   expect(finding('LOG_NOT_EXAMINED')?.message).toContain('local loglet');
 });
 
+test('a node that stays outside the metadata store is reported, with the restart that lets it join', async () => {
+  const nodes = [node(1), node(2), { ...node(3), metadataState: 'provisioning' }];
+  const bytes = encodeNodes(
+    { version: 7, clusterName: 'lab', fingerprint: FINGERPRINT, features: [], nodes },
+    1n,
+  );
+  const registers = new Map([...registersOfThree(), [NODES, { version: 7, bytes }]]);
+  const override = answering([3], (answer) =>
+    answer.kind === 'answered'
+      ? { ...answer, ident: { ...answer.ident, metadataServer: 'STANDBY' } }
+      : answer,
+  );
+  expect((await assess({ registers, override })).finding('METASTORE_DEGRADED')?.next).toBe(
+    'vlog-dr repair --restart n3',
+  );
+  expect((await assess({ registers })).warnings).toEqual([]);
+});
+
 describe('the identity behind an address', () => {
   const nodes = {
     version: 1,

@@ -1,0 +1,121 @@
+import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
+import { CHAINS, type Chains, nodeIdOf } from '../../../core/restate/values.ts';
+import type { ExtendRequest, RestateCluster } from '../../../engines/restate/Cluster.ts';
+import { mustTakeChains } from '../../../engines/restate/extend.ts';
+import { patchChains } from '../../../engines/restate/format/encode.ts';
+import { listOf } from '../../../plans/text.ts';
+import {
+  type CopiesResult,
+  copiesOf,
+  listLogsAtRisk,
+  newSegments,
+  type ThinLog,
+  thinLogs,
+  withoutNodes,
+  withoutThin,
+} from './copies.ts';
+import type { RepairInput } from './nodeSteps.ts';
+import { type CopiesSituation, findStalled, lookAtCopies } from './observe.ts';
+
+/** A large state takes long to copy. The cluster works meanwhile, and finishes the copy by itself after this time. */
+const COPIES_MS = 5 * 60_000;
+const LOOK_AGAIN_MS = 250;
+/** A node that has just become the controller accepts a trim and does nothing. */
+const TRIMS = 5;
+const CHANGE_AGAIN_MS = 1_000;
+
+/**
+ * Restate makes the copies, but does not re-replicate old records. A replica that has begun to read a log stops permanently at a
+ * record that is gone, and restarts from a snapshot once that record is trimmed.
+ */
+export async function awaitCopies(input: RepairInput): Promise<readonly CopiesResult[]> {
+  const { plan, parts, clock } = input;
+  const { cluster } = parts;
+  const leaving = (plan.drain ?? []).map(({ id }) => nodeIdOf(id));
+  const count = (situation: CopiesSituation) =>
+    plan.partitions.map((id) => copiesOf(situation, id, plan.replication));
+  const deadline = clock.now() + COPIES_MS;
+  const trims = new Map<number, number>();
+  const covered = new Map<number, bigint>();
+  let failed = new Map<number, string>();
+  for (;;) {
+    const situation = withoutNodes(await lookAtCopies(input, { isPatient: false }), leaving);
+    const thin = plan.snapshots ? thinLogs(situation, covered) : [];
+    const seemsDone = thin.length === 0 && count(situation).every(({ isWhole }) => isWhole);
+    // A replica that is listed as active may still be stalled.
+    const copies = count(
+      seemsDone ? { ...situation, stalled: await findStalled(input, situation) } : situation,
+    );
+    if ((seemsDone && copies.every(({ isWhole }) => isWhole)) || clock.now() > deadline) {
+      if (leaving.length > 0) assertDrained(situation, copies);
+      return copies.map((one) => ({
+        ...one,
+        problems: listOf(...one.problems, !one.isWhole && (failed.get(one.partition) ?? false)),
+      }));
+    }
+    const moves = newSegments(situation, plan.replication);
+    failed = await extend(cluster, moves);
+    const refused = thin.filter(({ logId }) => (trims.get(logId) ?? 0) >= TRIMS);
+    await ignorePortError(() => dropFromChains(cluster, situation.chains, refused));
+    for (const { logId, end, archived } of thin) {
+      if (archived + 1n >= end) {
+        trims.set(logId, (trims.get(logId) ?? 0) + 1);
+        await ignorePortError(() => cluster.trim(logId, archived));
+      } else if (!isPortError(await attempt(() => cluster.snapshotPartition(logId, end - 1n)))) {
+        covered.set(logId, end - 1n);
+      }
+    }
+    await clock.sleep(thin.length + moves.length > 0 ? CHANGE_AGAIN_MS : LOOK_AGAIN_MS);
+  }
+}
+
+/** The next steps stop the nodes, so the run must not continue while they are still needed. */
+function assertDrained(situation: CopiesSituation, copies: readonly CopiesResult[]): void {
+  const needed = new Set([
+    ...listLogsAtRisk(situation),
+    ...copies.filter(({ isWhole }) => !isWhole).map(({ partition }) => partition),
+  ]);
+  if (needed.size === 0) return;
+  throw new DrError('E_STILL_NEEDED', {
+    message: `Partition ${[...needed].join(', ')} does not yet have all its copies on the remaining nodes. No node was stopped or removed.`,
+    hint: 'Run `vlog-dr assess`, and resume the run when the copies are complete.',
+  });
+}
+
+/**
+ * Restate's trim always ends at the first segment that has too few log-servers left, and never reaches the later ones.
+ * So we do its last step ourselves: readers treat everything below the first segment as trimmed.
+ */
+async function dropFromChains(
+  cluster: RestateCluster,
+  seen: Chains,
+  thin: readonly ThinLog[],
+): Promise<void> {
+  const shorter = withoutThin(seen, thin);
+  if (shorter.size === 0) return;
+  await mustTakeChains(cluster);
+  const current = await cluster.registers.get(CHAINS);
+  if (current?.version !== seen.version) return;
+  const version = current.version + 1;
+  const bytes = patchChains(current.bytes, version, shorter);
+  await cluster.registers.compareAndSet(CHAINS, current.version, { version, bytes });
+}
+
+/** Stops at the first failure, because the store may be gone. Returns the reason for each log that got no segment. */
+async function extend(
+  cluster: RestateCluster,
+  requests: readonly ExtendRequest[],
+): Promise<Map<number, string>> {
+  let done = 0;
+  const failure = await attempt(async () => {
+    if (requests.length > 0) await mustTakeChains(cluster);
+    for (const request of requests) {
+      await cluster.sealAndExtend(request);
+      done += 1;
+    }
+  });
+  if (!isPortError(failure)) return new Map();
+  return new Map(
+    requests.slice(done).map(({ logId }) => [logId, `It got no new segment (${failure.message}).`]),
+  );
+}

@@ -1,0 +1,206 @@
+import { z } from 'zod';
+import { type Frozen, serverIdSchema } from '../../../core/codec/common.ts';
+import { largest } from '../../../core/compare.ts';
+import { canExtend, copiesIn, listGivenUp } from '../../../core/restate/endLog.ts';
+import type { ReplicaLook } from '../../../core/restate/evidence.ts';
+import { fMajority, membersOf } from '../../../core/restate/loglets.ts';
+import {
+  type Chains,
+  type Loglet,
+  type Replication,
+  type Segment,
+  serverIdOf,
+} from '../../../core/restate/values.ts';
+import type { ExtendRequest } from '../../../engines/restate/Cluster.ts';
+import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
+import { listOf } from '../../../plans/text.ts';
+import type { CopiesSituation } from './observe.ts';
+
+export const copiesResultSchema = z.object({
+  partition: z.number(),
+  /** Nodes that hold its state, and have applied its log. */
+  copies: z.number(),
+  /** Log-servers of the last segment. */
+  nodeset: z.array(serverIdSchema),
+  isWhole: z.boolean(),
+  /** Why it has too few copies. */
+  problems: z.array(z.string()).default([]),
+});
+export type CopiesResult = Frozen<z.infer<typeof copiesResultSchema>>;
+
+/** Compares the working copies of a partition and of its log with those that they should have. */
+export function copiesOf(
+  situation: CopiesSituation,
+  partition: number,
+  replication: Replication,
+): CopiesResult {
+  const { chains, nodes } = situation;
+  const last = (chains.logs.get(partition) ?? []).findLast(isReplicated);
+  const nodeset = (last?.nodeset ?? []).filter((id) => isStoring(situation, id));
+  const holders = listWorkingReplicas(situation, partition);
+  const problems = listOf(
+    last !== undefined && (whyMove(last, situation, replication) ?? false),
+    !canExtend(replication, nodeset, nodes) && 'Too few nodes of its log answer and take records.',
+    !canExtend(replication, holders, nodes) &&
+      `Too few working nodes have its state: ${holders.map(serverIdOf).join(', ') || 'none'}.`,
+  );
+  return {
+    partition,
+    copies: holders.length,
+    nodeset: nodeset.map(serverIdOf),
+    isWhole: problems.length === 0,
+    problems,
+  };
+}
+
+export function listWorkingReplicas(
+  { replicas, answering, stalled = [] }: CopiesSituation,
+  partition: number,
+): number[] {
+  return replicas
+    .filter(
+      ({ partitionId, replay, node }) =>
+        partitionId === partition && replay === 'active' && answering.has(node.id),
+    )
+    .map(({ node }) => node.id)
+    .filter((id) => !stalled.some(({ partitionId, nodeId }) => partitionId === partition && nodeId === id));
+}
+
+export function isStoring({ answering, storageFailed }: CopiesSituation, id: number): boolean {
+  return answering.has(id) && storageFailed?.has(id) !== true;
+}
+
+/** The cluster as it would be if these nodes had been given up. */
+export function withoutNodes(situation: CopiesSituation, ids: readonly number[]): CopiesSituation {
+  return {
+    ...situation,
+    nodes: situation.nodes.map((node) =>
+      ids.includes(node.id) ? { ...node, storageState: 'disabled' } : node,
+    ),
+    answering: new Set([...situation.answering].filter((id) => !ids.includes(id))),
+  };
+}
+
+/** A log with sealed segments that count on a node that was given up. Restate does not re-replicate old records. */
+export interface ThinLog {
+  readonly logId: number;
+  /** The first LSN after the last of these segments. */
+  readonly end: bigint;
+  /** The last record that is in a snapshot of the partition. */
+  readonly archived: bigint;
+}
+
+/**
+ * `covered` has the LSNs that snapshots of this run are known to cover. The replicas report only the oldest snapshot that Restate
+ * retains, which can stay behind for a long time.
+ */
+export function thinLogs(
+  { chains, nodes, replicas }: CopiesSituation,
+  covered?: ReadonlyMap<number, bigint>,
+): ThinLog[] {
+  const lost = listGivenUp(nodes, chains);
+  return [...chains.logs].flatMap(([logId, segments]) => {
+    const ended = segments.slice(0, -1);
+    const thin = ended.findLastIndex((one) => isReplicated(one) && one.nodeset.some((id) => lost.has(id)));
+    const end = segments[thin + 1]?.base;
+    if (thin < 0 || end === undefined) return [];
+    const reported = highest(replicas, logId, (one) => one.archivedLsn);
+    return [{ logId, end, archived: largest(reported, covered?.get(logId) ?? 0n) }];
+  });
+}
+
+/** The chains of these logs without their thin segments. A log keeps them if its snapshot lacks one of their records. */
+export function withoutThin({ logs }: Chains, thin: readonly ThinLog[]): Map<number, Segment[]> {
+  return new Map(
+    thin.flatMap(({ logId, end, archived }) => {
+      const kept = (logs.get(logId) ?? []).filter(({ base }) => base >= end);
+      // A new segment is modelled on the last loglet, so a chain must keep one.
+      return archived + 1n >= end && kept.some(isReplicated) ? [[logId, kept]] : [];
+    }),
+  );
+}
+
+/**
+ * New segments for logs that count on a node that was given up, or that have another replication than they should.
+ * Restate may move them itself, but never to fewer nodes, and not at all without a leader or with `disable-auto-improvement`.
+ */
+export function newSegments(situation: CopiesSituation, replication: Replication): ExtendRequest[] {
+  const { chains, nodes, answering } = situation;
+  const here = nodes.flatMap(({ id, storageState }) =>
+    storageState === 'read-write' && isStoring(situation, id) ? id : [],
+  );
+  const [first] = here;
+  if (first === undefined || !canExtend(replication, here, nodes)) return [];
+  return [...chains.logs].flatMap(([logId, segments]) => {
+    const [last, end] = [segments.findLast(isReplicated), segments.at(-1)];
+    const isClosed = end?.kind === 'other' || (end?.kind === 'sealed' && end.permanent);
+    if (last === undefined || isClosed || whyMove(last, situation, replication) === undefined) return [];
+    // Each log begins at another spare node, so that they share the load. The minimum size is Restate's own.
+    const spare = here.filter((id) => !last.nodeset.includes(id));
+    const rotated = [...spare.splice(logId % spare.length), ...spare];
+    const size = Math.max(last.nodeset.length, 2 * copiesIn(replication) - 1);
+    const chosen = [...last.nodeset.filter((id) => here.includes(id)), ...rotated].slice(0, size);
+    const nodeset = canExtend(replication, chosen, nodes) ? chosen : here;
+    const sequencer = answering.has(last.sequencer.id) ? last.sequencer.id : first;
+    return { logId, replication, nodeset, sequencer };
+  });
+}
+
+function whyMove(last: Loglet, { nodes }: CopiesSituation, replication: Replication): string | undefined {
+  const lost = membersOf(last.nodeset, nodes).filter(({ state }) => state === 'disabled');
+  if (lost.length > 0) return `Its log still counts on ${lost.map(({ serverId }) => serverId).join(', ')}.`;
+  const has = formatReplication(last.replication);
+  return has === formatReplication(replication) ? undefined : `Its log still has ${has}.`;
+}
+
+/** The logs of which the running nodes may lack records that a snapshot taken now would not cover. */
+export function listLogsAtRisk(situation: CopiesSituation): number[] {
+  return [...situation.chains.logs]
+    .filter(([logId, segments]) => !isHeld(unapplied(logId, segments, situation), situation))
+    .map(([logId]) => logId);
+}
+
+/** The logs that a replica without a snapshot could not read from their beginning. */
+export function listIncompleteLogs(situation: CopiesSituation): number[] {
+  const isComplete = (logId: number, segments: readonly Segment[]): boolean =>
+    segments[0]?.base === 1n && !situation.trimmed?.get(logId) && isHeld(segments, situation);
+  return [...situation.chains.logs]
+    .filter(([logId, segments]) => !isComplete(logId, segments))
+    .map(([logId]) => logId);
+}
+
+/** The segments that a snapshot taken now would not cover. */
+function unapplied(logId: number, segments: readonly Segment[], situation: CopiesSituation): Segment[] {
+  if (situation.snapshots !== 'configured') return [...segments];
+  const applied = highest(situation.replicas, logId, (one) =>
+    one.replay === 'active' && situation.answering.has(one.node.id) ? one.appliedLsn : undefined,
+  );
+  return segments.filter((_, at) => (segments[at + 1]?.base ?? applied + 2n) > applied + 1n);
+}
+
+/** Whether the running nodes have every record. A node that was disabled or removed since may have held the only copy of some. */
+function isHeld(segments: readonly Segment[], { nodes, answering }: CopiesSituation): boolean {
+  const here = new Set([...answering].map(serverIdOf));
+  return segments.filter(isReplicated).every(({ replication, nodeset }) => {
+    const asWritten = membersOf(nodeset, nodes).map((member) => ({
+      ...member,
+      state: 'read-write' as const,
+    }));
+    return fMajority(replication, asWritten, here) === 'yes';
+  });
+}
+
+function highest(
+  replicas: readonly ReplicaLook[],
+  partitionId: number,
+  lsnOf: (one: ReplicaLook) => bigint | undefined,
+): bigint {
+  return replicas
+    .filter((one) => one.partitionId === partitionId)
+    .map((one) => lsnOf(one) ?? 0n)
+    .reduce(largest, 0n);
+}
+
+function isReplicated(segment: Segment): segment is Loglet {
+  return segment.kind === 'replicated';
+}

@@ -1,0 +1,135 @@
+import { objectToGivingUp } from '../../../core/restate/signsOfLife.ts';
+import { type ClusterNode, serverIdOf } from '../../../core/restate/values.ts';
+import { listOf } from '../../../plans/text.ts';
+import { listIncompleteLogs, listLogsAtRisk, listWorkingReplicas, withoutNodes } from './copies.ts';
+import type { CopiesSituation } from './observe.ts';
+
+/** The nodes that the operator has named, each by its name or its id. */
+export interface NodeRequest {
+  readonly replace: readonly string[];
+  readonly remove?: readonly string[];
+  readonly rejoin?: readonly string[];
+  readonly restart?: readonly string[];
+  readonly resetPartitions?: readonly string[];
+}
+
+interface NodeProcess {
+  readonly name: string;
+  readonly address: string;
+}
+
+export interface NodeChanges {
+  /** Stopped nodes whose ids are given up. */
+  readonly lost: readonly ClusterNode[];
+  /** Running nodes that leave the cluster, with the addresses at which they answer. */
+  readonly drain: readonly ClusterNode[];
+  readonly rejoin: readonly (NodeProcess & { readonly setAside: boolean })[];
+  readonly restart: readonly NodeProcess[];
+  readonly resetPartitions: readonly NodeProcess[];
+  readonly problems: readonly string[];
+}
+
+/** Resolves the names of a request to node ids, and finds the reasons to refuse it. Pure. */
+export function planNodeChanges(situation: CopiesSituation, request: NodeRequest): NodeChanges {
+  const { nodes, addresses, places = [], hands } = situation;
+  const { replace, remove = [], rejoin = [], restart = [], resetPartitions = [] } = request;
+  const find = (names: readonly string[]) =>
+    nodes.filter(({ id, name }) => names.includes(name) || names.includes(serverIdOf(id)));
+  const locate = ({ id, name, address }: ClusterNode): NodeProcess => ({
+    name,
+    address: addresses?.get(id) ?? address,
+  });
+  const running = find(remove).filter(({ id }) => addresses?.has(id));
+  const lost = find([...replace, ...remove, ...rejoin]).filter((node) => !running.includes(node));
+  // A node that was removed earlier is known only to the configuration.
+  const removed = places.filter(({ name }) => nodes.every((node) => node.name !== name));
+  const rejoining = [
+    // A node that found its log-store empty needs no new directory. It may also join by itself before an operator has moved the old one.
+    ...find(rejoin).map((node) => ({
+      ...locate(node),
+      setAside: hands === 'tool' || node.storageState !== 'data-loss',
+    })),
+    ...removed
+      .filter(({ name }) => rejoin.includes(name))
+      .map(({ name, address }) => ({ name, address, setAside: true })),
+  ];
+  const restarted = find([...restart, ...resetPartitions]);
+  const controlled = [...running, ...rejoining, ...restarted].map(({ name }) => name);
+  const wasRemoved = (name: string): boolean =>
+    removed.some((place) => place.name === name) ||
+    (situation.removedIds ?? []).some((id) => serverIdOf(id) === name);
+  const unknown = [
+    ...[...replace, ...remove].filter((name) => !wasRemoved(name)),
+    ...rejoin.filter((name) => removed.every((place) => place.name !== name)),
+    ...restart,
+    ...resetPartitions,
+  ].filter((name) => find([name]).length === 0);
+  const lists = [replace, remove, rejoin, restart, resetPartitions].map(find);
+  const problems = listOf(
+    ...unknown.map((name) => `There is no node ${name}.`),
+    ...nodes
+      .filter((node) => lists.filter((list) => list.includes(node)).length > 1)
+      .map(({ name }) => `${name} is named in more than one option.`),
+    ...objectToLoss(situation, lost),
+    ...restarted
+      .filter(({ id }) => situation.signsOfLife?.some(({ nodeId }) => nodeId === id))
+      .map(
+        ({ name, address }) =>
+          `${name} cannot be restarted, because this machine cannot see at ${address} when it has stopped.`,
+      ),
+    ...restarted
+      .filter(({ storageState }) => storageState === 'disabled' || storageState === 'data-loss')
+      .map(({ name }) => `Restate will not start ${name} under its old id. Use \`--rejoin ${name}\`.`),
+    ...controlled
+      .filter((name) => hands === 'tool' && places.every((place) => place.name !== name))
+      .map(
+        (name) => `${name} must be stopped or started, but \`nodes\` in the configuration does not list it.`,
+      ),
+    resetPartitions.length > 0 && findUnrecoverablePartitions(situation),
+  );
+  return {
+    lost,
+    drain: running.map((node) => ({ ...node, ...locate(node) })),
+    rejoin: rejoining,
+    restart: find(restart).map(locate),
+    resetPartitions: find(resetPartitions).map(locate),
+    problems,
+  };
+}
+
+/** The reasons why these nodes must not be given up: they are running, or they may hold the only copy of a record. */
+export function objectToLoss(situation: CopiesSituation, lost: readonly ClusterNode[]): string[] {
+  const { answering, signsOfLife = [] } = situation;
+  const reachable = lost.filter(
+    ({ id }) => answering.has(id) && signsOfLife.every(({ nodeId }) => nodeId !== id),
+  );
+  const isNewLoss = lost.some(({ storageState }) => storageState !== 'disabled');
+  const atRisk = isNewLoss
+    ? listLogsAtRisk(
+        withoutNodes(
+          situation,
+          lost.map(({ id }) => id),
+        ),
+      )
+    : [];
+  const alive = [
+    ...reachable.map(
+      ({ name }) => `${name} answers: stop it first, or move its copies away with \`--remove ${name}\`.`,
+    ),
+    ...objectToGivingUp(lost, signsOfLife),
+  ];
+  if (alive.length > 0 || atRisk.length === 0) return alive;
+  return [
+    `Records of log ${atRisk.join(', ')} may be on silent nodes alone. \`vlog-dr rebuild-metastore --without-silent\` says which are lost then.`,
+  ];
+}
+
+/** A partition store can be rebuilt from the whole log, or from a snapshot that a working replica takes first. */
+function findUnrecoverablePartitions(situation: CopiesSituation): string | false {
+  // Without a snapshot repository, the plan is refused for every incomplete log anyway.
+  const stuck = listIncompleteLogs(situation).filter((id) => listWorkingReplicas(situation, id).length === 0);
+  return (
+    stuck.length > 0 &&
+    `Partition ${stuck.join(', ')} has no working replica that could take a snapshot, and its log is incomplete. The partition store that would be set aside may hold its only state.`
+  );
+}

@@ -1,0 +1,162 @@
+import { DrError } from '../../../core/errors.ts';
+import { NODES, nodeIdOf } from '../../../core/restate/values.ts';
+import { awaitsMembership } from '../../../core/restate/workingCopies.ts';
+import type { NodePlace } from '../../../engines/restate/Cluster.ts';
+import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
+import { type NodeChange, patchNodes, removeNodes } from '../../../engines/restate/format/encode.ts';
+import { awaitNodesJoined } from '../../../engines/restate/nodeControl.ts';
+import { storeKindOf } from '../../../engines/restate/observe.ts';
+import { patchRegister } from '../../../engines/restate/patch.ts';
+import type { RestateApplying } from '../../../plans/flow.ts';
+import type { Step } from '../../../plans/steps.ts';
+import { pollUntil, retry } from '../../../system/retry.ts';
+import { objectToLoss } from './nodeChanges.ts';
+import { lookAtCopies } from './observe.ts';
+import type { RestateRepairPlan } from './plan.ts';
+
+export type RepairInput = RestateApplying<RestateRepairPlan>;
+type NamedNode = RestateRepairPlan['replace'][number];
+type NodeProcess = Pick<NodePlace, 'name' | 'address'>;
+
+const RETRYING = { forMs: 60_000, everyMs: 250 };
+const JOINING_STORE = { forMs: 15_000, everyMs: 250 };
+
+/** Retries a change, because the cluster writes the same registers meanwhile. */
+export function keepTrying<T>({ clock }: RepairInput, act: () => Promise<T>): Promise<T> {
+  return retry(clock, RETRYING, act);
+}
+
+export function takeOutStep(nodes: readonly NamedNode[]): Step<RepairInput> {
+  return {
+    name: 'take out',
+    describe: `Take ${listNames(nodes)} out of all logs, permanently. Other nodes have a copy of every record.`,
+    run: async (input) => {
+      await assertStillLost(input, nodes);
+      await changeNodes(input, nodes, { storageState: 'disabled' });
+    },
+  };
+}
+
+export function drainStep(nodes: readonly NamedNode[]): Step<RepairInput> {
+  return {
+    name: 'drain',
+    describe: `Stop placing logs and partitions on ${listNames(nodes)}.`,
+    run: (input) => changeNodes(input, nodes, { storageState: 'read-only', workerState: 'draining' }),
+  };
+}
+
+export function forgetStep({ id, name }: NamedNode): Step<RepairInput> {
+  return {
+    name: `forget ${id}`,
+    describe: `Take ${name} out of the metadata store, where it would otherwise still count towards the majority.`,
+    run: (input) => keepTrying(input, () => input.parts.cluster.removeFromStore(nodeIdOf(id))),
+  };
+}
+
+export function removeStep(node: NamedNode): Step<RepairInput> {
+  return {
+    name: `remove ${node.id}`,
+    describe: `Remove ${node.name} (${node.id}) from the cluster. A node with an empty directory can then join under that name.`,
+    run: async (input) => {
+      await assertStillLost(input, [node]);
+      await patchRegister(input, NODES, (bytes, version) => removeNodes(bytes, version, [nodeIdOf(node.id)]));
+    },
+  };
+}
+
+export function stopStep(node: NodeProcess): Step<RepairInput> {
+  return {
+    name: `stop ${node.name}`,
+    describe: `Stop ${node.name}, if it is running.`,
+    run: (input) => input.parts.hands.stop(findPlace(input, node), 'in order'),
+  };
+}
+
+export function setPartitionsAsideStep(node: NodeProcess): Step<RepairInput> {
+  return {
+    name: `set aside the partitions of ${node.name}`,
+    describe: `Move the partition store of ${node.name} aside, without deleting it. The node rebuilds it from snapshots and logs.`,
+    run: (input) => input.parts.hands.setPartitionsAside(findPlace(input, node), input.journal.runId),
+  };
+}
+
+export function setDataAsideStep(node: NodeProcess): Step<RepairInput> {
+  return {
+    name: `set aside the data of ${node.name}`,
+    describe: `Move all data of ${node.name} aside, without deleting it. Restate refuses a directory that belongs to another node id.`,
+    run: (input) => input.parts.hands.setDataAside(findPlace(input, node), input.journal.runId),
+  };
+}
+
+export function startStep(node: NodeProcess): Step<RepairInput> {
+  return {
+    name: `start ${node.name}`,
+    describe: `Start ${node.name}, and wait until it has joined the cluster.`,
+    run: async (input) => {
+      const place = findPlace(input, node);
+      await input.parts.hands.start(place);
+      if ((await awaitNodesJoined(input, [place], () => true)).length === 0) return;
+      throw new DrError('E_UNREACHABLE', {
+        message: `${node.name} was started, but has not joined the cluster. The steps before this one are done.`,
+        hint: `Read the log of restate-server on ${node.name}, and resume the run.`,
+      });
+    },
+  };
+}
+
+export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
+  return {
+    name: `await ${node.name} in the store`,
+    describe: `If ${node.name} has yet to join the built-in metadata store, wait for that. If it does not join, restart it once with its metadata directory moved aside.`,
+    run: async (input) => {
+      if (!(await staysOutsideStore(input, node))) return;
+      await stopStep(node).run(input);
+      await input.parts.hands.setMetadataAside(findPlace(input, node), input.journal.runId);
+      await startStep(node).run(input);
+      if (!(await staysOutsideStore(input, node))) return;
+      throw new DrError('E_UNREACHABLE', {
+        message: `${node.name} has joined the cluster, but not its metadata store. The steps before this one are done.`,
+        hint: `Read the log of restate-server on ${node.name}, and resume the run.`,
+      });
+    },
+  };
+}
+
+/** Reads the store itself, and not a cache: the directory of a node that has just become a member must stay in place. */
+async function staysOutsideStore(input: RepairInput, { address }: NodeProcess): Promise<boolean> {
+  const { cluster } = input.parts;
+  if (storeKindOf(cluster.registers) !== 'builtin') return false;
+  const isOutside = async (): Promise<boolean> => {
+    const { answer } = await cluster.lookAt(address);
+    const register = await keepTrying(input, () => cluster.registers.get(NODES));
+    const nodes = decodedOrUndefined(register, decodeNodes)?.nodes ?? [];
+    return answer.kind === 'answered' && awaitsMembership(answer.ident, nodes);
+  };
+  return await pollUntil(input.clock, JOINING_STORE, isOutside, (outside) => !outside);
+}
+
+/** A plan may be applied long after it was made, and a node may have returned since. */
+async function assertStillLost(input: RepairInput, named: readonly NamedNode[]): Promise<void> {
+  const situation = await lookAtCopies(input);
+  const lost = situation.nodes.filter((node) => named.some(({ id }) => nodeIdOf(id) === node.id));
+  const objections = objectToLoss(situation, lost);
+  if (objections.length === 0) return;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `${objections.join(' ')} This step changed nothing.`,
+    hint: 'Plan again.',
+  });
+}
+
+function changeNodes(input: RepairInput, nodes: readonly NamedNode[], change: NodeChange): Promise<void> {
+  const changes = new Map(nodes.map(({ id }) => [nodeIdOf(id), change]));
+  return patchRegister(input, NODES, (bytes, version) => patchNodes(bytes, version, changes));
+}
+
+/** The plan has the node's current address, which the configuration may not have. */
+function findPlace({ parts }: RepairInput, { name, address }: NodeProcess): NodePlace {
+  return { ...parts.hands.places.find((place) => place.name === name), name, address };
+}
+
+function listNames(nodes: readonly NamedNode[]): string {
+  return nodes.map(({ name }) => name).join(', ');
+}

@@ -1,0 +1,139 @@
+import { describe, expect, test } from 'vitest';
+import { NODES } from '../../../../src/core/restate/values.ts';
+import { decodeNodes } from '../../../../src/engines/restate/format/decode.ts';
+import { removeNodes } from '../../../../src/engines/restate/format/encode.ts';
+import { decodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
+import { planCopies } from '../../../../src/verbs/repair/restate/apply.ts';
+import type { CopiesSituation } from '../../../../src/verbs/repair/restate/observe.ts';
+import type { RepairRequest } from '../../../../src/verbs/repair/restate/plan.ts';
+import { node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
+import { registersOfThree } from '../../../support/restate/standingCluster.ts';
+
+/** Plans a repair of three nodes with two copies, of which these run. The partition is on n1 and n2. */
+function plan(
+  running: readonly number[],
+  request: Partial<RepairRequest>,
+  changes: Partial<CopiesSituation> = {},
+) {
+  const situation: CopiesSituation = {
+    cluster: { id: '7', name: 'lab' },
+    nodes: [1, 2, 3].map((id) => node(id)),
+    answering: new Set(running),
+    addresses: new Map(running.map((id) => [id, `http://n${id}`])),
+    chains: { version: 9, logs: new Map([[0, [segment(0, 0, 1n)]]]), defaultReplication: REPLICATION },
+    table: { version: 9, replication: REPLICATION, partitions: [{ id: 0, logId: 0, from: 0n, to: 9n }] },
+    replicas: [1, 2].map((id) => ({
+      partitionId: 0,
+      node: { id, generation: 1 },
+      leads: id === 1,
+      replay: 'active',
+      appliedLsn: 40n,
+    })),
+    snapshots: 'configured',
+    store: 'builtin',
+    hands: 'operator',
+    places: [1, 2, 3].map((id) => ({ name: `n${id}`, address: `http://n${id}` })),
+    ...changes,
+  };
+  const { decision, problems, actions, replication } = planCopies(situation, { replace: [], ...request });
+  return {
+    decision,
+    replication,
+    problems: problems.join(' '),
+    steps: actions.map(({ step }) => step).join(', '),
+  };
+}
+
+const ALL = [1, 2, 3];
+const WITHOUT_N3 = { nodes: [node(1), node(2)], removedIds: [3] };
+
+describe('the life cycle of a node', () => {
+  test('a replaced node is removed once the copies are complete, and replacing it again does nothing', () => {
+    expect(plan([1, 2], { replace: ['n3'] }).steps).toBe(
+      'snapshot 0, take out, forget N3, replication, await the copies, remove N3',
+    );
+    const chains = { version: 9, logs: new Map([[0, [{ ...segment(0, 1, 40n), nodeset: [1, 2] }]]]) };
+    for (const name of ['n3', 'N3'])
+      expect(plan([1, 2], { replace: [name] }, { ...WITHOUT_N3, chains }).decision).toBe('nothing to do');
+  });
+
+  test('a node that only other nodes can reach is not given up', () => {
+    const hidden = { answering: new Set(ALL), signsOfLife: [{ nodeId: 3, sign: 'relayed' as const }] };
+    for (const request of [{ replace: ['n3'] }, { remove: ['n3'] }, { rejoin: ['n3'] }])
+      expect(plan([1, 2], request, hidden)).toMatchObject({
+        decision: 'refuse',
+        problems: expect.stringContaining('n3 cannot be given up'),
+      });
+  });
+
+  test('a node that was removed earlier still counts as a holder of old records', () => {
+    expect(plan([1], { remove: ['n2'] }, WITHOUT_N3).problems).toContain('may be on silent nodes alone');
+  });
+
+  test('a running node is drained before it is stopped', () => {
+    expect(plan(ALL, { remove: ['n3'] }).steps).toBe(
+      'snapshot 0, replication, drain, await the copies, forget N3, stop n3, remove N3',
+    );
+    expect(plan(ALL, { remove: ['n2', 'n3'] }).problems).toContain('n1 cannot hold {node: 2}');
+  });
+
+  test('a node rejoins under its name even if the copies need it', () => {
+    const request = { replication: { node: 3 } };
+    expect(plan([1, 2], { ...request, replace: ['n3'] }).decision).toBe('refuse');
+    expect(plan([1, 2], { ...request, remove: ['n3'] }).steps).toBe(
+      'snapshot 0, take out, forget N3, remove N3',
+    );
+    expect(plan([1, 2], { ...request, rejoin: ['n3'] }).steps).toBe(
+      'snapshot 0, take out, forget N3, stop n3, remove N3, set aside the data of n3, start n3, await n3 in the store, replication, await the copies',
+    );
+  });
+
+  test('a removed node is taken back with its old data set aside', () => {
+    expect(plan([1, 2], { rejoin: ['n3'] }, WITHOUT_N3).steps).toContain(
+      'stop n3, set aside the data of n3, start n3',
+    );
+  });
+
+  test('removing a node frees its name and keeps its id taken', () => {
+    const bytes = removeNodes(registersOfThree().get(NODES)?.bytes ?? new Uint8Array(), 8, [3]);
+    expect(decodeNodes(bytes)).toMatchObject({
+      value: { version: 8, nodes: [{ id: 1 }, { id: 2 }], removedIds: [3] },
+    });
+    expect(decodeValue(bytes)).toHaveProperty('value.name_lookup', { n1: 1n, n2: 2n });
+  });
+});
+
+describe('copies that exist but do not work', () => {
+  test('a failed log-server is restarted only on request', () => {
+    const failed = { storageFailed: new Set([3]) };
+    expect(plan(ALL, {}, failed).problems).toContain('--restart n3');
+    expect(plan(ALL, { restart: ['n3'] }, failed).steps).toBe('stop n3, start n3, await n3 in the store');
+  });
+
+  test('a stalled replica or a missing snapshot makes the repair take snapshots', () => {
+    expect(plan(ALL, {}).decision).toBe('nothing to do');
+    expect(plan(ALL, {}, { stalled: [{ partitionId: 0, nodeId: 2 }] }).steps).toContain('snapshot 0');
+    expect(plan(ALL, {}, { snapshotDefects: [{ partitionId: 0, reason: 'gone' }] }).steps).toContain(
+      'snapshot 0',
+    );
+  });
+
+  test('a partition store is set aside only if it can be rebuilt', () => {
+    const request = { resetPartitions: ['n2'] };
+    const trimmed = new Map([[0, 20n]]);
+    expect(plan(ALL, request, { trimmed }).steps).toContain(
+      'snapshot 0, stop n2, set aside the partitions of n2, start n2',
+    );
+    expect(plan(ALL, request, { snapshots: 'none' }).decision).toBe('apply');
+    expect(plan(ALL, request, { trimmed, snapshots: 'none' }).problems).toContain(
+      'worker.snapshots.destination',
+    );
+    expect(plan(ALL, request, { trimmed, replicas: [] }).problems).toContain('may hold its only state');
+  });
+
+  test('the replication is raised to what the nodes are configured for', () => {
+    const settings = ALL.map((nodeId) => ({ nodeId, etcd: [], defaultReplication: { node: 3 } }));
+    expect(plan(ALL, {}, { settings }).replication).toEqual({ node: 3 });
+    expect(plan([1, 2], {}, { settings }).replication).toEqual(REPLICATION);
+  });
+});
