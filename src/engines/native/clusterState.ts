@@ -1,11 +1,12 @@
+import { lastSegment } from '../../core/chain.ts';
 import { isPortError, PortError } from '../../core/errors.ts';
-import type { AccessFailure } from '../../core/evidence.ts';
+import type { AccessFailure, Observation } from '../../core/evidence.ts';
 import type { Finding } from '../../core/findings/finding.ts';
 import { findingsOf } from '../../core/findings/findings.ts';
 import type { LastLoglet } from '../../core/findings/lastLoglet.ts';
 import type { Look, MetaStoreLook } from '../../core/findings/situation.ts';
 import { type Situation, situationOf, withRefused } from '../../core/findings/situation.ts';
-import type { LogId, LogletId, Position } from '../../core/ids.ts';
+import type { LogId, LogletId, Position, StoreId } from '../../core/ids.ts';
 import { askAll } from '../../log/client/askAll.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import type { Cluster } from './cluster.ts';
@@ -20,7 +21,7 @@ import { observe } from './observe.ts';
 export async function lookAt(cluster: Cluster): Promise<Look> {
   const reading = new TolerantReading(cluster.metaStore);
   const [observation, health] = await Promise.all([
-    observe(cluster, {}, reading.metaStore).then((seen) => withSightings(cluster, seen)),
+    observeSteadily(cluster, reading.metaStore).then((seen) => withSightings(cluster, seen)),
     healthOf(cluster.metaStore),
   ]);
   const problem = reading.problem ?? health.problem;
@@ -36,6 +37,33 @@ export async function lookAt(cluster: Cluster): Promise<Look> {
     unreadable: reading.unreadable,
     ...(cluster.snapshots && { repositoryUrl: cluster.snapshots.repository.url }),
   };
+}
+
+const MAX_OBSERVATIONS = 3;
+
+/**
+ * Servers and registers are read concurrently, so a register can name a loglet that was created after its servers answered. That would
+ * look like the loss of the loglet, and the cluster is observed again.
+ */
+async function observeSteadily(cluster: Cluster, metaStore: MetaStore): Promise<Observation> {
+  for (let count = 1; ; count += 1) {
+    const observation = await observe(cluster, {}, metaStore);
+    if (count === MAX_OBSERVATIONS || !isAheadOfServers(observation)) return observation;
+  }
+}
+
+/** A loglet is on every store of its nodeset before any chain names it. */
+function isAheadOfServers({ servers, chains }: Observation): boolean {
+  const held = new Map<StoreId, ReadonlySet<LogletId>>();
+  for (const { answer } of servers) {
+    if (answer.kind !== 'answered') continue;
+    const loglets = [...answer.loglets.map(({ descriptor }) => descriptor), ...answer.damaged];
+    held.set(answer.status.storeId, new Set(loglets.map(({ logletId }) => logletId)));
+  }
+  return chains.some(({ source, chain }) => {
+    const { logletId, nodeset } = lastSegment(chain);
+    return source !== 'cache' && nodeset.some(({ storeId }) => held.get(storeId)?.has(logletId) === false);
+  });
 }
 
 async function healthOf(metaStore: MetaStore): Promise<MetaStoreLook> {

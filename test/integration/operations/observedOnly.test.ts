@@ -100,6 +100,20 @@ it('warns of a log that an earlier release created below its minimum', async () 
   expect(problems(await assess(operationsOn(cluster)))).toEqual([]);
 });
 
+it('raises no alarm if the log is reconfigured after the servers have answered', async () => {
+  let isReconfigured = false;
+  const reconfigureOnce = async (): Promise<void> => {
+    if (isReconfigured) return;
+    isReconfigured = true;
+    await cluster.client().append(payloads('three'));
+    await cluster.client().reconfigure();
+  };
+  const metaStore = around(cluster.metaStore, (name, call) =>
+    name === 'get' ? reconfigureOnce().then(call) : call(),
+  );
+  expect(problems(await assess(operationsOn(cluster, { metaStore })))).toEqual([]);
+});
+
 describe('an etcd', () => {
   function withMembers(health: MetaStoreHealth): Promise<Assessment> {
     const metaStore = around(cluster.metaStore, (name, call) =>

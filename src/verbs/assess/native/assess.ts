@@ -77,6 +77,7 @@ const PASSING: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'LOG_STUCK_SEALED',
   'LOG_NOT_ACTIVATED',
   'SEQUENCER_GONE',
+  'SEGMENT_UNDER_REPLICATED',
   'BACKUP_BEHIND',
 ]);
 
