@@ -8,12 +8,6 @@ import type { Cluster } from '../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../engines/native/observe.ts';
 import type { MetaStore } from '../log/MetaStore.ts';
 
-/** Opened evidence, and the MetaStore that the plan is made against. */
-interface OpenedEvidence {
-  readonly extra: ExtraEvidence;
-  readonly into: MetaStore;
-}
-
 /** The evidence that the flags name; local paths absolute, so that a resume from elsewhere finds the same. */
 export function evidenceFrom(app: Files & Stores, options: Options): EvidenceOptions {
   const into = options.text('into');
@@ -38,11 +32,12 @@ export function checkOf(options: Options): Pick<ExtraEvidence, 'checkMs'> {
   return seconds === 0 ? {} : { checkMs: seconds * 1_000 };
 }
 
+/** `into` is the MetaStore that the plan is made against. */
 export async function openEvidence(
   app: Files & Stores,
   { cluster, config }: Connection,
   evidence: EvidenceOptions,
-): Promise<OpenedEvidence> {
+): Promise<{ readonly extra: ExtraEvidence; readonly into: MetaStore }> {
   const { caches, rejected } = await readCaches(app, evidence.caches);
   const metaStores = await Promise.all(
     evidence.metaStores.map(async (name) => {

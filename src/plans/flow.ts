@@ -152,16 +152,18 @@ export async function applyPlan<P extends Plan>(
   kind: PlanKind<P>,
 ): Promise<ExitCode> {
   const { plan } = kept;
-  mustBeThisCluster(connection, plan);
-  app.reporter.note(kind.text(withCurrentSteps(plan, kind), app.out));
-  refuseIfObsolete(kept);
+  showPlan(app, connection, kept, kind);
   kind.refuseUnlessApplicable(plan);
   if (!hasWork(plan)) {
     app.out.result({ ...plan, applied: false }, () => 'Nothing was changed.');
     return (kind.exitOf ?? exitByDecision)(plan);
   }
   if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
-  const consent = await confirmApply(app, connection.config.cluster, sentenceOf(plan.actions.length));
+  const sentence =
+    plan.actions.length === 1
+      ? 'The action above will be done.'
+      : 'What is listed above will be done, in that order.';
+  const consent = await confirmApply(app, connection.config.cluster, sentence);
   if (begun === undefined) return print(app, await runPlan(app, connection, { ...kept, consent }, kind));
   app.reporter.note(`It was begun in run ${begun}, and goes on there.`);
   const run = await app.runs(connection.config).resume(begun);
@@ -175,21 +177,16 @@ export async function resumeRun<P extends Plan>(
   { kept, runId }: { readonly kept: SavedPlan<P>; readonly runId: string },
   kind: PlanKind<P>,
 ): Promise<ExitCode> {
-  const { plan } = kept;
-  mustBeThisCluster(connection, plan);
-  app.reporter.note(kind.text(withCurrentSteps(plan, kind), app.out));
-  refuseIfObsolete(kept);
+  showPlan(app, connection, kept, kind);
   if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
   const run = await app.runs(connection.config).resume(runId);
   return print(app, await carryOut(app, connection, { kept, kind, run }));
 }
 
 /** A plan that was carried out: what `--json` prints, what a person reads, and how the command ends. */
-interface Done {
+interface Done extends Pick<Applied, 'text' | 'exit'> {
   readonly document: object;
-  readonly text: string;
   readonly next: Advice;
-  readonly exit: ExitCode;
 }
 
 function print(app: PlanApp, { document, text, next, exit }: Done): ExitCode {
@@ -206,14 +203,9 @@ export async function runPlan<P extends Plan>(
 ): Promise<Done> {
   const runs = app.runs(connection.config);
   const { plan } = kept;
-  const head = { command: commandOf(plan), cluster: plan.cluster, ...(consent !== undefined && { consent }) };
+  const head = { command: plan.command ?? plan.kind, cluster: plan.cluster, ...(consent && { consent }) };
   const run = await runs.open(head, planFileText(kept));
   return carryOut(app, connection, { kept, kind, run });
-}
-
-/** As it was typed: one kind of plan may serve two commands. */
-function commandOf(plan: Plan): string {
-  return plan.command ?? plan.kind;
 }
 
 async function carryOut<P extends Plan>(
@@ -311,7 +303,17 @@ async function journalFor(
   return { runId, step, report: () => journal.report() };
 }
 
-function refuseIfObsolete({ plan, earlier }: SavedPlan): void {
+/** Prints a plan that is about to be run. Throws if it is for another cluster, or obsolete. */
+function showPlan<P extends Plan>(
+  app: PlanApp,
+  connection: AnyConnection,
+  { plan, earlier }: SavedPlan<P>,
+  kind: PlanKind<P>,
+): void {
+  mustBeThisCluster(connection, plan);
+  // A plan that an earlier release saved lists the steps of that release. The operator must see those that will be run now.
+  const actions = hasWork(plan) ? listActions(kind.steps(plan).steps) : plan.actions;
+  app.reporter.note(kind.text({ ...plan, actions }, app.out));
   if (earlier?.obsolete === undefined) return;
   const { reason, command } = earlier.obsolete;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
@@ -328,16 +330,5 @@ function mustBeThisCluster({ engine, config }: AnyConnection, plan: Plan): void 
   });
 }
 
-function sentenceOf(actions: number): string {
-  return actions === 1
-    ? 'The action above will be done.'
-    : 'What is listed above will be done, in that order.';
-}
-
 /** Writes a file whole or not at all, durably, over what this run wrote there before. Throws `E_DISK`. */
 export type WriteLines = (file: string, lines: AsyncIterable<string>) => Promise<void>;
-
-/** A plan that an earlier release saved lists the steps of that release. The operator must see those that will be run now. */
-function withCurrentSteps<P extends Plan>(plan: P, kind: PlanKind<P>): P {
-  return hasWork(plan) ? { ...plan, actions: listActions(kind.steps(plan).steps) } : plan;
-}

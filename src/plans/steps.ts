@@ -79,10 +79,8 @@ export type StepLister<P> = (plan: Draft<P>) => { readonly steps: Steps<never> }
 
 /** Completes a draft with the actions of its steps, and with its id. */
 export function completePlan<P extends Plan>(draft: Draft<P>, listSteps: StepLister<P>): P {
-  return withPlanId({
-    ...draft,
-    actions: hasWork(draft) ? listActions(listSteps(draft).steps) : [],
-  }) as Plan as P;
+  const actions = hasWork(draft) ? listActions(listSteps(draft).steps) : [];
+  return withPlanId({ ...draft, actions }) as Plan as P;
 }
 
 /** A verb's planning function: its pure draft, completed with its steps. */
@@ -99,14 +97,16 @@ export async function runProcedure<Context extends Journaled, Result>(
   context: Context,
 ): Promise<Result> {
   const shown = new Set(listActions(steps).map(({ step }) => step));
-  const journal = mapStepNames(context.journal, (name) => {
-    if (shown.has(name)) return name;
+  const { journal } = context;
+  const step: Journal['step'] = async (name, run, decode) => {
+    if (shown.has(name)) return await journal.step(name, run, decode);
     throw new DrError('E_PLAN_OUT_OF_DATE', {
       message: `The step "${name}" has become necessary, but the reviewed plan does not list it. It was not run; the steps before it were.`,
       hint: 'Plan again.',
     });
-  });
-  await runSteps(steps, { ...context, journal });
+  };
+  const guarded: Journal = { runId: journal.runId, step, report: () => journal.report() };
+  await runSteps(steps, { ...context, journal: guarded });
   return await result(context);
 }
 
@@ -152,12 +152,4 @@ export function ifNeeded<Context>(
     ...step,
     isNeeded: (context) => isNeeded(context) && step.isNeeded?.(context) !== false,
   }));
-}
-
-function mapStepNames(journal: Journal, map: (name: string) => string): Journal {
-  return {
-    runId: journal.runId,
-    step: async (name, run, decode) => await journal.step(map(name), run, decode),
-    report: () => journal.report(),
-  };
 }

@@ -5,7 +5,7 @@ import type { Interval } from '../core/evidence.ts';
 import { capital, logsText } from '../core/logNames.ts';
 import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
 import { missingFlags } from './consent.ts';
-import type { PlanAction } from './plan.ts';
+import type { Decision, PlanAction } from './plan.ts';
 
 /** Of a recovery that has waited for them long enough. */
 export function notJoined(nodes: readonly string[]): string[] {
@@ -94,12 +94,8 @@ export function actionsText({ actions, assumptions }: PlanEnding): string[] {
   ];
 }
 
-interface DecidedPlan extends PlanEnding {
+interface DecidedPlan extends PlanEnding, Decision {
   readonly cluster: { readonly name: string };
-  readonly decision: 'apply' | 'nothing to do' | 'refuse';
-  readonly problems: readonly string[];
-  readonly needs: readonly string[];
-  readonly given: readonly string[];
 }
 
 export function titleOf(plan: DecidedPlan, what: string): string {

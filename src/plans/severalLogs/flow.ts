@@ -158,12 +158,7 @@ export async function applySeveral<P extends LogPlan>(
   const results = await Lanes.each(
     toDo,
     APPLIED_AT_ONCE,
-    (part) =>
-      applyPart(verb, {
-        cluster: { ...cluster, reporter: quiet },
-        plan: part,
-        journal,
-      }),
+    (part) => applyPart(verb, { cluster: { ...cluster, reporter: quiet }, plan: part, journal }),
     (count) => stage.update(`${count} done`),
   );
   stage.done();

@@ -31,12 +31,8 @@ export const severalLogsResultSchema = z.object({
 });
 export type SeveralLogsResult = Frozen<z.infer<typeof severalLogsResultSchema>>;
 
-interface SeveralLogsInput<P> {
-  readonly cluster: SeveralLogsPlan['cluster'];
-  readonly command: SeveralLogsPlan['command'];
-  readonly logs: readonly P[];
-  readonly unplanned?: SeveralLogsPlan['unplanned'];
-}
+type SeveralLogsInput<P extends LogPlan> = Pick<SeveralLogsPlan<P>, 'cluster' | 'command' | 'logs'> &
+  Partial<Pick<SeveralLogsPlan, 'unplanned'>>;
 
 /**
  * One plan of many. A log that cannot be helped now stays as it is, and stops none of the others; a consent that is
@@ -50,16 +46,13 @@ export function planSeveral<P extends LogPlan>({
 }: SeveralLogsInput<P>): SeveralLogsPlan<P> {
   const union = (pick: (plan: P) => readonly string[]) => [...new Set(logs.flatMap(pick))];
   const has = (decision: SeveralLogsPlan['decision']) => logs.some((plan) => plan.decision === decision);
-  return withPlanId({
-    schemaVersion: 1 as const,
-    kind: 'several-logs' as const,
+  const isRefused = has('refuse') || unplanned.length > 0;
+  return withPlanId<Omit<SeveralLogsPlan<P>, 'planId'>>({
+    schemaVersion: 1,
+    kind: 'several-logs',
     command,
     cluster,
-    decision: has('apply')
-      ? ('apply' as const)
-      : has('refuse') || unplanned.length > 0
-        ? ('refuse' as const)
-        : ('nothing to do' as const),
+    decision: has('apply') ? 'apply' : isRefused ? 'refuse' : 'nothing to do',
     problems: [
       ...union((plan) => (plan.decision === 'refuse' ? plan.problems : [])),
       ...unplanned.map(({ because }) => because),

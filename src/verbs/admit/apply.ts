@@ -66,9 +66,10 @@ export const admitKind: PlanKind<AdmitPlan> = {
   apply: async (plan, { cluster, journal }) => {
     await applyAdmit({ cluster, plan, journal });
     const { server, storeId, generation } = plan;
+    const held = generation === undefined ? '' : ` at generation ${describeGeneration(generation)}`;
     return {
       results: { result: { server, storeId, generation } },
-      text: admittedText(plan),
+      text: `${server} is a member${held}. It holds nothing yet: reconfigurations will use it, and \`vlog-dr repair\` fills it.`,
       exit: EXIT.done,
     };
   },
@@ -82,11 +83,6 @@ function admitText(plan: AdmitPlan): string {
       `The highest generation is ${describeGeneration(plan.generation)}${plan.toldBy.length === 0 ? '' : `, as told by ${listed(plan.toldBy)}`}.`,
     ...endingText(plan),
   ).join('\n');
-}
-
-function admittedText(plan: AdmitPlan): string {
-  const held = plan.generation === undefined ? '' : ` at generation ${describeGeneration(plan.generation)}`;
-  return `${plan.server} is a member${held}. It holds nothing yet: reconfigurations will use it, and \`vlog-dr repair\` fills it.`;
 }
 
 export const planAdmit = planner(draftAdmit, admitSteps);

@@ -44,27 +44,21 @@ export function draftAdmit(input: AdmitPlanInput): Draft<AdmitPlan> {
     : [...storeProblems(observation, server, answer), ...generationProblems(input, seen)];
   const { generation, toldBy } = seen;
   const storeId = answer === undefined || answer.kind === 'silent' ? undefined : answer.status.storeId;
-  const decision = isIn
-    ? 'nothing to do'
-    : problems.length > 0 || generation === undefined
-      ? 'refuse'
-      : 'apply';
+  const isRefused = problems.length > 0 || generation === undefined;
+  const decision = isIn ? 'nothing to do' : isRefused ? 'refuse' : 'apply';
+  const assumption =
+    toldBy.length === 0
+      ? 'This cluster was never used: nothing that answers knows of a log or a recovery.'
+      : `No recovery of this cluster is under way that is unknown to ${listed(toldBy)}.`;
   return {
-    schemaVersion: 1 as const,
-    kind: 'admit' as const,
+    schemaVersion: 1,
+    kind: 'admit',
     cluster: { id: observation.clusterId, name: clusterName },
     decision,
     problems,
     needs: [],
     given: [],
-    assumptions:
-      decision === 'apply'
-        ? [
-            toldBy.length === 0
-              ? 'This cluster was never used: nothing that answers knows of a log or a recovery.'
-              : `No recovery of this cluster is under way that is unknown to ${listed(toldBy)}.`,
-          ]
-        : [],
+    assumptions: decision === 'apply' ? [assumption] : [],
     server,
     ...(storeId !== undefined && { storeId }),
     ...(generation && { generation }),

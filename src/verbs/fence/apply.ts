@@ -9,13 +9,14 @@ import { sealOn } from '../../log/client/loglets/loglet.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../plans/steps.ts';
-import { draftFence, type FencePlan, fencedText, fenceText, serversStepSchema } from './plan.ts';
-
-interface FenceResult {
-  readonly fenced: readonly ServerId[];
-  /** Servers on which something was sealed and set aside. */
-  readonly sealedOn: readonly ServerId[];
-}
+import {
+  draftFence,
+  type FencePlan,
+  type FenceResult,
+  fencedText,
+  fenceText,
+  serversStepSchema,
+} from './plan.ts';
 
 /** The fence comes first. After it the old control plane can change nothing on those servers, so what is observed there stays true. */
 function fenceSteps({

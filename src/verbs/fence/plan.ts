@@ -8,6 +8,7 @@ import {
   positionSchema,
   serverIdSchema,
 } from '../../core/codec/common.ts';
+import { largest, smallest } from '../../core/compare.ts';
 import type { Observation, ObservedServer } from '../../core/evidence.ts';
 import {
   compareGenerations,
@@ -57,10 +58,15 @@ export type FencePlan = Frozen<z.infer<typeof fencePlanSchema>>;
 /** Results of steps, as a journal keeps them: the servers that did it. */
 export const serversStepSchema = z.array(serverIdSchema);
 
-/** With `--watch`, one such document for each change. */
-export const fenceResultSchema = plannedResult(fencePlanSchema.shape, {
-  result: z.object({ fenced: z.array(serverIdSchema), sealedOn: z.array(serverIdSchema) }),
+const fencedSchema = z.object({
+  fenced: serversStepSchema,
+  /** Servers on which something was sealed and set aside. */
+  sealedOn: serversStepSchema,
 });
+export type FenceResult = Frozen<z.infer<typeof fencedSchema>>;
+
+/** With `--watch`, one such document for each change. */
+export const fenceResultSchema = plannedResult(fencePlanSchema.shape, { result: fencedSchema });
 
 interface FencePlanInput {
   readonly observation: Observation;
@@ -96,8 +102,7 @@ export function draftFence({ observation, clusterName }: FencePlanInput): Draft<
     quarantine,
   };
   const isIdle =
-    body.servers.every(({ state }) => state !== 'behind') &&
-    body.quarantine.every(({ open }) => open.length === 0);
+    servers.every(({ state }) => state !== 'behind') && quarantine.every(({ open }) => open.length === 0);
   return { ...body, decision: isIdle ? 'nothing to do' : blocking.length > 0 ? 'refuse' : 'apply' };
 }
 
@@ -184,10 +189,7 @@ function foundIn(observation: Observation, logId: LogId): Map<LogletId, Found> {
 function widened(known: Found['entries'], { firstHeld, localTail }: LogletState): Found['entries'] {
   if (firstHeld >= localTail) return known;
   if (known === undefined) return { from: firstHeld, to: localTail };
-  return {
-    from: firstHeld < known.from ? firstHeld : known.from,
-    to: localTail > known.to ? localTail : known.to,
-  };
+  return { from: smallest(firstHeld, known.from), to: largest(localTail, known.to) };
 }
 
 /** A loglet after the last one, of the chain's own generation, is a reconfiguration under way: left alone. */
@@ -236,10 +238,7 @@ function serverText(server: FencePlan['servers'][number]): string {
   return `  ${server.id}  ${server.state.toUpperCase()}${held}${detail}`;
 }
 
-export function fencedText(
-  plan: FencePlan,
-  result: { readonly fenced: readonly string[]; readonly sealedOn: readonly string[] },
-): string {
+export function fencedText(plan: FencePlan, result: FenceResult): string {
   const silent = plan.servers.filter((server) => server.state === 'silent').map((server) => server.id);
   return listOf(
     `Under generation ${describeGeneration(plan.generation)} now: ${names(result.fenced)}.`,

@@ -22,6 +22,7 @@ import {
   newEtcdSteps,
   VERIFY_MEMBERS,
 } from '../rebuild-metastore/etcd/apply.ts';
+import type { PlannedMember } from '../rebuild-metastore/etcd/schema.ts';
 import {
   applyRebuild,
   exitOfRebuild,
@@ -75,16 +76,9 @@ function forceNewClusterSteps(
     ],
     result: (input) => {
       const { filled, moved } = logs === undefined ? etcd.result(input) : { filled: logs, moved: [] };
-      const startedAt = Math.min(
-        input.cluster.clock.now(),
-        ...input.journal.report().map((step) => step.startedAt),
-      );
-      return {
-        logs: filled,
-        members: members.optional ?? [],
-        moved,
-        durationMs: input.cluster.clock.now() - startedAt,
-      };
+      const now = input.cluster.clock.now();
+      const startedAt = Math.min(now, ...input.journal.report().map((step) => step.startedAt));
+      return { logs: filled, members: members.optional ?? [], moved, durationMs: now - startedAt };
     },
   };
 }
@@ -149,7 +143,7 @@ interface ForceNewClusterApply extends EtcdContext<MetaStore> {
 
 export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
   steps: forceNewClusterSteps,
-  text: (plan) => forceNewClusterText(plan),
+  text: forceNewClusterText,
   exitOf,
   refuseUnlessApplicable: (plan) => {
     refuseUnlessApplicable(plan.rebuild);
@@ -157,17 +151,9 @@ export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
   },
   apply: async (plan, { cluster, journal, extra, metaStoreAdmin }): Promise<Applied> => {
     const admin = await metaStoreAdmin();
-    const forced = await runProcedure(forceNewClusterSteps(plan), {
-      made: plan,
-      reporter: cluster.reporter,
-      cluster,
-      admin,
-      plan,
-      extra,
-      journal,
-    });
-    const { logs: results, members, moved, durationMs } = forced;
-    const health = members.map(({ name, clientUrl, state }) => ({ name, clientUrl, state }));
+    const input = { cluster, journal, extra, admin, plan, made: plan, reporter: cluster.reporter };
+    const forced = await runProcedure(forceNewClusterSteps(plan), input);
+    const { logs: results, members: health, moved, durationMs } = forced;
     const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
     return {
       results: { results, health, moved, durationMs },
@@ -209,14 +195,7 @@ function titleText({ start, engine, rebuild, serving, additions }: ForceNewClust
   return `a new etcd cluster of ${count + 1}, as generation ${generation}`;
 }
 
-function memberText({
-  name,
-  clientUrl,
-  state,
-  old,
-  detail,
-  ended,
-}: ForceNewClusterPlan['members'][number]): string {
+function memberText({ name, clientUrl, state, old, detail, ended }: PlannedMember): string {
   const said = ended ? ' (its process has ended)' : detail === undefined ? '' : ` (${detail})`;
   return `Member ${name} at ${clientUrl}: ${old ? 'OLD, of another cluster' : state}${said}`;
 }

@@ -69,11 +69,7 @@ async function forceRestate(
   stage.done(foundText(remains));
   const token = `${connection.config.cluster.name}-${app.random.ulid()}`;
   const newEtcd = newEtcdOf(remains, { growTo, token });
-  return await rebuildRegisters(app, connection, options, {
-    command,
-    remains,
-    ...(newEtcd !== undefined && { newEtcd }),
-  });
+  return await rebuildRegisters(app, connection, options, { command, remains, newEtcd });
 }
 
 function survivorsIn(app: PlanApp, options: Options): SurvivorPlace[] {
@@ -99,13 +95,7 @@ function wantedMembers(
   );
 }
 
-function foundText({
-  members,
-  survivors,
-  serving,
-}: Pick<EtcdRemains, 'members' | 'serving'> & {
-  readonly survivors: readonly { readonly contents?: unknown }[];
-}): string {
+function foundText({ members, survivors, serving }: Remains | EtcdRemains): string {
   if (serving.length > 0) return `${serving.length} of ${members.length} members serve`;
   const answering = members.filter(({ state }) => state !== 'silent').length;
   const readable = survivors.filter(({ contents }) => contents !== undefined).length;

@@ -1,17 +1,12 @@
-import type { Chain } from '../../core/chain.ts';
-import type { ChainEvidence, Observation } from '../../core/evidence.ts';
-import {
-  compareGenerations,
-  compareMoments,
-  type Generation,
-  greatestGeneration,
-} from '../../core/generation.ts';
+import { type Chain } from '../../core/chain.ts';
+import { type ChainEvidence, type Observation } from '../../core/evidence.ts';
+import { compareGenerations, compareMoments, type Generation, greatestGeneration } from '../../core/generation.ts';
 import { recoveryId } from '../../core/ids.ts';
-import type { MemberLook, MetaStoreAdmin, SurvivorPlace } from '../../engines/MetaStoreAdmin.ts';
+import { type MemberLook, type MetaStoreAdmin, type SurvivorPlace } from '../../engines/MetaStoreAdmin.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../engines/native/observe.ts';
 import { compareRevisions, type FoundSurvivor, readSurvivors } from '../../engines/survivors.ts';
-import type { MetaStore } from '../../log/MetaStore.ts';
+import { type MetaStore } from '../../log/MetaStore.ts';
 
 /** Everything that is left of the MetaStore, and of what else knows the chains. */
 export interface Remains {
@@ -84,7 +79,7 @@ async function servingCluster(
   groups.sort(
     (a, b) =>
       compareGenerations(b.generation ?? NONE, a.generation ?? NONE) ||
-      countNewer(b.chains, a.chains) - countNewer(a.chains, b.chains) ||
+      byNewestChains(a.chains, b.chains) ||
       b.group.length - a.group.length,
   );
   const [newest] = groups;
@@ -125,25 +120,26 @@ function registersFor(
  */
 function chooseSurvivor(survivors: readonly FoundSurvivor[]): FoundSurvivor | undefined {
   const usable = survivors.filter(({ contents }) => contents?.engine === 'etcd' && contents.sound);
-  return [...usable].sort(
+  const chains = ({ contents }: FoundSurvivor) => contents?.chains ?? [];
+  const revision = ({ contents }: FoundSurvivor) => BigInt(contents?.revision ?? '0');
+  return usable.sort(
     (a, b) =>
-      newerChains(b, a) - newerChains(a, b) ||
-      compareRevisions(b, a) ||
+      byNewestChains(chains(a), chains(b)) ||
+      Number(revision(b) - revision(a)) ||
       // The same evidence gives the same choice.
       (a.name < b.name ? -1 : 1),
   )[0];
 }
 
-/** Of how many logs `one` has a newer chain than `other`. */
-function newerChains(one: FoundSurvivor, other: FoundSurvivor): number {
-  return countNewer(one.contents?.chains ?? [], other.contents?.chains ?? []);
+/** Sorts first the one that has the newer chain for more logs. */
+function byNewestChains(a: readonly Chain[], b: readonly Chain[]): number {
+  return countNewer(b, a) - countNewer(a, b);
 }
 
 function countNewer(chains: readonly Chain[], than: readonly Chain[]): number {
   const others = new Map(than.map((chain) => [chain.logId, chain]));
-  return chains.filter((chain) => isNewer(chain, others.get(chain.logId))).length;
-}
-
-function isNewer(chain: Chain, than: Chain | undefined): boolean {
-  return than === undefined || compareMoments(chain, than) > 0;
+  return chains.filter((chain) => {
+    const other = others.get(chain.logId);
+    return other === undefined || compareMoments(chain, other) > 0;
+  }).length;
 }

@@ -10,6 +10,7 @@ import { listOf } from '../../plans/text.ts';
 import { type PlacedMember, placementOf } from '../place/members.ts';
 import {
   describeMember,
+  describeSurvivor,
   mayServeElsewhere,
   type Places,
   placedMember,
@@ -60,7 +61,7 @@ export function draftForceNewCluster(
   ];
   const given = givenIn(consent);
   const isConsented = !needs.includes(OLD_METASTORE_DESTROYED) || given.includes(OLD_METASTORE_DESTROYED);
-  const body: Omit<ForceNewClusterPlan, 'planId' | 'actions' | 'problems' | 'assumptions'> = {
+  const body: Body = {
     schemaVersion: 1 as const,
     kind: 'force-new-cluster' as const,
     cluster,
@@ -69,7 +70,7 @@ export function draftForceNewCluster(
     start,
     hands,
     members,
-    survivors: remains.survivors.map((one) => describeSurvivor(one, one === chosen)),
+    survivors: remains.survivors.map((one) => describeSurvivor(one, registersIn(one), one === chosen)),
     stale: chosen === undefined ? [] : staleOf(chosen, rebuild),
     // New with every recovery: who has it was made by this one.
     token: `${cluster.id}-${recoveryId}`,
@@ -114,25 +115,8 @@ function decisionOf(
   return start === 'running' && isIdle && additions.length === 0 ? 'nothing to do' : 'apply';
 }
 
-function describeSurvivor(
-  { origin, name, contents, problem }: FoundSurvivor,
-  chosen: boolean,
-): PlannedSurvivor {
-  const problems = [
-    ...(problem === undefined ? [] : [problem.endsWith('.') ? problem : `${problem}.`]),
-    ...(contents?.problems ?? []),
-  ];
-  const registers = contents?.chains.map((chain) => ({ logId: chain.logId, identity: identityOf(chain) }));
-  return {
-    origin,
-    name,
-    ...(contents !== undefined && { engine: contents.engine }),
-    ...(contents?.revision !== undefined && { revision: contents.revision }),
-    otherKeys: contents?.otherKeys ?? 0,
-    registers: registers ?? [],
-    chosen,
-    problems,
-  };
+function registersIn({ contents }: FoundSurvivor): PlannedSurvivor['registers'] {
+  return (contents?.chains ?? []).map((chain) => ({ logId: chain.logId, identity: identityOf(chain) }));
 }
 
 /** Segments that the evidence shows and the survivor has never heard of. */
@@ -157,7 +141,7 @@ function givenIn(consent: Consent): string[] {
 type Body = Omit<ForceNewClusterPlan, 'planId' | 'actions' | 'problems' | 'assumptions'>;
 
 /** What to know before saying yes. */
-function problemsOf(plan: Omit<Body, 'first'>): string[] {
+function problemsOf(plan: Body): string[] {
   return [
     ...plan.rebuild.logs.flatMap((log) =>
       log.decision === 'refuse' || log.decision === 'left out'
@@ -175,7 +159,7 @@ function oldMember({ name, clientUrl, clusterId = '?' }: ForceNewClusterPlan['me
 }
 
 /** Replacing a member of a cluster that has its majority is etcd's own business, and no disaster. */
-function missingMembers({ start, members, serving, additions }: Omit<Body, 'first'>): string[] {
+function missingMembers({ start, members, serving, additions }: Body): string[] {
   if (start !== 'running') return [];
   const placed = new Set([...serving, ...additions].map(({ name }) => name));
   const silent = members.filter(({ state, name }) => state === 'silent' && !placed.has(name));
@@ -185,19 +169,13 @@ function missingMembers({ start, members, serving, additions }: Omit<Body, 'firs
   );
 }
 
-function assumptionsOf({ rebuild, start, members }: Omit<Body, 'first'>): string[] {
+function assumptionsOf({ rebuild, start, members }: Body): readonly string[] {
+  if (start === 'running') return rebuild.assumptions;
   const silent = members.filter(({ state, ended }) => state === 'silent' && ended !== true);
-  const cutOff =
-    start === 'running'
-      ? []
-      : [
-          'Members of the old etcd cluster that return are stopped: LogServers refuse their generation, clients that never heard of the new one would still read old chains from them.',
-        ];
-  const gone =
-    start === 'running' || silent.length === 0
-      ? []
-      : [
-          `Members that do not answer (${silent.map(({ name }) => name).join(', ')}) are gone, and do not only answer elsewhere: a majority that lives is no disaster.`,
-        ];
-  return [...rebuild.assumptions, ...gone, ...cutOff];
+  return listOf(
+    ...rebuild.assumptions,
+    silent.length > 0 &&
+      `Members that do not answer (${silent.map(({ name }) => name).join(', ')}) are gone, and do not only answer elsewhere: a majority that lives is no disaster.`,
+    'Members of the old etcd cluster that return are stopped: LogServers refuse their generation, clients that never heard of the new one would still read old chains from them.',
+  );
 }

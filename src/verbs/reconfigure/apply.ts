@@ -14,25 +14,18 @@ import {
   draftReconfigure,
   type ReconfiguredStep,
   type ReconfigurePlan,
+  type ReconfigureResult,
   reconfiguredStepSchema,
   reconfiguredText,
   reconfigureSummary,
   reconfigureText,
 } from './plan.ts';
 
-interface ReconfigureResult extends ReconfiguredStep {
-  /** Whether the chain's last loglet is what was asked for: another client may have been quicker. */
-  readonly asWished: boolean;
-}
-
 /** A run that was killed finds its own loglet installed, or another client's, and completes that one (`log/client/reconfigure`). */
-function reconfigureSteps({
-  logId,
-  wish,
-  last,
-  prepare,
-  successor,
-}: Draft<ReconfigurePlan>): Procedure<Applying<ReconfigurePlan>, ReconfigureResult> {
+function reconfigureSteps(
+  plan: Draft<ReconfigurePlan>,
+): Procedure<Applying<ReconfigurePlan>, ReconfigureResult> {
+  const { logId, wish, last, prepare, successor } = plan;
   const installed = stepResult(reconfiguredStepSchema);
   return {
     steps: [

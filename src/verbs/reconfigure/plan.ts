@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { type Chain, lastSegment } from '../../core/chain.ts';
+import { lastSegment } from '../../core/chain.ts';
 import {
   durabilitySchema,
   type Frozen,
@@ -10,7 +10,7 @@ import {
   serverIdSchema,
   versionSchema,
 } from '../../core/codec/common.ts';
-import { type Durability, type NodesetMember, sameDurability } from '../../core/durability.ts';
+import { type NodesetMember, sameDurability } from '../../core/durability.ts';
 import type { ClusterId, ServerId } from '../../core/ids.ts';
 import { byName } from '../../core/logNames.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
@@ -62,6 +62,11 @@ export const reconfiguredStepSchema = z.object({
 });
 export type ReconfiguredStep = Frozen<z.infer<typeof reconfiguredStepSchema>>;
 
+export interface ReconfigureResult extends ReconfiguredStep {
+  /** Whether the chain's last loglet is what was asked for: another client may have been quicker. */
+  readonly asWished: boolean;
+}
+
 export const reconfigureResultSchema = plannedResult(reconfigurePlanSchema.shape, {
   result: z.object({ ...reconfiguredStepSchema.shape, asWished: z.boolean() }),
 });
@@ -80,7 +85,9 @@ export function draftReconfigure({ cluster, situation, wish }: ReconfigurePlanIn
   const held = new Set(responders);
   const sealable = isSealQuorum(system, held);
   const wouldSettle = sealable ? [] : setsThatWouldSeal(system, held);
-  const prepare = needsPreparation(chain, wish.durability);
+  const { durability } = wish;
+  const prepare =
+    durability !== undefined && !chain.nextRules.some((rule) => sameDurability(rule.durability, durability));
   const problems = problemsOf(situation, sealable, wouldSettle);
   return {
     schemaVersion: 1,
@@ -109,11 +116,6 @@ export function draftReconfigure({ cluster, situation, wish }: ReconfigurePlanIn
   };
 }
 
-function needsPreparation(chain: Chain, durability: Durability | undefined): boolean {
-  if (durability === undefined) return false;
-  return !chain.nextRules.some((rule) => sameDurability(rule.durability, durability));
-}
-
 function problemsOf(
   { chain, problem }: ReconfigureLook,
   sealable: boolean,
@@ -139,10 +141,7 @@ export function reconfigureText(plan: ReconfigurePlan): string {
   ).join('\n');
 }
 
-export function reconfiguredText(
-  plan: ReconfigurePlan,
-  result: ReconfiguredStep & { readonly asWished: boolean },
-): string {
+export function reconfiguredText(plan: ReconfigurePlan, result: ReconfigureResult): string {
   const where = nodesetText(result.nodeset, result.durability);
   const first = `Log ${plan.logId}: version ${result.version}, ${result.segments} segments. Appends go on from ${result.start} in loglet ${result.logletId} on ${where}.`;
   return result.asWished

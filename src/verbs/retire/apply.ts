@@ -20,12 +20,8 @@ import { draftRetire, losesMore, type RetirePlan } from './plan.ts';
  * later recovery would count it out although it could hold a successor. Killed between: the store refuses everybody,
  * and a recovery that cannot hear it says unproven until the record is made. So a log that fails keeps no other waiting.
  */
-function retireSteps({
-  server,
-  storeId,
-  alreadyRetired,
-  logs,
-}: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, LogId[]> {
+function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, LogId[]> {
+  const { server, storeId, alreadyRetired, logs } = plan;
   const unrecorded = logs.filter(({ recorded }) => !recorded).map(({ logId }) => logId);
   const failed = new Map<LogId, DrError>();
   const recordIn = (logId: LogId): Step<Applying<RetirePlan>> => ({
@@ -44,11 +40,8 @@ function retireSteps({
         describe: 'Check that nothing has changed since this was planned.',
         run: async ({ cluster, plan }) => {
           await mustHold(cluster, plan);
-          if (plan.destroyed)
-            await assertNotAlive(
-              cluster,
-              plan.stores.map((storeId) => ({ serverId: server, storeId })),
-            );
+          const stores = plan.stores.map((storeId) => ({ serverId: server, storeId }));
+          if (plan.destroyed) await assertNotAlive(cluster, stores);
         },
       },
       storeId !== undefined &&
@@ -156,7 +149,7 @@ export const retireKind: PlanKind<RetirePlan> = {
     const { server, stores } = plan;
     return {
       results: { result: { server, stores, recordedIn } },
-      text: retiredText(plan),
+      text: `${server} is out of service, and every log says so: later recoveries need not wait for it.`,
       next: 'take it out of the configuration.',
       exit: EXIT.done,
     };
@@ -190,10 +183,6 @@ function logText(log: RetirePlan['logs'][number]): string {
     log.onlyHere.length > 0 && `ONLY HERE: ${intervals(log.onlyHere)}`,
   );
   return `  Log ${log.logId}: ${facts.join(', ')}`;
-}
-
-function retiredText(plan: RetirePlan): string {
-  return `${plan.server} is out of service, and every log says so: later recoveries need not wait for it.`;
 }
 
 export const planRetire = planner(draftRetire, retireSteps);

@@ -5,9 +5,10 @@ import {
   memberPlaceSchema,
   type SurvivorPlace,
 } from '../../../engines/MetaStoreAdmin.ts';
+import type { FoundSet, FoundSurvivor } from '../../../engines/survivors.ts';
 import { OLD_METASTORE_DESTROYED } from '../../../plans/consent.ts';
 import type { PlacedMember } from '../../place/members.ts';
-import type { NewMetaStore, PlannedMember } from './schema.ts';
+import type { NewMetaStore, PlannedMember, PlannedRemains } from './schema.ts';
 
 /** Who is there, what the new cluster is made from, and how many members there shall be. */
 interface Standing {
@@ -87,6 +88,24 @@ export function describeMember(member: MemberLook, serving: readonly MemberLook[
     ...(ended !== undefined && { ended }),
     ...(detail !== undefined && { detail }),
     ...(peers.length > 0 && { peers }),
+  };
+}
+
+export function describeSurvivor<Registers>(
+  { origin, name, contents, problem }: FoundSurvivor | FoundSet,
+  registers: Registers,
+  chosen: boolean,
+): PlannedRemains & { readonly registers: Registers } {
+  const unreadable = problem === undefined ? [] : [problem.endsWith('.') ? problem : `${problem}.`];
+  return {
+    origin,
+    name,
+    ...(contents !== undefined && { engine: contents.engine }),
+    ...(contents?.revision !== undefined && { revision: contents.revision }),
+    otherKeys: contents?.otherKeys ?? 0,
+    registers,
+    chosen,
+    problems: [...unreadable, ...(contents?.problems ?? [])],
   };
 }
 

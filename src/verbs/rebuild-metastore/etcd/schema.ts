@@ -36,12 +36,14 @@ export const isolatedSchema = z.object({
   savedAs: z.string(),
 });
 
+export type PlannedRemains = Frozen<z.infer<z.ZodObject<typeof survivorShape>>>;
+
 /** How a MetaStore is made from the remains of one. Native logs and Restate share this part of their plans. */
 export interface NewMetaStore {
   readonly start: 'survivor' | 'empty' | 'running';
   readonly token: string;
   readonly members: readonly PlannedMember[];
-  readonly survivors: readonly Frozen<z.infer<z.ZodObject<typeof survivorShape>>>[];
+  readonly survivors: readonly PlannedRemains[];
   readonly first?: MemberPlace;
   readonly serving: readonly MemberPlace[];
   readonly servingClusterId?: string;

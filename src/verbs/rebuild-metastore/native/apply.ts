@@ -36,11 +36,12 @@ export const rebuildKind: PlanKind<RebuildPlan> = {
   apply: async (plan, parts): Promise<Applied> => {
     await proveRegisters(plan, parts.into);
     const results = await applyRebuild({ ...parts, plan });
+    const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
     return {
       results: { results },
       text: restoredText(plan, results),
       next: nextAfterRebuild(plan),
-      exit: appliedExit(plan, results),
+      exit: isWhole ? exitOfRebuild(plan) : EXIT.attention,
     };
   },
 };
@@ -190,6 +191,7 @@ async function planAgain(
   { cluster, into, plan, extra }: ApplyInput,
   now: Pick<PlanInput, 'generation' | 'stood' | 'renew'>,
 ): Promise<RebuildPlan> {
+  const file = plan.logs.find(({ setAsideIn }) => setAsideIn !== undefined)?.setAsideIn;
   return planRebuild({
     observation: await observe(cluster, extra, into),
     clusterName: plan.cluster.name,
@@ -197,13 +199,8 @@ async function planAgain(
     recoveryId: recoveryId(plan.generation.recoveryId),
     reconfigure: plan.reconfigure === true,
     ...now,
-    ...setAsideDirOf(plan),
+    ...(file !== undefined && { setAsideDir: file.slice(0, file.lastIndexOf('/')) }),
   });
-}
-
-function setAsideDirOf({ logs }: RebuildPlan): { setAsideDir?: string } {
-  const file = logs.find(({ setAsideIn }) => setAsideIn !== undefined)?.setAsideIn;
-  return file === undefined ? {} : { setAsideDir: file.slice(0, file.lastIndexOf('/')) };
 }
 
 function outOfDate(plan: RebuildPlan, again: RebuildPlan, truth: string): DrError {
@@ -337,12 +334,6 @@ export function exitOfRebuild(plan: RebuildPlan): ExitCode {
       decision === 'install' && verdict === 'proven' && loss.lost.length + loss.possiblyLost.length === 0,
   );
   return isClear ? EXIT.done : EXIT.attention;
-}
-
-/** Everything is there, shown to be so, and takes appends; anything less wants a person's eye. */
-function appliedExit(plan: RebuildPlan, results: readonly LogResult[]): ExitCode {
-  const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
-  return isWhole ? exitOfRebuild(plan) : EXIT.attention;
 }
 
 export const planRebuild = planner(draftRebuild, rebuildSteps);

@@ -8,7 +8,6 @@ import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { type Holding, sidesOf } from '../../../core/reconstruct/holdings.ts';
 import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import { type Contradiction, contradictionText, inferTail, tailAnswer } from '../../../core/tail.ts';
-import type { Cluster } from '../../../engines/native/cluster.ts';
 import {
   awaitsSnapshot,
   extendLog,
@@ -22,8 +21,7 @@ import { describeReplies, type Reply } from '../../../log/client/askAll.ts';
 import { sealOn } from '../../../log/client/loglets/loglet.ts';
 import { logletOf } from '../../../log/client/loglets/loglets.ts';
 import type { MetaStore } from '../../../log/MetaStore.ts';
-import type { WriteLines } from '../../../plans/flow.ts';
-import type { Journal } from '../../../plans/runs/journal.ts';
+import type { Applying, WriteLines } from '../../../plans/flow.ts';
 import {
   forLog,
   type Procedure,
@@ -73,7 +71,11 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
     log.setAsideIn !== undefined &&
       otherSide.from({
         name: 'seal the other side',
-        describe: `Seal ${setAsideLoglets(log).join(', ')}: the other side takes no more appends. What it took meanwhile is added to the file. Nothing of it is deleted.`,
+        describe: `Seal ${setAsideLoglets(log)
+          .map(({ logletId }) => logletId)
+          .join(
+            ', ',
+          )}: the other side takes no more appends. What it took meanwhile is added to the file. Nothing of it is deleted.`,
         run: (input) => sealOtherSide(input, log, written),
       }),
     // A log whose register is right goes on being reconfigured until the fence, which can leave new orphans.
@@ -201,14 +203,11 @@ async function activate({ cluster }: ApplyInput, chain: Chain): Promise<{ chain:
   return { chain, writable: await isWritable(cluster, chain) };
 }
 
-export interface ApplyInput {
-  readonly cluster: Cluster;
+export interface ApplyInput extends Applying<RebuildPlan> {
   /** The MetaStore that receives the chains. */
   readonly into: MetaStore;
-  readonly plan: RebuildPlan;
   /** The same extra evidence that the plan was made from. */
   readonly extra: ExtraEvidence;
-  readonly journal: Journal;
   /** Needed where a side of a fork is chosen: the other one goes into a file. */
   readonly writeLines?: WriteLines;
 }
@@ -309,14 +308,9 @@ async function sealOtherSide(
   log: LogPlan,
   before: WrittenFile | undefined,
 ): Promise<WrittenFile> {
-  const inChain = new Set(log.segments.map(({ logletId }) => logletId));
-  for (const holding of leftIn(log.sides))
-    if (!inChain.has(holding.logletId)) await seal(input, log.logId, holding);
-  const now = reconstructLog(
-    await observe(input.cluster, input.extra, input.into),
-    log.logId,
-    consentOf(input.plan),
-  );
+  for (const holding of setAsideLoglets(log)) await seal(input, log.logId, holding);
+  const observation = await observe(input.cluster, input.extra, input.into);
+  const now = reconstructLog(observation, log.logId, consentOf(input.plan));
   const left = leftIn(sidesOf(now.branching));
   return before !== undefined && isWhole(before, left) ? before : write(input, log, left);
 }
@@ -356,9 +350,8 @@ async function seal(
     );
 }
 
-/** Of the sides that are not kept; the last common loglet stays in the chain. */
-export function setAsideLoglets({ sides, segments }: LogPlan): string[] {
+/** The loglets of the sides that are not kept, except the last common one, which stays in the chain. */
+function setAsideLoglets({ sides, segments }: LogPlan): Holding[] {
   const inChain = new Set(segments.map(({ logletId }) => logletId));
-  const ids = sides.filter(({ kept }) => kept === false).flatMap(({ loglets }) => loglets);
-  return ids.map(({ logletId }) => logletId).filter((id) => !inChain.has(id));
+  return leftIn(sides).filter(({ logletId }) => !inChain.has(logletId));
 }

@@ -1,6 +1,5 @@
 import { z } from 'zod';
 import {
-  clusterIdSchema,
   durabilitySchema,
   type Frozen,
   generationSchema,
@@ -15,7 +14,7 @@ import {
 } from '../../../core/codec/common.ts';
 import { chainIdentitySchema, chainSchema } from '../../../core/codec/shapes.ts';
 import { sideSchema } from '../../../core/reconstruct/holdings.ts';
-import { plannedResult } from '../../../plans/plan.ts';
+import { planHead, plannedResult } from '../../../plans/plan.ts';
 
 const serverSets = z.array(z.array(serverIdSchema));
 
@@ -101,9 +100,8 @@ const logPlanSchema = z.strictObject({
 export const planSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('rebuild-metastore'),
-  /** SHA-256 of the canonical plan without it: the same evidence gives the same plan. */
-  planId: z.string().regex(/^[0-9a-f]{64}$/),
-  cluster: z.strictObject({ id: clusterIdSchema, name: z.string() }),
+  planId: planHead.planId,
+  cluster: planHead.cluster,
   generation: generationSchema,
   /** Whether the evidence was taken behind this generation's fence. */
   fenced: z.boolean(),
@@ -129,7 +127,7 @@ export const planSchema = z.strictObject({
   ),
   rejectedEvidence: z.array(z.string()),
   logs: z.array(logPlanSchema),
-  actions: z.array(z.strictObject({ step: z.string(), says: z.string() })),
+  actions: planHead.actions,
 });
 
 export type RebuildPlan = Frozen<z.infer<typeof planSchema>>;

@@ -84,16 +84,16 @@ function logText(log: LogPlan, isVerbose: boolean): string[] {
 function briefText(log: LogPlan): string {
   const { needs, wouldSettle } = log;
   const { gone, silent, unknown } = lossesOf(log);
-  const what = {
-    install: log.renewed ? RENEWED : 'the chain is written again',
-    'nothing to do': 'the register is right',
-    'nothing left': decisionText(log),
-    'left out': decisionText(log),
-    refuse: decisionText(log),
-  };
+  const installed = log.renewed ? RENEWED : 'the chain is written again';
+  const what =
+    log.decision === 'install'
+      ? installed
+      : log.decision === 'nothing to do'
+        ? 'the register is right'
+        : decisionText(log);
   const lost = gone.length > 0 ? 'LOST' : silent.length + unknown.length > 0 ? 'POSSIBLY LOST' : undefined;
   return listOf(
-    `${log.verdict.toUpperCase()}, ${what[log.decision]}.`,
+    `${log.verdict.toUpperCase()}, ${what}.`,
     lost !== undefined && `Some of its entries are ${lost}; \`--verbose\` says which.`,
     wouldSettle.length > 0 && `The return of any of these would settle it: ${eitherOf(wouldSettle)}.`,
     needs.length > 0 && `Needs ${needs.map((flag) => flag.replace(` ${log.logId}`, '')).join(', ')}.`,
@@ -228,13 +228,6 @@ export function nextForRebuild({ logs, consent }: RebuildPlan, typed: Typed): Ad
     : `bring back what would settle it, or accept what is named above: \`${sameCommand(typed, ...needs, '--apply')}\``;
 }
 
-/** Servers may be missing for a new segment, or the repository that the log requires. */
-function writableText(writable: boolean): string {
-  return writable
-    ? 'takes appends'
-    : 'READ ONLY, without a new segment: `vlog-dr assess` says what is missing';
-}
-
 /** What became of it. */
 export function restoredText(plan: RebuildPlan, results: readonly LogResult[]): string {
   const open = [
@@ -255,7 +248,10 @@ export function resultLines({ logs }: RebuildPlan, results: readonly LogResult[]
   const again = '`vlog-dr rebuild-metastore --from-loglets` says what it needs.';
   const restored = results.map((log) => {
     if ('failed' in log) return { logId: log.logId, text: `NOT FINISHED. ${log.failed.message} ${again}` };
-    const state = writableText(log.writable);
+    // Servers may be missing for a new segment, or the repository that the log requires.
+    const state = log.writable
+      ? 'takes appends'
+      : 'READ ONLY, without a new segment: `vlog-dr assess` says what is missing';
     return {
       logId: log.logId,
       text: isShort ? state : `version ${log.version}, ${log.segments} segments, ${state}`,

@@ -2,7 +2,7 @@ import { releasedUnknownCode } from '../../../compat/formats/plans.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
-import type { RegisterStoreAdmin, SurvivorPlace } from '../../../engines/MetaStoreAdmin.ts';
+import type { RegisterStoreAdmin } from '../../../engines/MetaStoreAdmin.ts';
 import type { RegisterKeep } from '../../../engines/restate/Cluster.ts';
 import { observeRestate, type RestateExtra, type RestateParts } from '../../../engines/restate/observe.ts';
 import { lookAtEtcd } from '../../../engines/survivors.ts';
@@ -27,7 +27,10 @@ export async function lookAgainAndKeep(
 ): Promise<KeptPlan> {
   const { parts, extra, plan, keep, journal, admin } = input;
   const { newEtcd: planned } = plan;
-  const remains = planned && admin && (await lookAtEtcd(admin, namedIn(planned.survivors)));
+  const named = (planned?.survivors ?? []).flatMap(({ origin, name }) =>
+    origin === 'member' ? [] : { origin, name },
+  );
+  const remains = planned && admin && (await lookAtEtcd(admin, named));
   const observation = await observeRestate(parts, extra, remains);
   const { command, stated } = plan;
   const newEtcd = remains && planned && newEtcdOf(remains, planned);
@@ -48,10 +51,6 @@ export async function lookAgainAndKeep(
       context: { planId: plan.planId },
     });
   return { plan: now, keptAs: await keep.save(journal.runId, again.values) };
-}
-
-function namedIn(survivors: readonly SurvivorPlace[]): SurvivorPlace[] {
-  return survivors.filter(({ origin }) => origin !== 'member').map(({ origin, name }) => ({ origin, name }));
 }
 
 export function consentOf(plan: RegistersPlan): RegistersConsent {

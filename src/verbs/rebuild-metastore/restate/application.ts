@@ -35,10 +35,8 @@ export function applicationSteps(
   current: (context: RegistersApplyInput) => KeptInput,
   isServing: () => boolean,
 ): { readonly steps: Steps<RegistersApplyInput>; result(context: RegistersApplyInput): ApplicationResult } {
-  const [messages, invocations] = [
-    stepResult(messagesStepSchema),
-    new StepResult<ApplicationResult>(applicationResultSchema),
-  ];
+  const messages = stepResult(messagesStepSchema);
+  const invocations = new StepResult<ApplicationResult>(applicationResultSchema);
   const mayLose = plan.stated.lost !== undefined || hasFillers(plan);
   let messaging: Promise<Messaging> | undefined;
   const open = (context: RegistersApplyInput): Promise<Messaging> => {
@@ -115,22 +113,12 @@ async function settleCalls(
   const listPending = (): Promise<PendingCall[]> =>
     retry(clock, QUERYING, () => listPendingCalls(parts.cluster));
   const pending = await listPending();
-  await flush(
-    messaging,
-    pending.map(({ callerId, calleeId }) => [callerId, calleeId]),
-  );
-  const statuses = await retry(clock, QUERYING, () =>
-    readStatuses(
-      parts.cluster,
-      pending.map(({ calleeId }) => calleeId),
-    ),
-  );
+  await flush(messaging, pending, 'requests');
+  const callees = pending.map(({ calleeId }) => calleeId);
+  const statuses = await retry(clock, QUERYING, () => readStatuses(parts.cluster, callees));
   const ended = pending.filter(({ calleeId }) => (statuses.get(calleeId) ?? 'completed') === 'completed');
   if (ended.length === 0) return { resent: 0, unanswered: [] };
-  await flush(
-    messaging,
-    ended.map(({ callerId, calleeId }) => [calleeId, callerId]),
-  );
+  await flush(messaging, ended, 'responses');
   const key = ({ callerId, completionId }: PendingCall): string => `${callerId} ${completionId}`;
   const stillPending = new Set((await listPending()).map(key));
   const orphans = ended.filter((call) => stillPending.has(key(call)));
@@ -139,22 +127,20 @@ async function settleCalls(
     const own = completed.filter(({ calleeId }) => findOwner([partition], calleeId) !== undefined);
     if (own.length > 0) await append(messaging, partition, own.map(encodeResultRequest));
   }
-  await flush(
-    messaging,
-    completed.map(({ callerId, calleeId }) => [calleeId, callerId]),
-  );
+  await flush(messaging, completed, 'responses');
   return { resent: completed.length, unanswered: orphans.filter(({ calleeId }) => !statuses.has(calleeId)) };
 }
 
-/** Waits until every message that is under way between the partitions of these invocations has been applied. */
+/** Waits until every message that is under way between the partitions of these calls, in one direction, has been applied. */
 async function flush(
   messaging: Messaging,
-  routes: readonly (readonly [from: string, to: string])[],
+  calls: readonly PendingCall[],
+  direction: 'requests' | 'responses',
 ): Promise<void> {
   const { partitions } = messaging;
-  const pairs = routes.map(([from, to]) => ({
-    sender: findOwner(partitions, from),
-    receiver: findOwner(partitions, to),
+  const pairs = calls.map(({ callerId, calleeId }) => ({
+    sender: findOwner(partitions, direction === 'requests' ? callerId : calleeId),
+    receiver: findOwner(partitions, direction === 'requests' ? calleeId : callerId),
   }));
   await Promise.all(
     partitions.map(async (sender) => {

@@ -51,16 +51,10 @@ function describeKeys(invocations: readonly NamedInvocation[]): string {
 }
 
 export function describeApplication(result: ApplicationResult): string[] {
-  const {
-    messages = [],
-    resentResults = 0,
-    stuckInvocations: stuck,
-    invocationsUnchecked,
-    features,
-  } = result;
+  const { messages = [], resentResults = 0, stuckInvocations: stuck, invocationsUnchecked } = result;
   const failed = messages.filter(({ state }) => state !== 'accepted');
   return listOf(
-    features !== undefined && FEATURES[features],
+    result.features && FEATURES[result.features],
     messages.length > 0 &&
       failed.length === 0 &&
       'Every partition accepts new messages from the partitions that were rolled back.',

@@ -3,14 +3,15 @@ import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
-import type { RestateConnection } from '../../../engines/connection.ts';
-import { restateParts } from '../../../engines/connection.ts';
+import { type RestateConnection, restateParts } from '../../../engines/connection.ts';
 import { observeRestate } from '../../../engines/restate/observe.ts';
 import type { EtcdRemains } from '../../../engines/survivors.ts';
+import { evidenceFrom } from '../../../plans/evidence.ts';
 import { finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import { runProcedure } from '../../../plans/steps.ts';
 import {
   byLogs,
+  eitherOf,
   endingText,
   intervals,
   listOf,
@@ -18,35 +19,34 @@ import {
   names,
   notJoined,
   titleOf,
+  versionsText,
 } from '../../../plans/text.ts';
 import { describeApplication, describeLoss, needsAttention } from './applicationText.ts';
 import { planRegisters, registersSteps } from './apply.ts';
-import { registersConsent, restateEvidence, restateExtra, statedIn } from './request.ts';
+import { registersConsent, statedIn } from './request.ts';
 import type { NewEtcd, RegistersPlan, RestateLogPlan } from './schema.ts';
 import type { RegistersApplied } from './settle.ts';
+
+interface RebuildRequest {
+  readonly command: RegistersPlan['command'];
+  readonly remains?: EtcdRemains;
+  readonly newEtcd?: NewEtcd | undefined;
+}
 
 /** `rebuild-metastore` and `force-new-cluster`: all registers of a Restate cluster, from whatever is left that knows of them. */
 export async function rebuildRegisters(
   app: PlanApp,
   connection: RestateConnection,
   options: Options,
-  {
-    command,
-    remains,
-    newEtcd,
-  }: {
-    readonly command: RegistersPlan['command'];
-    readonly remains?: EtcdRemains;
-    readonly newEtcd?: NewEtcd;
-  },
+  { command, remains, newEtcd }: RebuildRequest,
 ): Promise<ExitCode> {
   refuseOthers(options);
   const stated = statedIn(app, options);
-  const evidence = restateEvidence(app, options);
+  const evidence = evidenceFrom(app, options);
   const stage = app.reporter.stage('asking every node what it knows');
   const observation = await observeRestate(
     restateParts(connection),
-    restateExtra(evidence, stated),
+    { ...evidence, stated },
     newEtcd && remains,
   );
   const answering = observation.nodes.filter(({ answer }) => answer.kind === 'answered');
@@ -90,13 +90,8 @@ export const registersKind: PlanKind<RegistersPlan> = {
   refuseUnlessApplicable,
   apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
     const admin = plan.newEtcd && (await registerStoreAdmin());
-    const input = {
-      ...context,
-      plan,
-      admin,
-      extra: restateExtra(evidence, plan.stated),
-      reporter: connection.reporter,
-    };
+    const extra = { ...evidence, stated: plan.stated };
+    const input = { ...context, plan, admin, extra, reporter: connection.reporter };
     const { plan: done, ...applied } = await runProcedure(registersSteps(plan), input);
     const isWhole =
       applied.results.every((log) => log.writable) &&
@@ -176,8 +171,7 @@ function etcdText({ newEtcd }: RegistersPlan): string[] {
       `  ${name} at ${clientUrl}: ${state}${detail ? ` (${detail})` : ''}`,
   );
   const survivors = newEtcd.survivors.map(({ name, chosen, registers, engine, problems }) => {
-    const versions = Object.entries(registers).map(([key, version]) => `${key}@${version}`);
-    const held = engine === undefined ? problems.join(' ') : versions.join(' ');
+    const held = engine === undefined ? problems.join(' ') : versionsText(registers);
     return `  ${chosen ? 'begun from' : 'survived on'} ${name}: ${held}`;
   });
   return [...members, ...survivors];
@@ -239,7 +233,7 @@ function logText(log: RestateLogPlan, segments = log.segments): string[] {
     log.loss.possiblyLost.length > 0 &&
       `  Stored at the end, perhaps never acknowledged, kept: ${intervals(log.loss.possiblyLost)}`,
     log.wouldSettle.length > 0 &&
-      `  The return of any of these would settle it: ${log.wouldSettle.map((set) => set.join('+')).join(', or ')}`,
+      `  The return of any of these would settle it: ${eitherOf(log.wouldSettle)}`,
   );
 }
 

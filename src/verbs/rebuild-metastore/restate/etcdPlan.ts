@@ -1,6 +1,6 @@
 import type { EtcdRemains, FoundSet } from '../../../engines/survivors.ts';
-import { describeMember, placesOf } from '../etcd/plan.ts';
-import type { NewEtcd, SetSurvivor } from './schema.ts';
+import { describeMember, describeSurvivor, placesOf } from '../etcd/plan.ts';
+import type { NewEtcd } from './schema.ts';
 
 /** How an etcd with a majority is made of what is left of one. `undefined`: it has one, and all its members. */
 export function newEtcdOf(
@@ -16,25 +16,13 @@ export function newEtcdOf(
     token,
     growTo,
     members: members.map((member) => describeMember(member, serving)),
-    survivors: survivors.map((one) => describeSet(one, one === chosen)),
+    survivors: survivors.map((one) => describeSurvivor(one, versionsIn(one), one === chosen)),
     ...places,
   };
 }
 
-function describeSet({ origin, name, contents, problem }: FoundSet, chosen: boolean): SetSurvivor {
-  const said = problem === undefined ? [] : [problem.endsWith('.') ? problem : `${problem}.`];
-  return {
-    origin,
-    name,
-    chosen,
-    ...(contents !== undefined && { engine: contents.engine }),
-    ...(contents?.revision !== undefined && { revision: contents.revision }),
-    otherKeys: contents?.otherKeys ?? 0,
-    registers: Object.fromEntries(
-      [...(contents?.registers ?? [])].map(([key, { version }]) => [key, version]),
-    ),
-    problems: [...said, ...(contents?.problems ?? [])],
-  };
+function versionsIn({ contents }: FoundSet): Record<string, number> {
+  return Object.fromEntries([...(contents?.registers ?? [])].map(([key, { version }]) => [key, version]));
 }
 
 /** What the plan rests on, printed with it. */

@@ -10,7 +10,7 @@ import { awaitHeard, findTail } from '../../../engines/restate/tails.ts';
 import type { RegisterStore } from '../../../log/RegisterStore.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
-import type { RegistersApplyInput } from './again.ts';
+import { liveNodes, type RegistersApplyInput } from './again.ts';
 import { chainsVersion } from './plan.ts';
 import type { RegistersPlan, RestateLogResult } from './schema.ts';
 
@@ -139,8 +139,7 @@ export async function awaitJoined(
   wanted = chainsVersion(input.plan),
 ): Promise<string[]> {
   const { plan } = input;
-  const expected = plan.nodes.filter(({ state }) => state !== 'silent');
-  return await awaitNodesJoined(input, expected, (versions) =>
+  return await awaitNodesJoined(input, liveNodes(plan), (versions) =>
     plan.registers.every(
       ({ key, version }) => (versions.get(key) ?? version) >= (key === CHAINS ? wanted : version),
     ),

@@ -9,6 +9,7 @@ import { type Step, StepResult } from '../../../plans/steps.ts';
 import {
   type KeptInput,
   type KeptPlan,
+  liveNodes,
   lookAgainAndKeep,
   type RegistersApplyInput,
   withKept,
@@ -26,7 +27,9 @@ export function inspectionSteps(
   kept: StepResult<KeptPlan>,
 ): Step<RegistersApplyInput>[] {
   const holding = new StepResult<KeptPlan>(keptStepSchema);
-  const stopped = nodesToStopTogether(plan);
+  // A controller remembers whom it has made a leader, even if the election is frozen. So all survivors have to be down at once,
+  // unless setting their parts of the store aside has already seen to that.
+  const stopped = liveNodes(plan).every(({ setAside }) => setAside) ? [] : liveNodes(plan);
   const partitions = plan.inspection?.partitions ?? [];
   const steps: Step<RegistersApplyInput>[] = [
     holding.from({
@@ -117,7 +120,7 @@ async function findTrimPoints(
     loglets: segments.filter((segment) => segment.kind === 'replicated'),
   }));
   const known = logs.flatMap(({ loglets }) => loglets.map(({ logletId }) => logletId));
-  const addresses = plan.nodes.filter(({ state }) => state !== 'silent').map(({ address }) => address);
+  const addresses = liveNodes(plan).map(({ address }) => address);
   const copies = [
     ...(await observeLoglets(parts.cluster, addresses, { known, isWhole: false })).values(),
   ].flat();
@@ -130,13 +133,4 @@ async function findTrimPoints(
       return [logId, points.reduce(largest, start - 1n)];
     }),
   );
-}
-
-/**
- * A controller remembers whom it has made a leader, even if the election is frozen. So all survivors have to be down at once before
- * an inspection, unless setting their parts of the store aside has already seen to that.
- */
-export function nodesToStopTogether({ nodes }: Pick<RegistersPlan, 'nodes'>): RegistersPlan['nodes'] {
-  const survivors = nodes.filter(({ state }) => state !== 'silent');
-  return survivors.every(({ setAside }) => setAside) ? [] : survivors;
 }

@@ -1,24 +1,8 @@
 import type { Cli, Files } from '../../../cli/app.ts';
 import { type Options, replicationIn, usageError } from '../../../cli/options.ts';
-import type { EvidenceOptions } from '../../../core/evidence.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
 import type { RestateExtra } from '../../../engines/restate/observe.ts';
 import type { RegistersConsent } from './consent.ts';
-
-export function restateEvidence(app: Cli & Files, options: Options): EvidenceOptions {
-  return {
-    useRepository: options.flag('backup'),
-    backups: options.texts('fromBackup'),
-    caches: [],
-    metaStores: [],
-    dataDirs: options.texts('fromDataDir').map(app.absolute),
-  };
-}
-
-export function restateExtra(evidence: EvidenceOptions, stated: RestateExtra['stated']): RestateExtra {
-  const { useRepository, backups, dataDirs } = evidence;
-  return { useRepository, backups, dataDirs, stated };
-}
 
 /** What the operator states because no evidence of it is left, and when. */
 export function statedIn(app: Cli & Files, options: Options): RestateExtra['stated'] {

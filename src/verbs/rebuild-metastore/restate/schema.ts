@@ -84,7 +84,6 @@ const plannedRegisterSchema = z.strictObject({
 
 /** What is left of an etcd, whose registers are only versions here. */
 const setSurvivorSchema = z.strictObject({ ...survivorShape, registers: z.record(z.string(), version) });
-export type SetSurvivor = Frozen<z.infer<typeof setSurvivorSchema>>;
 
 /** An etcd with a majority again: of a survivor's copy, of nothing, or of the members that serve already. */
 const newEtcdSchema = z.strictObject({

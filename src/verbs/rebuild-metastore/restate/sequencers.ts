@@ -8,11 +8,10 @@ import { decodeChains } from '../../../engines/restate/format/decode.ts';
 import { patchChains } from '../../../engines/restate/format/encode.ts';
 import { thoseWhoTell } from '../../../engines/restate/look.ts';
 import type { KeptInput, RegistersApplyInput } from './again.ts';
+import { TRY_AGAIN_MS } from './fill.ts';
 
 /** Other writers, the cluster's controller among them, change the chains too. */
 const PATIENCE_MS = 60_000;
-
-const TRY_AGAIN_MS = 250;
 
 /** The version of the chains that nodes must be restarted for; `null`: they have the right ones. */
 export async function correctSequencers(input: KeptInput, names: readonly string[]): Promise<number | null> {

@@ -194,13 +194,8 @@ async function raiseEpochs(input: KeptInput, unverified: readonly number[]): Pro
   const stated = { ...rest, plannedAt: Math.floor(clock.now() / 1_000) };
   const observed = await observeRestate(parts, { ...extra, stated });
   const observation = { ...observed, evidence: { ...observed.evidence, unverified } };
-  const consent = consentOf(written);
-  const { plan, values } = draftRegisters({
-    command: 'rebuild-metastore',
-    observation,
-    consent,
-    stated: written.stated,
-  });
+  const request = { observation, consent: consentOf(written), stated: written.stated };
+  const { plan, values } = draftRegisters({ ...request, command: 'rebuild-metastore' });
   const registers = plan.registers.filter(({ key }) => key.startsWith(EPOCH_PREFIX));
   await replaceAll(parts.cluster.registers, { registers }, values);
   return plan.nodes.flatMap(({ name, restart }) => (restart ? [name] : []));

@@ -3,7 +3,7 @@ import type { Chain, Segment } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
-import { logsText } from '../../../core/logNames.ts';
+import { capital, logsText } from '../../../core/logNames.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { lookAt } from '../../../engines/native/clusterState.ts';
 import { askAll, describeReplies } from '../../../log/client/askAll.ts';
@@ -299,13 +299,11 @@ function listed(segments: readonly SegmentRepair[]): string {
 }
 
 function whatIsDone({ missing, damaged }: CopyRepair): string {
-  const heal = damaged.length > 0 ? `replace ${positionsIn(damaged)} damaged entries` : '';
-  const add =
-    missing === undefined
-      ? ''
-      : `add ${missing.to - missing.from} entries (${missing.from} to ${missing.to})`;
-  const both = [heal, add].filter((one) => one !== '').join(' and ');
-  return `${both.charAt(0).toUpperCase()}${both.slice(1)} in`;
+  const work = listOf(
+    damaged.length > 0 && `replace ${positionsIn(damaged)} damaged entries`,
+    missing && `add ${missing.to - missing.from} entries (${missing.from} to ${missing.to})`,
+  );
+  return `${capital(work.join(' and '))} in`;
 }
 
 export const planRepair = planner(draftRepair, repairSteps);

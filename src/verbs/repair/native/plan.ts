@@ -94,17 +94,8 @@ function repairOf(segment: Redundancy, register: Chain): SegmentRepair[] {
   const listed = inRegister?.copies ?? [];
   const isListed = sameStores(listed, segment.laterCopies);
   if (copies.length + newCopies.length === 0 && close === undefined && isListed) return [];
-  return [
-    {
-      index,
-      logletId,
-      end,
-      copies,
-      newCopies,
-      ...(close && { close }),
-      ...(!isListed && { laterCopies: segment.laterCopies }),
-    },
-  ];
+  const later = !isListed && { laterCopies: segment.laterCopies };
+  return [{ index, logletId, end, copies, newCopies, ...(close && { close }), ...later }];
 }
 
 function newCopiesOf({ newCopies, live, from, lost, record: close }: Redundancy): NewCopy[] {

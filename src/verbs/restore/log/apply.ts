@@ -6,16 +6,15 @@ import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import { sameGeneration } from '../../../core/generation.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
-import { type Cluster, logContext, registerOf } from '../../../engines/native/cluster.ts';
+import { logContext, registerOf } from '../../../engines/native/cluster.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import type { LogContext } from '../../../log/client/context.ts';
 import { logletOf } from '../../../log/client/loglets/loglets.ts';
 import { read } from '../../../log/client/read.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
-import { type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { Journal } from '../../../plans/runs/journal.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
 import { endingText, intervals, listOf, titleOf } from '../../../plans/text.ts';
 import type { LogArchive } from '../../../repository/data/LogArchive.ts';
@@ -28,11 +27,8 @@ import {
   restoredStepSchema,
 } from './plan.ts';
 
-interface RestoreInput {
-  readonly cluster: Cluster;
+interface RestoreInput extends Applying<RestorePlan> {
   readonly archive: LogArchive;
-  readonly plan: RestorePlan;
-  readonly journal: Journal;
 }
 
 /**
@@ -258,16 +254,16 @@ export const restoreKind: PlanKind<RestorePlan> = {
     if (archive === undefined)
       throw new DrError('E_CONFIG', { message: 'No repository is configured. Nothing was changed.' });
     const done = await applyRestore({ cluster, archive, plan, journal });
-    const result = {
-      logId: plan.logId,
-      ...done,
-      restored: plan.segments.flatMap(({ held }) => held),
-      lost: plan.segments.flatMap(({ left }) => left),
-    };
+    const restored = plan.segments.flatMap(({ held }) => held);
+    const lost = plan.segments.flatMap(({ left }) => left);
     const isWhole = plan.verdict === 'whole';
     return {
-      results: { result },
-      text: restoredText(plan, done),
+      results: { result: { logId: plan.logId, ...done, restored, lost } },
+      text: listOf(
+        `${isWhole ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(restored)} from ${plan.repository.url}, since version ${done.version}.`,
+        lost.length > 0 && `RECORDED: ${intervals(lost)} may be missing.`,
+        done.extended && 'The log goes on in a new loglet.',
+      ).join('\n'),
       next: nextCommand('verify'),
       exit: isWhole ? EXIT.done : EXIT.attention,
     };
@@ -279,7 +275,7 @@ function restoreText(plan: RestorePlan): string {
   return [
     titleOf(plan, `restore log ${plan.logId} from ${plan.repository.url}`),
     ...plan.segments.flatMap(segmentText),
-    ...(plan.segments.length === 0 ? ['Every position is on a server that answers.'] : [verdictText(plan)]),
+    plan.segments.length === 0 ? 'Every position is on a server that answers.' : VERDICTS[plan.verdict],
     ...endingText(plan),
   ].join('\n');
 }
@@ -295,28 +291,10 @@ function segmentText(segment: RestoredSegment): string[] {
   );
 }
 
-function verdictText({ verdict }: RestorePlan): string {
-  switch (verdict) {
-    case 'whole':
-      return 'WHOLE: the repository holds everything that is missing.';
-    case 'partial':
-      return 'PARTIAL: the repository does not hold everything that is missing.';
-    case 'nothing held':
-      return 'NOTHING of it is in the repository.';
-  }
-}
-
-function restoredText(
-  plan: RestorePlan,
-  done: { readonly version: number; readonly extended: boolean },
-): string {
-  const left = plan.segments.flatMap((segment) => segment.left);
-  const held = plan.segments.flatMap((segment) => segment.held);
-  return listOf(
-    `${plan.verdict === 'whole' ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(held)} from ${plan.repository.url}, since version ${done.version}.`,
-    left.length > 0 && `RECORDED: ${intervals(left)} may be missing.`,
-    done.extended && 'The log goes on in a new loglet.',
-  ).join('\n');
-}
+const VERDICTS = {
+  whole: 'WHOLE: the repository holds everything that is missing.',
+  partial: 'PARTIAL: the repository does not hold everything that is missing.',
+  'nothing held': 'NOTHING of it is in the repository.',
+} as const;
 
 export const planRestore = planner(draftRestore, restoreSteps);

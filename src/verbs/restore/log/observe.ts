@@ -151,15 +151,12 @@ async function soundObjects(
     const unchecked = used.filter((object) => !sound.includes(object));
     if (unchecked.length === 0) return { sound: used, damaged: damaged.sort() };
     const bad = new Set<DataObject>();
-    const lanes = new Lanes(READS);
-    for (const object of unchecked)
-      await lanes.begin(async () => {
-        if (await readSound(archive, { logId, logletId, object })) sound.push(object);
-        else bad.add(object);
-        bytes += object.sizeBytes;
-        progress(bytes);
-      });
-    await lanes.end();
+    await Lanes.each(unchecked, READS, async (object) => {
+      if (await readSound(archive, { logId, logletId, object })) sound.push(object);
+      else bad.add(object);
+      bytes += object.sizeBytes;
+      progress(bytes);
+    });
     damaged.push(...[...bad].map((object) => objectKey(archive.clusterId, logId, logletId, object)));
     rest = rest.filter((object) => !bad.has(object));
   }

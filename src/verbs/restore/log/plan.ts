@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { positionsIn, type Span, union, within, without } from '../../../core/archive.ts';
+import { positionsIn, union, within, without } from '../../../core/archive.ts';
 import type { Chain, Segment } from '../../../core/chain.ts';
 import {
   digestSchema,
@@ -12,7 +12,7 @@ import {
   spanSchema,
   versionSchema,
 } from '../../../core/codec/common.ts';
-import type { ClusterId, LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
+import type { ClusterId, LogId, LogletId, Position } from '../../../core/ids.ts';
 import { endAfterLoss } from '../../../core/tail.ts';
 import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 import { listOf, ranges, unsignedAssumption } from '../../../plans/text.ts';
@@ -73,21 +73,16 @@ export const restoreResultSchema = plannedResult(restorePlanSchema.shape, {
 });
 
 /** A segment that no server gives whole, and what the repository has of it. Values only. */
-export interface SegmentInNeed {
+export interface SegmentInNeed
+  extends Pick<
+    RestoredSegment,
+    'place' | 'missing' | 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'silent'
+  > {
   readonly segment: Segment;
-  readonly place: 'ended' | 'last';
   /** From here on it should be readable: the segment's start, or the trim point. */
   readonly from: Position;
-  readonly missing: readonly Span[];
-  readonly held: readonly Span[];
-  readonly objects: number;
-  readonly bytes: number;
-  /** Digest of the names of these objects. */
-  readonly objectsRead: string;
-  readonly damaged: readonly string[];
   /** The first position of which sound objects hold different entries. */
   readonly differs?: Position;
-  readonly silent: readonly ServerId[];
   /** Of the last loglet: the highest local tail of those who answer. */
   readonly reached?: Position;
 }
@@ -117,13 +112,8 @@ interface RestorePlanInput {
  * ever backed up: what an object holds of a loglet is what that loglet holds. Only below an end that is final, or one
  * that this restore makes so. Pure.
  */
-export function draftRestore({
-  cluster,
-  situation,
-  final,
-  barred,
-  acceptLoss,
-}: RestorePlanInput): Draft<RestorePlan> {
+export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
+  const { cluster, situation, final, barred, acceptLoss } = input;
   const { chain, repository, noPlace } = situation;
   const { logId } = chain;
   const segments = situation.segments.map((need) => restored(chain, need));

@@ -1,3 +1,4 @@
+import type { Output } from '../../../cli/app.ts';
 import { momentText } from '../../../cli/text.ts';
 import type { Chain, Entry } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
@@ -17,9 +18,8 @@ import { logletOf } from '../../../log/client/loglets/loglets.ts';
 import { replaceChain } from '../../../log/client/reconfigure/install.ts';
 import { surveyServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
-import { type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { Journal } from '../../../plans/runs/journal.ts';
 import { type Procedure, planner, runProcedure, runSteps, type Step } from '../../../plans/steps.ts';
 import { endingText, listOf, pointTitle, someOf, titleOf } from '../../../plans/text.ts';
 import { LogArchive } from '../../../repository/data/LogArchive.ts';
@@ -29,12 +29,9 @@ import { RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
 import { Lanes } from '../../../system/lanes.ts';
 import { draftRestorePoint, type RestorePointPlan } from './plan.ts';
 
-interface PointApply {
-  readonly cluster: Cluster;
+interface PointApply extends Applying<RestorePointPlan> {
   readonly repository: Repository;
   readonly point: NativePoint;
-  readonly plan: RestorePointPlan;
-  readonly journal: Journal;
 }
 
 /** Each holds two objects in memory. */
@@ -70,11 +67,9 @@ function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, 
           : `Let log ${logId} take appends: its entries are there.`,
       run: async ({ cluster, archive, point, progress }) => {
         const log = point.logs.find((one) => one.logId === logId);
-        return (
-          log &&
-          (await untilItPasses(cluster, () =>
-            refillLog({ cluster, archive, pointId: point.id, log, progress }),
-          ))
+        if (log === undefined) return undefined;
+        return await untilItPasses(cluster, () =>
+          refillLog({ cluster, archive, pointId: point.id, log, progress }),
         );
       },
     }),
@@ -236,7 +231,7 @@ function notEverywhere(logId: LogId, why: string): DrError {
 
 export const restorePointKind: PlanKind<RestorePointPlan> = {
   steps: restoreSteps,
-  text: (plan, out) => restorePointText(plan, out.table),
+  text: restorePointText,
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
   apply: async (plan, { cluster, journal }) => {
     const repository = cluster.archive?.repository;
@@ -247,7 +242,7 @@ export const restorePointKind: PlanKind<RestorePointPlan> = {
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
     return {
       results: { restored },
-      text: pointRestoredText(plan),
+      text: `OK: ${plan.cluster.name} has the ${restored.length} logs of ${pointTitle(plan.point)}, each up to its end there. They take appends.`,
       next: nextCommand('verify'),
       exit: EXIT.done,
     };
@@ -255,10 +250,7 @@ export const restorePointKind: PlanKind<RestorePointPlan> = {
 };
 
 /** A restore of a whole cluster as the person reads it who has to say yes. */
-function restorePointText(
-  plan: RestorePointPlan,
-  table: (head: readonly string[], rows: readonly (readonly string[])[]) => string,
-): string {
+function restorePointText(plan: RestorePointPlan, { table }: Output): string {
   const { point, logs, createdLater } = plan;
   const rows = logs.map(({ logId, from, end, bytes, state, laterTo }) => [
     ...[logId, String(from), String(end), String(bytes)],
@@ -271,10 +263,6 @@ function restorePointText(
     createdLater.length > 0 && `GONE: logs created after the point: ${createdLater.join(', ')}`,
     ...endingText({ ...plan, actions: [], problems: someOf(plan.problems) }),
   ).join('\n');
-}
-
-function pointRestoredText({ cluster, logs, point }: RestorePointPlan): string {
-  return `OK: ${cluster.name} has the ${logs.length} logs of ${pointTitle(point)}, each up to its end there. They take appends.`;
 }
 
 export const planRestorePoint = planner(draftRestorePoint, restoreSteps);

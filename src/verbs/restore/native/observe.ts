@@ -136,15 +136,8 @@ async function heldOn(
   return { strangers: strangers.flat(), activeOn };
 }
 
-export async function inLanes<T, R>(all: readonly T[], work: (one: T) => Promise<R>): Promise<R[]> {
-  const lanes = new Lanes(LANES);
-  const results: R[] = [];
-  for (const [place, one] of all.entries())
-    await lanes.begin(async () => {
-      results[place] = await work(one);
-    });
-  await lanes.end();
-  return results;
+export function inLanes<T, R>(all: readonly T[], work: (one: T) => Promise<R>): Promise<R[]> {
+  return Lanes.each(all, LANES, work);
 }
 
 export interface VerifiedPoint extends Pick<PointRef, 'id' | 'name' | 'at'> {

@@ -90,15 +90,8 @@ const ASSUMPTIONS = [
 function plannedLog(look: PointLook, held: HeldLog): RestorePointPlan['logs'][number] {
   const { log, objects, bytes, heldTo } = held;
   const { logId, from, end } = log;
-  return {
-    logId,
-    from,
-    end,
-    objects,
-    bytes,
-    state: stateOf(look, logId),
-    ...(heldTo > end && { laterTo: heldTo }),
-  };
+  const state = stateOf(look, logId);
+  return { logId, from, end, objects, bytes, state, ...(heldTo > end && { laterTo: heldTo }) };
 }
 
 function stateOf({ registers, point, activeOn }: PointLook, logId: LogId) {
@@ -114,15 +107,8 @@ function stateOf({ registers, point, activeOn }: PointLook, logId: LogId) {
   return isActive ? 'there' : 'to go on';
 }
 
-function problemsOf({
-  cluster,
-  point,
-  logs,
-  registers,
-  strangers,
-  servers,
-  complaints,
-}: PointLook): string[] {
+function problemsOf(look: PointLook): string[] {
+  const { cluster, point, logs, registers, strangers, servers, complaints } = look;
   if (cluster.clusterId === point.cluster.id)
     return [
       'The configuration is of the cluster that the point was made of. A restored cluster is a new one, with an id of its own: servers and clients of the lost one that return must not mix with it.',

@@ -4,7 +4,6 @@ import { DrError } from '../../../core/errors.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { registersAtPoint } from '../../../core/restate/atPoint.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
-import { restateParts } from '../../../engines/connection.ts';
 import { keepSet, takeSet } from '../../../engines/restate/backup.ts';
 import type { RegisterKeep } from '../../../engines/restate/Cluster.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
@@ -14,20 +13,17 @@ import {
   missingStepSchema,
   pollNodes,
 } from '../../../engines/restate/nodeControl.ts';
-import type { RestateParts } from '../../../engines/restate/observe.ts';
 import { beginWith } from '../../../engines/restate/partitionSnapshots.ts';
 import { freezeElections, mayPassWhileFilling } from '../../../engines/restate/patch.ts';
 import { findTail } from '../../../engines/restate/tails.ts';
 import { restatePoint } from '../../../engines/restorePoints.ts';
-import { type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../plans/flow.ts';
 import { nodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import type { Journal } from '../../../plans/runs/journal.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
 import { endingText, listOf, notJoined, pointTitle, titleOf } from '../../../plans/text.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
-import type { Clock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import { askForCopies, lackingText, setOf } from './copies.ts';
 import {
@@ -39,18 +35,13 @@ import {
   isPart,
   keptAsStepSchema,
   type Restored,
-  type RestoredLog,
   type RestoreRegistersPlan,
   restoredLogsStepSchema,
 } from './plan.ts';
 
-interface RestoreInput {
-  readonly parts: RestateParts;
-  readonly plan: RestoreRegistersPlan;
+interface RestoreInput extends RestateApplying<RestoreRegistersPlan> {
   readonly point: RestatePoint;
-  readonly journal: Journal;
   readonly keep: RegisterKeep;
-  readonly clock: Clock;
   /** Where Restate keeps snapshots of its partitions. */
   readonly partitionSnapshots?: Repository;
 }
@@ -68,12 +59,8 @@ const FILLING = { forMs: 120_000, everyMs: 250 };
  *
  * Nothing is deleted, so a killed run can be resumed or started again with the same copies.
  */
-function restoreSteps({
-  nodes,
-  point,
-  store,
-  hasSnapshots,
-}: Draft<RestoreRegistersPlan>): Procedure<RestoreInput, Restored> {
+function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput, Restored> {
+  const { nodes, point, store, hasSnapshots } = plan;
   const [held, kept] = [stepResult(copiesStepSchema), stepResult(keptAsStepSchema)];
   const [missing, tails] = [stepResult(missingStepSchema), stepResult(restoredLogsStepSchema)];
   return {
@@ -130,7 +117,8 @@ function restoreSteps({
       missing.from({
         name: 'await the nodes',
         describe: 'Wait until every node has joined with these registers.',
-        run: awaitJoined,
+        run: (input) =>
+          awaitNodesJoined(input, nodes.filter(isPart), (versions) => (versions.get(CHAINS) ?? 0) > 0),
       }),
       {
         name: 'back up',
@@ -140,7 +128,7 @@ function restoreSteps({
       tails.from({
         name: 'verify',
         describe: 'Call every partition as a client does, until it has applied its log and answers.',
-        run: findTails,
+        run: (input: RestoreInput) => Promise.all(plan.logs.map((log) => findTail(input, log))),
       }),
       {
         name: 'freeze elections',
@@ -232,11 +220,6 @@ async function keepRegisters({ plan, point, parts, keep, journal }: RestoreInput
   return await keep.save(journal.runId, values);
 }
 
-async function awaitJoined(input: RestoreInput): Promise<string[]> {
-  const expected = input.plan.nodes.filter(isPart);
-  return await awaitNodesJoined(input, expected, (versions) => (versions.get(CHAINS) ?? 0) > 0);
-}
-
 async function backUp({ parts }: RestoreInput): Promise<void> {
   const { cluster, backups, name, fingerprint } = parts;
   if (backups === undefined) return;
@@ -244,26 +227,14 @@ async function backUp({ parts }: RestoreInput): Promise<void> {
   await keepSet({ cluster, backups, expected }, await takeSet(cluster, expected));
 }
 
-async function findTails({ parts, clock, plan }: RestoreInput): Promise<RestoredLog[]> {
-  return await Promise.all(plan.logs.map((log) => findTail({ parts, clock }, log)));
-}
-
 export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
   steps: restoreSteps,
   text: restoreRegistersText,
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE'),
-  apply: async (plan, { connection, journal, keep }) => {
+  apply: async (plan, { connection, journal, keep, parts, clock }) => {
     const { repository: _, ...found } = await restatePoint(connection, plan.point.id);
-    const { clock } = connection;
-    const restored = await runProcedure(restoreSteps(plan), {
-      ...found,
-      plan,
-      journal,
-      keep,
-      clock,
-      parts: restateParts(connection),
-    });
+    const restored = await runProcedure(restoreSteps(plan), { ...found, plan, journal, keep, parts, clock });
     const isWhole = restored.missing.length === 0 && restored.logs.every(({ writable }) => writable);
     return {
       results: restored,

@@ -17,21 +17,18 @@ interface HeldLogs {
   readonly silent: readonly string[];
 }
 
+interface CopiesRequest {
+  readonly point: UnwrittenPoint;
+  readonly copies: readonly Pick<PlannedNode, 'id' | 'address'>[];
+  readonly logs: readonly Pick<RestoreRegistersPlan['logs'][number], 'logId' | 'from'>[];
+  /** If given, only these loglets are listed record by record. The others are taken to have no holes. */
+  readonly toList?: ReadonlySet<bigint>;
+}
+
 /** What these nodes hold of the logs up to a point: read from their log-servers, record by record, whether they have joined or wait. */
 export async function askForCopies(
   cluster: RestateCluster,
-  {
-    point,
-    copies,
-    logs,
-    toList,
-  }: {
-    readonly point: UnwrittenPoint;
-    readonly copies: readonly Pick<PlannedNode, 'id' | 'address'>[];
-    readonly logs: readonly Pick<RestoreRegistersPlan['logs'][number], 'logId' | 'from'>[];
-    /** If given, only these loglets are listed record by record. The others are taken to have no holes. */
-    readonly toList?: ReadonlySet<bigint>;
-  },
+  { point, copies, logs, toList }: CopiesRequest,
 ): Promise<HeldLogs> {
   const { chains, nodes } = setOf(point);
   if (chains === undefined || nodes === undefined) throw new Error(`restore point ${point.id} is not whole`);

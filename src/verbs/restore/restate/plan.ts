@@ -82,7 +82,7 @@ export type HeldLog = Frozen<z.infer<typeof copiesStepSchema>>[number];
 export const restoredLogsStepSchema = z.array(
   restateLogResultSchema.pick({ logId: true, tail: true, writable: true, detail: true }),
 );
-export type RestoredLog = Frozen<z.infer<typeof restoredLogsStepSchema>>[number];
+type RestoredLog = Frozen<z.infer<typeof restoredLogsStepSchema>>[number];
 
 /** What a restore came to. */
 export interface Restored {

@@ -58,7 +58,7 @@ function sealSteps(plan: Draft<SealPlan>): Procedure<Applying<SealPlan>, SealSte
         name: 'record the loss',
         describe: `Write into the chain that from ${plan.tail} on acknowledged entries may be missing.`,
         isNeeded: () => sealed.value.lossFrom !== undefined,
-        run: (input) => recordLoss(input, sealed.value.tail, sealed.value.whole),
+        run: (input) => recordLoss(input, sealed.value),
       },
       isLast &&
         completed.from({
@@ -108,7 +108,11 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   // On record in the chain: whoever continues the log starts there, also when silent servers are back by then.
   if (segment.loss !== undefined) return { ...base, tail: segment.loss.from };
   if (inferred.kind === 'tail') return { ...base, tail: inferred.tail, committed: inferred.committed };
-  if (!isLossAccepted(plan)) throw unsealable(plan, whole, inferred.wouldSettle);
+  if (!isLossAccepted(plan))
+    throw new DrError('E_UNSEALABLE', {
+      message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(whole)}; that is no seal quorum, so entries may have been acknowledged on the silent servers alone. No entry and no register was changed. Any of these would settle it: ${eitherOf(inferred.wouldSettle)}.`,
+      context: { logletId: plan.logletId, wouldSettle: inferred.wouldSettle },
+    });
   mustLoseNoMore(plan, whole);
   const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers), chain.trimPoint);
   return { ...base, tail: lossFrom, lossFrom };
@@ -124,21 +128,9 @@ function mustLoseNoMore({ members, logletId }: SealPlan, sealedOn: readonly Serv
   });
 }
 
-function unsealable(
-  plan: SealPlan,
-  sealedOn: readonly string[],
-  sets: readonly (readonly string[])[],
-): DrError {
-  return new DrError('E_UNSEALABLE', {
-    message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(sealedOn)}; that is no seal quorum, so entries may have been acknowledged on the silent servers alone. No entry and no register was changed. Any of these would settle it: ${eitherOf(sets)}.`,
-    context: { logletId: plan.logletId, wouldSettle: sets },
-  });
-}
-
 async function recordLoss(
   { cluster, plan }: Applying<SealPlan>,
-  from: bigint,
-  sealedOn: readonly ServerId[],
+  { tail: from, whole: sealedOn }: SealStep,
 ): Promise<void> {
   await changeChain(cluster, plan.logId, {
     truth: 'The loglet is sealed on those who answered; no loss was recorded.',

@@ -13,7 +13,7 @@ import {
 } from '../../../core/codec/common.ts';
 import { smallest } from '../../../core/compare.ts';
 import { describeDurability, describeRule } from '../../../core/durability.ts';
-import type { ClusterId, LogId, Position, ServerId } from '../../../core/ids.ts';
+import type { ClusterId, LogId } from '../../../core/ids.ts';
 import {
   isSealQuorum,
   lossesUntilUnsealable,
@@ -123,12 +123,14 @@ export function draftSeal({ cluster, situation, consent }: SealPlanInput): Draft
   const { chain, segment, place, metaStore, members } = situation;
   const facts = factsOf(situation);
   const needs = needsOf(situation, facts);
-  const given = needs.filter((flag) => isGiven(flag, chain.logId, consent));
+  const given = needs.filter((flag) =>
+    flag === '--metastore-down' ? consent.metaStoreDown : consent.acceptLoss.has(chain.logId),
+  );
   return {
     schemaVersion: 1,
     kind: 'seal',
     cluster,
-    decision: decide(situation, facts, { needs, given }),
+    decision: decide(situation, facts, given.length === needs.length),
     problems: problemsOf(situation, facts, consent),
     needs,
     given,
@@ -152,13 +154,9 @@ export function draftSeal({ cluster, situation, consent }: SealPlanInput): Draft
   };
 }
 
-interface Facts {
+interface Facts extends Pick<SealPlan, 'sealable' | 'wouldSettle' | 'tail' | 'committed'> {
   readonly answers: readonly TailAnswer[];
-  readonly sealable: boolean;
   readonly losses: number | undefined;
-  readonly wouldSettle: readonly (readonly ServerId[])[];
-  readonly tail: Position;
-  readonly committed: Position;
   readonly contradiction: string | undefined;
 }
 
@@ -202,17 +200,9 @@ function needsOf(situation: SealLook, facts: Facts): string[] {
   );
 }
 
-function isGiven(flag: string, logId: LogId, consent: SealConsent): boolean {
-  return flag === '--metastore-down' ? consent.metaStoreDown : consent.acceptLoss.has(logId);
-}
-
-function decide(
-  situation: SealLook,
-  facts: Facts,
-  { needs, given }: { needs: readonly string[]; given: readonly string[] },
-): SealPlan['decision'] {
+function decide(situation: SealLook, facts: Facts, isConsented: boolean): SealPlan['decision'] {
   if (facts.contradiction !== undefined && situation.place === 'last') return 'refuse';
-  if (facts.answers.length === 0 || needs.length > given.length) return 'refuse';
+  if (facts.answers.length === 0 || !isConsented) return 'refuse';
   if (isBeyondQuorum(situation, facts))
     return situation.metaStore.writable && situation.canGoOn ? 'apply' : 'refuse';
   const isWhole =
@@ -246,9 +236,7 @@ function problemsOf(situation: SealLook, facts: Facts, consent: SealConsent): st
 
 function assumptionsOf(situation: SealLook, facts: Facts): string[] {
   if (!isBeyondQuorum(situation, facts)) return [];
-  const silent = situation.members
-    .filter((member) => member.localTail === undefined)
-    .map((member) => member.id);
+  const silent = situation.members.filter(({ localTail }) => localTail === undefined).map(({ id }) => id);
   return [
     `${silent.join(', ')} are cut off for good: they could go on acknowledging entries that this log will never have.`,
   ];

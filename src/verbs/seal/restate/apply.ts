@@ -15,12 +15,8 @@ import { draftEndLog, type EndLogPlan, endedStepSchema } from './plan.ts';
  * records until the store is back. The settings change before the new segment is made, because Restate immediately seals a segment
  * that has fewer copies than the settings ask for.
  */
-function endLogSteps({
-  extension,
-  last,
-  logId,
-  command,
-}: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogPlan>, LogTail> {
+function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogPlan>, LogTail> {
+  const { extension, last, logId, command } = plan;
   const [sealed, tail] = [stepResult(endedStepSchema), stepResult(logTailSchema)];
   return {
     steps: [

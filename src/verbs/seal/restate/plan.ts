@@ -54,7 +54,7 @@ export type Loglet = Extract<Segment, { readonly kind: 'replicated' }>;
 
 export interface EndLogSituation {
   readonly logId: number;
-  readonly store: { readonly state: 'serves' | 'empty' | 'lost'; readonly detail?: string };
+  readonly store: EndLogPlan['store'];
   readonly fingerprint: bigint;
   readonly nodes: readonly ClusterNode[];
   readonly answering: ReadonlySet<number>;
