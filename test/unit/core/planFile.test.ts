@@ -1,9 +1,12 @@
 import { expect, it } from 'vitest';
 import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
+import { recoveryId } from '../../../src/core/ids.ts';
+import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
 import { encodePlanFile } from '../../../src/plans/file.ts';
 import { planAdmit } from '../../../src/verbs/admit/apply.ts';
 import { planFence } from '../../../src/verbs/fence/apply.ts';
+import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { planReconfigure } from '../../../src/verbs/reconfigure/apply.ts';
 import { lookAtReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { planRetire } from '../../../src/verbs/retire/apply.ts';
@@ -38,6 +41,20 @@ async function everyKind() {
 
 it('gives back every kind of plan as it was, with its evidence', async () => {
   for (const kept of await everyKind()) expect(decodePlanFile('a file', encodePlanFile(kept))).toEqual(kept);
+});
+
+it('reads a rebuild plan that has a conditional step', async () => {
+  const ops = operationsOn(await TestCluster.start());
+  const plan = planRebuild({
+    observation: await observe(ops),
+    clusterName: ops.name,
+    consent: NO_CONSENT,
+    recoveryId: recoveryId(ops.random.ulid()),
+    renew: true,
+  });
+  expect(plan.actions.map(({ when }) => when)).toContain('if needed');
+  const kept = { plan, evidence: NO_EVIDENCE };
+  expect(decodePlanFile('a file', encodePlanFile(kept))).toEqual(kept);
 });
 
 it('refuses a plan in which any value was changed', async () => {
