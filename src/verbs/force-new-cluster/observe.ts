@@ -1,12 +1,17 @@
-import { type Chain } from '../../core/chain.ts';
-import { type ChainEvidence, type Observation } from '../../core/evidence.ts';
-import { compareGenerations, compareMoments, type Generation, greatestGeneration } from '../../core/generation.ts';
+import type { Chain } from '../../core/chain.ts';
+import type { ChainEvidence, Observation } from '../../core/evidence.ts';
+import {
+  compareGenerations,
+  compareMoments,
+  type Generation,
+  greatestGeneration,
+} from '../../core/generation.ts';
 import { recoveryId } from '../../core/ids.ts';
-import { type MemberLook, type MetaStoreAdmin, type SurvivorPlace } from '../../engines/MetaStoreAdmin.ts';
+import type { MemberLook, MetaStoreAdmin, SurvivorPlace } from '../../engines/MetaStoreAdmin.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../engines/native/observe.ts';
 import { compareRevisions, type FoundSurvivor, readSurvivors } from '../../engines/survivors.ts';
-import { type MetaStore } from '../../log/MetaStore.ts';
+import type { MetaStore } from '../../log/MetaStore.ts';
 
 /** Everything that is left of the MetaStore, and of what else knows the chains. */
 export interface Remains {
@@ -121,11 +126,10 @@ function registersFor(
 function chooseSurvivor(survivors: readonly FoundSurvivor[]): FoundSurvivor | undefined {
   const usable = survivors.filter(({ contents }) => contents?.engine === 'etcd' && contents.sound);
   const chains = ({ contents }: FoundSurvivor) => contents?.chains ?? [];
-  const revision = ({ contents }: FoundSurvivor) => BigInt(contents?.revision ?? '0');
   return usable.sort(
     (a, b) =>
       byNewestChains(chains(a), chains(b)) ||
-      Number(revision(b) - revision(a)) ||
+      compareRevisions(b, a) ||
       // The same evidence gives the same choice.
       (a.name < b.name ? -1 : 1),
   )[0];
