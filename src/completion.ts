@@ -1,4 +1,4 @@
-import type { Command, CommandSpec, CommandTable } from './cli/app.ts';
+import type { Command, CommandSpec } from './cli/app.ts';
 import { type Options, usageError } from './cli/options.ts';
 import { describeCommand, exitCodesText, GLOBAL_OPTIONS } from './cli/program.ts';
 import { EXIT } from './core/errorCatalogue.ts';
@@ -10,8 +10,7 @@ import { SCENARIOS } from './lab/drill/scenarios.ts';
 import type { App } from './verbs/app.ts';
 
 interface Completions {
-  /** Words that may follow `vlog-dr`, and those that may follow a group. */
-  readonly first: readonly string[];
+  /** The words that may follow `vlog-dr`, each with the verbs that may follow it. */
   readonly groups: Readonly<Record<string, readonly string[]>>;
   /** Long flags of each command, the global ones included. */
   readonly flags: Readonly<Record<string, readonly string[]>>;
@@ -23,24 +22,21 @@ const SHELLS: Readonly<Record<string, (completions: Completions) => string>> = {
 
 /** `completion bash|zsh|fish`, `completion man`, and `completion names KIND`, which the scripts ask. */
 export const completionCommand: Command<App> = async (app, [what = '', kind = ''], options) => {
-  await app.out.bytes(await textOf());
+  await app.out.bytes(await textOf(app, what, kind, options));
   return EXIT.done;
-
-  async function textOf(): Promise<string> {
-    const table = {
-      ...app.commandTable,
-      commands: app.commandTable.commands.filter(({ hidden }) => !hidden),
-    };
-    if (what === 'man') return manPage(table, app.version);
-    if (what === 'names') return (await knownNames(app, kind, options)).map((name) => `${name}\n`).join('');
-    const script = Object.hasOwn(SHELLS, what) ? SHELLS[what] : undefined;
-    if (script === undefined)
-      throw usageError(`There is no completion for ${what}; there is bash, zsh and fish.`);
-    return script(completions(table));
-  }
 };
 
-function completions({ commands }: CommandTable): Completions {
+async function textOf(app: App, what: string, kind: string, options: Options): Promise<string> {
+  const commands = app.commandTable.commands.filter(({ hidden }) => !hidden);
+  if (what === 'man') return manPage(commands, app.version);
+  if (what === 'names') return (await knownNames(app, kind, options)).map((name) => `${name}\n`).join('');
+  const script = Object.hasOwn(SHELLS, what) ? SHELLS[what] : undefined;
+  if (script === undefined)
+    throw usageError(`There is no completion for ${what}; there is bash, zsh and fish.`);
+  return script(completions(commands));
+}
+
+function completions(commands: readonly CommandSpec[]): Completions {
   const groups: Record<string, string[]> = {};
   const flags: Record<string, string[]> = {};
   const kinds: Record<string, string> = {};
@@ -54,7 +50,7 @@ function completions({ commands }: CommandTable): Completions {
     const kind = kindOfArguments(spec);
     if (kind !== undefined) kinds[path] = kind;
   }
-  return { first: Object.keys(groups), groups, flags, kinds };
+  return { groups, flags, kinds };
 }
 
 function longFlag(text: string): string {
@@ -66,7 +62,7 @@ function caseOf(path: string, does: string): string {
   return `    ${path.includes(' ') ? `"${path}"` : `"${path} "*`}) ${does} ;;`;
 }
 
-function bash({ first, groups, flags, kinds }: Completions): string {
+function bash({ groups, flags, kinds }: Completions): string {
   const groupCases = Object.entries(groups)
     .filter(([, verbs]) => verbs.length > 0)
     .map(([group, verbs]) => `    ${group}) words="${verbs.join(' ')}" ;;`);
@@ -86,7 +82,7 @@ _vlog_dr() {
 ${flagCases.join('\n').replaceAll('") ', ' ") ')}
     esac
   elif (( place == 1 )); then
-    words="${first.join(' ')}"
+    words="${Object.keys(groups).join(' ')}"
   else
     (( place == 2 )) && case "\${typed[1]}" in
 ${groupCases.join('\n')}
@@ -138,7 +134,7 @@ function fish({ groups, flags, kinds }: Completions): string {
 }
 
 /** `man vlog-dr`, made of what `--help` is made of. */
-function manPage({ commands }: CommandTable, version: string): string {
+function manPage(commands: readonly CommandSpec[], version: string): string {
   const page = [
     `.TH VLOG\\-DR 1 "" "vlog\\-dr ${version}"`,
     '.SH NAME',

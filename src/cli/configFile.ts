@@ -9,6 +9,7 @@ import { nativeOnly, parseConfig } from '../engines/config/parse.ts';
 import { isThere } from './userFiles.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
+type Flags = Readonly<Record<string, unknown>>;
 
 /** The configuration of a native cluster; throws `E_USAGE` for another. */
 export async function loadConfig(...from: Parameters<typeof loadAnyConfig>): Promise<Config> {
@@ -16,16 +17,8 @@ export async function loadConfig(...from: Parameters<typeof loadAnyConfig>): Pro
 }
 
 /** Flags win over the environment, which wins over the file. */
-export async function loadAnyConfig(
-  flags: Readonly<Record<string, unknown>>,
-  env: Environment,
-  cwd: string,
-): Promise<AnyConfig> {
-  const said = (name: keyof typeof ENVIRONMENT) => env[ENVIRONMENT[name][0]] || undefined;
-  const pick = (name: keyof typeof ENVIRONMENT) => {
-    const given = flags[name];
-    return typeof given === 'string' ? given : said(name);
-  };
+export async function loadAnyConfig(flags: Flags, env: Environment, cwd: string): Promise<AnyConfig> {
+  const pick = (name: keyof typeof ENVIRONMENT) => setting(name, flags, env);
   const file = await findFile(pick('config'), env, cwd);
   const cluster = pick('cluster');
   return parseConfig({
@@ -36,7 +29,7 @@ export async function loadAnyConfig(
       chainCacheDir: pick('chainCache'),
       repository: pick('repository'),
       metaStore: pick('metastore'),
-      durability: said('durability'),
+      durability: setting('durability', {}, env),
       requestTimeoutMs: pick('requestTimeout'),
       ...credentialsIn(flags, env),
     }),
@@ -46,16 +39,20 @@ export async function loadAnyConfig(
 
 /** Files of credentials that the command line or the environment names. */
 export function credentialsIn(
-  { tokenFile, caFile }: Readonly<Record<string, unknown>>,
+  flags: Flags,
   env: Environment,
 ): Record<keyof CredentialFiles, string | undefined> {
-  const said = (name: keyof CredentialFiles) => env[ENVIRONMENT[name][0]] || undefined;
   return {
-    tokenFile: typeof tokenFile === 'string' ? tokenFile : said('tokenFile'),
-    caFile: typeof caFile === 'string' ? caFile : said('caFile'),
-    certFile: said('certFile'),
-    keyFile: said('keyFile'),
+    tokenFile: setting('tokenFile', flags, env),
+    caFile: setting('caFile', flags, env),
+    certFile: setting('certFile', {}, env),
+    keyFile: setting('keyFile', {}, env),
   };
+}
+
+function setting(name: keyof typeof ENVIRONMENT, flags: Flags, env: Environment): string | undefined {
+  const given = flags[name];
+  return typeof given === 'string' ? given : env[ENVIRONMENT[name][0]] || undefined;
 }
 
 async function findFile(given: string | undefined, env: Environment, cwd: string): Promise<string> {

@@ -48,42 +48,38 @@ export class Options {
 
   /** A whole number from `least` on. */
   count(name: string, least = 0): number | undefined {
-    const text = this.text(name);
-    if (text === undefined) return undefined;
-    const value = Number(text);
-    if (!/^\d+$/.test(text) || !Number.isSafeInteger(value) || value < least) {
-      throw usageError(`${flagOf(name)} takes a whole number from ${least} on, not ${JSON.stringify(text)}.`);
-    }
-    return value;
+    return this.parsed(name, `a whole number from ${least} on`, (text) => {
+      const value = Number(text);
+      return /^\d+$/.test(text) && Number.isSafeInteger(value) && value >= least ? value : undefined;
+    });
   }
 
   /** `90s`, `15m`, `2h` or `7d`, in milliseconds. */
   duration(name: string): number | undefined {
-    const text = this.text(name);
-    if (text === undefined) return undefined;
-    const [, count = '', unit = ''] = /^([1-9]\d{0,5})([smhd])$/.exec(text) ?? [];
-    const ms = UNITS[unit];
-    if (ms !== undefined) return Number(count) * ms;
-    throw usageError(`${flagOf(name)} takes a time like 90s, 15m, 2h or 7d, not ${JSON.stringify(text)}.`);
+    return this.parsed(name, 'a time like 90s, 15m, 2h or 7d', (text) => {
+      const [, count = '', unit = ''] = /^([1-9]\d{0,5})([smhd])$/.exec(text) ?? [];
+      const ms = UNITS[unit];
+      return ms === undefined ? undefined : Number(count) * ms;
+    });
   }
 
   position(name: string): bigint | undefined {
-    const text = this.text(name);
-    if (text === undefined) return undefined;
-    if (!/^\d{1,19}$/.test(text) || BigInt(text) >= 1n << 63n) {
-      throw usageError(`${flagOf(name)} takes a position, not ${JSON.stringify(text)}.`);
-    }
-    return BigInt(text);
+    return this.parsed(name, 'a position', (text) =>
+      /^\d{1,19}$/.test(text) && BigInt(text) < 1n << 63n ? BigInt(text) : undefined,
+    );
   }
 
   oneOf<T extends string>(name: string, allowed: readonly T[]): T | undefined {
+    return this.parsed(name, allowed.join(', '), (text) => allowed.find((one) => one === text));
+  }
+
+  /** `parse` returns `undefined` to reject the text, and the usage error then says what the flag `takes`. */
+  parsed<T>(name: string, takes: string, parse: (text: string) => T | undefined): T | undefined {
     const text = this.text(name);
     if (text === undefined) return undefined;
-    const found = allowed.find((one) => one === text);
-    if (found === undefined) {
-      throw usageError(`${flagOf(name)} takes ${allowed.join(', ')}, not ${JSON.stringify(text)}.`);
-    }
-    return found;
+    const value = parse(text);
+    if (value === undefined) throw usageError(`${flagOf(name)} takes ${takes}, not ${JSON.stringify(text)}.`);
+    return value;
   }
 }
 
@@ -119,9 +115,8 @@ export function flagOf(name: string): string {
 
 /** `{node: 2}`, or `2` for short. */
 export function replicationIn(options: Options): Replication | undefined {
-  const text = options.text('replication');
-  if (text === undefined) return undefined;
-  const parsed = parseDurability(/^\d+$/.test(text) ? `{node: ${text}}` : text);
-  if (parsed?.kind === 'scopes') return parsed.copies;
-  throw usageError(`--replication takes copies by scope, like "{node: 2}", not ${JSON.stringify(text)}.`);
+  return options.parsed('replication', 'copies by scope, like "{node: 2}"', (text) => {
+    const parsed = parseDurability(/^\d+$/.test(text) ? `{node: ${text}}` : text);
+    return parsed?.kind === 'scopes' ? parsed.copies : undefined;
+  });
 }

@@ -44,12 +44,8 @@ export function typedIn(argv: readonly string[]): Typed {
     return { command, playbooks, cluster: given.filter(([flag]) => NAMES_CLUSTER.has(flag)) };
   const dir = given.findLast(([flag]) => flag === '--dir')?.[1];
   if (dir === undefined) return { command, playbooks, cluster: [] };
-  return {
-    command,
-    playbooks,
-    cluster: [['--config', `${dir.replace(/\/$/, '')}/vlog-dr.yaml`]],
-    sandbox: dir,
-  };
+  const config = `${dir.replace(/\/$/, '')}/vlog-dr.yaml`;
+  return { command, playbooks, cluster: [['--config', config]], sandbox: dir };
 }
 
 /** The command line that was typed, with more arguments. A playbook step has none, because the playbook says what comes next. */

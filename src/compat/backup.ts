@@ -23,8 +23,8 @@ export const withEarlierBackup: Wrapper = (current) => async (app, args, given) 
   return await current(mapDocuments(app, addBackupFields), args, once);
 };
 
-function addBackupFields(document: object): object {
-  const { versions: _, ...fields } = (document as BackupResult).registers ?? { versions: {} };
+function addBackupFields(document: BackupResult): object {
+  const { versions: _, ...fields } = document.registers ?? { versions: {} };
   return { ...fields, ...document };
 }
 
@@ -50,7 +50,7 @@ function withSetEvents(app: App, cluster: string): App {
 
 export const withEarlierList: Wrapper = (current) => async (app, args, options) => {
   if ((await app.anyConfig()).driver !== 'restate') return await current(app, args, options);
-  const addSets = (document: object) => ({ ...document, sets: (document as BackupsListResult).snapshots });
+  const addSets = (document: BackupsListResult) => ({ ...document, sets: document.snapshots });
   const why = 'each backup of a Restate cluster holds the chains of all logs';
   return await current(mapDocuments(app, addSets), args, ignoreFlags(app, options, ['log'], why));
 };

@@ -6,8 +6,7 @@ import { mapDocuments, type Wrapper } from './wrapper.ts';
 export const withPlanFields: Wrapper = (current) => (app, args, options) =>
   current(mapDocuments(app, addPlanFields), args, options);
 
-function addPlanFields(document: object): object {
-  const plan = document as AnyPlan;
+function addPlanFields(plan: AnyPlan): object {
   if (plan.kind === 'rebuild-metastore') return addOtherSides(plan);
   if (plan.kind === 'force-new-cluster') return { ...plan, rebuild: addOtherSides(plan.rebuild) };
   if (plan.kind !== 'rebuild-registers' || plan.newEtcd === undefined) return plan;

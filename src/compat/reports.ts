@@ -1,7 +1,7 @@
-import { durationText, momentText } from '../cli/text.ts';
+import { durationText } from '../cli/text.ts';
 import { pasteable } from '../cli/typed.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
-import { fenced, list, report, section, table } from '../guide/report.ts';
+import { describeRunHead, fenced, list, report, section, table } from '../guide/report.ts';
 import { stepsOf } from '../plans/runs/store.ts';
 import type { App } from '../verbs/app.ts';
 import { describeRunPlan } from '../verbs/runs/command.ts';
@@ -45,9 +45,7 @@ async function writeRunReport(app: App, runId: string): Promise<string> {
     `${summary.command} of ${head.cluster.name}`,
     list([
       `State: ${summary.state}`,
-      `Cluster: ${head.cluster.name} (${head.cluster.id})`,
-      `Started: ${momentText(head.at)}${head.by === undefined ? '' : `, by ${head.by}`}`,
-      `Took: ${durationText((records.at(-1)?.at ?? head.at) - head.at)}`,
+      ...describeRunHead(head, records),
       `Run: ${runId}`,
       ...(head.consent === undefined ? [] : [`Confirmed: ${CONFIRMED[head.consent]}`]),
     ]),

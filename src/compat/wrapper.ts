@@ -8,15 +8,15 @@ import type { App } from '../verbs/app.ts';
 export type Wrapper = (current: Command<App>) => Command<App>;
 
 /** Returns an app that passes every `--json` document through `change` before it is printed. */
-export function mapDocuments(app: App, change: (document: object) => object): App {
+export function mapDocuments<Document extends object>(app: App, change: (document: Document) => object): App {
   if (!app.flags.json) return app;
   const { out } = app;
   return {
     ...app,
     out: {
       ...out,
-      result: (value, ...rest) => out.result(change(value), ...rest),
-      look: (value, ...rest) => out.look(change(value), ...rest),
+      result: (value, ...rest) => out.result(change(value as Document), ...rest),
+      look: (value, ...rest) => out.look(change(value as Document), ...rest),
     },
   };
 }

@@ -3,14 +3,9 @@ import { missingFlags } from '../plans/consent.ts';
 import type { AnyPlan } from '../verbs/runs/savedPlans.ts';
 import { findPlanUnderApproval, requireApproval } from './approval.ts';
 import { ask } from './ask.ts';
-import type { Confirm, Context, Outcome, Planned } from './context.ts';
+import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';
 import type { ConsentFlag, RunStep } from './format.ts';
-import { commandText, consentExplained, planTold } from './words.ts';
-
-interface Work {
-  readonly item: string;
-  readonly command: readonly string[];
-}
+import { commandText, consentExplained, planTold, stepExplained } from './words.ts';
 
 /**
  * A command that plans, through the same plan, review, apply as at the command line.
@@ -46,7 +41,7 @@ async function goOn(context: Context, step: RunStep, item: string): Promise<bool
     isDone
       ? { exit: 0, text: 'It was done before the playbook was interrupted.', runId }
       : hands.resume(runId);
-  return await unlessOutOfDate(context, () => ran(context, step, { item, command: planned.command }, resume));
+  return await unlessOutOfDate(context, step, planned, resume);
 }
 
 async function fromNew(context: Context, step: RunStep, { item, command }: Work): Promise<void> {
@@ -60,12 +55,11 @@ async function fromNew(context: Context, step: RunStep, { item, command }: Work)
     const missing = missingConsents(made.plan).filter(
       (flag) => step.consents?.[nameOfFlag(flag)] !== undefined,
     );
-    if (options.dryRun)
-      return hands.say(planTold(made.text, { needs: missing, hasWork: isApplicable(made.plan) }));
+    if (options.dryRun) return hands.say(planTold(made.text, missing, isApplicable(made.plan)));
     if (missing.length > 0) {
       hands.say(made.text);
       // All that this plan needs: with silent servers, each further plan would take its time.
-      for (const flag of missing) await askConsent(context, step, { item, flag });
+      for (const flag of missing) await askConsent(context, step, item, flag);
     } else if ((await isApplied(context, step, work, made)) && !leavesOut(made.plan)) return;
   }
 }
@@ -73,15 +67,26 @@ async function fromNew(context: Context, step: RunStep, { item, command }: Work)
 /** False where what the plan rests on has changed meanwhile: then it is planned again. */
 async function isApplied(context: Context, step: RunStep, work: Work, made: Planned): Promise<boolean> {
   const { hands } = context;
+  const confirm = confirmFor(context, step, work.item, made);
   hands.say(commandText(hands.commandLine(['apply', made.file])));
-  return await unlessOutOfDate(context, () =>
-    ran(context, step, work, () => hands.apply(made.file, confirmFor(context, step, work.item, made))),
-  );
+  return await unlessOutOfDate(context, step, work, () => hands.apply(made.file, confirm));
 }
 
-async function unlessOutOfDate({ hands }: Context, apply: () => Promise<void>): Promise<boolean> {
+/** Records the run of a plan. Returns false if the plan is out of date and must be made again. */
+async function unlessOutOfDate(
+  { hands, record }: Context,
+  step: RunStep,
+  { item, command }: Work,
+  apply: () => Promise<Outcome>,
+): Promise<boolean> {
   try {
-    await apply();
+    await record(`apply ${nameOf(step, item)}`, async () => {
+      const outcome = await apply();
+      // If nothing had to be done, the plan has already said so.
+      if (outcome.runId !== undefined) hands.say(outcome.text);
+      mustBeGood(step, outcome);
+      return { type: 'ran', step: step.id, item, command, ...outcome };
+    });
     return true;
   } catch (error) {
     if (!(error instanceof DrError && error.code === 'E_PLAN_OUT_OF_DATE')) throw error;
@@ -94,26 +99,10 @@ async function plan(context: Context, step: RunStep, { item, command }: Work): P
   let made: Planned | undefined;
   await context.record(`plan ${nameOf(step, item)}`, async () => {
     made = await context.hands.plan(command);
-    const { planId } = made.plan;
-    return { type: 'planned' as const, step: step.id, item, command: [...command], planId, file: made.file };
+    return { type: 'planned', step: step.id, item, command, planId: made.plan.planId, file: made.file };
   });
   if (made === undefined) throw new Error(`step ${step.id} was not planned`);
   return made;
-}
-
-async function ran(
-  context: Context,
-  step: RunStep,
-  { item, command }: Work,
-  apply: () => Promise<Outcome>,
-): Promise<void> {
-  await context.record(`apply ${nameOf(step, item)}`, async () => {
-    const outcome = await apply();
-    // Where nothing had to be done, the plan has said so.
-    if (outcome.runId !== undefined) context.hands.say(outcome.text);
-    mustBeGood(step, outcome);
-    return { type: 'ran' as const, step: step.id, item, command: [...command], ...outcome };
-  });
 }
 
 export function nameOf(step: RunStep, item: string): string {
@@ -172,11 +161,7 @@ function isApplicable(plan: AnyPlan): boolean {
 }
 
 /** A risk is taken by typing the flag that takes it: never by a yes. */
-async function askConsent(
-  context: Context,
-  step: RunStep,
-  { item, flag }: { item: string; flag: string },
-): Promise<void> {
+async function askConsent(context: Context, step: RunStep, item: string, flag: string): Promise<void> {
   await ask(context, {
     step: step.id,
     item,
@@ -204,7 +189,7 @@ function confirmFor(context: Context, step: RunStep, item: string, made: Planned
       kind: 'typed',
       message,
       word,
-      explanation: `${step.why}\n\nIf it fails: ${step.ifItFails}\nUndo: ${step.undo}`,
+      explanation: stepExplained(step),
     });
     return true;
   };

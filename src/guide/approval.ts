@@ -1,7 +1,7 @@
 import { approvalCode } from '../compat/formats/approval.ts';
 import { shellText } from '../core/commandLine.ts';
 import { ask } from './ask.ts';
-import type { Context, Planned } from './context.ts';
+import type { Context, Planned, Work } from './context.ts';
 import type { RunStep } from './format.ts';
 
 /** In a run with `--two-person`, asks for the second person's code. An approval given before an interruption still counts. */
@@ -35,7 +35,7 @@ export async function requireApproval(
 export async function findPlanUnderApproval(
   { hands, progress, options }: Context,
   step: RunStep,
-  { item, command }: { readonly item: string; readonly command: readonly string[] },
+  { item, command }: Work,
 ): Promise<Planned | undefined> {
   const planned = progress.planned(step.id, item);
   if (options.twoPerson !== true || planned?.command.join('\n') !== command.join('\n')) return undefined;

@@ -1,4 +1,3 @@
-import { stringify } from 'yaml';
 import { DrError } from '../core/errors.ts';
 import type { GuidedQuestion } from '../system/ports.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
@@ -6,10 +5,10 @@ import { unfit } from './choose.ts';
 import { holds } from './conditions.ts';
 import { type Context, factsNow, Turn } from './context.ts';
 import type { AskStep, DecideStep, Playbook } from './format.ts';
-import type { AnswerValue, PlaybookEvent } from './progress.ts';
+import type { AnswerValue, EventOf, PlaybookEvent } from './progress.ts';
 import { decisionExplained, wouldBeAskedText } from './words.ts';
 
-type Answer = Extract<PlaybookEvent, { type: 'answer' }>;
+type Answer = EventOf<'answer'>;
 
 interface Question extends Omit<GuidedQuestion, 'flag' | 'canGoBack'> {
   readonly step: string;
@@ -27,7 +26,7 @@ export async function ask(context: Context, question: Question): Promise<AnswerV
   const { value } = await context.record<Answer>(`answer ${answerKey(question)}`, async () => ({
     type: 'answer',
     step,
-    ...(item !== undefined && item !== '' && { item }),
+    ...(item && { item }),
     question: asked,
     ...(await answerTo(context, question)),
   }));
@@ -88,29 +87,16 @@ function takes({ kind, choices, word, secret }: Question): string {
 }
 
 /** The key of an answer in an answers file: `rebuild`, `rebuild.apply`, `rebuild.accept-loss.1`, `retire.s1.destroyed`. */
-export function answerKey({ step, item, question }: AnswerName): string {
+export function answerKey({ step, item, question }: Pick<Question, 'step' | 'item' | 'question'>): string {
   return [step, item ?? '', question.replace(/^--/, '').replace(' ', '.')]
     .filter((part) => part !== '')
     .join('.');
 }
 
-interface AnswerName {
-  readonly step: string;
-  readonly item?: string;
-  readonly question: string;
-}
-
 /** What was answered in a run. */
 export function answersOf({ id }: Playbook, events: readonly PlaybookEvent[]) {
-  const answers = Object.fromEntries(
-    events.flatMap((event) => (event.type === 'answer' ? [[answerKey(event), event.value] as const] : [])),
-  );
-  return { playbook: id, answers };
-}
-
-/** The same as a file that answers it again. */
-export function answersYaml(playbook: Playbook, events: readonly PlaybookEvent[]): string {
-  return stringify({ schemaVersion: 1, ...answersOf(playbook, events) });
+  const answers = events.filter((event) => event.type === 'answer');
+  return { playbook: id, answers: Object.fromEntries(answers.map((one) => [answerKey(one), one.value])) };
 }
 
 /** Resolves to the text of the stop that was chosen, if it was one. What was answered before a crash is not asked again. */
@@ -120,10 +106,7 @@ export async function decide(context: Context, step: DecideStep): Promise<string
 }
 
 async function chosen(context: Context, step: DecideStep): Promise<AnswerValue> {
-  const facts = await factsNow(
-    context,
-    step.options.map((option) => option.recommendedWhen),
-  );
+  const facts = await factsNow(context, ...step.options.map((option) => option.recommendedWhen));
   const fits = step.options.find(
     ({ recommendedWhen }) => recommendedWhen !== undefined && holds(recommendedWhen, facts),
   );
@@ -146,20 +129,20 @@ async function chosen(context: Context, step: DecideStep): Promise<AnswerValue> 
 /** A question for something of this cluster; not asked where only one thing can be meant. */
 export async function askFor(context: Context, step: AskStep): Promise<void> {
   if (context.progress.answers.has(step.id)) return;
-  const { assessment } = await factsNow(context, []);
+  const assessment = await context.hands.look();
   const choices = offered(step, assessment);
-  if (choices !== undefined && choices.length === 0 && !context.options.dryRun)
+  if (choices?.length === 0 && !context.options.dryRun)
     throw unfit(`There is nothing to choose for "${step.question}".`, assessment, context.playbooks);
   const [only] = choices ?? [];
   const isPrepared = context.options.answers?.answers[step.id] !== undefined;
   // To name servers is a statement about each of them, also where there is one only.
   if (choices?.length === 1 && only !== undefined && !takesSeveral(step) && !isPrepared) {
     await context.record(`answer ${step.id}`, async () => ({
-      type: 'answer' as const,
+      type: 'answer',
       step: step.id,
       question: '',
       value: only,
-      by: 'only choice' as const,
+      by: 'only choice',
     }));
     context.hands.say(`  ${step.question} ${only}: there is no other.`);
     return;

@@ -1,9 +1,9 @@
-import type { Options } from '../cli/options.ts';
+import { flagOf, type Options } from '../cli/options.ts';
 import { type Invocation, parseCommandLine, runInvocation } from '../cli/program.ts';
 import { shellText } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
-import type { Prompter, Reporter } from '../system/ports.ts';
+import type { Prompter } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
 import { assessAny } from '../verbs/assess/command.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
@@ -14,16 +14,16 @@ import { playbookCommands } from './library.ts';
 import { Pages } from './pages.ts';
 
 /** Flags by which a cluster is chosen: given on to every command that a playbook runs. */
-const CHOOSING = {
-  config: '--config',
-  cluster: '--cluster',
-  stateDir: '--state-dir',
-  chainCache: '--chain-cache',
-  repository: '--repository',
-  metastore: '--metastore',
-  requestTimeout: '--request-timeout',
-  tokenFile: '--token-file',
-} as const;
+const CHOOSING = [
+  'config',
+  'cluster',
+  'stateDir',
+  'chainCache',
+  'repository',
+  'metastore',
+  'requestTimeout',
+  'tokenFile',
+];
 
 export interface CliHands extends Hands {
   /** A question before anything has begun: what was seen still holds. */
@@ -39,9 +39,9 @@ const LOOK_HOLDS_MS = 60_000;
 
 /** The commands of the tool as the engine of playbooks uses them: through the same parser, plan flow and consents. */
 export function createHands(app: App, options: Options, onResult?: (document: object) => void): CliHands {
-  const chosen = Object.entries(CHOOSING).flatMap(([name, flag]) => {
+  const chosen = CHOOSING.flatMap((name) => {
     const value = options.text(name);
-    return value === undefined ? [] : [flag, value];
+    return value === undefined ? [] : [flagOf(name), value];
   });
   const invocationOf = (command: readonly string[], flags: readonly string[] = chosen): Invocation<App> => {
     const { invocation } = parseCommandLine(app.commandTable, [...command, ...flags], {
@@ -64,9 +64,9 @@ export function createHands(app: App, options: Options, onResult?: (document: ob
   const isRead = screen !== undefined && options.text('answers') === undefined;
   const pages = new Pages(app.reporter, isRead ? app.prompter : prompter);
   app.defer(async () => pages.showRest());
-  const runCommand: RunCommand = async (command, difference = {}) => {
+  const runCommand = async (command: readonly string[], difference: Partial<App> = {}): Promise<Outcome> => {
     const invocation = invocationOf(command);
-    let ran: Omit<Ran, 'exit'> = { document: {}, text: '' };
+    let ran: Omit<Outcome, 'exit'> = { text: '' };
     const out: App['out'] = {
       ...app.out,
       // The command's own advice is dropped, because the playbook says what comes next.
@@ -74,7 +74,8 @@ export function createHands(app: App, options: Options, onResult?: (document: ob
         onResult?.(document);
         // What scrolls here is read a page at a time: all of it is shown.
         const [all = ''] = [text()].flat();
-        ran = { document, text: all.trimEnd() };
+        const { runId } = document as { readonly runId?: unknown };
+        ran = { text: all.trimEnd(), ...(typeof runId === 'string' && { runId }) };
       },
     };
     const flags = { ...app.flags, json: false, yes: false };
@@ -89,7 +90,7 @@ export function createHands(app: App, options: Options, onResult?: (document: ob
     });
     try {
       const exit = await runInvocation(inner.app, invocation);
-      return { ...ran, exit };
+      return { exit, ...ran };
     } finally {
       await inner.cleanUp();
     }
@@ -111,30 +112,25 @@ export function createHands(app: App, options: Options, onResult?: (document: ob
     pause: () => anew(() => app.clock.sleep(PAUSE_MS, app.signal)),
     plans: playbookCommands(app.commandTable).plans,
     commandLine: (command) => shellText(['vlog-dr', ...command, ...chosen]),
-    run: async (command) => outcomeOf(await anew(() => runCommand(command))),
-    plan: (command) => planWith(app, runCommand, { command, reporter: pages.reporter }),
+    run: (command) => anew(() => runCommand(command)),
+    plan: async (command) => {
+      const { stateDir } = await app.anyConfig();
+      await app.proveWritable(`${stateDir}/plans`);
+      const file = `${stateDir}/plans/${app.random.ulid()}.json`;
+      // The engine itself says where the plan is, with the line that applies it.
+      const reporter = { ...pages.reporter, note: () => {} };
+      const { text } = await runCommand([...command, '--plan-out', file], { reporter });
+      return { plan: decodePlanFile(file, await app.readText(file)).plan, file, text };
+    },
     savedPlan: (file) => readSavedPlan(app, file),
-    apply: async (file, confirm) => {
+    apply: (file, confirm) => {
       const prompter = { ...app.prompter, interactive: true, typed: confirm };
-      return outcomeOf(await anew(() => runCommand(['apply', file], { prompter })));
+      return anew(() => runCommand(['apply', file], { prompter }));
     },
     runOf: (planId) => runOf(app, planId),
     pass: (command) => runInvocation(app, invocationOf(command, [])),
-    resume: async (runId) => outcomeOf(await anew(() => runCommand(['runs', 'resume', runId]))),
+    resume: (runId) => anew(() => runCommand(['runs', 'resume', runId])),
   };
-}
-
-interface Ran {
-  readonly exit: number;
-  readonly document: object;
-  readonly text: string;
-}
-
-type RunCommand = (command: readonly string[], difference?: Partial<App>) => Promise<Ran>;
-
-function outcomeOf({ exit, text, document }: Ran): Outcome {
-  const runId = 'runId' in document && typeof document.runId === 'string' ? document.runId : undefined;
-  return { exit, text, ...(runId !== undefined && { runId }) };
 }
 
 /** With connections of its own: what a recovery changed must not be seen through an old one. */
@@ -155,18 +151,4 @@ async function readSavedPlan(app: App, file: string): Promise<Planned | undefine
     if (error instanceof DrError) return undefined;
     throw error;
   }
-}
-
-async function planWith(
-  app: App,
-  runCommand: RunCommand,
-  { command, reporter }: { readonly command: readonly string[]; readonly reporter: Reporter },
-): Promise<Planned> {
-  const { stateDir } = await app.anyConfig();
-  await app.proveWritable(`${stateDir}/plans`);
-  const file = `${stateDir}/plans/${app.random.ulid()}.json`;
-  // Where the plan is said by the engine, with the line that applies it.
-  const difference = { reporter: { ...reporter, note: () => {} } };
-  const { text } = await runCommand([...command, '--plan-out', file], difference);
-  return { plan: decodePlanFile(file, await app.readText(file)).plan, file, text };
 }

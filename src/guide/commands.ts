@@ -1,12 +1,12 @@
+import { stringify } from 'yaml';
 import type { Command } from '../cli/app.ts';
-import { toJson } from '../core/codec/common.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
 import { listOf } from '../plans/text.ts';
 import type { App } from '../verbs/app.ts';
-import { answersOf, answersYaml } from './ask.ts';
+import { answersOf } from './ask.ts';
 import { createHands } from './commandRunner.ts';
-import { configuredDriver, findPlaybook, loadPlaybooks, playbookCommands, yamlFiles } from './library.ts';
-import { parsePlaybook } from './parse.ts';
+import { configIfAny, findPlaybook, loadPlaybooks, readPlaybook, yamlFiles } from './library.ts';
+import { problemLine } from './parse.ts';
 import { Progress, toldIn } from './progress.ts';
 import { playbookReport } from './report.ts';
 import type { LintedFile } from './results.ts';
@@ -19,7 +19,8 @@ export const playbookAnswersCommand: Command<App> = async (app, [runId = '']) =>
   const { planJson, records } = await app.playbookRuns(await app.anyConfig()).show(runId);
   const { playbook } = keptRun(runId, planJson);
   const { events } = new Progress(playbook, eventsIn(records));
-  app.out.result(answersOf(playbook, events), () => answersYaml(playbook, events));
+  const answers = answersOf(playbook, events);
+  app.out.result(answers, () => stringify({ schemaVersion: 1, ...answers }));
   return EXIT.done;
 };
 
@@ -30,10 +31,7 @@ export const playbookLintCommand: Command<App> = async (app, places) => {
   const files: LintedFile[] = [];
   const seen = new Map<string, string>();
   for (const file of found) {
-    const { playbook, problems } = parsePlaybook(
-      await app.readText(file),
-      playbookCommands(app.commandTable),
-    );
+    const { playbook, problems } = await readPlaybook(app, file);
     const id = playbook?.id ?? null;
     const other = id === null ? undefined : seen.get(id);
     const twice =
@@ -48,9 +46,7 @@ export const playbookLintCommand: Command<App> = async (app, places) => {
     listOf(
       ...files.flatMap(({ file, id, problems }) => [
         problems.length === 0 ? `ok      ${id}  ${file}` : `WRONG   ${file}`,
-        ...problems.map(
-          ({ path, expected, received }) => `  ${path}: expected ${expected}, received ${received}`,
-        ),
+        ...problems.map(problemLine),
       ]),
       files.length === 0 && 'There is no .yaml file.',
     ).join('\n'),
@@ -64,7 +60,7 @@ export const playbookListCommand: Command<App> = async (app, _, options) => {
     const { id, title, severity, symptom, drivers, minutes } = playbook;
     return { id, title, severity, symptom, drivers, minutes, file, shipped: isShipped };
   });
-  const driver = await configuredDriver(app);
+  const driver = (await configIfAny(app))?.driver;
   // A person looks for what fits the cluster at hand; a program gets all of them.
   const shown = playbooks.filter(({ drivers }) => driver === undefined || drivers.includes(driver));
   app.out.result({ playbooks }, () =>
@@ -88,10 +84,7 @@ export const playbookReportCommand: Command<App> = async (app, [runId = '']) => 
   const { head, records, summary, planJson } = await store.show(runId);
   const { playbook } = keptRun(runId, planJson);
   const { state } = summary;
-  const events = toldIn(records).map(({ event, at }) => ({
-    at,
-    event: JSON.parse(toJson(event)) as unknown,
-  }));
+  const events = toldIn(records).map(({ event, at }) => ({ at, event }));
   app.out.result({ runId, playbook: playbook.id, state, events }, () =>
     playbookReport({ runId, playbook, head, state, records }),
   );

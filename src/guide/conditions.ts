@@ -1,3 +1,4 @@
+import { grouped } from '../core/compare.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import type { Condition } from './format.ts';
 import type { AnswerValue } from './progress.ts';
@@ -67,10 +68,8 @@ const CHECKS: {
   metaStoreKind: (wanted, { assessment: { metaStore } }) => {
     // How a file MetaStore is reached makes no difference to what is done about it.
     const actual = metaStore.kind.replace(/^file-http$/, 'file');
-    return unless(
-      wanted.some((kind) => kind === actual),
-      `The MetaStore is of kind ${actual}.`,
-    );
+    const isSo = wanted.some((kind) => kind === actual);
+    return unless(isSo, `The MetaStore is of kind ${actual}.`);
   },
 
   rebuild: (wanted, { assessment: { logs } }) => {
@@ -189,13 +188,9 @@ function asWanted(wanted: boolean, isSo: boolean, so: string, notSo: string): st
 /** Zones of `region/zone/rack` whose servers are all silent, where some other zone is heard. */
 function lostZones({ logServers }: Assessment): string[] {
   const inService = logServers.filter((server) => server.state !== 'retired');
-  const zones = new Map<string, boolean>();
-  for (const { location, state } of inService) {
-    const zone = location.split('/').slice(0, 2).join('/');
-    zones.set(zone, (zones.get(zone) ?? true) && state === 'unreachable');
-  }
-  const lost = [...zones].filter(([, isSilent]) => isSilent).map(([zone]) => zone);
-  return lost.length < zones.size ? lost.sort() : [];
+  const zones = grouped(inService, ({ location }) => location.split('/').slice(0, 2).join('/'));
+  const lost = [...zones].filter(([, servers]) => servers.every(({ state }) => state === 'unreachable'));
+  return lost.length < zones.size ? lost.map(([zone]) => zone).sort() : [];
 }
 
 /** The condition itself, and all that it is made of. */

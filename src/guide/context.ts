@@ -8,7 +8,7 @@ import type { AnswersFile, PlaybookEvent, Progress } from './progress.ts';
 /** How a run was asked for. */
 export interface PlaybookOptions {
   /** What a person would have typed; without it, or where it does not say, a person is asked. */
-  readonly answers?: AnswersFile;
+  readonly answers?: AnswersFile | undefined;
   /** Answers the ordinary question before an apply; never a consent. */
   readonly yes: boolean;
   /** Only plans: nothing is applied, written or journaled. */
@@ -44,23 +44,14 @@ export class Turn extends Error {
 
 /** A look now, with the answers so far. */
 export async function factsNow(
-  context: Pick<Context, 'hands' | 'progress'>,
-  conditions: readonly (Condition | undefined)[],
+  { hands, progress }: Context,
+  ...conditions: readonly (Condition | undefined)[]
 ): Promise<Facts> {
-  const assessment = await context.hands.look();
-  return factsOf(context, assessment, conditions);
-}
-
-async function factsOf(
-  { hands, progress }: Pick<Context, 'hands' | 'progress'>,
-  assessment: Assessment,
-  conditions: readonly (Condition | undefined)[],
-): Promise<Facts> {
+  const assessment = await hands.look();
   const { answers } = progress;
   const files = new Map<string, FoundFile>();
-  for (const condition of conditions)
-    for (const file of filesIn(condition).map((name) => filled(name, answers)))
-      files.set(file, await hands.findFile(file));
+  for (const file of conditions.flatMap(filesIn).map((name) => filled(name, answers)))
+    files.set(file, await hands.findFile(file));
   return { assessment, answers, files };
 }
 
@@ -70,6 +61,12 @@ export interface Outcome {
   readonly text: string;
   /** The run that applied it; absent for a command that plans nothing, and where nothing had to be done. */
   readonly runId?: string;
+}
+
+/** One command of a step, and the log or server that it is run for. */
+export interface Work {
+  readonly item: string;
+  readonly command: readonly string[];
 }
 
 export interface Planned {

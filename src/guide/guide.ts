@@ -39,23 +39,25 @@ export const guideCommand: Command<App> = async (app, _, options): Promise<ExitC
   const answering = inService.filter(({ state }) => state !== 'unreachable');
   stage.done(`${answering.length} of ${inService.length} servers answer`);
   const guidance = await guidanceFor(guide, assessment);
+  const config = await app.anyConfig();
   if (!app.prompter.interactive || app.flags.json) {
-    const config = await app.anyConfig();
     app.out.result(guidance, () => guidanceText(guidance, config));
     return exitOf(assessment);
   }
   guide.hands.say(situationText(guidance));
-  if (assessment.verdict === 'unreachable') throw nothingAnswers(await app.anyConfig());
+  if (assessment.verdict === 'unreachable')
+    throw new DrError('E_UNREACHABLE', {
+      message: `Nothing of ${config.cluster.name} answers, so nothing can be proposed. Nothing was changed.`,
+      hint: whereNothingAnswers(config),
+    });
   const [unfinished] = guidance.open;
-  if (
-    unfinished !== undefined &&
-    isNext(guide, assessment, guidance) &&
-    (await wantsToGoOn(guide, unfinished))
-  )
+  if (unfinished && isNext(guide, assessment, guidance) && (await wantsToGoOn(guide, unfinished)))
     return goOnWithPlaybook(app, options, { ...guide, runId: unfinished.runId });
   if (assessment.verdict === 'ok') return offerPractice(guide, assessment, guidance);
-  const chosen = await choose(guide, guidance);
-  return chosen === undefined ? exitOf(assessment) : proposed(guide, guidance, chosen);
+  const { proposals, next } = guidance;
+  if (proposals.length > 0) return proposed(guide, guidance, await choose(guide, guidance));
+  app.out.result({ proposals, next }, () => noPlaybook(next));
+  return exitOf(assessment);
 };
 
 /** What was left unfinished is offered first, unless something worse has happened since. */
@@ -121,13 +123,9 @@ async function wantsToGoOn(guide: Guide, { command, startedAt }: Guidance['open'
 }
 
 /** Which one, where several fit; the most urgent is offered first. */
-async function choose(guide: Guide, { proposals, next }: Guidance): Promise<string | undefined> {
+async function choose(guide: Guide, { proposals }: Guidance): Promise<string> {
   const [first, ...others] = proposals;
-  if (first === undefined) {
-    guide.app.out.result({ proposals, next }, () => noPlaybook(next));
-    return undefined;
-  }
-  if (others.length === 0) return first.playbook;
+  if (first !== undefined && others.length === 0) return first.playbook;
   return ask(guide, {
     message: `${proposals.length} playbooks fit. Which one first?`,
     choices: proposals.map(({ playbook, title, because, minutes }, place) => ({
@@ -166,12 +164,8 @@ async function proposed(guide: Guide, { proposals }: Guidance, id: string): Prom
       ],
       explanation: `${playbook.symptom.trim()}\n\n${playbook.now.trim()}`,
     });
-    if (answer !== 'read')
-      return startPlaybook(app, answer === 'dry-run' ? options.with({ dryRun: true }) : options, {
-        hands,
-        playbooks,
-        playbook,
-      });
+    const chosen = answer === 'dry-run' ? options.with({ dryRun: true }) : options;
+    if (answer !== 'read') return startPlaybook(app, chosen, { hands, playbooks, playbook });
     hands.say(playbookText(playbook));
   }
 }
@@ -227,13 +221,6 @@ async function ask(
   });
 }
 
-function nothingAnswers(config: AnyConfig): DrError {
-  return new DrError('E_UNREACHABLE', {
-    message: `Nothing of ${config.cluster.name} answers, so nothing can be proposed. Nothing was changed.`,
-    hint: whereNothingAnswers(config),
-  });
-}
-
 function whereNothingAnswers({ driver, repository }: AnyConfig): string {
   const check = 'Check the network and the addresses: `vlog-dr doctor`.';
   // A restore point lies in a repository.
@@ -254,7 +241,7 @@ type Proposal = Guidance['proposals'][number];
 /** The first thing that a person reads: what is wrong, what works on, and what not to do. */
 function situationText({ situation, cluster }: Pick<Guidance, 'situation' | 'cluster'>): string {
   const { wrong, works, doNot } = situation;
-  const sentence = [wrong, works, ...(doNot === undefined ? [] : [doNot])].join(' ');
+  const sentence = listOf(wrong, works, doNot).join(' ');
   return ['', ...paragraph(sentence, `${cluster.name}: `), ''].join('\n');
 }
 
@@ -274,20 +261,20 @@ function minutesText({ least, most }: Proposal['minutes']): string {
 
 /** All of it at once, where nobody can be asked. */
 function guidanceText(guidance: Guidance, config: AnyConfig): string {
-  const { proposals, open, verdict, practice, next } = guidance;
+  const { proposals, open } = guidance;
   const [first, ...others] = proposals;
   return listOf(
     situationText(guidance).trim(),
     '',
-    ...(first === undefined
-      ? verdict === 'ok'
-        ? [
-            `Nothing needs to be done. Next: practise, on a throw-away cluster: \`vlog-dr drill run ${practice}\``,
-          ]
-        : [verdict === 'unreachable' ? whereNothingAnswers(config) : noPlaybook(next)]
-      : [proposalText(first).trimEnd()]),
+    first === undefined ? withoutProposal(guidance, config) : proposalText(first).trimEnd(),
     first !== undefined && `Next: \`vlog-dr playbook run ${first.playbook}\``,
     ...others.map(({ playbook, title }) => `Also fits: ${playbook} (${title})`),
     ...open.map(({ runId, command }) => `Not finished: ${command}; \`vlog-dr playbook resume ${runId}\``),
   ).join('\n');
+}
+
+function withoutProposal({ verdict, practice, next }: Guidance, config: AnyConfig): string {
+  if (verdict === 'unreachable') return whereNothingAnswers(config);
+  if (verdict !== 'ok') return noPlaybook(next);
+  return `Nothing needs to be done. Next: practise, on a throw-away cluster: \`vlog-dr drill run ${practice}\``;
 }

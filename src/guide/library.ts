@@ -5,7 +5,7 @@ import { DrError } from '../core/errors.ts';
 import type { AnyConfig } from '../engines/config/config.ts';
 import type { App } from '../verbs/app.ts';
 import type { Playbook } from './format.ts';
-import { badFile, type Commands, parsePlaybook } from './parse.ts';
+import { badFile, type Commands, type Parsed, parsePlaybook } from './parse.ts';
 
 interface KnownPlaybook {
   readonly playbook: Playbook;
@@ -21,16 +21,13 @@ interface KnownPlaybook {
 export async function loadPlaybooks(app: App, options: Options): Promise<KnownPlaybook[]> {
   const known = new Map<string, KnownPlaybook>();
   for (const file of await yamlFiles(app, app.shippedPlaybooks)) {
-    const { playbook, problems } = parsePlaybook(
-      await app.readText(file),
-      playbookCommands(app.commandTable),
-    );
+    const { playbook, problems } = await readPlaybook(app, file);
     if (playbook === undefined) throw badFile('E_BAD_PLAYBOOK', file, problems);
     known.set(playbook.id, { playbook, file, isShipped: true });
   }
   for (const directory of await ownDirectories(app, options)) {
     for (const file of await yamlFiles(app, directory)) {
-      const { playbook } = parsePlaybook(await app.readText(file), playbookCommands(app.commandTable));
+      const { playbook } = await readPlaybook(app, file);
       if (playbook !== undefined) known.set(playbook.id, { playbook, file, isShipped: false });
       else
         app.reporter.warn(
@@ -56,12 +53,11 @@ export async function yamlFiles(app: App, place: string): Promise<string[]> {
   return files.filter((file) => file === place || /\.ya?ml$/.test(file));
 }
 
-/** The engine of the configured cluster; `undefined` without a configuration. */
-export async function configuredDriver(app: App): Promise<'native' | 'restate' | undefined> {
-  return (await configIfAny(app))?.driver;
+export async function readPlaybook(app: App, file: string): Promise<Parsed> {
+  return parsePlaybook(await app.readText(file), playbookCommands(app.commandTable));
 }
 
-function configIfAny(app: App): Promise<AnyConfig | undefined> {
+export function configIfAny(app: App): Promise<AnyConfig | undefined> {
   return app.anyConfig().catch((error: unknown) => {
     if (error instanceof DrError && error.code === 'E_CONFIG') return undefined;
     throw error;

@@ -1,6 +1,6 @@
 import type { z } from 'zod';
 import { upgradePlaybook } from '../compat/formats/playbooks.ts';
-import { DrError } from '../core/errors.ts';
+import { DrError, messageOf } from '../core/errors.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
 import type { ConfigProblem } from '../engines/config/config.ts';
 import { parseYaml, problemsOf } from '../engines/config/problems.ts';
@@ -16,7 +16,7 @@ import {
 import { type AnswersFile, answersFileSchema } from './progress.ts';
 
 /** A playbook, or everything that is wrong with its file. */
-type Parsed =
+export type Parsed =
   | { readonly playbook: Playbook; readonly problems: readonly [] }
   | { readonly playbook?: undefined; readonly problems: readonly ConfigProblem[] };
 
@@ -41,14 +41,16 @@ export function badFile(
   file: string,
   problems: readonly ConfigProblem[],
 ): DrError {
-  const lines = problems.map(
-    ({ path, expected, received }) => `  ${path}: expected ${expected}, received ${received}`,
-  );
+  const lines = problems.map(problemLine);
   return new DrError(code, {
     message: `${file} has ${problems.length === 1 ? 'a problem' : `${problems.length} problems`}. Nothing was changed.\n${lines.join('\n')}`,
     hint: `Correct ${file}.`,
     context: { file, problems },
   });
+}
+
+export function problemLine({ path, expected, received }: ConfigProblem): string {
+  return `  ${path}: expected ${expected}, received ${received}`;
 }
 
 function shapedAs<T>(
@@ -62,7 +64,7 @@ function shapedAs<T>(
     if (textsIn(document).some((one) => /(?![\t\n])[\p{Cc}\p{Bidi_Control}]/u.test(one)))
       throw new Error('It holds control characters.');
   } catch (error) {
-    const received = error instanceof Error ? (error.message.split('\n')[0] ?? '') : String(error);
+    const received = messageOf(error).split('\n')[0] ?? '';
     return { problems: [{ path: '(the whole file)', expected: 'YAML', received }] };
   }
   const shaped = schema.safeParse(document);
@@ -71,17 +73,12 @@ function shapedAs<T>(
 
 /** Keys and values. An alias can lead back to where it stands. */
 function textsIn(document: unknown): string[] {
-  const texts: string[] = [];
-  const seen = new Set<unknown>();
-  const next = [document];
-  while (next.length > 0) {
-    const value = next.pop();
-    if (typeof value === 'string') texts.push(value);
-    if (typeof value !== 'object' || value === null || seen.has(value)) continue;
-    seen.add(value);
-    next.push(...Object.keys(value), ...Object.values(value));
-  }
-  return texts;
+  // Iterating a set also visits the values added meanwhile, and each of them only once.
+  const seen = new Set([document]);
+  for (const value of seen)
+    if (typeof value === 'object' && value !== null)
+      for (const part of Object.entries(value).flat()) seen.add(part);
+  return [...seen].filter((value) => typeof value === 'string');
 }
 
 /** What the command line knows of a command. */
@@ -101,56 +98,48 @@ const PHASES = ['activation', 'recovery', 'reconstitution'];
 function ruleProblems(playbook: Playbook, commands: Commands): ConfigProblem[] {
   const problems: ConfigProblem[] = [];
   const say: Say = (path, expected, received) => problems.push({ path, expected, received });
-  conditionProblems('appliesWhen', playbook.appliesWhen, { known: new Map() }, say);
+  const known = new Map<string, Step>();
+  const around = { known, commands, say };
+  conditionProblems('appliesWhen', playbook.appliesWhen, around);
   if (playbook.minutes.least > playbook.minutes.most)
     say('minutes.least', `at most ${playbook.minutes.most}`, String(playbook.minutes.least));
-  const known = new Map<string, Step>();
   playbook.steps.forEach((step, place) => {
-    stepProblems(`steps[${place}]`, step, { known, commands, before: playbook.steps[place - 1] }, say);
+    stepProblems(`steps[${place}]`, step, playbook.steps[place - 1], around);
     known.set(step.id, step);
   });
   playbook.afterwards?.forEach((one, place) => {
-    if (typeof one !== 'string') conditionProblems(`afterwards[${place}].when`, one.when, { known }, say);
+    if (typeof one !== 'string') conditionProblems(`afterwards[${place}].when`, one.when, around);
   });
   return problems;
 }
 
-/** What a condition may speak of. */
-interface Scope {
+interface Surroundings {
   /** Steps before this one, by their id. */
   readonly known: ReadonlyMap<string, Step>;
-}
-
-interface Surroundings extends Scope {
   readonly commands: Commands;
-  readonly before: Step | undefined;
+  readonly say: Say;
 }
 
-function stepProblems(path: string, step: Step, around: Surroundings, say: Say): void {
-  const { known, before } = around;
+function stepProblems(path: string, step: Step, before: Step | undefined, around: Surroundings): void {
+  const { known, say } = around;
   if (known.has(step.id)) say(`${path}.id`, 'an id that no other step has', `"${step.id}"`);
   if (before !== undefined && PHASES.indexOf(step.phase) < PHASES.indexOf(before.phase))
     say(`${path}.phase`, `${before.phase} or later`, `"${step.phase}"`);
-  conditionProblems(`${path}.when`, step.when, around, say);
+  conditionProblems(`${path}.when`, step.when, around);
   switch (step.do) {
     case 'run':
-      runProblems(path, step, around, say);
+      runProblems(path, step, around);
       return;
     case 'manual':
-      conditionProblems(`${path}.check`, step.check, around, say);
-      placeholderProblems(
-        `${path}.instruction`,
-        step.instruction,
-        new Set([...known.keys(), ...ADDRESS_NAMES]),
-        say,
-      );
+      conditionProblems(`${path}.check`, step.check, around);
+      placeholderProblems(`${path}.instruction`, step.instruction, [...known.keys(), ...ADDRESS_NAMES], say);
       return;
     case 'decide': {
       const ids = step.options.map((option) => option.id);
       if (!ids.includes(step.recommended))
         say(`${path}.recommended`, ids.join(' or '), `"${step.recommended}"`);
       step.options.forEach((option, place) => {
-        conditionProblems(`${path}.options[${place}].recommendedWhen`, option.recommendedWhen, around, say);
+        conditionProblems(`${path}.options[${place}].recommendedWhen`, option.recommendedWhen, around);
       });
       return;
     }
@@ -159,12 +148,12 @@ function stepProblems(path: string, step: Step, around: Surroundings, say: Say):
   }
 }
 
-function runProblems(path: string, step: RunStep, around: Surroundings, say: Say): void {
-  const { known, commands } = around;
-  const names = new Set([...known.keys(), ...(step.each === undefined ? [] : [step.each.of])]);
+function runProblems(path: string, step: RunStep, around: Surroundings): void {
+  const { known, commands, say } = around;
+  const names = [...known.keys(), ...(step.each === undefined ? [] : [step.each.of])];
   placeholderProblems(`${path}.command`, step.command, names, say);
-  conditionProblems(`${path}.needs`, step.needs, around, say);
-  conditionProblems(`${path}.verify`, step.verify, around, say);
+  conditionProblems(`${path}.needs`, step.needs, around);
+  conditionProblems(`${path}.verify`, step.verify, around);
   codeProblems(`${path}.each.finding`, step.each?.finding ?? [], say);
   const from = step.each?.answer;
   if (from !== undefined && known.get(from)?.do !== 'ask')
@@ -175,13 +164,9 @@ function runProblems(path: string, step: RunStep, around: Surroundings, say: Say
     say(`${path}.command`, problem, JSON.stringify(step.command));
     return;
   }
-  const risky = CONSENT_FLAGS.filter((flag) => words.includes(`--${flag}`));
+  const risky = CONSENT_FLAGS.map((flag) => `--${flag}`).filter((flag) => words.includes(flag));
   if (risky.length > 0)
-    say(
-      `${path}.command`,
-      'no flag that takes a risk (`consents` offers them)',
-      risky.map((flag) => `--${flag}`).join(' '),
-    );
+    say(`${path}.command`, 'no flag that takes a risk (`consents` offers them)', risky.join(' '));
   for (const flag of Object.keys(step.consents ?? {})) {
     if (!commands.takes(words, `--${flag}`))
       say(`${path}.consents.${flag}`, `a flag of ${words[0]}`, `--${flag}`);
@@ -190,14 +175,18 @@ function runProblems(path: string, step: RunStep, around: Surroundings, say: Say
     say(`${path}.needs`, 'what must be so before this is applied', 'nothing');
 }
 
-function placeholderProblems(path: string, text: string, names: ReadonlySet<string>, say: Say): void {
+function placeholderProblems(path: string, text: string, names: readonly string[], say: Say): void {
   for (const [whole, name = ''] of text.matchAll(/\$\{([^}]*)\}/g))
-    if (!names.has(name)) say(path, 'the id of an earlier question, or what `each` is of', whole);
+    if (!names.includes(name)) say(path, 'the id of an earlier question, or what `each` is of', whole);
 }
 
-function conditionProblems(path: string, condition: Condition | undefined, { known }: Scope, say: Say): void {
+function conditionProblems(
+  path: string,
+  condition: Condition | undefined,
+  { known, say }: Surroundings,
+): void {
   codeProblems(path, codesIn(condition), say);
-  placeholderProblems(path, JSON.stringify(condition ?? {}), new Set(known.keys()), say);
+  placeholderProblems(path, JSON.stringify(condition ?? {}), [...known.keys()], say);
   for (const [id, value] of answersIn(condition)) {
     const step = known.get(id);
     if (step?.do !== 'decide' && step?.do !== 'ask') say(path, 'an earlier question', `"${id}"`);

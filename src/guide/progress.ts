@@ -52,6 +52,18 @@ export const playbookEventSchema = z.discriminatedUnion('type', [
   z.strictObject({ type: z.literal('stopped'), step: z.string(), because: z.string() }),
 ]);
 export type PlaybookEvent = Frozen<z.infer<typeof playbookEventSchema>>;
+export type EventOf<Type extends PlaybookEvent['type']> = Extract<PlaybookEvent, { type: Type }>;
+
+/** The events of one type in one step, oldest first. */
+export function stepEvents<Type extends Exclude<PlaybookEvent['type'], 'back'>>(
+  events: readonly PlaybookEvent[],
+  type: Type,
+  step: string,
+): EventOf<Type>[] {
+  return events.filter(
+    (event): event is EventOf<Type> => event.type === type && 'step' in event && event.step === step,
+  );
+}
 
 /** What a run of a playbook is kept with: the playbook as it was when it was begun, so that a resume follows that one. */
 export const playbookRunSchema = z.strictObject({
@@ -102,69 +114,56 @@ export class Progress {
   }
 
   isFinished(step: string): boolean {
-    return this.#events.some((event) => event.type === 'finished' && event.step === step);
+    return stepEvents(this.#events, 'finished', step).length > 0;
   }
 
   /** What the decision that ended the playbook says; `undefined` while none did. */
   get stopped(): string | undefined {
-    const found = this.#events.find((event) => event.type === 'stopped');
-    return found?.type === 'stopped' ? found.because : undefined;
+    return this.#events.find((event) => event.type === 'stopped')?.because;
   }
 
   get answers(): Map<string, AnswerValue> {
-    return new Map(this.#answersTo('').map(({ step, value }) => [step, value]));
+    const own = this.#events
+      .filter((event) => event.type === 'answer')
+      .filter(({ question }) => question === '');
+    return new Map(own.map(({ step, value }) => [step, value]));
   }
 
   /** The last answer to a question that was asked about one thing. */
   answered(step: string, item: string, question: string): AnswerValue | undefined {
-    return this.#answersTo(question).findLast((one) => one.step === step && (one.item ?? '') === item)?.value;
+    return this.#answersTo(step, item).findLast((one) => one.question === question)?.value;
   }
 
   /** Flags accepted for one thing that a step is done for, with their values. */
   consents(step: string, item: string): string[] {
-    return this.#events.flatMap((event) =>
-      event.type === 'answer' &&
-      event.step === step &&
-      (event.item ?? '') === item &&
-      event.question.startsWith('--')
-        ? [event.question]
-        : [],
-    );
+    return this.#answersTo(step, item).flatMap(({ question }) => (question.startsWith('--') ? question : []));
   }
 
   items(step: string): readonly string[] | undefined {
-    const found = this.#events.find((event) => event.type === 'items' && event.step === step);
-    return found?.type === 'items' ? found.items : undefined;
+    return stepEvents(this.#events, 'items', step)[0]?.items;
   }
 
-  planned(step: string, item: string): Extract<PlaybookEvent, { type: 'planned' }> | undefined {
-    return this.#events.findLast(
-      (event): event is Extract<PlaybookEvent, { type: 'planned' }> =>
-        event.type === 'planned' && event.step === step && event.item === item,
-    );
+  planned(step: string, item: string): EventOf<'planned'> | undefined {
+    return stepEvents(this.#events, 'planned', step).findLast((event) => event.item === item);
   }
 
   hasRun(step: string, item: string): boolean {
-    return this.#events.some((event) => event.type === 'ran' && event.step === step && event.item === item);
+    return stepEvents(this.#events, 'ran', step).some((event) => event.item === item);
   }
 
   /** The last question that can still be answered otherwise: nothing was applied since. */
   backFrom(step: string): string | undefined {
     const applied = this.#events.findLastIndex((event) => event.type === 'ran' && event.runId !== undefined);
     const place = this.#order.indexOf(step);
-    const open = this.#events
+    return this.#events
       .slice(applied + 1)
-      .filter((event) => event.type === 'answer' && event.question === '' && event.by === 'person');
-    return open
-      .map((event) => (event.type === 'answer' ? event.step : ''))
-      .findLast((one) => this.#order.indexOf(one) < place);
+      .filter((event) => event.type === 'answer')
+      .findLast((one) => one.question === '' && one.by === 'person' && this.#order.indexOf(one.step) < place)
+      ?.step;
   }
 
-  #answersTo(question: string): Extract<PlaybookEvent, { type: 'answer' }>[] {
-    return this.#events.filter(
-      (event): event is Extract<PlaybookEvent, { type: 'answer' }> =>
-        event.type === 'answer' && event.question === question,
-    );
+  #answersTo(step: string, item: string): EventOf<'answer'>[] {
+    return stepEvents(this.#events, 'answer', step).filter((one) => (one.item ?? '') === item);
   }
 }
 

@@ -2,7 +2,7 @@ import { durationText, momentText } from '../cli/text.ts';
 import { shellText } from '../core/commandLine.ts';
 import type { JournalRecord, RunHead, RunSummary } from '../plans/runs/journal.ts';
 import type { Playbook } from './format.ts';
-import { type PlaybookEvent, type Told, toldIn } from './progress.ts';
+import { type EventOf, type Told, toldIn } from './progress.ts';
 
 interface PlaybookStory {
   readonly runId: string;
@@ -16,16 +16,10 @@ interface PlaybookStory {
 export function playbookReport(story: PlaybookStory): string {
   const { playbook, head, records, runId } = story;
   const told = toldIn(records);
-  const endedAt = records.at(-1)?.at ?? head.at;
   return report(
     `${playbook.title}: ${head.cluster.name}`,
     inline(verdictOf(story, told)),
-    list([
-      `Cluster: ${head.cluster.name} (${head.cluster.id})`,
-      `Started: ${momentText(head.at)}${head.by === undefined ? '' : `, by ${head.by}`}`,
-      `Took: ${durationText(endedAt - head.at)}`,
-      `Run: ${runId} of playbook ${playbook.id}`,
-    ]),
+    list([...describeRunHead(head, records), `Run: ${runId} of playbook ${playbook.id}`]),
     section('What had happened', inline(playbook.symptom), inline(playbook.now)),
     section('What to do next', list(nextSteps(story))),
     ...playbookSections(playbook, told),
@@ -35,6 +29,14 @@ export function playbookReport(story: PlaybookStory): string {
     ),
     section('What each command printed', ...printed(told)),
   );
+}
+
+export function describeRunHead({ cluster, at, by }: RunHead, records: readonly JournalRecord[]): string[] {
+  return [
+    `Cluster: ${cluster.name} (${cluster.id})`,
+    `Started: ${momentText(at)}${by === undefined ? '' : `, by ${by}`}`,
+    `Took: ${durationText((records.at(-1)?.at ?? at) - at)}`,
+  ];
 }
 
 /** Decisions, steps, and their times: also part of the report of a drill. */
@@ -59,8 +61,7 @@ function verdictOf({ state, records }: PlaybookStory, told: readonly Told[]): st
   const stopped = told.find(({ event }) => event.type === 'stopped')?.event;
   if (state === 'done' && stopped?.type === 'stopped') return `STOPPED. ${stopped.because}`;
   const failed = records.findLast((record) => record.type === 'failed');
-  const why = state === 'failed' && failed?.type === 'failed' ? ` ${failed.message}` : '';
-  return `${OPEN[state]}${why}`;
+  return state === 'failed' && failed !== undefined ? `${OPEN[state]} ${failed.message}` : OPEN[state];
 }
 
 function nextSteps({ state, runId, playbook }: PlaybookStory): string[] {
@@ -71,7 +72,7 @@ function nextSteps({ state, runId, playbook }: PlaybookStory): string[] {
   return [`\`vlog-dr playbook resume ${runId}\``, '`vlog-dr assess` shows how the cluster stands meanwhile.'];
 }
 
-const BY: Readonly<Record<Extract<PlaybookEvent, { type: 'answer' }>['by'], string>> = {
+const BY: Readonly<Record<EventOf<'answer'>['by'], string>> = {
   person: 'a person at the prompt',
   answers: 'the answers file',
   flag: 'a flag',
@@ -90,7 +91,7 @@ function asked(playbook: Playbook, told: readonly Told[]): string {
   return table(['When', 'Question', 'Answer', 'By'], rows);
 }
 
-function questionOf(playbook: Playbook, answer: Extract<PlaybookEvent, { type: 'answer' }>): string {
+function questionOf(playbook: Playbook, answer: EventOf<'answer'>): string {
   const step = playbook.steps.find((one) => one.id === answer.step);
   if (answer.question !== '') return `\`${answer.question}\` of "${step?.title ?? answer.step}"`;
   return step?.do === 'decide' || step?.do === 'ask' ? step.question : (step?.title ?? answer.step);

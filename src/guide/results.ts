@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { Frozen } from '../core/codec/common.ts';
 import { findingSchema, type ReportedFinding, type WithCommand } from '../core/findings/causes.ts';
 import { playbookSchema } from './format.ts';
 import { playbookEventSchema } from './progress.ts';
@@ -84,8 +85,8 @@ export const playbookRunResultSchema = z.object({
   /** What a look at the end still finds. */
   findings: z.array(findingSchema),
 });
-export type PlaybookRunResult = Omit<z.infer<typeof playbookRunResultSchema>, 'findings'> & {
-  findings: ReportedFinding[];
+export type PlaybookRunResult = Omit<Frozen<z.infer<typeof playbookRunResultSchema>>, 'findings'> & {
+  readonly findings: readonly ReportedFinding[];
 };
 
 export const playbookAnswersSchema = z.object({

@@ -4,23 +4,22 @@ import type { Assessment } from '../verbs/assess/result.ts';
 import { applyPlanned, mustBeGood, nameOf } from './applyPlanned.ts';
 import { answerTo } from './ask.ts';
 import { unfit } from './choose.ts';
-import { addressIn, filled, holds, placeholdersIn, unmet } from './conditions.ts';
-import { type Context, factsNow } from './context.ts';
+import { addressIn, type Facts, filled, holds, placeholdersIn, unmet } from './conditions.ts';
+import { type Context, factsNow, type Work } from './context.ts';
 import type { Condition, Each, ManualStep, RunStep } from './format.ts';
-import { commandText, filledLines, notPlannedText, wouldBeDoneText } from './words.ts';
+import { stepEvents } from './progress.ts';
+import { commandText, filledLines, notPlannedText, stepExplained, wouldBeDoneText } from './words.ts';
 
 /** Runs the step's command, once or for each thing that it is about, and looks whether it came to what it was for. */
 export async function run(context: Context, step: RunStep): Promise<'done' | 'already so'> {
   const items = await itemsOf(context, step);
   let wasNeeded = false;
   for (const item of items) {
-    if (context.progress.hasRun(step.id, item)) wasNeeded = true;
-    else if (await runFor(context, step, item)) wasNeeded = true;
+    if (context.progress.hasRun(step.id, item) || (await runFor(context, step, item))) wasNeeded = true;
   }
   if (step.verify !== undefined && !context.options.dryRun)
-    await untilSo(context, {
+    await untilSo(context, step.verify, {
       step: step.id,
-      condition: step.verify,
       message: 'The command is done, and its effect is not seen. What now?',
       explanation: `${step.why}\n\nIf it fails: ${step.ifItFails}`,
     });
@@ -29,11 +28,8 @@ export async function run(context: Context, step: RunStep): Promise<'done' | 'al
 
 /** A plan in which nothing had to be done has no run. */
 function didSomething({ hands, progress }: Context, step: RunStep): boolean {
-  return progress.events.some(
-    (event) =>
-      event.type === 'ran' &&
-      event.step === step.id &&
-      (event.runId !== undefined || step.review !== undefined || !hands.plans(event.command)),
+  return stepEvents(progress.events, 'ran', step.id).some(
+    ({ runId, command }) => runId !== undefined || step.review !== undefined || !hands.plans(command),
   );
 }
 
@@ -43,24 +39,21 @@ async function itemsOf(context: Context, step: RunStep): Promise<readonly string
   if (each === undefined) return [''];
   const known = context.progress.items(step.id);
   if (known !== undefined) return known;
-  const { assessment } = await factsNow(context, []);
+  const assessment = await context.hands.look();
   const { items } = await context.record(`list ${step.id}`, async () => ({
     type: 'items' as const,
     step: step.id,
-    items: each.answer === undefined ? thingsFor(each, assessment) : answered(context, each.answer),
+    items:
+      each.answer === undefined
+        ? thingsFor(each, assessment)
+        : [context.progress.answers.get(each.answer) ?? []].flat(),
   }));
   return items;
 }
 
-function answered({ progress }: Context, step: string): string[] {
-  return [progress.answers.get(step) ?? []].flat();
-}
-
 function thingsFor({ of, finding }: Each, { findings, logs, logServers }: Assessment): string[] {
   if (finding === undefined)
-    return of === 'log'
-      ? logs.map((log) => String(log.logId))
-      : logServers.map((server) => String(server.id));
+    return of === 'log' ? logs.map((log) => log.logId) : logServers.map(({ id }) => id);
   const about = findings.filter((one) => finding.includes(one.code));
   const named =
     of === 'log' ? about.flatMap((one) => one.logId ?? []) : about.flatMap((one) => one.servers ?? []);
@@ -79,7 +72,7 @@ async function runFor(context: Context, step: RunStep, item: string): Promise<bo
     return true;
   }
   if (await applyPlanned.goOn(context, step, item)) return true;
-  const facts = await factsNow(context, [step.needs, step.verify]);
+  const facts = await factsNow(context, step.needs, step.verify);
   const notSo = step.needs === undefined ? [] : unmet(step.needs, facts);
   if (notSo.length > 0) {
     if (step.verify !== undefined && holds(step.verify, facts)) return false;
@@ -92,32 +85,27 @@ async function runFor(context: Context, step: RunStep, item: string): Promise<bo
   const command = commandOf(step, item, progress.answers);
   if (hands.plans(command) && step.review === undefined)
     await applyPlanned.fromNew(context, step, { item, command });
-  else if (options.dryRun) hands.say(commandText(hands.commandLine(command)));
   else await runPlain(context, step, { item, command });
   return true;
 }
 
 async function runPlain(
-  context: Context,
+  { hands, options, record }: Context,
   step: RunStep,
-  { item, command }: { item: string; command: readonly string[] },
+  { item, command }: Work,
 ): Promise<void> {
-  const { hands } = context;
   hands.say(commandText(hands.commandLine(command)));
-  await context.record(`run ${nameOf(step, item)}`, async () => {
+  if (options.dryRun) return;
+  await record(`run ${nameOf(step, item)}`, async () => {
     const outcome = await hands.run(command);
     hands.say(outcome.text);
     mustBeGood(step, outcome);
-    return { type: 'ran' as const, step: step.id, item, command: [...command], ...outcome };
+    return { type: 'ran', step: step.id, item, command, ...outcome };
   });
 }
 
 /** Word by word, so that an answer with a blank stays one word. */
-function commandOf(
-  step: RunStep,
-  item: string,
-  answers: ReadonlyMap<string, string | readonly string[]>,
-): string[] {
+function commandOf(step: RunStep, item: string, answers: Facts['answers']): string[] {
   const withItem = step.each === undefined ? answers : new Map([...answers, [step.each.of, item]]);
   return step.command.split(/\s+/).map((word) => filled(word, withItem));
 }
@@ -128,17 +116,13 @@ function commandOf(
  */
 async function untilSo(
   context: Context,
-  {
-    step,
-    condition,
-    message,
-    explanation,
-  }: { step: string; condition: Condition; message: string; explanation: string },
+  condition: Condition,
+  { step, message, explanation }: { step: string; message: string; explanation: string },
 ): Promise<void> {
   let isWaiting = context.options.answers?.answers[step] === 'wait';
   let said = '';
   for (;;) {
-    const reasons = unmet(condition, await factsNow(context, [condition]));
+    const reasons = unmet(condition, await factsNow(context, condition));
     if (reasons.length === 0) return;
     const text = `Not yet: ${reasons.join(' ')}`;
     if (text !== said) context.hands.say(text);
@@ -185,7 +169,7 @@ function unverified({ runId }: Context, step: string, reasons: readonly string[]
 /** Something that a person does elsewhere; done when the check says so. */
 export async function manual(context: Context, step: ManualStep): Promise<'done' | 'already so'> {
   const { hands, options, progress } = context;
-  const facts = await factsNow(context, [step.check]);
+  const facts = await factsNow(context, step.check);
   const notYet = unmet(step.check, facts);
   if (notYet.length === 0) return 'already so';
   const answers = new Map([...addressIn(facts.assessment), ...progress.answers]);
@@ -198,11 +182,10 @@ export async function manual(context: Context, step: ManualStep): Promise<'done'
     return 'done';
   }
   hands.say(filledLines('Do this', instruction));
-  await untilSo(context, {
+  await untilSo(context, step.check, {
     step: step.id,
-    condition: step.check,
     message: 'Is it done?',
-    explanation: `${step.why}\n\nIf it fails: ${step.ifItFails}\nUndo: ${step.undo}`,
+    explanation: stepExplained(step),
   });
   return 'done';
 }

@@ -40,23 +40,14 @@ export async function beginPlaybook(app: App, session: Session): Promise<Session
   const run = await app
     .playbookRuns(config)
     .open({ command: `playbook run ${playbook.id}`, cluster }, toJson(kept, 2));
-  return journaled(app, session, { run, records: [] });
+  return journaled(app, session, run, []);
 }
 
 /** Goes on where the journal of an earlier run ends. */
-export async function resumePlaybook(
-  app: App,
-  runId: string,
-  session: Omit<Session, 'playbook' | 'options'> & {
-    readonly options: Omit<PlaybookOptions, 'dryRun'>;
-  },
-): Promise<SessionResult & { readonly playbook: Playbook }> {
+export async function resumePlaybook(app: App, runId: string, session: Session): Promise<SessionResult> {
   const store = app.playbookRuns(await app.anyConfig());
-  const { planJson, records } = await store.show(runId);
-  const { playbook, options: begunWith } = keptRun(runId, planJson);
-  const run = await store.resume(runId);
-  const whole = { ...session, playbook, options: { ...session.options, ...begunWith, dryRun: false } };
-  return { playbook, ...(await journaled(app, whole, { run, records })) };
+  const { records } = await store.show(runId);
+  return await journaled(app, session, await store.resume(runId), records);
 }
 
 /** The playbook and the options that a run was begun with. Throws `E_BAD_JOURNAL` or `E_UNKNOWN_VERSION`. */
@@ -77,7 +68,8 @@ export function eventsIn(records: readonly JournalRecord[]): PlaybookEvent[] {
 async function journaled(
   app: App,
   { playbook, options, context }: Session,
-  { run, records }: { run: OpenRun; records: readonly JournalRecord[] },
+  run: OpenRun,
+  records: readonly JournalRecord[],
 ): Promise<SessionResult> {
   const { runId, journal } = run;
   const progress = new Progress(playbook, eventsIn(records));
@@ -89,11 +81,13 @@ async function journaled(
     progress.add(event);
     return event;
   };
-  const finish = once(run);
+  // The first outcome counts: the end of the walk, its failure, or an interrupt.
+  let finished: Promise<void> | undefined;
+  const finish: OpenRun['finish'] = (outcome) => (finished ??= run.finish(outcome));
   const tellOpen = () =>
     app.reporter.warn(`The playbook is open: \`vlog-dr playbook resume ${runId}\` goes on at the same step.`);
   app.defer(async () => {
-    if (!finish.isCalled()) tellOpen();
+    if (finished === undefined) tellOpen();
     await finish('interrupted');
   });
   try {
@@ -116,16 +110,6 @@ async function journaled(
 
 function neverTwice(): never {
   throw new Error('a step of a playbook has a name that was used before');
-}
-
-/** Ends the run as the first one says, whoever comes first: the end of the walk, its failure, or an interrupt. */
-function once(run: OpenRun) {
-  let finished: Promise<void> | undefined;
-  const finish = (outcome: Parameters<OpenRun['finish']>[0]): Promise<void> => {
-    finished ??= run.finish(outcome);
-    return finished;
-  };
-  return Object.assign(finish, { isCalled: () => finished !== undefined });
 }
 
 async function walkWithout({ playbook, options, context }: Session): Promise<SessionResult> {
@@ -159,72 +143,56 @@ export interface Ended {
  */
 export async function walk(context: Context): Promise<Ended> {
   const { playbook, progress } = context;
-  const stop = progress.stopped;
-  if (stop !== undefined) return { outcome: 'stopped by decision', because: stop, events: progress.events };
-  for (let place = 0; place < playbook.steps.length; ) {
-    const step = playbook.steps[place] as Step;
-    if (progress.isFinished(step.id)) {
-      place += 1;
-      continue;
-    }
+  while (progress.stopped === undefined) {
+    const step = playbook.steps.find(({ id }) => !progress.isFinished(id));
+    if (step === undefined) return { outcome: 'done', events: progress.events };
     try {
-      const because = await doStep(context, step, place);
-      if (because !== undefined) return { outcome: 'stopped by decision', because, events: progress.events };
+      await doStep(context, step);
     } catch (error) {
       if (!(error instanceof Turn) || error.to === 'stop') throw error;
-      place = await turnBack(context, step);
+      await turnBack(context, step);
     }
   }
-  return { outcome: 'done', events: progress.events };
+  return { outcome: 'stopped by decision', because: progress.stopped, events: progress.events };
 }
 
-async function doStep(context: Context, step: Step, place: number): Promise<string | undefined> {
-  const { hands, playbook } = context;
-  const reasons = step.when === undefined ? [] : unmet(step.when, await factsNow(context, [step.when]));
+async function doStep(context: Context, step: Step): Promise<void> {
+  const { hands, playbook, options, record } = context;
+  const reasons = step.when === undefined ? [] : unmet(step.when, await factsNow(context, step.when));
   if (reasons.length > 0 && !(step.do === 'run' && (await applyPlanned.hasBegun(context, step)))) {
     hands.say(leftOutText(step));
-    await finish(context, step, 'left out', reasons.join(' '));
-    return undefined;
+    return await finish(context, step, 'left out', reasons.join(' '));
   }
-  hands.say(stepHead(step, place + 1, playbook.steps.length));
+  hands.say(stepHead(step, playbook.steps.indexOf(step) + 1, playbook.steps.length));
   switch (step.do) {
     case 'decide': {
-      const stop = await decide(context, step);
-      if (stop === undefined) break;
-      if (context.options.dryRun) {
-        hands.say(wouldStopText(stop));
+      const because = await decide(context, step);
+      if (because === undefined) break;
+      if (options.dryRun) {
+        hands.say(wouldStopText(because));
         break;
       }
-      await context.record(`stop ${step.id}`, async () => ({
-        type: 'stopped',
-        step: step.id,
-        because: stop,
-      }));
-      return stop;
+      await record(`stop ${step.id}`, async () => ({ type: 'stopped', step: step.id, because }));
+      return;
     }
     case 'ask':
       await askFor(context, step);
       break;
     case 'manual':
-      return told(context, step, await manual(context, step));
+      return await finish(context, step, await manual(context, step));
     case 'run':
-      return told(context, step, await run(context, step));
+      return await finish(context, step, await run(context, step));
   }
   await finish(context, step, 'done');
-  return undefined;
-}
-
-async function told(context: Context, step: Step, outcome: 'done' | 'already so'): Promise<undefined> {
-  if (outcome === 'already so') context.hands.say('  Nothing to do: it is already so.');
-  await finish(context, step, outcome);
 }
 
 async function finish(
-  { record }: Context,
+  { hands, record }: Context,
   step: Step,
   outcome: 'done' | 'left out' | 'already so',
   because?: string,
 ): Promise<void> {
+  if (outcome === 'already so') hands.say('  Nothing to do: it is already so.');
   await record(`finish ${step.id}`, async () => ({
     type: 'finished',
     step: step.id,
@@ -233,10 +201,9 @@ async function finish(
   }));
 }
 
-/** The place of the last question that may still be answered otherwise. */
-async function turnBack({ playbook, progress, record }: Context, step: Step): Promise<number> {
+/** Reopens the last question that may still be answered differently, and every step after it. */
+async function turnBack({ progress, record }: Context, step: Step): Promise<void> {
   const to = progress.backFrom(step.id);
   if (to === undefined) throw new Error(`nothing before ${step.id} can be asked again`);
   await record(`back to ${to}`, async () => ({ type: 'back', to }));
-  return playbook.steps.findIndex((one: Playbook['steps'][number]) => one.id === to);
 }

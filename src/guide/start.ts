@@ -5,19 +5,15 @@ import type { Assessment } from '../verbs/assess/result.ts';
 import { answerKey } from './ask.ts';
 import { mustFit } from './choose.ts';
 import { holds } from './conditions.ts';
-import type { Hands, PlaybookOptions } from './context.ts';
-import type { Playbook } from './format.ts';
+import type { Context, Hands, PlaybookOptions } from './context.ts';
+import type { Playbook, Step } from './format.ts';
 import { parseAnswers } from './parse.ts';
-import type { PlaybookEvent } from './progress.ts';
+import { type PlaybookEvent, stepEvents } from './progress.ts';
 import type { PlaybookRunResult } from './results.ts';
 import { beginPlaybook, keptRun, resumePlaybook, type SessionResult } from './session.ts';
 import { concludedText, introText } from './words.ts';
 
-interface Given {
-  readonly hands: Hands;
-  /** All that are known: a refusal names the right one. */
-  readonly playbooks: readonly Playbook[];
-}
+type Given = Pick<Context, 'hands' | 'playbooks'>;
 
 /** Leads through a playbook from its beginning. Throws `E_PLAYBOOK_UNFIT` where it is not for what is seen. */
 export async function startPlaybook(
@@ -29,13 +25,13 @@ export async function startPlaybook(
   mustFit(playbook, await hands.look(), playbooks);
   hands.say(introText(playbook));
   const wish: PlaybookOptions = {
-    ...(answers !== undefined && { answers }),
+    answers,
     yes: app.flags.yes,
     dryRun: options.flag('dryRun'),
     twoPerson: options.flag('twoPerson'),
   };
   const result = await beginPlaybook(app, { playbook, options: wish, context: { hands, playbooks } });
-  return conclude(app, hands, { playbook, result, assessment: await hands.look() });
+  return conclude(app, hands, playbook, result);
 }
 
 /** Goes on with a run at the same step. */
@@ -45,12 +41,11 @@ export async function goOnWithPlaybook(
   { hands, playbooks, runId }: Given & { readonly runId: string },
 ): Promise<ExitCode> {
   const { planJson } = await app.playbookRuns(await app.anyConfig()).show(runId);
-  const answers = await answersFor(app, options, keptRun(runId, planJson).playbook);
-  const { playbook, ...result } = await resumePlaybook(app, runId, {
-    options: { ...(answers !== undefined && { answers }), yes: app.flags.yes },
-    context: { hands, playbooks },
-  });
-  return conclude(app, hands, { playbook, result, assessment: await hands.look() });
+  const { playbook, options: begunWith } = keptRun(runId, planJson);
+  const answers = await answersFor(app, options, playbook);
+  const wish = { answers, yes: app.flags.yes, ...begunWith, dryRun: false };
+  const result = await resumePlaybook(app, runId, { playbook, options: wish, context: { hands, playbooks } });
+  return conclude(app, hands, playbook, result);
 }
 
 /** Those of another playbook would be taken for what they are not. */
@@ -66,8 +61,10 @@ async function answersFor(app: App, options: Options, playbook: Playbook) {
 async function conclude(
   app: App,
   hands: Hands,
-  { playbook, result, assessment }: { playbook: Playbook; result: SessionResult; assessment: Assessment },
+  playbook: Playbook,
+  result: SessionResult,
 ): Promise<ExitCode> {
+  const assessment = await hands.look();
   const { outcome, because, runId, events } = result;
   const isDry = runId === undefined;
   const document: PlaybookRunResult = {
@@ -79,18 +76,10 @@ async function conclude(
       const told = stepResult(step, events);
       return isDry && told.outcome === 'done' ? { ...told, outcome: 'planned' } : told;
     }),
-    answers: events.flatMap((event) =>
-      event.type === 'answer'
-        ? [
-            {
-              key: answerKey(event),
-              value: typeof event.value === 'string' ? event.value : [...event.value],
-              by: event.by,
-            },
-          ]
-        : [],
-    ),
-    findings: assessment.findings.map((finding) => ({ ...finding })) as PlaybookRunResult['findings'],
+    answers: events
+      .filter((event) => event.type === 'answer')
+      .map((event) => ({ key: answerKey(event), value: event.value, by: event.by })),
+    findings: assessment.findings,
   };
   const text = concludedText(playbook, document, afterwardsNow(playbook, assessment));
   await hands.read(text);
@@ -101,22 +90,16 @@ async function conclude(
 }
 
 function stepResult(
-  { id, title }: Playbook['steps'][number],
+  { id, title }: Step,
   events: readonly PlaybookEvent[],
 ): PlaybookRunResult['steps'][number] {
-  const finished = events.find((event) => event.type === 'finished' && event.step === id);
-  const commands = events.flatMap((event) =>
-    event.type === 'ran' && event.step === id
-      ? [
-          {
-            command: [...event.command],
-            exit: event.exit,
-            ...(event.runId !== undefined && { runId: event.runId }),
-          },
-        ]
-      : [],
-  );
-  if (finished?.type !== 'finished') return { step: id, title, outcome: 'not reached', commands };
+  const [finished] = stepEvents(events, 'finished', id);
+  const commands = stepEvents(events, 'ran', id).map(({ command, exit, runId }) => ({
+    command,
+    exit,
+    ...(runId !== undefined && { runId }),
+  }));
+  if (finished === undefined) return { step: id, title, outcome: 'not reached', commands };
   const { outcome, because } = finished;
   return { step: id, title, outcome, ...(because !== undefined && { because }), commands };
 }

@@ -1,7 +1,8 @@
 import { folded } from '../cli/text.ts';
 import { causesOf } from '../core/findings/causes.ts';
 import { listOf } from '../plans/text.ts';
-import type { DecideStep, Playbook, Step } from './format.ts';
+import type { Choice } from '../system/ports.ts';
+import type { DecideStep, ManualStep, Playbook, RunStep, Step } from './format.ts';
 import type { PlaybookRunResult } from './results.ts';
 
 const PHASE: Readonly<Record<Step['phase'], string>> = {
@@ -48,6 +49,10 @@ function instructionLines(text: string, indent: string): string[] {
     .flatMap((line) => (/^\s/.test(line) ? [`${indent}${line}`] : folded(line, indent)));
 }
 
+export function stepExplained({ why, ifItFails, undo }: RunStep | ManualStep): string {
+  return `${why}\n\nIf it fails: ${ifItFails}\nUndo: ${undo}`;
+}
+
 export function decisionExplained({ why, options }: DecideStep, recommended: string): string {
   return [
     why,
@@ -72,15 +77,14 @@ export function consentExplained(flag: string, meaning: string): string {
 
 /** What a walk with plans only tells where a real one would ask, wait or change something. */
 
-interface Offered {
-  readonly value: string;
-  readonly title: string;
+function dryRunText(text: string): string {
+  return folded(`Dry run: ${text}`, '  ').join('\n');
 }
 
 /** A question that nobody was there to answer; it goes on as with the answer that is recommended, if one is. */
-export function wouldBeAskedText(message: string, choices: readonly Offered[] = [], goesOn?: string): string {
+export function wouldBeAskedText(message: string, choices: readonly Choice[] = [], goesOn?: string): string {
   return listOf(
-    ...folded(`Dry run: it would ask: ${message}`, '  '),
+    dryRunText(`it would ask: ${message}`),
     ...choices.flatMap(({ value, title }) =>
       folded(`- ${title === value ? '' : `${value}: `}${title}`, '    '),
     ),
@@ -92,28 +96,20 @@ export function wouldBeAskedText(message: string, choices: readonly Offered[] = 
 export function wouldBeDoneText(instruction: string, notYet: readonly string[]): string {
   return [
     filledLines('You would be asked to do this', instruction),
-    ...folded(`Dry run: it would go on when this is no longer so: ${notYet.join(' ')}`, '  '),
+    dryRunText(`it would go on when this is no longer so: ${notYet.join(' ')}`),
   ].join('\n');
 }
 
 export function notPlannedText(reasons: readonly string[]): string {
-  return folded(
-    `Dry run: not planned now, what it needs comes from the steps before it: ${reasons.join(' ')}`,
-    '  ',
-  ).join('\n');
+  return dryRunText(`not planned now, what it needs comes from the steps before it: ${reasons.join(' ')}`);
 }
 
 export function wouldStopText(because: string): string {
-  return folded(`Dry run: the playbook would end here. ${because.replace(/\s+/g, ' ').trim()}`, '  ').join(
-    '\n',
-  );
+  return dryRunText(`the playbook would end here. ${because.replace(/\s+/g, ' ').trim()}`);
 }
 
 /** A plan, with what it would ask for. */
-export function planTold(
-  text: string,
-  { needs, hasWork }: { needs: readonly string[]; hasWork: boolean },
-): string {
+export function planTold(text: string, needs: readonly string[], hasWork: boolean): string {
   const asked =
     needs.length > 0
       ? `It would ask for ${needs.join(' and ')}.`
@@ -149,23 +145,14 @@ export function playbookText(playbook: Playbook): string {
     '',
     ...paragraph(`You see: ${symptom}`, ''),
     ...steps.flatMap(stepText),
-    ...(afterwards.length === 0
-      ? []
-      : [
-          '',
-          'Afterwards',
-          ...afterwards.flatMap((one) => paragraph(typeof one === 'string' ? one : one.text, '  - ')),
-        ]),
+    ...(afterwards.length === 0 ? [] : ['', 'Afterwards']),
+    ...afterwards.flatMap((one) => paragraph(typeof one === 'string' ? one : one.text, '  - ')),
   ].join('\n');
 }
 
 function stepText(step: Step, place: number): string[] {
-  return [
-    '',
-    `${place + 1}. ${step.title} (${step.phase})`,
-    ...paragraph(step.why, '   '),
-    ...whatItDoes(step),
-  ];
+  const heading = `${place + 1}. ${step.title} (${step.phase})`;
+  return ['', heading, ...paragraph(step.why, '   '), ...whatItDoes(step)];
 }
 
 function whatItDoes(step: Step): string[] {
@@ -186,7 +173,7 @@ function whatItDoes(step: Step): string[] {
   }
 }
 
-function ending({ ifItFails, undo }: { readonly ifItFails: string; readonly undo: string }): string[] {
+function ending({ ifItFails, undo }: RunStep | ManualStep): string[] {
   return [...paragraph(`If it fails: ${ifItFails}`, '   '), ...paragraph(`Undo: ${undo}`, '   ')];
 }
 
@@ -217,12 +204,8 @@ export function concludedText(
     ...told,
     '',
     ...(because === undefined ? [] : paragraph(`Stopped by decision: ${because}`, '')),
-    ...(wrong.length === 0
-      ? ['Nothing is wrong with the cluster any more.']
-      : [
-          'Still to be looked at:',
-          ...wrong.flatMap((one) => paragraph(`${one.code}: ${one.message}`, '  ')),
-        ]),
+    wrong.length === 0 ? 'Nothing is wrong with the cluster any more.' : 'Still to be looked at:',
+    ...wrong.flatMap((one) => paragraph(`${one.code}: ${one.message}`, '  ')),
     // Folded where they are shown: their commands get longer until then.
     ...(because === undefined ? afterwards.map((one) => `- ${one.trim().replace(/\s+/g, ' ')}`) : []),
     '',

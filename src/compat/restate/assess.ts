@@ -3,11 +3,7 @@ import { mapDocuments, type Wrapper } from '../wrapper.ts';
 
 /** Adds the fields that `assess --json` had for Restate in dda11f9d. */
 export const withAssessFields: Wrapper = (current) => (app, args, options) =>
-  current(
-    mapDocuments(app, (document) => addAssessFields(document as Assessment)),
-    args,
-    options,
-  );
+  current(mapDocuments(app, addAssessFields), args, options);
 
 export function addAssessFields(assessment: Assessment): object {
   if (assessment.cluster.engine !== 'restate') return assessment;

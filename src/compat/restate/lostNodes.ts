@@ -26,19 +26,12 @@ export const withLostNodes: Wrapper = (current) => async (app, args, options) =>
   // As before, these commands refuse to run while the metadata store is down. They must not rebuild it unasked.
   if (situation.end.majority !== 'no' || situation.store.state !== 'serves') {
     const why = `no node is given up here; ${REPLACEMENT} does that`;
-    return await current(
-      shared,
-      args,
-      ignoreFlags(app, avoidLostNodes(options, situation), ['lost', 'acceptLoss'], why),
-    );
+    const rest = ignoreFlags(app, avoidLostNodes(options, situation), ['lost', 'acceptLoss'], why);
+    return await current(shared, args, rest);
   }
   app.reporter.warn(`Giving up nodes for a single log is deprecated: running ${REPLACEMENT} instead.`);
-  const addFields = (plan: object) => addForced(plan as RegistersPlan, situation);
-  return await rebuildMetastoreCommand(
-    mapDocuments(shared, addFields),
-    [],
-    options.with({ withoutSilent: true, backup: true }),
-  );
+  const adding = mapDocuments(shared, (plan: RegistersPlan) => addForced(plan, situation));
+  return await rebuildMetastoreCommand(adding, [], options.with({ withoutSilent: true, backup: true }));
 };
 
 /** A node that was declared lost gets no part in the new segment, even if it still answers. */

@@ -69,7 +69,8 @@ async function describeLog(
   const logId = String(id);
   const own = problems.filter((problem) => problem.logId === logId);
   const has = (kind: VerifyProblem['kind']) => own.some((problem) => problem.kind === kind);
-  const tail = has('no tail') ? null : await findTail(cluster, id);
+  const found = has('no tail') ? undefined : await ignorePortError(() => cluster.findTail(id));
+  const tail = found?.lsn ?? null;
   const segments = chain.flatMap((segment, index) => {
     const end = chain[index + 1]?.base ?? tail;
     if (segment.kind !== 'replicated' || end === null) return [];
@@ -88,10 +89,6 @@ async function describeLog(
   });
   const extended = isProbed ? lastReplicated(chain) !== undefined && !has('no new segment') : null;
   return { logId, tail, segments, extended };
-}
-
-async function findTail(cluster: RestateCluster, logId: number): Promise<bigint | null> {
-  return (await ignorePortError(() => cluster.findTail(logId)))?.lsn ?? null;
 }
 
 async function describePartitions(cluster: RestateCluster): Promise<object[]> {
