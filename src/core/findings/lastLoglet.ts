@@ -11,7 +11,9 @@ import {
 } from '../quorum.ts';
 import { liveMembers } from '../reconstruct/candidates.ts';
 import type { LogletFacts } from '../reconstruct/facts.ts';
-import { NOT_EXAMINED } from './service.ts';
+
+/** The value of a log's `taking` if nothing shows whether it takes appends. */
+export const NOT_EXAMINED = 'not examined';
 
 /** Whether a log's last loglet takes appends, and if not, what is in the way. */
 type Taking =

@@ -3,10 +3,8 @@ import type { Position } from '../ids.ts';
 import { capital, logsText } from '../logNames.ts';
 import type { Loss } from '../reconstruct/loss.ts';
 import { joined } from '../reconstruct/segments.ts';
+import { NOT_EXAMINED } from './lastLoglet.ts';
 import type { LogSituation } from './situation.ts';
-
-/** The value of a log's `taking` if nothing shows whether it takes appends. */
-export const NOT_EXAMINED = 'not examined';
 
 /** As much of an assessed log as tells what its users can do now. */
 interface ServedLog {

@@ -1,5 +1,5 @@
 import { folded } from '../../cli/text.ts';
-import { NOT_EXAMINED } from '../../core/findings/service.ts';
+import { NOT_EXAMINED } from '../../core/findings/lastLoglet.ts';
 import { intervals, listOf, names } from '../../plans/text.ts';
 import type { AssessedLog, Assessment } from './result.ts';
 

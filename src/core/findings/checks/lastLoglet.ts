@@ -7,7 +7,7 @@ import { listed } from '../../logNames.ts';
 import { quorumSystem, setsThatWouldSeal } from '../../quorum.ts';
 import type { Check, Finding } from '../finding.ts';
 import type { LastLoglet } from '../lastLoglet.ts';
-import { NOT_EXAMINED } from '../service.ts';
+import { NOT_EXAMINED } from '../lastLoglet.ts';
 import type { LogSituation, Situation } from '../situation.ts';
 
 /** A log that takes no appends, and what is in the way. */

@@ -3,7 +3,7 @@ import { findSplit } from '../../../core/findings/checks/etcd.ts';
 import { fillingFound } from '../../../core/findings/checks/metaStore.ts';
 import { EXPLAINED, type FindingCode } from '../../../core/findings/finding.ts';
 import { worstFirst } from '../../../core/findings/findings.ts';
-import { NOT_EXAMINED } from '../../../core/findings/service.ts';
+import { NOT_EXAMINED } from '../../../core/findings/lastLoglet.ts';
 import { listed } from '../../../core/logNames.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../core/restate/rebuildSet.ts';
 import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';

@@ -1,5 +1,4 @@
-import { type Margin, marginIn } from '../../../core/findings/lastLoglet.ts';
-import { NOT_EXAMINED } from '../../../core/findings/service.ts';
+import { type Margin, marginIn, NOT_EXAMINED } from '../../../core/findings/lastLoglet.ts';
 import { logId, type ServerId } from '../../../core/ids.ts';
 import {
   effectiveNodeset,
