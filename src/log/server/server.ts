@@ -51,13 +51,16 @@ export async function startLogServer(options: LogServerOptions): Promise<Running
 /** What Prometheus is told. One registry for each server: several may run in one process. */
 class Metrics {
   readonly registry = new Registry();
-  readonly #requests = this.#counter('requests', 'Answered requests. Status 409 is a refusal.', [
+  readonly #requests = this.#counter('requests_total', 'Answered requests. Status 409 is a refusal.', [
     'route',
     'status',
   ]);
-  readonly #commits = this.#counter('commits', 'Batches made durable, each with one flush of the disk.');
-  readonly #commands = this.#counter('commands', 'Commands that these batches held.');
-  readonly #writes = this.#counter('writes', 'Records and entries that these batches wrote.');
+  readonly #commits = this.#counter(
+    'commits_total',
+    'Batches made durable, each with one flush of the disk.',
+  );
+  readonly #commands = this.#counter('commands_total', 'Commands that these batches held.');
+  readonly #writes = this.#counter('writes_total', 'Records and entries that these batches wrote.');
 
   /** After each batch of the store. */
   readonly batch = ({ commands, writes }: { readonly commands: number; readonly writes: number }): void => {
@@ -83,7 +86,7 @@ class Metrics {
 
   #counter(name: string, help: string, labelNames: string[] = []): Counter {
     return new Counter({
-      name: `vlog_dr_logserver_${name}_total`,
+      name: `vlog_dr_logserver_${name}`,
       help,
       labelNames,
       registers: [this.registry],

@@ -118,7 +118,12 @@ function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
   // A leader that is passed over answers nobody: to restart it takes nothing from anyone, and elections go on all along.
   const isStopped = ({ setAside, restart }: RegistersPlan['nodes'][number]) =>
     setAside || (restart === true && now.stated.lost !== undefined);
-  const stopped = new Set(reviewed.nodes.filter(isStopped).map(({ name }) => name));
+  // The reviewed steps start only the nodes that answered, so one that has returned since would stay down.
+  const hasReturned = ({ name, state }: RegistersPlan['nodes'][number]) =>
+    state === 'silent' && liveNodes(now).some((node) => node.name === name);
+  const stopped = new Set(
+    reviewed.nodes.filter((node) => isStopped(node) && !hasReturned(node)).map(({ name }) => name),
+  );
   const written = new Set(
     reviewed.registers.filter(({ action }) => action === 'write').map(({ key }) => key),
   );
