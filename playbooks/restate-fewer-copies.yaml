@@ -20,7 +20,7 @@ doNot:
       lost or trimmed record.
   - command: starting a new node under the name of a lost one
     because: >-
-      Restate would mistake it for the old node and stop it. To reuse the name, run `vlog-dr repair --rejoin NAME` instead.
+      Restate would mistake it for the old node and stop it. To reuse the name, give it to the `--rejoin` option of `repair` instead.
 steps:
   - do: decide
     id: nodes

@@ -214,7 +214,7 @@ const CHECKS: Checks = {
     const taking = logServers.filter(({ state, node }) => state === 'ok' && node?.storage === 'read-write');
     const then =
       taking.length < before
-        ? 'Start new nodes with new names and empty directories, and then run the command. To reuse a name, run `vlog-dr repair --rejoin NAME` instead.'
+        ? 'Start new nodes with new names and empty directories, and then run the command. To reuse a name, give it to the `--rejoin` option of `repair` instead.'
         : 'There are nodes enough for them: the command makes the copies.';
     return {
       ...advice,
