@@ -79,7 +79,7 @@ async function both(
 /** Latencies are many: percentiles are kept whole, samples one in so many. */
 function thinned(measured: Measured): Measured {
   const every = Math.ceil(measured.samples.length / 500);
-  return { ...measured, samples: measured.samples.filter((_, place) => place % every === 0) };
+  return { ...measured, samples: measured.samples.filter((_, index) => index % every === 0) };
 }
 
 function line(what: string, { ours, peer }: { ours: Measured; peer?: Measured }, goal?: number): Line {

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Chain, extendChain, identityOf, lastSegment, trimChain } from '../src/core/chain.ts';
 import { isPortError } from '../src/core/errors.ts';
 import { type LogId, logId, logletId } from '../src/core/ids.ts';
-import { linesOf } from '../src/log/http/connection.ts';
+import { splitLines } from '../src/log/http/connection.ts';
 import { documentRefs } from '../src/repository/snapshots/read.ts';
 import type { FollowEvent } from '../src/verbs/backup/follow/status.ts';
 import type { Benchmark, Line, Outcome, Setting } from './harness/benchmark.ts';
@@ -40,7 +40,7 @@ export const backupFollow: Benchmark = {
 
 async function follow(setting: Setting, rate: number, repository: readonly string[]): Promise<Outcome> {
   const { quick, say } = setting;
-  const logs = Array.from({ length: LOGS }, (_, place) => logId(String(place + 1)));
+  const logs = Array.from({ length: LOGS }, (_, index) => logId(String(index + 1)));
   const flags = ['--logs', String(LOGS), '--servers', '3', ...repository];
   const cluster = await BenchCluster.up(setting, `at-${rate}`, ...flags);
   const seen = new Seen();
@@ -172,7 +172,7 @@ class Follower {
     await new Promise<void>((resolve, reject) => {
       child.once('exit', () => reject(new Error('the follower ended')));
       const listen = async () => {
-        for await (const line of linesOf(child.stdout)) {
+        for await (const line of splitLines(child.stdout)) {
           const event = JSON.parse(line) as FollowEvent;
           if (event.event === 'following' && ++following === LOGS) resolve();
           if (event.event !== 'snapshot') continue;

@@ -1,4 +1,4 @@
-import { standStill } from '../src/verbs/restore-point/native/create.ts';
+import { pauseLogs } from '../src/verbs/restore-point/native/create.ts';
 import type { Benchmark, Line } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { interleaved, type Work } from './harness/measure.ts';
@@ -19,7 +19,7 @@ export const restorePoint: Benchmark = {
       const one = cluster.log();
       const works: Work[] = [
         { name: 'one', run: () => one.reconfigure() },
-        { name: 'all', run: async () => (await standStill(cluster.connection.cluster)).pauseMs },
+        { name: 'all', run: async () => (await pauseLogs(cluster.connection.cluster)).pauseMs },
       ];
       const found = await interleaved(works, { rounds: setting.quick ? 3 : 20 });
       const [single, all] = [found.get('one'), found.get('all')];

@@ -1,5 +1,5 @@
 import { type Chain, lastSegment } from '../src/core/chain.ts';
-import { logletOf } from '../src/log/client/loglets/loglets.ts';
+import { openLoglet } from '../src/log/client/loglets/loglets.ts';
 import type { LogServer } from '../src/log/LogServer.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, connectTo } from './harness/cluster.ts';
@@ -80,7 +80,7 @@ async function withNewClient(
 
 async function sealAll(servers: Servers, chains: readonly Chain[]): Promise<void> {
   const surveys = await Promise.all(
-    chains.map((chain) => logletOf(lastSegment(chain), servers).seal(chain.generation)),
+    chains.map((chain) => openLoglet(lastSegment(chain), servers).seal(chain.generation)),
   );
   if (surveys.some(({ copies }) => copies.every(({ state }) => !state.sealed)))
     throw new Error('a loglet was not sealed');

@@ -1,5 +1,5 @@
 import { lastSegment } from '../src/core/chain.ts';
-import { logletOf } from '../src/log/client/loglets/loglets.ts';
+import { openLoglet } from '../src/log/client/loglets/loglets.ts';
 import type { LogServer } from '../src/log/LogServer.ts';
 import type { Benchmark } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
@@ -19,7 +19,7 @@ export const virtualisation: Benchmark = {
     const spent = { ms: 0 };
     const watched = new Map([...logServers].map(([id, server]) => [id, watchedBy(server, spent)]));
     const log = cluster.log(undefined, { logServers: watched });
-    const loglet = logletOf(lastSegment(await log.chain()), logServers);
+    const loglet = openLoglet(lastSegment(await log.chain()), logServers);
     const payload = [Buffer.alloc(200, 'x')];
     const overhead: number[] = [];
     const throughLog = async () => {

@@ -6,9 +6,9 @@ import type { Typed } from './cli/app.ts';
 import { credentialsIn, loadAnyConfig, loadConfig } from './cli/configFile.ts';
 import { createOutput, lineReporter, spinnerReporter } from './cli/terminal/output.ts';
 import { type Asker, createPrompter, plainAsker } from './cli/terminal/prompter.ts';
-import { isCi, type ProcessIo, terminalOf, wantsMotion } from './cli/terminal/terminal.ts';
+import { isCi, openTerminal, type ProcessIo, wantsMotion } from './cli/terminal/terminal.ts';
 import { sayingPasteable } from './cli/typed.ts';
-import { filesAt, inventoryOf, isThere, openDataDir, readGiven, registerKeep } from './cli/userFiles.ts';
+import { filesAt, isThere, openDataDir, readGiven, readInventory, registerKeep } from './cli/userFiles.ts';
 import { COMMAND_TABLE } from './commands.ts';
 import { omitUndefined } from './core/compare.ts';
 import type { AnyConfig, Config, RestateConfig } from './engines/config/config.ts';
@@ -44,7 +44,7 @@ export async function createApp(
     defer(() => one.close());
     return one;
   };
-  const surroundings = await surroundingsOf(values, typed, io);
+  const context = await createContext(values, typed, io);
   const log = (line: string) => void io.stderr.write(`${line}\n`);
   let config: Promise<AnyConfig> | undefined;
   const loadAny = () => {
@@ -57,10 +57,10 @@ export async function createApp(
     return connection;
   };
   const connectWith = async (loaded: Config, create = false) =>
-    connected(await connect(loaded, { ...surroundings, version, create }));
+    connected(await connect(loaded, { ...context, version, create }));
   const connectRestateWith = async (loaded: AnyConfig, create = false) => {
     const { connectRestate } = await import('./engines/restate/connect.ts');
-    return connected(await connectRestate(restateOnly(loaded), { ...surroundings, version, create }));
+    return connected(await connectRestate(restateOnly(loaded), { ...context, version, create }));
   };
   const throwAwayDirectory = async () => {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-restore-'));
@@ -68,7 +68,7 @@ export async function createApp(
     return dir;
   };
   const app: App = {
-    ...surroundings,
+    ...context,
     version,
     commandTable: COMMAND_TABLE,
     signal: io.signal,
@@ -84,12 +84,12 @@ export async function createApp(
       await connectRestateWith(await loadAnyConfig({ config: file }, {}, io.cwd), request?.create),
     openRestate: async (address) => {
       const { restateClusterAt } = await import('./engines/restate/connect.ts');
-      return opened(restateClusterAt(address, requestTimeoutOf(values)));
+      return opened(restateClusterAt(address, readRequestTimeout(values)));
     },
     connect: async (request) => await connectWith(await loadOnce(), request?.create),
     connectTo: async (file, request) =>
       await connectWith(await loadConfig({ config: file }, {}, io.cwd), request?.create),
-    openRepository: async (request) => opened(await openRepositoryAt(request, false, surroundings.reporter)),
+    openRepository: async (request) => opened(await openRepositoryAt(request, false, context.reporter)),
     openMetaStore: async (address, loaded) => opened(await openMetaStoreAt(address, loaded, io.cwd)),
     openThrowAwayMetaStore: async (loaded) =>
       opened(await openMetaStoreAt(await throwAwayDirectory(), loaded, io.cwd)),
@@ -98,7 +98,7 @@ export async function createApp(
       const store = { dataDir: await throwAwayDirectory(), serverId, clusterId, format: true };
       const place = { location: 'local/throw-away/1', host: '127.0.0.1', port: 0 };
       // Nobody audits what is gone when the command ends.
-      const quiet = { ...surroundings, version, log: () => {} };
+      const quiet = { ...context, version, log: () => {} };
       const { url, stop } = await serveLogServer({ ...store, ...place }, quiet);
       defer(stop);
       const server = await openLogServerAt(url, {}, serverId);
@@ -107,13 +107,13 @@ export async function createApp(
     },
     openMetaStoreAdmin: async (loaded) => {
       const { openMetaStoreAdmin } = await import('./engines/native/metaStoreAdmin.ts');
-      return opened(await openMetaStoreAdmin(loaded, surroundings));
+      return opened(await openMetaStoreAdmin(loaded, context));
     },
     openRegisterStoreAdmin: async (loaded) => {
       const { metaStore } = loaded;
       if (metaStore.kind !== 'etcd') return undefined;
       const { openRegisterStoreAdmin } = await import('./engines/native/metaStoreAdmin.ts');
-      return opened(await openRegisterStoreAdmin(loaded, metaStore, surroundings));
+      return opened(await openRegisterStoreAdmin(loaded, metaStore, context));
     },
     openLogServer: async (url) => {
       const server = await openLogServerAt(url, omitUndefined(credentialsIn(values, io.env)));
@@ -122,10 +122,10 @@ export async function createApp(
     },
     clocks: async (loaded) => {
       const { readClocks } = await import('./engines/clocks.ts');
-      return await readClocks(loaded, surroundings.clock);
+      return await readClocks(loaded, context.clock);
     },
     proveWritable,
-    inventoryOf: (dataDir) => inventoryOf(resolve(io.cwd, dataDir)),
+    readInventory: (dataDir) => readInventory(resolve(io.cwd, dataDir)),
     openDataDir: async (dataDir) => {
       const { close, ...server } = await openDataDir(resolve(io.cwd, dataDir));
       defer(close);
@@ -135,11 +135,10 @@ export async function createApp(
     filesAt: (path) => filesAt(resolve(io.cwd, path)),
     registerKeep: ({ stateDir, driver, cluster: { name } }) =>
       registerKeep({ stateDir, owner: { engine: driver, name, writtenBy: `vlog-dr ${version}` } }),
-    runs: (config) =>
-      new RunsDirectory({ ...surroundings, config, of: 'commands', stateDir: config.stateDir }),
+    runs: (config) => new RunsDirectory({ ...context, config, of: 'commands', stateDir: config.stateDir }),
     playbookRuns: (config) =>
       new RunsDirectory({
-        ...surroundings,
+        ...context,
         config,
         of: 'playbooks',
         stateDir: join(config.stateDir, 'playbooks'),
@@ -155,8 +154,8 @@ export async function createApp(
     readText: (file) => readGiven(resolve(io.cwd, file)),
     writeNewText: (file, text) => createNewFile(resolve(io.cwd, file), text),
     writeLines: (file, lines) => replaceFileAt(resolve(io.cwd, file), lines),
-    serveLogServer: (launch) => serveLogServer(launch, { ...surroundings, version, log }),
-    serveMetaStore: (launch) => serveMetaStore(launch, { ...surroundings, log }),
+    serveLogServer: (launch) => serveLogServer(launch, { ...context, version, log }),
+    serveMetaStore: (launch) => serveMetaStore(launch, { ...context, log }),
     serveMetrics,
     ping,
     startWatchdog: (command) => startWatchdog(command, io.env),
@@ -184,11 +183,11 @@ function restateOnly(config: AnyConfig): RestateConfig {
 const REQUEST_TIMEOUT_MS = 5_000;
 
 /** Before there is a configuration. */
-function requestTimeoutOf({ requestTimeout }: Values): number {
+function readRequestTimeout({ requestTimeout }: Values): number {
   return (typeof requestTimeout === 'string' && Number(requestTimeout)) || REQUEST_TIMEOUT_MS;
 }
 
-async function surroundingsOf(
+async function createContext(
   values: Values,
   typed: Typed,
   io: ProcessIo,
@@ -199,16 +198,16 @@ async function surroundingsOf(
     flags: { json: isJson, yes: values.yes === true, verbose: values.verbose === true },
     ...sayingPasteable(
       {
-        out: createOutput(io.stdout, terminalOf(io.stdout, io.env), {
+        out: createOutput(io.stdout, openTerminal(io.stdout, io.env), {
           isJson,
           isVerbose: values.verbose === true,
         }),
-        reporter: await reporterOf(io),
+        reporter: await createReporter(io),
         prompter: createPrompter({
           interactive,
           asker: () => askerFor(io),
           screen: () => {
-            const { rows, columns } = terminalOf(io.stderr, io.env);
+            const { rows, columns } = openTerminal(io.stderr, io.env);
             return rows === undefined ? undefined : { rows, columns };
           },
         }),
@@ -223,13 +222,13 @@ async function surroundingsOf(
 
 /** Drawn questions where they can be drawn; numbered lines elsewhere. */
 async function askerFor({ stdin, stderr, env }: ProcessIo): Promise<Asker> {
-  const io = { input: stdin, output: stderr, terminal: terminalOf(stderr, env) };
+  const io = { input: stdin, output: stderr, terminal: openTerminal(stderr, env) };
   if (env.TERM === 'dumb' || !io.terminal.isTerminal) return plainAsker(io);
   return await (await import('./cli/terminal/inquirer.ts')).inquirerAsker(io);
 }
 
-async function reporterOf(io: ProcessIo): Promise<Reporter> {
-  const terminal = terminalOf(io.stderr, io.env);
+async function createReporter(io: ProcessIo): Promise<Reporter> {
+  const terminal = openTerminal(io.stderr, io.env);
   if (!wantsMotion(terminal.isTerminal, io.env)) return lineReporter(terminal);
   const { default: ora } = await import('ora');
   return spinnerReporter(terminal, (text) => ora({ text, stream: io.stderr as NodeJS.WriteStream }));

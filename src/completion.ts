@@ -3,7 +3,7 @@ import { type Options, usageError } from './cli/options.ts';
 import { describeCommand, exitCodesText, GLOBAL_OPTIONS } from './cli/program.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { logId } from './core/ids.ts';
-import { idOf } from './engines/backups.ts';
+import { formatId } from './engines/backups.ts';
 import { ENVIRONMENT } from './engines/config/config.ts';
 import { loadPlaybooks } from './guide/library.ts';
 import { SCENARIOS } from './lab/drill/scenarios.ts';
@@ -58,7 +58,7 @@ function longFlag(text: string): string {
 }
 
 /** One line of a `case` over the first two words of the command line. */
-function caseOf(path: string, does: string): string {
+function caseLine(path: string, does: string): string {
   return `    ${path.includes(' ') ? `"${path}"` : `"${path} "*`}) ${does} ;;`;
 }
 
@@ -66,8 +66,8 @@ function bash({ groups, flags, kinds }: Completions): string {
   const groupCases = Object.entries(groups)
     .filter(([, verbs]) => verbs.length > 0)
     .map(([group, verbs]) => `    ${group}) words="${verbs.join(' ')}" ;;`);
-  const flagCases = Object.entries(flags).map(([path, all]) => caseOf(path, `words="${all.join(' ')}"`));
-  const kindCases = Object.entries(kinds).map(([path, kind]) => caseOf(path, `kind=${kind}`));
+  const flagCases = Object.entries(flags).map(([path, all]) => caseLine(path, `words="${all.join(' ')}"`));
+  const kindCases = Object.entries(kinds).map(([path, kind]) => caseLine(path, `kind=${kind}`));
   return `# bash completion for vlog-dr: eval "$(vlog-dr completion bash)"
 _vlog_dr() {
   # The line as it was typed: bash cuts words at colons, and names have some.
@@ -220,6 +220,6 @@ async function backups(app: App): Promise<readonly string[]> {
   const { snapshots } = (await app.connect()).cluster;
   const ids: string[] = [];
   for await (const log of snapshots?.listLogs() ?? [])
-    for await (const { ref } of snapshots?.list(logId(log)) ?? []) ids.push(idOf(ref));
+    for await (const { ref } of snapshots?.list(logId(log)) ?? []) ids.push(formatId(ref));
   return ids;
 }

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 import type * as api from './api.ts';
 import { loadConfig } from './cli/configFile.ts';
-import { logIdOf } from './cli/options.ts';
+import { parseLogId } from './cli/options.ts';
 import { unattendedPrompter } from './cli/terminal/prompter.ts';
 import { DrError } from './core/errors.ts';
 import { type LogId, serverId } from './core/ids.ts';
@@ -15,7 +15,7 @@ import { systemClock, systemRandom } from './system/machine.ts';
 import { silentReporter } from './system/ports.ts';
 
 /** How long a follower that has read everything waits before it looks again. */
-const LOOK_AGAIN_MS = 100;
+const POLL_MS = 100;
 
 export const connect: typeof api.connect = async ({ onWarning = () => {}, ...flags } = {}) => {
   const config = await loadConfig(flags, process.env, process.cwd());
@@ -32,7 +32,7 @@ export const connect: typeof api.connect = async ({ onWarning = () => {}, ...fla
   const { connection, disconnect } = await open(false);
   const calls = new Calls();
   const log = (name: string) =>
-    new ConnectedLog(openLog(connection, logIdOf(name)), connection.cluster, calls);
+    new ConnectedLog(openLog(connection, parseLogId(name)), connection.cluster, calls);
   const close = async () => {
     await calls.end();
     await disconnect();
@@ -45,7 +45,7 @@ export const connect: typeof api.connect = async ({ onWarning = () => {}, ...fla
         const making = await open(true);
         try {
           const { cluster } = making.connection;
-          await openLog(making.connection, logIdOf(name)).create(await newLogIn(cluster));
+          await openLog(making.connection, parseLogId(name)).create(await newLogIn(cluster));
         } finally {
           await making.disconnect();
         }
@@ -65,7 +65,7 @@ class Calls {
     return this.#ended.signal;
   }
 
-  mustGoOn(): void {
+  assertOpen(): void {
     if (!this.#ended.signal.aborted) return;
     throw new DrError('E_USAGE', {
       message: 'The client was closed before this. Nothing was done.',
@@ -74,7 +74,7 @@ class Calls {
   }
 
   async run<T>(call: () => Promise<T>): Promise<T> {
-    this.mustGoOn();
+    this.assertOpen();
     const running = call();
     this.#running.add(running);
     try {
@@ -116,15 +116,15 @@ class ConnectedLog implements api.Log {
   }
 
   async *read(options: api.ReadOptions = {}): AsyncGenerator<api.Entry> {
-    this.#calls.mustGoOn();
+    this.#calls.assertOpen();
     try {
       for await (const entry of this.#log.readWhole(options)) {
         yield entry;
-        this.#calls.mustGoOn();
+        this.#calls.assertOpen();
       }
     } catch (error) {
       // That no server answers any more is our own doing then.
-      this.#calls.mustGoOn();
+      this.#calls.assertOpen();
       throw error;
     }
   }
@@ -143,7 +143,7 @@ class ConnectedLog implements api.Log {
       } catch (error) {
         if (!over.aborted) throw error;
       }
-      if (next === before) await systemClock.sleep(LOOK_AGAIN_MS, over).catch(() => {});
+      if (next === before) await systemClock.sleep(POLL_MS, over).catch(() => {});
     }
   }
 

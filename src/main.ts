@@ -18,7 +18,7 @@ export async function main(argv: readonly string[], io: ProcessIo): Promise<Exit
     if (printed !== '') io.stdout.write(printed);
     return invocation === undefined ? EXIT.done : await run(invocation, { argv, version }, io);
   } catch (error) {
-    return await tell(error, argv, io);
+    return await reportFailure(error, argv, io);
   }
 }
 
@@ -38,12 +38,12 @@ async function run(
   }
 }
 
-async function tell(error: unknown, argv: readonly string[], io: ProcessIo): Promise<ExitCode> {
-  const [{ failureDocument, failureText, toDrError, withHelpOf }, { terminalOf }] = await Promise.all([
+async function reportFailure(error: unknown, argv: readonly string[], io: ProcessIo): Promise<ExitCode> {
+  const [{ failureDocument, failureText, toDrError, withHelpHint }, { openTerminal }] = await Promise.all([
     import('./cli/terminal/failure.ts'),
     import('./cli/terminal/terminal.ts'),
   ]);
-  const failure = withHelpOf(commandIn(argv), toDrError(error));
+  const failure = withHelpHint(commandIn(argv), toDrError(error));
   // Asked of argv itself: the command line may be what was not understood.
   if (argv.includes('--json')) {
     const { document } = await import('./cli/terminal/output.ts');
@@ -52,8 +52,8 @@ async function tell(error: unknown, argv: readonly string[], io: ProcessIo): Pro
     io.stdout.write(document(failureDocument(failure), follows ? undefined : 2));
   } else if (failure.code !== 'E_INTERRUPTED' || !argv.includes('--watch')) {
     // Whoever stops watching has ended what has no other end.
-    const told = { isVerbose: argv.includes('--verbose'), typed: typedIn(argv) };
-    io.stderr.write(failureText(failure, terminalOf(io.stderr, io.env), told));
+    const options = { isVerbose: argv.includes('--verbose'), typed: typedIn(argv) };
+    io.stderr.write(failureText(failure, openTerminal(io.stderr, io.env), options));
   }
   return ERROR_CATALOGUE[failure.code].exit;
 }

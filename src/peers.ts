@@ -22,7 +22,7 @@ export class Peers {
   readonly #warn: (message: string) => void;
   #peers: ReadonlyMap<ServerId, Peer> = new Map();
   #credentials: () => Credentials = () => ({});
-  #look = () => {};
+  #assess = () => {};
 
   private constructor(file: string, warn: (message: string) => void) {
     this.#file = file;
@@ -34,7 +34,7 @@ export class Peers {
     const peers = new Peers(file, warn);
     await peers.#load();
     let loading = Promise.resolve();
-    peers.#look = filesNow(
+    peers.#assess = filesNow(
       [file],
       () => {
         // A file that is broken at this moment leaves the peers as they were.
@@ -47,7 +47,7 @@ export class Peers {
 
   /** `undefined` when the file does not name it yet. */
   readonly connect = (serverId: ServerId): LogServer | undefined => {
-    this.#look();
+    this.#assess();
     return this.#peers.get(serverId)?.client;
   };
 
@@ -64,7 +64,7 @@ export class Peers {
         const known = before.get(id);
         return [
           id,
-          known?.url === url ? known : { url, client: this.#clientOf(id, url, timeouts.requestMs) },
+          known?.url === url ? known : { url, client: this.#getClient(id, url, timeouts.requestMs) },
         ];
       }),
     );
@@ -73,7 +73,7 @@ export class Peers {
     await Promise.all(left.map(({ client }) => client.disconnect()));
   }
 
-  #clientOf(serverId: ServerId, url: string, requestTimeoutMs: number): LogServer {
+  #getClient(serverId: ServerId, url: string, requestTimeoutMs: number): LogServer {
     return new HttpLogServer({ serverId, url, requestTimeoutMs, credentials: () => this.#credentials() });
   }
 }

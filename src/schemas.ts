@@ -186,7 +186,7 @@ export const RESULT_SCHEMAS = withEarlierSchemas(CURRENT_SCHEMAS, registersResul
 export const versionedSchema = z.looseObject({ schemaVersion: z.literal(1) });
 
 /** Of the text on stdout, not of the values that it decodes to: a position is a string there. */
-function jsonSchemaOf(name: string): object | undefined {
+function toJsonSchema(name: string): object | undefined {
   const schema = Object.hasOwn(RESULT_SCHEMAS, name) ? RESULT_SCHEMAS[name] : undefined;
   if (schema === undefined) return undefined;
   const document = z.intersection(versionedSchema, schema);
@@ -203,7 +203,7 @@ export const schemaCommand: Command<App> = async (app, words) => {
     app.out.result({ schemas: names }, () => names.join('\n'));
     return EXIT.done;
   }
-  const schema = name === CONFIG ? configJsonSchema() : jsonSchemaOf(name);
+  const schema = name === CONFIG ? configJsonSchema() : toJsonSchema(name);
   if (schema === undefined) throw usageError(`There is no schema ${name}; there are ${names.join(', ')}.`);
   // A JSON Schema is a document of its own: it carries no schemaVersion of ours, with `--json` or without.
   await app.out.bytes(`${JSON.stringify(schema, undefined, 2)}\n`);

@@ -21,7 +21,7 @@ import { systemClock, systemRandom } from './system/machine.ts';
 import type { Metric, Reporter } from './system/ports.ts';
 import type { App } from './verbs/app.ts';
 
-interface Around {
+interface Context {
   readonly reporter: Reporter;
   /** Takes lines for machines, as they are. */
   readonly log: (line: string) => void;
@@ -30,15 +30,15 @@ interface Around {
 /** `serve logserver`: a store behind an address, with a sequencer for the loglets that are assigned to it. */
 export async function serveLogServer(
   launch: LogServerLaunch,
-  around: Around & { readonly version: string },
+  context: Context & { readonly version: string },
 ): ReturnType<App['serveLogServer']> {
   const [{ startLogServer }, { ownership }] = await Promise.all([
     import('./log/server/server.ts'),
     import('./log/server/lmdb/open.ts'),
   ]);
-  const serving = servingOf(launch, around);
+  const serving = toServing(launch, context);
   const { peersFile } = launch;
-  const peers = peersFile === undefined ? undefined : await Peers.from(peersFile, around.reporter.warn);
+  const peers = peersFile === undefined ? undefined : await Peers.from(peersFile, context.reporter.warn);
   const { dataDir, location, format } = launch;
   const server = await startLogServer({
     ...serving,
@@ -50,10 +50,10 @@ export async function serveLogServer(
     connect: (id) => peers?.connect(id),
     random: systemRandom(),
     owner: await ownership(),
-    software: `vlog-dr ${around.version}`,
+    software: `vlog-dr ${context.version}`,
   });
   const { url, serverId: id, storeId } = server;
-  return outlivingHangUps({ url, facts: { serverId: id, storeId } }, async () => {
+  return outlivingHangUps({ url, info: { serverId: id, storeId } }, async () => {
     await server.stop();
     await peers?.disconnect();
   });
@@ -62,7 +62,7 @@ export async function serveLogServer(
 /** `serve metastore`: a directory of registers behind an address. */
 export async function serveMetaStore(
   launch: MetaStoreLaunch,
-  around: Around,
+  context: Context,
 ): ReturnType<App['serveMetaStore']> {
   const [{ openFileMetaStore }, { startMetaStoreServer }, { addWatchRoute }] = await Promise.all([
     import('./log/metastore/file.ts'),
@@ -72,11 +72,11 @@ export async function serveMetaStore(
   const id = launch.clusterId === undefined ? {} : { clusterId: clusterId(launch.clusterId) };
   const store = await openFileMetaStore({ dir: launch.dir, ...id });
   const server = await startMetaStoreServer({
-    ...servingOf(launch, around),
+    ...toServing(launch, context),
     store,
     addEarlierRoutes: (http) => addWatchRoute(http, { store, clock: systemClock }),
   });
-  return outlivingHangUps({ url: server.url, facts: { dir: launch.dir } }, async () => {
+  return outlivingHangUps({ url: server.url, info: { dir: launch.dir } }, async () => {
     await server.stop();
     await store.close();
   });
@@ -96,9 +96,9 @@ function outlivingHangUps(server: Omit<RunningServer, 'stop'>, stop: () => Promi
 }
 
 /** Certificates and tokens count as their files say at that moment. */
-function servingOf(
+function toServing(
   { host, port, socket, tokensFile, tls }: ServingLaunch,
-  { reporter, log }: Around,
+  { reporter, log }: Context,
 ): Serving {
   const report = (failure: unknown) =>
     reporter.warn(failure instanceof Error ? (failure.stack ?? failure.message) : String(failure));
@@ -110,12 +110,12 @@ function servingOf(
     report,
     audit: log,
     ...(socket !== undefined && { socket }),
-    ...(tls !== undefined && { tls: tlsOf(tls, report) }),
+    ...(tls !== undefined && { tls: readTls(tls, report) }),
     ...(access && { access: { check: (...asked) => access().check(...asked) } }),
   };
 }
 
-function tlsOf(
+function readTls(
   { certFile, keyFile, clientCaFile }: NonNullable<ServingLaunch['tls']>,
   report: (failure: unknown) => void,
 ): () => ServerTls {
@@ -178,7 +178,7 @@ export const serveMetrics: App['serveMetrics'] = async ({ host, port, metrics, i
     server.closeAllConnections();
   };
   const name = address.family === 'IPv6' ? `[${address.address}]` : address.address;
-  return { url: `http://${name}:${address.port}/metrics`, facts: {}, stop };
+  return { url: `http://${name}:${address.port}/metrics`, info: {}, stop };
 };
 
 const TIMEOUT_MS = 10_000;

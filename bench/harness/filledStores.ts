@@ -4,8 +4,8 @@ import { crc32c } from '../../src/core/codec/common.ts';
 import {
   type Descriptor,
   descriptorDigest,
-  segmentOf,
   successorDescriptor,
+  toSegment,
 } from '../../src/core/descriptor.ts';
 import type { NodesetMember } from '../../src/core/durability.ts';
 import { FIRST_GENERATION } from '../../src/core/generation.ts';
@@ -100,14 +100,14 @@ class FilledLog {
     const descriptor =
       chain === undefined ? this.#first(chosen) : successorDescriptor(chain, BigInt(index), chosen);
     this.#descriptors.push(descriptor);
-    const segment = segmentOf(descriptor);
+    const segment = toSegment(descriptor);
     this.#chain = chain === undefined ? chainOf(descriptor) : extendChain(chain, segment, descriptor);
   }
 
   copies(): [ServerId, Copy[]][] {
     const copies = new Map<ServerId, Copy[]>();
-    for (const [place, descriptor] of this.#descriptors.entries()) {
-      const successor = this.#descriptors[place + 1];
+    for (const [index, descriptor] of this.#descriptors.entries()) {
+      const successor = this.#descriptors[index + 1];
       for (const { serverId: id } of descriptor.nodeset)
         copies.set(id, [...(copies.get(id) ?? []), { descriptor, ...(successor && { successor }) }]);
     }
@@ -132,7 +132,7 @@ class FilledLog {
 
 function chainOf(descriptor: Descriptor): Chain {
   const { clusterId, logId: log, generation, nextRules, snapshots } = descriptor;
-  const segments = [segmentOf(descriptor)];
+  const segments = [toSegment(descriptor)];
   const start = { version: 1, generationStart: 1, trimPoint: 0n, retired: [] };
   return { clusterId, logId: log, generation, ...start, segments, nextRules, snapshots };
 }

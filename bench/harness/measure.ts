@@ -31,7 +31,7 @@ export async function interleaved(
 ): Promise<Map<string, Measured>> {
   const baton = new Baton();
   const bench = new Bench({ concurrency: 'bench', iterations: rounds, ...EXACTLY });
-  for (const [place, { name, run, before, after }] of works.entries()) {
+  for (const [index, { name, run, before, after }] of works.entries()) {
     const timed = async () => {
       const own = await run();
       return typeof own === 'number' ? { overriddenDuration: own } : undefined;
@@ -39,12 +39,12 @@ export async function interleaved(
     bench.add(name, timed, {
       async: true,
       beforeEach: async () => {
-        await baton.taken(place);
+        await baton.taken(index);
         await before?.();
       },
       afterEach: async () => {
         await after?.();
-        baton.pass((place + 1) % works.length);
+        baton.pass((index + 1) % works.length);
       },
     });
   }
@@ -89,15 +89,15 @@ class Baton {
   #at = 0;
   readonly #waiting = new Map<number, () => void>();
 
-  taken(place: number): Promise<void> {
-    if (this.#at === place) return Promise.resolve();
-    return new Promise((resolve) => this.#waiting.set(place, resolve));
+  taken(index: number): Promise<void> {
+    if (this.#at === index) return Promise.resolve();
+    return new Promise((resolve) => this.#waiting.set(index, resolve));
   }
 
-  pass(place: number): void {
-    this.#at = place;
-    const next = this.#waiting.get(place);
-    this.#waiting.delete(place);
+  pass(index: number): void {
+    this.#at = index;
+    const next = this.#waiting.get(index);
+    this.#waiting.delete(index);
     next?.();
   }
 }

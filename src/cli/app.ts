@@ -29,7 +29,7 @@ export interface Output {
   /** One of many, for commands that follow: one JSON document per line, or one line of text. */
   line(value: object, text: string): void;
   /** One of many looks: a screen that is drawn over the last one where the terminal can do that, else as `line`. */
-  look(
+  update(
     value: object,
     text: { readonly line: string; readonly screen: string | readonly string[] },
     next: Advice,
@@ -44,7 +44,7 @@ export interface Output {
 export interface RunningServer {
   readonly url: string;
   /** What else to say about it once it listens. */
-  readonly facts: Readonly<Record<string, string>>;
+  readonly info: Readonly<Record<string, string>>;
   stop(): Promise<void>;
 }
 
@@ -148,7 +148,7 @@ export interface Stores {
   /** The same of the etcd that Restate keeps its registers in; `undefined` where they are in its own nodes. */
   openRegisterStoreAdmin(config: RestateConfig): Promise<RegisterStoreAdmin | undefined>;
   /** What the data directory of a stopped LogServer holds. Writes nothing; refused while a process has it open. */
-  inventoryOf(dataDir: string): AsyncIterable<InventoryItem>;
+  readInventory(dataDir: string): AsyncIterable<InventoryItem>;
   /** The same directory, for its entries too; closed when the command ends. */
   openDataDir(dataDir: string): Promise<StoppedServer>;
 }

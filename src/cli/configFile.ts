@@ -4,7 +4,7 @@ import { dirname, join, resolve } from 'node:path';
 import { omitUndefined } from '../core/compare.ts';
 import { DrError } from '../core/errors.ts';
 import { type AnyConfig, type Config, type CredentialFiles, ENVIRONMENT } from '../engines/config/config.ts';
-import type { Surroundings } from '../engines/config/normalize.ts';
+import type { Context } from '../engines/config/normalize.ts';
 import { nativeOnly, parseConfig } from '../engines/config/parse.ts';
 import { isThere } from './userFiles.ts';
 
@@ -23,7 +23,7 @@ export async function loadAnyConfig(flags: Flags, env: Environment, cwd: string)
   const cluster = pick('cluster');
   return parseConfig({
     text: await readConfig(file),
-    around: surroundingsOf(file, env, cwd),
+    context: createContext(file, env, cwd),
     overrides: omitUndefined({
       stateDir: pick('stateDir'),
       chainCacheDir: pick('chainCache'),
@@ -57,7 +57,7 @@ function setting(name: keyof typeof ENVIRONMENT, flags: Flags, env: Environment)
 
 async function findFile(given: string | undefined, env: Environment, cwd: string): Promise<string> {
   if (given !== undefined) return resolve(cwd, given);
-  const home = env.XDG_CONFIG_HOME || join(homeOf(env), '.config');
+  const home = env.XDG_CONFIG_HOME || join(findHome(env), '.config');
   const candidates = [join(cwd, 'vlog-dr.yaml'), join(home, 'vlog-dr', 'config.yaml')];
   for (const candidate of candidates) {
     if (await isThere(candidate)) return candidate;
@@ -87,8 +87,8 @@ async function readConfig(file: string): Promise<string> {
   }
 }
 
-function surroundingsOf(file: string, env: Environment, cwd: string): Surroundings {
-  const state = env.XDG_STATE_HOME || join(homeOf(env), '.local', 'state');
+function createContext(file: string, env: Environment, cwd: string): Context {
+  const state = env.XDG_STATE_HOME || join(findHome(env), '.local', 'state');
   return {
     file,
     resolveFromFile: (path) => resolve(dirname(file), path),
@@ -98,7 +98,7 @@ function surroundingsOf(file: string, env: Environment, cwd: string): Surroundin
 }
 
 /** A container may run as a user that the machine does not know: `/`, as container engines say. */
-function homeOf(env: Environment): string {
+function findHome(env: Environment): string {
   if (env.HOME) return env.HOME;
   try {
     return userInfo().homedir;

@@ -42,7 +42,7 @@ export class Options {
 
   required(name: string): string {
     const value = this.text(name);
-    if (value === undefined) throw usageError(`${flagOf(name)} is needed.`);
+    if (value === undefined) throw usageError(`${toFlag(name)} is needed.`);
     return value;
   }
 
@@ -78,13 +78,13 @@ export class Options {
     const text = this.text(name);
     if (text === undefined) return undefined;
     const value = parse(text);
-    if (value === undefined) throw usageError(`${flagOf(name)} takes ${takes}, not ${JSON.stringify(text)}.`);
+    if (value === undefined) throw usageError(`${toFlag(name)} takes ${takes}, not ${JSON.stringify(text)}.`);
     return value;
   }
 }
 
 /** The name of a log as it was typed: nothing is asked about one that no log can have. */
-export function logIdOf(name: string): LogId {
+export function parseLogId(name: string): LogId {
   if (/^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/.test(name)) return logId(name);
   throw usageError(
     `A log's name has letters, digits, dot, dash and underscore only, not ${JSON.stringify(name)}.`,
@@ -109,7 +109,7 @@ export function usageError(message: string): DrError {
 }
 
 /** `reconfigureEvery` → `--reconfigure-every`. */
-export function flagOf(name: string): string {
+export function toFlag(name: string): string {
   return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
 }
 

@@ -2,7 +2,7 @@ import { Command, CommanderError, Option, type OutputConfiguration } from 'comma
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import type { CommandSpec, CommandTable } from './app.ts';
-import { flagOf, Options, usageError } from './options.ts';
+import { Options, toFlag, usageError } from './options.ts';
 
 /** Flags of every command, before or after its name. */
 export const GLOBAL_OPTIONS: readonly (readonly [flags: string, text: string])[] = [
@@ -120,7 +120,7 @@ function declare<A>(parent: Command, spec: CommandSpec<A>, found: (invocation: I
     const values = command.optsWithGlobals<Record<string, unknown>>();
     // `--snapshot "$FILE"` with nothing in it would mean this directory.
     for (const [name, value] of Object.entries(values))
-      if ([value].flat().includes('')) throw usageError(`${flagOf(name)} needs a value.`);
+      if ([value].flat().includes('')) throw usageError(`${toFlag(name)} needs a value.`);
     const args = command.processedArgs.flat().filter((arg): arg is string => typeof arg === 'string');
     found({ spec, args, options: new Options(values), values });
   });
@@ -133,14 +133,14 @@ export function describeCommand({ summary, description }: CommandSpec): string {
 }
 
 function usageFrom(error: CommanderError, complaint: string): DrError {
-  const said = complaint
+  const message = complaint
     .split('\n')
     .map((line) => line.replace(/^error: /, '').trim())
     .filter((line) => line !== '')
     .join(' ');
   // A group without a verb prints its help as a complaint: the help is the better message.
   if (error.code === 'commander.help') return new DrError('E_USAGE', { message: complaint.trimEnd() });
-  return usageError((said || error.message).replace(/[.]?$/, '.'));
+  return usageError((message || error.message).replace(/[.]?$/, '.'));
 }
 
 export function exitCodesText(): string {

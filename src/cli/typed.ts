@@ -21,13 +21,13 @@ export function typedIn(argv: readonly string[]): Typed {
   const words: string[] = [];
   const given: [flag: string, value: string][] = [];
   let verb: string | undefined;
-  for (let place = 0; place < argv.length; place += 1) {
-    const word = argv[place] ?? '';
+  for (let index = 0; index < argv.length; index += 1) {
+    const word = argv[index] ?? '';
     const [flag = ''] = word.split('=', 1);
     const isJoined = word.length > flag.length;
     const takesNext = !isJoined && TAKES_VALUE.has(flag);
-    const value = isJoined ? word.slice(flag.length + 1) : (argv[place + 1] ?? '');
-    if (takesNext) place += 1;
+    const value = isJoined ? word.slice(flag.length + 1) : (argv[index + 1] ?? '');
+    if (takesNext) index += 1;
     if (verb === undefined && !word.startsWith('-')) {
       verb = word;
       continue;
@@ -81,33 +81,37 @@ type Voices = Pick<Cli, 'out' | 'reporter' | 'prompter'>;
 
 /** The same, and whatever they say is `pasteable`: results, notes, and questions. */
 export function sayingPasteable({ out, reporter, prompter }: Voices, typed: Typed): Voices {
-  const told = (text: string) => pasteable(text, typed);
+  const format = (text: string) => pasteable(text, typed);
   return {
     out: {
       ...out,
       result: (value, text, next) =>
-        out.result(value, () => [text()].flat().map(told), next && told(adviceText(next))),
-      line: (value, text) => out.line(value, told(text)),
-      look: (value, { line, screen }, next) =>
-        out.look(value, { line: told(line), screen: [screen].flat().map(told) }, told(adviceText(next))),
+        out.result(value, () => [text()].flat().map(format), next && format(adviceText(next))),
+      line: (value, text) => out.line(value, format(text)),
+      update: (value, { line, screen }, next) =>
+        out.update(
+          value,
+          { line: format(line), screen: [screen].flat().map(format) },
+          format(adviceText(next)),
+        ),
     },
     reporter: {
       ...reporter,
-      note: (message) => reporter.note(told(message)),
-      warn: (message) => reporter.warn(told(message)),
-      text: (lines) => reporter.text(told(lines)),
+      note: (message) => reporter.note(format(message)),
+      warn: (message) => reporter.warn(format(message)),
+      text: (lines) => reporter.text(format(lines)),
     },
     prompter: {
       ...prompter,
       guided: ({ message, explanation, choices, ...question }) =>
         prompter.guided({
           ...question,
-          message: told(message),
-          explanation: told(explanation),
+          message: format(message),
+          explanation: format(explanation),
           ...(choices && {
             choices: choices.map(({ consequence, ...choice }) => ({
               ...choice,
-              ...(consequence !== undefined && { consequence: told(consequence) }),
+              ...(consequence !== undefined && { consequence: format(consequence) }),
             })),
           }),
         }),

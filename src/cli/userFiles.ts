@@ -47,7 +47,7 @@ export async function openDataDir(dataDir: string): Promise<StoppedServer & { cl
   };
 }
 
-export async function* inventoryOf(dataDir: string): AsyncGenerator<InventoryItem> {
+export async function* readInventory(dataDir: string): AsyncGenerator<InventoryItem> {
   const server = await openDataDir(dataDir);
   try {
     yield* server.inventory();

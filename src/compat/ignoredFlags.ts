@@ -1,4 +1,4 @@
-import { flagOf, type Options } from '../cli/options.ts';
+import { type Options, toFlag } from '../cli/options.ts';
 import { openSandbox } from '../lab/sandbox/layout.ts';
 import type { App } from '../verbs/app.ts';
 import type { Wrapper } from './wrapper.ts';
@@ -8,7 +8,7 @@ import type { Wrapper } from './wrapper.ts';
 /** Returns the options without the named flags, and warns once if any of them was given. */
 export function ignoreFlags(app: App, options: Options, names: readonly string[], why: string): Options {
   const given = names.filter((name) => options.flag(name) || options.texts(name).length > 0);
-  if (given.length > 0) app.reporter.warn(`Ignoring ${given.map(flagOf).join(', ')}: ${why}.`);
+  if (given.length > 0) app.reporter.warn(`Ignoring ${given.map(toFlag).join(', ')}: ${why}.`);
   return options.with(Object.fromEntries(given.map((name) => [name, undefined])));
 }
 

@@ -2,7 +2,7 @@ import { durationText } from '../cli/text.ts';
 import { pasteable } from '../cli/typed.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
 import { describeRunHead, fenced, list, report, section, table } from '../guide/report.ts';
-import { stepsOf } from '../plans/runs/store.ts';
+import { listSteps } from '../plans/runs/store.ts';
 import type { App } from '../verbs/app.ts';
 import { describeRunPlan } from '../verbs/runs/command.ts';
 import { renderPage } from './html.ts';
@@ -35,12 +35,14 @@ function print({ out, typed }: App, markdown: string, format: string | undefined
 
 async function writeRunReport(app: App, runId: string): Promise<string> {
   const { head, records, summary, planJson } = await app.runs(await app.anyConfig()).show(runId);
-  const steps = stepsOf(records).map(({ step, outcome, startedAt, finishedAt = startedAt, message = '' }) => [
-    step,
-    outcome,
-    durationText(finishedAt - startedAt),
-    message,
-  ]);
+  const steps = listSteps(records).map(
+    ({ step, outcome, startedAt, finishedAt = startedAt, message = '' }) => [
+      step,
+      outcome,
+      durationText(finishedAt - startedAt),
+      message,
+    ],
+  );
   return report(
     `${summary.command} of ${head.cluster.name}`,
     list([

@@ -3,7 +3,7 @@ import { type ChainIdentity, identityOf } from '../core/chain.ts';
 import { toJson } from '../core/codec/common.ts';
 import type { LogId } from '../core/ids.ts';
 import type { MetaStore } from '../log/MetaStore.ts';
-import { afterOf, failureReply, logIdOf } from '../log/metastore/server.ts';
+import { failureReply, parseAfter, parseLogId } from '../log/metastore/server.ts';
 import type { HttpServer } from '../log/serving/httpServer.ts';
 import type { Clock } from '../system/ports.ts';
 
@@ -24,7 +24,7 @@ export function addWatchRoute({ routes }: HttpServer, deps: Deps): void {
     const disconnected = new AbortController();
     reply.raw.once('close', () => disconnected.abort());
     const isOver = () => disconnected.signal.aborted || stopping.signal.aborted;
-    const lines = watch(deps, logIdOf(request), afterOf(request), isOver);
+    const lines = watch(deps, parseLogId(request), parseAfter(request), isOver);
     // Without `connection: close`, a server that is stopping would wait for the idle connection to time out.
     return reply.header('connection', 'close').type('application/x-ndjson').send(Readable.from(lines));
   });

@@ -16,7 +16,7 @@ export function mapDocuments<Document extends object>(app: App, change: (documen
     out: {
       ...out,
       result: (value, ...rest) => out.result(change(value as Document), ...rest),
-      look: (value, ...rest) => out.look(change(value as Document), ...rest),
+      update: (value, ...rest) => out.update(change(value as Document), ...rest),
     },
   };
 }

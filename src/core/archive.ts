@@ -11,7 +11,7 @@ export interface Span {
 }
 
 /** Where the entries of an ended segment are read in place. */
-export type ArchivePlace = NonNullable<Frozen<z.infer<typeof segmentSchema>>['archive']>;
+export type ArchiveRef = NonNullable<Frozen<z.infer<typeof segmentSchema>>['archive']>;
 
 /** An immutable object with the entries of one loglet at consecutive positions. */
 export interface DataObject extends Span {
@@ -34,19 +34,19 @@ export function coverageOf(objects: readonly DataObject[], { from, to }: Span): 
   const used: DataObject[] = [];
   const gaps: Span[] = [];
   let next = from;
-  let place = 0;
+  let index = 0;
   while (next < to) {
     let best: DataObject | undefined;
-    for (let one = sorted[place]; one !== undefined && one.from <= next; one = sorted[place]) {
+    for (let one = sorted[index]; one !== undefined && one.from <= next; one = sorted[index]) {
       if (one.to > next && (best === undefined || one.to > best.to)) best = one;
-      place += 1;
+      index += 1;
     }
     if (best !== undefined) {
       used.push(best);
       next = best.to;
       continue;
     }
-    const start = sorted[place]?.from ?? to;
+    const start = sorted[index]?.from ?? to;
     gaps.push({ from: next, to: start < to ? start : to });
     next = start;
   }

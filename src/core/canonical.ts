@@ -70,8 +70,8 @@ function* canonicalPieces(value: unknown): Iterable<string> {
 
 function* canonicalElements(elements: readonly unknown[]): Iterable<string> {
   yield '[';
-  for (const [place, element] of elements.entries())
-    yield `${place === 0 ? '' : ','}${canonicalJson(element)}`;
+  for (const [index, element] of elements.entries())
+    yield `${index === 0 ? '' : ','}${canonicalJson(element)}`;
   yield ']';
 }
 

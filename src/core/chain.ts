@@ -95,8 +95,8 @@ export function chainProblems(chain: Chain): string[] {
   if (chain.version < chain.generationStart)
     problems.push(`Version ${chain.version} lies before its generation's first, ${chain.generationStart}.`);
   problems.push(...chain.segments.flatMap(archiveProblems), ...chain.segments.flatMap(copiesProblems));
-  chain.segments.forEach((segment, place) => {
-    const next = chain.segments[place + 1];
+  chain.segments.forEach((segment, index) => {
+    const next = chain.segments[index + 1];
     if (next === undefined) {
       if (segment.end !== undefined) problems.push(`The last segment, ${segment.index}, has an end.`);
       return;
@@ -188,8 +188,8 @@ export function rewrittenSegments(before: Chain, after: Chain): number[] {
       // Trimmed away; one that was the last then got its end in a version between them.
       if (now === undefined)
         return segment.index >= first || (segment.end ?? segment.start) > after.trimPoint;
-      const isEndKept = segment.end === undefined || segment.end === now.end;
-      return !isEndKept || (segment !== now && logletOf(segment) !== logletOf(now));
+      const isEndUnchanged = segment.end === undefined || segment.end === now.end;
+      return !isEndUnchanged || (segment !== now && logletOf(segment) !== logletOf(now));
     })
     .map(({ index }) => index);
 }

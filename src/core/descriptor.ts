@@ -18,7 +18,7 @@ export const descriptorDigest: (descriptor: Descriptor) => string = digests.of;
 /** For decoders alone: this descriptor came from canonical bytes with this digest. */
 export const knowDescriptorDigest: (descriptor: Descriptor, digest: string) => void = digests.know;
 
-function lineageEntryOf(segment: Segment): LineageEntry {
+function toLineageEntry(segment: Segment): LineageEntry {
   return {
     logletId: segment.logletId,
     index: segment.index,
@@ -29,7 +29,7 @@ function lineageEntryOf(segment: Segment): LineageEntry {
 }
 
 /** The segment that a descriptor becomes once it is installed; without an end. */
-export function segmentOf(descriptor: Descriptor): Segment {
+export function toSegment(descriptor: Descriptor): Segment {
   return {
     index: descriptor.index,
     logletId: descriptor.logletId,
@@ -48,7 +48,7 @@ export function segmentOf(descriptor: Descriptor): Segment {
 export function isDescribedBy(segment: Segment, descriptor: Descriptor): boolean {
   const { index, logletId, start, nodeset, durability, sequencer = descriptor.sequencer } = segment;
   const installed: Segment = { index, logletId, kind: 'native', start, nodeset, durability, sequencer };
-  return canonicalJson(installed) === canonicalJson(segmentOf(descriptor));
+  return canonicalJson(installed) === canonicalJson(toSegment(descriptor));
 }
 
 /** The descriptor of a successor to a chain's last loglet, starting where that one was sealed. */
@@ -77,7 +77,7 @@ export function successorDescriptor(
     start,
     chainVersion: chain.version + 1,
     generation: chain.generation,
-    lineage: chain.segments.slice(-LIMITS.lineageLength).reverse().map(lineageEntryOf),
+    lineage: chain.segments.slice(-LIMITS.lineageLength).reverse().map(toLineageEntry),
     chainDigest: chainDigest(chain),
     retired: chosen.retired ?? chain.retired,
   };

@@ -54,7 +54,7 @@ export function namedScopes(copies: ScopedCopies): { readonly scope: Scope; read
 }
 
 /** The members by the domain of a scope that they stand in; who has no location for it is in none. */
-export function domainsOf<M extends { readonly serverId: ServerId; readonly location: Location }>(
+export function byDomain<M extends { readonly serverId: ServerId; readonly location: Location }>(
   scope: Scope,
   members: readonly M[],
 ): Map<string, M[]> {
@@ -156,7 +156,7 @@ function scopesProblems(copies: ScopedCopies, nodeset: readonly NodesetMember[])
   if (scopes.length === 0) return ['A replication names at least one scope.'];
   return scopes.flatMap(({ scope, need }) => {
     if (need < 1) return [`A replication asks for at least one ${scope}.`];
-    const domains = domainsOf(scope, nodeset).size;
+    const domains = byDomain(scope, nodeset).size;
     return need > domains
       ? [`The nodeset spans ${domains} of the scope ${scope}, the replication asks for ${need}.`]
       : [];
@@ -213,7 +213,7 @@ function canHostUnder(
       return policy.quorums.flat().every((id) => ids.has(id));
     }
     case 'scopes':
-      return namedScopes(policy.copies).every(({ scope, need }) => domainsOf(scope, servers).size >= need);
+      return namedScopes(policy.copies).every(({ scope, need }) => byDomain(scope, servers).size >= need);
     default:
       return assertNever(policy);
   }

@@ -14,14 +14,14 @@ export class DrError extends Error {
 
   constructor(
     code: ErrorCode,
-    said: { message: string; hint?: string; context?: Record<string, unknown>; cause?: unknown },
+    details: { message: string; hint?: string; context?: Record<string, unknown>; cause?: unknown },
   ) {
-    super(said.message, said.cause === undefined ? undefined : { cause: said.cause });
+    super(details.message, details.cause === undefined ? undefined : { cause: details.cause });
     this.name = 'DrError';
     this.code = code;
     this.title = ERROR_CATALOGUE[code].title;
-    this.hint = said.hint ?? ERROR_CATALOGUE[code].hint;
-    this.context = said.context ?? {};
+    this.hint = details.hint ?? ERROR_CATALOGUE[code].hint;
+    this.context = details.context ?? {};
   }
 }
 
@@ -50,21 +50,24 @@ export class PortError extends Error {
 
   constructor(
     failure: PortFailure,
-    said: { subject: string; message: string; isTransient?: boolean; cause?: unknown },
+    details: { subject: string; message: string; isTransient?: boolean; cause?: unknown },
   ) {
-    super(`${said.subject}: ${said.message}`, said.cause === undefined ? undefined : { cause: said.cause });
+    super(
+      `${details.subject}: ${details.message}`,
+      details.cause === undefined ? undefined : { cause: details.cause },
+    );
     this.name = 'PortError';
     this.failure = failure;
-    this.subject = said.subject;
-    this.detail = said.message;
-    this.isTransient = said.isTransient ?? (failure === 'unavailable' || failure === 'outcomeUnknown');
+    this.subject = details.subject;
+    this.detail = details.message;
+    this.isTransient = details.isTransient ?? (failure === 'unavailable' || failure === 'outcomeUnknown');
   }
 }
 
 /** `notFound` for whoever can do without: the version of the engine that runs there has no such call. */
 export class NotOffered extends PortError {
-  constructor(said: { subject: string; message: string }) {
-    super('notFound', said);
+  constructor(details: { subject: string; message: string }) {
+    super('notFound', details);
   }
 }
 
@@ -109,8 +112,8 @@ const CAUSE_LENGTH = 300;
 
 /** What others failed with, as one sentence on one line. It may be anything: an SDK throws what it likes. */
 export function causeOf(error: unknown): string {
-  const said = error instanceof Error ? error.message || error.name : String(error);
-  const line = said.replaceAll(/\s+/g, ' ').trim().slice(0, CAUSE_LENGTH);
+  const message = error instanceof Error ? error.message || error.name : String(error);
+  const line = message.replaceAll(/\s+/g, ' ').trim().slice(0, CAUSE_LENGTH);
   return /[.!?]$/.test(line) ? line : `${line}.`;
 }
 

@@ -2,9 +2,9 @@ import { ascending } from './compare.ts';
 
 /** As people count: 1, 2, 10; `orders-2` before `orders-10`. The same everywhere: no locale is asked. */
 export function byName(a: string, b: string): number {
-  const [ofA, ofB] = [partsOf(a), partsOf(b)];
-  for (let place = 0; place < Math.min(ofA.length, ofB.length); place += 1) {
-    const [one = '', other = ''] = [ofA[place], ofB[place]];
+  const [ofA, ofB] = [splitName(a), splitName(b)];
+  for (let index = 0; index < Math.min(ofA.length, ofB.length); index += 1) {
+    const [one = '', other = ''] = [ofA[index], ofB[index]];
     if (one === other) continue;
     const isCounted = /^\d/.test(one) && /^\d/.test(other);
     const difference = isCounted ? ascending(BigInt(one), BigInt(other)) : 0;
@@ -13,7 +13,7 @@ export function byName(a: string, b: string): number {
   return ofA.length - ofB.length;
 }
 
-function partsOf(name: string): string[] {
+function splitName(name: string): string[] {
   return name.match(/\d+|\D+/g) ?? [];
 }
 
@@ -23,7 +23,7 @@ const MOST_PIECES = 8;
 /** `log 7`; `logs 1–60`; `logs 1–3, 7 and orders`; `214 logs (1, 3, 5, 7, 9, 11, 13, 15, …)`. */
 export function logsText(logs: readonly string[]): string {
   const ids = [...new Set(logs)].sort(byName);
-  const pieces = rangesOf(ids);
+  const pieces = toRanges(ids);
   if (ids.length === 1) return `log ${ids[0]}`;
   if (pieces.length > MOST_PIECES)
     return `${ids.length} logs (${pieces.slice(0, MOST_PIECES).join(', ')}, …)`;
@@ -42,7 +42,7 @@ export function capital(text: string): string {
 }
 
 /** Numbers that follow one another are one piece; two of them stay two. */
-function rangesOf(ids: readonly string[]): string[] {
+function toRanges(ids: readonly string[]): string[] {
   const runs: string[][] = [];
   for (const id of ids) {
     const run = runs.at(-1);

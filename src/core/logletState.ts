@@ -21,7 +21,7 @@ export type LogTrim = Frozen<z.infer<typeof logTrimSchema>>;
 export type ServerStatus = Frozen<z.infer<typeof serverStatusSchema>>;
 export type Room = NonNullable<ServerStatus['room']>;
 
-export function closeRecordOf(
+export function toCloseRecord(
   ended: { readonly loss?: unknown } | undefined,
   {
     start: end,

@@ -13,17 +13,17 @@ export interface GenerationsSeen {
 }
 
 export function generationsSeen(observation: Observation): GenerationsSeen {
-  const told: { by: string; generation: Generation }[] = observation.chains.map(({ name, chain }) => ({
+  const reported: { by: string; generation: Generation }[] = observation.chains.map(({ name, chain }) => ({
     by: name,
     generation: chain.generation,
   }));
   for (const { serverId, answer } of observation.servers) {
     if (answer.kind === 'answered' && !answer.offline && answer.status.generation)
-      told.push({ by: serverId, generation: answer.status.generation });
+      reported.push({ by: serverId, generation: answer.status.generation });
   }
-  const generation = greatestGeneration(told.map((one) => one.generation));
+  const generation = greatestGeneration(reported.map((one) => one.generation));
   const registered = greatestGeneration(observation.registers.map(({ chain }) => chain.generation));
-  const tellers = told.filter((one) => generation && sameGeneration(one.generation, generation));
+  const tellers = reported.filter((one) => generation && sameGeneration(one.generation, generation));
   return {
     ...(generation && { generation }),
     toldBy: [...new Set(tellers.map((one) => one.by))].sort(),

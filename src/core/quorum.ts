@@ -36,10 +36,10 @@ export type Voter = Pick<NodesetMember, 'serverId' | 'location'>;
 export function quorumSystem(policy: Durability, nodeset: readonly Voter[]): QuorumSystem {
   const members = nodeset.map((member) => member.serverId);
   const singles = members.map((_, bit) => 1n << BigInt(bit));
-  return { members, alternatives: alternativesOf(policy, nodeset, singles) };
+  return { members, alternatives: listAlternatives(policy, nodeset, singles) };
 }
 
-function alternativesOf(
+function listAlternatives(
   policy: Durability,
   nodeset: readonly Voter[],
   singles: readonly Mask[],
@@ -93,7 +93,7 @@ function groupsBy(
   return [...groups.values()];
 }
 
-function maskOf(system: QuorumSystem, servers: ReadonlySet<ServerId>): Mask {
+function toMask(system: QuorumSystem, servers: ReadonlySet<ServerId>): Mask {
   let mask = 0n;
   system.members.forEach((id, bit) => {
     if (servers.has(id)) mask |= 1n << BigInt(bit);
@@ -101,7 +101,7 @@ function maskOf(system: QuorumSystem, servers: ReadonlySet<ServerId>): Mask {
   return mask;
 }
 
-function serversOf(system: QuorumSystem, mask: Mask): ServerId[] {
+function fromMask(system: QuorumSystem, mask: Mask): ServerId[] {
   return system.members.filter((_, bit) => (mask >> BigInt(bit)) & 1n);
 }
 
@@ -117,12 +117,12 @@ function commits(system: QuorumSystem, mask: Mask): boolean {
 
 /** Whether an entry held by these servers is durable. Servers outside the nodeset do not count. */
 export function containsCommitQuorum(system: QuorumSystem, servers: ReadonlySet<ServerId>): boolean {
-  return commits(system, maskOf(system, servers));
+  return commits(system, toMask(system, servers));
 }
 
 /** Whether these servers meet every commit quorum: sealed on them, no append can be acknowledged any more. */
 export function isSealQuorum(system: QuorumSystem, servers: ReadonlySet<ServerId>): boolean {
-  return !commits(system, wholeMask(system) & ~maskOf(system, servers));
+  return !commits(system, wholeMask(system) & ~toMask(system, servers));
 }
 
 /**
@@ -133,7 +133,7 @@ export function lossesUntilUnsealable(
   system: QuorumSystem,
   responders: ReadonlySet<ServerId>,
 ): number | undefined {
-  const alive = maskOf(system, responders);
+  const alive = toMask(system, responders);
   const missing = wholeMask(system) & ~alive;
   const losses = system.alternatives.map((requirements) => additionsToMeet(requirements, missing, alive));
   const possible = losses.filter((loss) => loss !== undefined);
@@ -183,14 +183,14 @@ function mostServing(unmet: readonly Requirement[], held: Mask, candidates: Mask
  * Smallest first, at most 64; `[[]]` when the responders are one already.
  */
 export function setsThatWouldSeal(system: QuorumSystem, responders: ReadonlySet<ServerId>): ServerId[][] {
-  const alive = maskOf(system, responders);
+  const alive = toMask(system, responders);
   let sets: Mask[] = [0n];
   // Berge's multiplication: the minimal sets that break every alternative, one alternative at a time.
   for (const requirements of system.alternatives) {
     const breaking = minimalOnly(requirements.flatMap((requirement) => waysToBreak(requirement, alive)));
     sets = minimalOnly(sets.flatMap((set) => breaking.map((way) => set | way))).slice(0, LISTED_SETS * 4);
   }
-  return sets.slice(0, LISTED_SETS).map((set) => serversOf(system, set));
+  return sets.slice(0, LISTED_SETS).map((set) => fromMask(system, set));
 }
 
 /** Sets of servers that, added to `alive`, hold enough whole groups that `need` others cannot be found outside. */
@@ -220,11 +220,11 @@ function choose(masks: readonly Mask[], count: number): Mask[] {
 }
 
 function minimalOnly(masks: readonly Mask[]): Mask[] {
-  const kept: Mask[] = [];
+  const retained: Mask[] = [];
   for (const mask of [...masks].sort(bySize)) {
-    if (!kept.some((smaller) => (smaller & mask) === smaller)) kept.push(mask);
+    if (!retained.some((smaller) => (smaller & mask) === smaller)) retained.push(mask);
   }
-  return kept;
+  return retained;
 }
 
 function bySize(a: Mask, b: Mask): number {

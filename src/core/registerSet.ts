@@ -29,6 +29,6 @@ export function registerSetDigest(set: RegisterSet): string {
   return hash.digest('hex');
 }
 
-export function versionsOf(set: RegisterSet): Record<string, number> {
+export function listVersions(set: RegisterSet): Record<string, number> {
   return Object.fromEntries([...set].map(([key, { version }]) => [key, version]));
 }

@@ -13,7 +13,7 @@ export interface PausedLog {
 }
 
 /** What was read after the instant. */
-export interface LookAfter {
+export interface StateAfter {
   /** Every log that has a register. */
   readonly registers: ReadonlyMap<LogId, Chain | undefined>;
   /** Stores that were never told to take entries of a loglet, by what they said after the instant. */
@@ -26,14 +26,14 @@ export type Cut =
   | { readonly shown: false; readonly because: string };
 
 /** Whether there was an instant at which no log of the cluster took an append (protocol §10), and where each log ends there. */
-export function cutOf(paused: readonly PausedLog[], after: LookAfter): Cut {
+export function findCut(paused: readonly PausedLog[], after: StateAfter): Cut {
   const ends = new Map<LogId, Position>();
   for (const { chain, tail } of paused) {
     if (tail === undefined) return notShown(chain, 'did not stand still');
     const now = after.registers.get(chain.logId);
     if (now === undefined || !sameGeneration(now.generation, chain.generation))
       return notShown(chain, 'has another register than before');
-    const successors = successorsOf(now, lastSegment(chain).logletId);
+    const successors = listSuccessors(now, lastSegment(chain).logletId);
     if (successors === undefined) return notShown(chain, 'has another chain than before');
     if (!successors.every((one) => isIdle(one, after.idle.get(one.logletId))))
       return notShown(chain, 'was reconfigured at the same time');
@@ -45,9 +45,9 @@ export function cutOf(paused: readonly PausedLog[], after: LookAfter): Cut {
 }
 
 /** The segments behind a loglet; `undefined` when the chain does not have it. */
-export function successorsOf({ segments }: Chain, logletId: LogletId): readonly Segment[] | undefined {
-  const place = segments.findIndex((segment) => segment.logletId === logletId);
-  return place < 0 ? undefined : segments.slice(place + 1);
+export function listSuccessors({ segments }: Chain, logletId: LogletId): readonly Segment[] | undefined {
+  const index = segments.findIndex((segment) => segment.logletId === logletId);
+  return index < 0 ? undefined : segments.slice(index + 1);
 }
 
 /** No commit quorum can have been active: nothing in the loglet was acknowledged. */

@@ -85,7 +85,7 @@ export function inferTail(loglet: LogletShape, responders: readonly TailAnswer[]
   }
   const silent = loglet.nodeset.map((member) => member.serverId).filter((id) => !answered.has(id));
   const possiblyCommitted = (position: Position): boolean =>
-    containsCommitQuorum(system, new Set([...silent, ...holdersOf(responders, position)]));
+    containsCommitQuorum(system, new Set([...silent, ...findHolders(responders, position)]));
   // Who holds a position changes only at a local tail, so T is the start or one of them.
   const candidates = [loglet.start, ...responders.map((answer) => answer.localTail)].sort(ascending);
   const possible = candidates.find((position) => !possiblyCommitted(position)) ?? loglet.start;
@@ -144,7 +144,7 @@ export function endAfterLoss(reached: Position, ...acknowledged: readonly Positi
   return acknowledged.reduce(largest, reached);
 }
 
-function holdersOf(responders: readonly TailAnswer[], position: Position): ServerId[] {
+function findHolders(responders: readonly TailAnswer[], position: Position): ServerId[] {
   return responders.filter((answer) => answer.localTail > position).map((answer) => answer.serverId);
 }
 

@@ -6,7 +6,7 @@ import type { MetaStore } from '../log/MetaStore.ts';
 import type { RegisterStore } from '../log/RegisterStore.ts';
 
 /** A member as the configuration names it. */
-export const memberPlaceSchema = z.strictObject({
+export const memberConfigSchema = z.strictObject({
   name: z.string(),
   clientUrl: z.string(),
   peerUrl: z.string(),
@@ -24,10 +24,10 @@ export const memberPlaceSchema = z.strictObject({
     })
     .exactOptional(),
 });
-export type MemberPlace = Frozen<z.infer<typeof memberPlaceSchema>>;
+export type MemberConfig = Frozen<z.infer<typeof memberConfigSchema>>;
 
 /** What one configured address says of itself. Read from that member alone: possibly stale. */
-export interface MemberLook extends MemberPlace {
+export interface MemberStatus extends MemberConfig {
   /** `serves`: a linearizable read goes through it. `alone`: it answers, and has no majority. */
   readonly state: 'serves' | 'alone' | 'silent';
   /** The engine's own ids, as it writes them. */
@@ -42,7 +42,7 @@ export interface MemberLook extends MemberPlace {
 }
 
 /** Where something may have survived: a member that answers (by its name), or what the operator names (a path). */
-export interface SurvivorPlace {
+export interface SurvivorSource {
   readonly origin: 'member' | 'data directory' | 'snapshot';
   readonly name: string;
 }
@@ -66,9 +66,9 @@ export type SurvivorSet = SurvivorCopy & { readonly registers: RegisterSet };
 export interface NewCluster {
   readonly runId: string;
   readonly token: string;
-  readonly first: MemberPlace;
+  readonly first: MemberConfig;
   /** A survivor that this run has kept a copy of; an empty cluster without one. */
-  readonly from?: SurvivorPlace;
+  readonly from?: SurvivorSource;
 }
 
 /** What became of an address that a member was started on, and where the data directory that was there lies now. */
@@ -83,23 +83,23 @@ export type StartedMember = Frozen<z.infer<typeof startedMemberSchema>>;
 export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorContents> {
   readonly kind: 'etcd' | 'file';
   /** Who starts and stops members. The operator is told what to do, and its effect is awaited. */
-  readonly hands: 'tool' | 'operator';
-  readonly members: readonly MemberPlace[];
+  readonly controlledBy: 'tool' | 'operator';
+  readonly members: readonly MemberConfig[];
 
   /** Asks every configured address. Changes nothing. */
-  look(): Promise<readonly MemberLook[]>;
+  observe(): Promise<readonly MemberStatus[]>;
 
   /**
    * What is left on this machine without being named: data directories of these members, and what the last run kept that
    * was stopped before its cluster was opened (it may have moved the only survivor aside already).
    */
-  leftHere(silent: readonly MemberPlace[]): Promise<readonly SurvivorPlace[]>;
+  leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]>;
 
   /**
    * Copies a survivor and reads the copy. The original is never opened. With `keep` the copy stays in that run's
    * directory, and a later call of the run reads the same copy.
    */
-  read(place: SurvivorPlace, keep?: { readonly runId: string }): Promise<Contents>;
+  read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<Contents>;
 
   /**
    * Makes the new cluster on loopback, where no client and no other member can reach it, lends out its registers, saves
@@ -118,12 +118,12 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
    * costs no quorum. Resolves when a linearizable read goes through it.
    */
   add(
-    member: MemberPlace,
-    to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberPlace[] },
+    member: MemberConfig,
+    to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberConfig[] },
   ): Promise<StartedMember>;
 
   /** Registers as these members serve them. Closed by the caller. */
-  registers(members: readonly MemberPlace[]): Registers;
+  registers(members: readonly MemberConfig[]): Registers;
 
   close(): Promise<void>;
 }

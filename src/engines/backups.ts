@@ -49,7 +49,7 @@ export interface BackupDeps {
 }
 
 /** `<log>:<generation>-<recovery>:<version>`. */
-export function idOf({ logId, generation, version }: SnapshotRef): string {
+export function formatId({ logId, generation, version }: SnapshotRef): string {
   return `${logId}:${generation.number}-${generation.recoveryId}:${version}`;
 }
 

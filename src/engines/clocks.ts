@@ -1,6 +1,6 @@
 import { Agent, request } from 'undici';
 import { omitUndefined } from '../core/compare.ts';
-import { socketPathOf } from '../system/network.ts';
+import { parseSocketPath } from '../system/network.ts';
 import type { Clock, ClockReading } from '../system/ports.ts';
 import type { Config } from './config/config.ts';
 import { etcdOptions } from './credentials.ts';
@@ -16,9 +16,9 @@ export async function readClocks(config: Config, clock: Clock): Promise<readonly
   const timeoutMs = config.timeouts.requestMs;
   const all = [...logServers(config), ...metaStores(config), ...repositories(config)];
   // Behind a unix socket is this machine's own clock.
-  const asked = all.filter(({ url }) => socketPathOf(url) === undefined);
+  const asked = all.filter(({ url }) => parseSocketPath(url) === undefined);
   const readings = await Promise.all(
-    asked.map(async (one) => ({ of: one.of, aheadMs: await skewOf(one, { clock, timeoutMs }) })),
+    asked.map(async (one) => ({ of: one.of, aheadMs: await measureSkew(one, { clock, timeoutMs }) })),
   );
   return readings.flatMap(({ of, aheadMs }) => (aheadMs === undefined ? [] : [{ of, aheadMs }]));
 }
@@ -30,8 +30,8 @@ function logServers({ logServers }: Config): Asked[] {
 function metaStores({ metaStore, cluster, timeouts }: Config): Asked[] {
   if (metaStore.kind === 'file') return [];
   if (metaStore.kind === 'file-http') return [{ of: 'the MetaStore', url: metaStore.url }];
-  const around = { clusterId: cluster.id, requestTimeoutMs: timeouts.requestMs };
-  const { tls: certificates = {} } = etcdOptions(metaStore, around);
+  const context = { clusterId: cluster.id, requestTimeoutMs: timeouts.requestMs };
+  const { tls: certificates = {} } = etcdOptions(metaStore, context);
   return metaStore.endpoints.map((endpoint) => ({
     of: `etcd at ${endpoint}`,
     url: `${endpoint}/version`,
@@ -51,7 +51,7 @@ function repositories({ repository }: Config): Asked[] {
  * the answer took. Its certificate is not held against it: nothing secret is sent, and with a clock that is wrong
  * none would be valid.
  */
-async function skewOf(
+async function measureSkew(
   { url, certificates = {} }: Asked,
   { clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs: number },
 ): Promise<number | undefined> {
@@ -62,9 +62,9 @@ async function skewOf(
   try {
     const { headers, body } = await request(url, { dispatcher: agent, headersTimeout: timeoutMs });
     await body.dump();
-    const said = typeof headers.date === 'string' ? Date.parse(headers.date) : Number.NaN;
+    const reported = typeof headers.date === 'string' ? Date.parse(headers.date) : Number.NaN;
     // The header leaves out the milliseconds: half a second is its expected value.
-    return Number.isNaN(said) ? undefined : said + 500 - (asked + clock.now()) / 2;
+    return Number.isNaN(reported) ? undefined : reported + 500 - (asked + clock.now()) / 2;
   } catch {
     return undefined;
   } finally {

@@ -6,8 +6,8 @@ import type { SetBackups } from '../repository/registerSets.ts';
 import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
 import type { Config, RestateConfig } from './config/config.ts';
 import type { Cluster } from './native/cluster.ts';
-import type { NodeHands, RestateCluster } from './restate/Cluster.ts';
-import type { RestateParts } from './restate/observe.ts';
+import type { NodeControl, RestateCluster } from './restate/Cluster.ts';
+import type { RestateDeps } from './restate/observe.ts';
 
 /** A configured cluster, with a driver for each of its parts. Nothing has been asked of it yet. */
 export interface Connection {
@@ -24,7 +24,7 @@ export interface RestateConnection {
   readonly engine: 'restate';
   readonly config: RestateConfig;
   readonly cluster: RestateCluster;
-  readonly hands: NodeHands;
+  readonly processControl: NodeControl;
   readonly prompter: Prompter;
   /** Absent without a repository. */
   readonly backups?: SetBackups;
@@ -62,18 +62,18 @@ export function openLog(
   });
 }
 
-export function restateParts({
+export function restateDeps({
   config,
   cluster,
-  hands,
+  processControl,
   backups,
   partitionSnapshots,
-}: RestateConnection): RestateParts {
+}: RestateConnection): RestateDeps {
   const { name, fingerprint } = config.cluster;
   return {
     name,
     cluster,
-    hands,
+    processControl,
     ...(fingerprint !== undefined && { fingerprint }),
     ...(backups !== undefined && { backups }),
     ...(partitionSnapshots !== undefined && { partitionSnapshots }),

@@ -38,15 +38,15 @@ export function credentialsNow(
   return filesNow(Object.values(files), () => credentialsIn(files), report);
 }
 
-type Around = Pick<EtcdMetaStoreOptions, 'clusterId' | 'requestTimeoutMs'>;
+type Context = Pick<EtcdMetaStoreOptions, 'clusterId' | 'requestTimeoutMs'>;
 
 /** The driver, with what the files say that the configuration names. */
-export function openEtcd(etcd: EtcdConfig, around: Around): EtcdMetaStore {
-  return new EtcdMetaStore(etcdOptions(etcd, around));
+export function openEtcd(etcd: EtcdConfig, context: Context): EtcdMetaStore {
+  return new EtcdMetaStore(etcdOptions(etcd, context));
 }
 
 /** The same for other addresses of that etcd, or of a copy of it. */
-export function etcdOptions(etcd: EtcdConfig, around: Around): EtcdMetaStoreOptions {
+export function etcdOptions(etcd: EtcdConfig, context: Context): EtcdMetaStoreOptions {
   const { endpoints, prefix, username, passwordFile, maxRequestBytes } = etcd;
   const tls = credentialsIn(etcd);
   const open = passwordFile === undefined ? undefined : endpoints.find(isOverheard);
@@ -62,7 +62,7 @@ export function etcdOptions(etcd: EtcdConfig, around: Around): EtcdMetaStoreOpti
   return {
     endpoints,
     prefix,
-    ...around,
+    ...context,
     tls,
     ...omitUndefined({ user, maxRequestBytes }),
   };

@@ -8,19 +8,19 @@ import { dataDeps, setBackupDeps } from './backups.ts';
 import type { AnyConnection, RestateConnection } from './connection.ts';
 
 /** The restore points in the configured repository, whichever engine the cluster runs. */
-export function pointsOf(connection: AnyConnection): RestorePoints {
+export function openPoints(connection: AnyConnection): RestorePoints {
   const { repository } =
     connection.engine === 'restate' ? setBackupDeps(connection).backups : dataDeps(connection).archive;
   return new RestorePoints(repository);
 }
 
 /** Whose points those of this cluster are, by `clusterKey`; `undefined` where the configuration does not tell. */
-export function ownKeyOf({ config: { cluster } }: AnyConnection): string | undefined {
+export function ownClusterKey({ config: { cluster } }: AnyConnection): string | undefined {
   return 'id' in cluster ? cluster.id : cluster.fingerprint?.toString();
 }
 
 /** A point of another engine is restored by that engine's own command. */
-export function mustBeNative(point: RestorePoint): NativePoint {
+export function requireNative(point: RestorePoint): NativePoint {
   if (point.engine === 'native') return point;
   throw new DrError('E_WRONG_CLUSTER', {
     message: `Restore point ${point.id} is of ${point.cluster.name}, a Restate cluster; the configuration is of a native one. Nothing was changed.`,
@@ -39,8 +39,8 @@ export interface FoundPoint {
 /** By its id, its name or `latest`. */
 export async function restatePoint(connection: RestateConnection, wanted: string): Promise<FoundPoint> {
   const { partitionSnapshots } = connection;
-  const points = pointsOf(connection);
-  const point = await points.find(wanted, ownKeyOf(connection));
+  const points = openPoints(connection);
+  const point = await points.find(wanted, ownClusterKey(connection));
   if (point.engine === 'restate')
     return { point, repository: points.repository.url, ...(partitionSnapshots && { partitionSnapshots }) };
   throw new DrError('E_WRONG_CLUSTER', {

@@ -1,17 +1,17 @@
 import { ascending } from '../core/compare.ts';
 import { DrError, isPortError } from '../core/errors.ts';
 import type {
-  MemberLook,
+  MemberStatus,
   MetaStoreAdmin,
   RegisterStoreAdmin,
   SurvivorContents,
   SurvivorCopy,
-  SurvivorPlace,
   SurvivorSet,
+  SurvivorSource,
 } from './MetaStoreAdmin.ts';
 
 /** One that was found, and what it holds; or why nothing of it can be read. */
-export interface FoundSurvivor<Contents = SurvivorContents> extends SurvivorPlace {
+export interface FoundSurvivor<Contents = SurvivorContents> extends SurvivorSource {
   readonly contents?: Contents;
   readonly problem?: string;
 }
@@ -22,10 +22,10 @@ type Reading<Contents> = Pick<MetaStoreAdmin<unknown, Contents>, 'read' | 'leftH
 export async function readSurvivors<Contents>(
   admin: Reading<Contents>,
   { members, serving }: Pick<EtcdRemains, 'members' | 'serving'>,
-  given: readonly SurvivorPlace[],
+  given: readonly SurvivorSource[],
 ): Promise<FoundSurvivor<Contents>[]> {
   const left = members.filter((one) => one.state !== 'silent' && !serving.includes(one));
-  const answering = left.map(({ name }): SurvivorPlace => ({ origin: 'member', name }));
+  const answering = left.map(({ name }): SurvivorSource => ({ origin: 'member', name }));
   const silent = members.filter(({ state }) => state === 'silent');
   const here = serving.length > 0 ? [] : await admin.leftHere(silent);
   const unnamed = here.filter(({ name }) => !given.some((one) => one.name === name));
@@ -39,11 +39,11 @@ export async function readSurvivors<Contents>(
 /** `unnamed`: found here. A member may wait on it for a majority, in silence: that is said, and no obstacle. */
 async function readSurvivor<Contents>(
   admin: Reading<Contents>,
-  place: SurvivorPlace,
+  source: SurvivorSource,
   unnamed: boolean,
 ): Promise<FoundSurvivor<Contents>> {
   try {
-    return { ...place, contents: await admin.read(place) };
+    return { ...source, contents: await admin.read(source) };
   } catch (error) {
     // A wrong password is not a reason to begin with nothing.
     const isOurFault = isPortError(error, 'denied');
@@ -53,7 +53,7 @@ async function readSurvivor<Contents>(
         (error.code === 'E_BAD_SNAPSHOT' || (unnamed && error.code === 'E_STORE_LOCKED')));
     if (isOurFault || !isItsFault) throw error;
     const hint = error instanceof DrError ? ` ${error.hint}` : '';
-    return { ...place, problem: `${error.message}${hint}` };
+    return { ...source, problem: `${error.message}${hint}` };
   }
 }
 
@@ -61,27 +61,27 @@ export type FoundSet = FoundSurvivor<SurvivorSet>;
 
 /** Everything that is left of an etcd that holds registers of Restate. */
 export interface EtcdRemains {
-  readonly members: readonly MemberLook[];
+  readonly members: readonly MemberStatus[];
   /** Members of one cluster that a linearizable read goes through. Empty: the majority is lost. */
-  readonly serving: readonly MemberLook[];
+  readonly serving: readonly MemberStatus[];
   readonly survivors: readonly FoundSet[];
   readonly chosen: FoundSet | undefined;
 }
 
 /** Read-only: originals are copied, and only copies are opened. */
-export async function lookAtEtcd(
+export async function observeEtcd(
   admin: RegisterStoreAdmin,
-  given: readonly SurvivorPlace[],
+  given: readonly SurvivorSource[],
 ): Promise<EtcdRemains> {
-  const members = await admin.look();
+  const members = await admin.observe();
   const serving = members.filter(({ state }) => state === 'serves');
-  mustBeOneCluster(serving);
+  assertOneCluster(serving);
   const survivors = await readSurvivors(admin, { members, serving }, given);
   return { members, serving, survivors, chosen: serving.length > 0 ? undefined : chooseSet(survivors) };
 }
 
 /** An old majority that came back: nodes ask now one store, now the other. */
-function mustBeOneCluster(serving: readonly MemberLook[]): void {
+function assertOneCluster(serving: readonly MemberStatus[]): void {
   const ids = [...new Set(serving.map(({ clusterId }) => clusterId))];
   if (ids.length <= 1) return;
   const who = serving.map(

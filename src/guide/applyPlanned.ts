@@ -5,7 +5,7 @@ import { findPlanUnderApproval, requireApproval } from './approval.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';
 import type { ConsentFlag, RunStep } from './format.ts';
-import { commandText, consentExplained, planTold, stepExplained } from './words.ts';
+import { commandText, consentExplained, describePlan, stepExplained } from './text.ts';
 
 /**
  * A command that plans, through the same plan, review, apply as at the command line.
@@ -17,47 +17,47 @@ import { commandText, consentExplained, planTold, stepExplained } from './words.
  * Killed between 1 and 3, nothing was changed: planned again.
  * Killed in 3: the run of that plan is found and resumed.
  */
-export const applyPlanned = { hasBegun, goOn, fromNew };
+export const applyPlanned = { hasBegun, goOn: resumeEarlierRun, fromNew };
 
 /** Whether anything may have been changed by this step. */
-async function hasBegun({ hands, progress }: Context, step: RunStep): Promise<boolean> {
+async function hasBegun({ runner, progress }: Context, step: RunStep): Promise<boolean> {
   for (const event of progress.events) {
     if (event.type === 'ran' && event.step === step.id) return true;
     if (event.type !== 'planned' || event.step !== step.id) continue;
-    if ((await hands.runOf(event.planId)) !== undefined) return true;
+    if ((await runner.findRun(event.planId)) !== undefined) return true;
   }
   return false;
 }
 
 /** Goes on with the run of an earlier plan of this step, if there is one. */
-async function goOn(context: Context, step: RunStep, item: string): Promise<boolean> {
-  const { hands, progress } = context;
+async function resumeEarlierRun(context: Context, step: RunStep, item: string): Promise<boolean> {
+  const { runner, progress } = context;
   const planned = progress.planned(step.id, item);
-  const begun = planned && (await hands.runOf(planned.planId));
+  const begun = planned && (await runner.findRun(planned.planId));
   if (planned === undefined || begun === undefined) return false;
   const { runId, isDone } = begun;
-  if (!isDone) hands.say(commandText(hands.commandLine(['runs', 'resume', runId])));
+  if (!isDone) runner.say(commandText(runner.commandLine(['runs', 'resume', runId])));
   const resume = async () =>
     isDone
       ? { exit: 0, text: 'It was done before the playbook was interrupted.', runId }
-      : hands.resume(runId);
+      : runner.resume(runId);
   return await unlessOutOfDate(context, step, planned, resume);
 }
 
 async function fromNew(context: Context, step: RunStep, { item, command }: Work): Promise<void> {
-  const { hands, progress, options } = context;
+  const { runner, progress, options } = context;
   for (let isFirst = true; ; isFirst = false) {
     const withConsents = [...command, ...progress.consents(step.id, item).flatMap((flag) => flag.split(' '))];
-    hands.say(commandText(hands.commandLine(withConsents)));
+    runner.say(commandText(runner.commandLine(withConsents)));
     const work = { item, command: withConsents };
     const pending = isFirst ? await findPlanUnderApproval(context, step, work) : undefined;
     const made = pending && isApplicable(pending.plan) ? pending : await plan(context, step, work);
     const missing = missingConsents(made.plan).filter(
       (flag) => step.consents?.[nameOfFlag(flag)] !== undefined,
     );
-    if (options.dryRun) return hands.say(planTold(made.text, missing, isApplicable(made.plan)));
+    if (options.dryRun) return runner.say(describePlan(made.text, missing, isApplicable(made.plan)));
     if (missing.length > 0) {
-      hands.say(made.text);
+      runner.say(made.text);
       // All that this plan needs: with silent servers, each further plan would take its time.
       for (const flag of missing) await askConsent(context, step, item, flag);
     } else if ((await isApplied(context, step, work, made)) && !leavesOut(made.plan)) return;
@@ -66,15 +66,15 @@ async function fromNew(context: Context, step: RunStep, { item, command }: Work)
 
 /** False where what the plan rests on has changed meanwhile: then it is planned again. */
 async function isApplied(context: Context, step: RunStep, work: Work, made: Planned): Promise<boolean> {
-  const { hands } = context;
+  const { runner } = context;
   const confirm = confirmFor(context, step, work.item, made);
-  hands.say(commandText(hands.commandLine(['apply', made.file])));
-  return await unlessOutOfDate(context, step, work, () => hands.apply(made.file, confirm));
+  runner.say(commandText(runner.commandLine(['apply', made.file])));
+  return await unlessOutOfDate(context, step, work, () => runner.apply(made.file, confirm));
 }
 
 /** Records the run of a plan. Returns false if the plan is out of date and must be made again. */
 async function unlessOutOfDate(
-  { hands, record }: Context,
+  { runner, record }: Context,
   step: RunStep,
   { item, command }: Work,
   apply: () => Promise<Outcome>,
@@ -83,14 +83,14 @@ async function unlessOutOfDate(
     await record(`apply ${nameOf(step, item)}`, async () => {
       const outcome = await apply();
       // If nothing had to be done, the plan has already said so.
-      if (outcome.runId !== undefined) hands.say(outcome.text);
-      mustBeGood(step, outcome);
+      if (outcome.runId !== undefined) runner.say(outcome.text);
+      assertSucceeded(step, outcome);
       return { type: 'ran', step: step.id, item, command, ...outcome };
     });
     return true;
   } catch (error) {
     if (!(error instanceof DrError && error.code === 'E_PLAN_OUT_OF_DATE')) throw error;
-    hands.say(`${error.message}\nIt is planned again.`);
+    runner.say(`${error.message}\nIt is planned again.`);
     return false;
   }
 }
@@ -98,7 +98,7 @@ async function unlessOutOfDate(
 async function plan(context: Context, step: RunStep, { item, command }: Work): Promise<Planned> {
   let made: Planned | undefined;
   await context.record(`plan ${nameOf(step, item)}`, async () => {
-    made = await context.hands.plan(command);
+    made = await context.runner.plan(command);
     return { type: 'planned', step: step.id, item, command, planId: made.plan.planId, file: made.file };
   });
   if (made === undefined) throw new Error(`step ${step.id} was not planned`);
@@ -111,7 +111,7 @@ export function nameOf(step: RunStep, item: string): string {
 
 const GOOD_EXITS: readonly number[] = [0, 3];
 
-export function mustBeGood(step: RunStep, { exit, text }: Outcome): void {
+export function assertSucceeded(step: RunStep, { exit, text }: Outcome): void {
   if ((step.exits ?? GOOD_EXITS).includes(exit)) return;
   throw new DrError('E_STEP_FAILED', {
     message: `Step ${step.id} ended with exit code ${exit}. ${step.ifItFails}`,

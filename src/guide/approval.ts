@@ -11,11 +11,11 @@ export async function requireApproval(
   item: string,
   { plan, file }: Planned,
 ): Promise<void> {
-  const { hands, progress, options } = context;
+  const { runner, progress, options } = context;
   const code = approvalCode(plan.planId);
   if (options.twoPerson !== true || progress.answered(step.id, item, 'approval') === code) return;
   const approve = `\`vlog-dr playbook approve ${shellText([file])}\``;
-  hands.say(`A second person reviews the plan on another machine: ${approve}.`);
+  runner.say(`A second person reviews the plan on another machine: ${approve}.`);
   await ask(context, {
     step: step.id,
     item,
@@ -33,14 +33,14 @@ export async function requireApproval(
  * Applying that plan still checks whether it holds.
  */
 export async function findPlanUnderApproval(
-  { hands, progress, options }: Context,
+  { runner, progress, options }: Context,
   step: RunStep,
   { item, command }: Work,
 ): Promise<Planned | undefined> {
   const planned = progress.planned(step.id, item);
   if (options.twoPerson !== true || planned?.command.join('\n') !== command.join('\n')) return undefined;
   // The plan has already been tried, and was found to be out of date.
-  if ((await hands.runOf(planned.planId)) !== undefined) return undefined;
-  const saved = await hands.savedPlan(planned.file);
+  if ((await runner.findRun(planned.planId)) !== undefined) return undefined;
+  const saved = await runner.savedPlan(planned.file);
   return saved?.plan.planId === planned.planId ? saved : undefined;
 }

@@ -3,10 +3,10 @@ import type { GuidedQuestion } from '../system/ports.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import { unfit } from './choose.ts';
 import { holds } from './conditions.ts';
-import { type Context, factsNow, Turn } from './context.ts';
+import { type Context, gatherInput, Navigation } from './context.ts';
 import type { AskStep, DecideStep, Playbook } from './format.ts';
 import type { AnswerValue, EventOf, PlaybookEvent } from './progress.ts';
-import { decisionExplained, wouldBeAskedText } from './words.ts';
+import { decisionExplained, wouldBeAskedText } from './text.ts';
 
 type Answer = EventOf<'answer'>;
 
@@ -20,7 +20,7 @@ interface Question extends Omit<GuidedQuestion, 'flag' | 'canGoBack'> {
   readonly secret?: string;
 }
 
-/** Asks, and writes the answer down. Throws `Turn` where the person went back or stopped. */
+/** Asks, and writes the answer down. Throws `Navigation` where the person went back or stopped. */
 export async function ask(context: Context, question: Question): Promise<AnswerValue> {
   const { step, item, question: asked } = question;
   const { value } = await context.record<Answer>(`answer ${answerKey(question)}`, async () => ({
@@ -35,24 +35,24 @@ export async function ask(context: Context, question: Question): Promise<AnswerV
 
 /** As `ask`, for what need not be written down: whether to look again. */
 export async function answerTo(context: Context, question: Question): Promise<Pick<Answer, 'value' | 'by'>> {
-  const { hands, options } = context;
+  const { runner, options } = context;
   const prepared = options.answers?.answers[answerKey(question)];
   if (prepared !== undefined) return { value: accepted(question, prepared), by: 'answers' };
-  if (!hands.prompter.interactive && options.dryRun && question.initial !== undefined) {
-    hands.say(wouldBeAskedText(question.message, question.choices, question.initial));
+  if (!runner.prompter.interactive && options.dryRun && question.initial !== undefined) {
+    runner.say(wouldBeAskedText(question.message, question.choices, question.initial));
     return { value: question.initial, by: 'flag' };
   }
-  if (!hands.prompter.interactive) throw nobodyAnswers(question);
+  if (!runner.prompter.interactive) throw nobodyAnswers(question);
   return { value: await askPerson(context, question), by: 'person' };
 }
 
-async function askPerson({ hands, progress }: Context, question: Question): Promise<AnswerValue> {
+async function askPerson({ runner, progress }: Context, question: Question): Promise<AnswerValue> {
   const canGoBack = progress.backFrom(question.step) !== undefined;
   for (;;) {
-    const reply = await hands.prompter.guided({ ...question, canGoBack, flag: '--answers FILE' });
-    if (reply.kind !== 'answer') throw new Turn(reply.kind);
+    const reply = await runner.prompter.guided({ ...question, canGoBack, flag: '--answers FILE' });
+    if (reply.kind !== 'answer') throw new Navigation(reply.kind);
     if (question.kind !== 'typed' || reply.value === question.word) return reply.value;
-    hands.say(`That is not ${takes(question)}. Nothing was changed.`);
+    runner.say(`That is not ${takes(question)}. Nothing was changed.`);
   }
 }
 
@@ -106,9 +106,9 @@ export async function decide(context: Context, step: DecideStep): Promise<string
 }
 
 async function chosen(context: Context, step: DecideStep): Promise<AnswerValue> {
-  const facts = await factsNow(context, ...step.options.map((option) => option.recommendedWhen));
+  const input = await gatherInput(context, ...step.options.map((option) => option.recommendedWhen));
   const fits = step.options.find(
-    ({ recommendedWhen }) => recommendedWhen !== undefined && holds(recommendedWhen, facts),
+    ({ recommendedWhen }) => recommendedWhen !== undefined && holds(recommendedWhen, input),
   );
   const recommended = fits?.id ?? step.recommended;
   return await ask(context, {
@@ -129,7 +129,7 @@ async function chosen(context: Context, step: DecideStep): Promise<AnswerValue> 
 /** A question for something of this cluster; not asked where only one thing can be meant. */
 export async function askFor(context: Context, step: AskStep): Promise<void> {
   if (context.progress.answers.has(step.id)) return;
-  const assessment = await context.hands.look();
+  const assessment = await context.runner.observe();
   const choices = offered(step, assessment);
   if (choices?.length === 0 && !context.options.dryRun)
     throw unfit(`There is nothing to choose for "${step.question}".`, assessment, context.playbooks);
@@ -144,13 +144,13 @@ export async function askFor(context: Context, step: AskStep): Promise<void> {
       value: only,
       by: 'only choice',
     }));
-    context.hands.say(`  ${step.question} ${only}: there is no other.`);
+    context.runner.say(`  ${step.question} ${only}: there is no other.`);
     return;
   }
   const named = choices?.map((value) => ({ value, title: value }));
   // Nothing of this cluster is chosen for a person; what depends on it is told as not planned.
-  if (context.options.dryRun && !isPrepared && !context.hands.prompter.interactive)
-    return context.hands.say(wouldBeAskedText(step.question, named));
+  if (context.options.dryRun && !isPrepared && !context.runner.prompter.interactive)
+    return context.runner.say(wouldBeAskedText(step.question, named));
   await ask(context, {
     step: step.id,
     question: '',

@@ -8,10 +8,10 @@ const NO_ANSWERS = { answers: new Map(), files: new Map() } as const;
 
 /** Playbooks that fit what was seen, the most urgent first. Pure. */
 export function fitting(playbooks: readonly Playbook[], assessment: Assessment): Playbook[] {
-  const facts = { assessment, ...NO_ANSWERS };
+  const input = { assessment, ...NO_ANSWERS };
   return playbooks
     .filter(
-      ({ drivers, appliesWhen }) => drivers.includes(assessment.cluster.engine) && holds(appliesWhen, facts),
+      ({ drivers, appliesWhen }) => drivers.includes(assessment.cluster.engine) && holds(appliesWhen, input),
     )
     .sort((a, b) => urgency(a, assessment) - urgency(b, assessment));
 }
@@ -47,7 +47,7 @@ export function comesBefore(first: Playbook, other: Playbook, assessment: Assess
 const DRIVER = { native: 'native', restate: 'Restate' } as const;
 
 /** Throws `E_PLAYBOOK_UNFIT` where a playbook is not for what is seen, and names those that are. */
-export function mustFit(playbook: Playbook, assessment: Assessment, others: readonly Playbook[]): void {
+export function assertFits(playbook: Playbook, assessment: Assessment, others: readonly Playbook[]): void {
   const driver = assessment.cluster.engine;
   if (!playbook.drivers.includes(driver))
     throw unfit(

@@ -1,4 +1,4 @@
-import { flagOf, type Options } from '../cli/options.ts';
+import { type Options, toFlag } from '../cli/options.ts';
 import { type Invocation, parseCommandLine, runInvocation } from '../cli/program.ts';
 import { shellText } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
@@ -8,8 +8,8 @@ import type { App } from '../verbs/app.ts';
 import { assessAny } from '../verbs/assess/command.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import { describeSavedPlan } from '../verbs/runs/command.ts';
-import { decodePlanFile, runOf } from '../verbs/runs/savedPlans.ts';
-import type { Hands, Outcome, Planned } from './context.ts';
+import { decodePlanFile, findRun } from '../verbs/runs/savedPlans.ts';
+import type { Outcome, Planned, Runner } from './context.ts';
 import { playbookCommands } from './library.ts';
 import { Pages } from './pages.ts';
 
@@ -25,7 +25,7 @@ const CHOOSING = [
   'tokenFile',
 ];
 
-export interface CliHands extends Hands {
+export interface CliRunner extends Runner {
   /** A question before anything has begun: what was seen still holds. */
   readonly ask: Prompter['guided'];
   /** What was seen before this does not hold after it. */
@@ -38,10 +38,10 @@ const PAUSE_MS = 2_000;
 const LOOK_HOLDS_MS = 60_000;
 
 /** The commands of the tool as the engine of playbooks uses them: through the same parser, plan flow and consents. */
-export function createHands(app: App, options: Options, onResult?: (document: object) => void): CliHands {
+export function createRunner(app: App, options: Options, onResult?: (document: object) => void): CliRunner {
   const chosen = CHOOSING.flatMap((name) => {
     const value = options.text(name);
-    return value === undefined ? [] : [flagOf(name), value];
+    return value === undefined ? [] : [toFlag(name), value];
   });
   const invocationOf = (command: readonly string[], flags: readonly string[] = chosen): Invocation<App> => {
     const { invocation } = parseCommandLine(app.commandTable, [...command, ...flags], {
@@ -102,10 +102,10 @@ export function createHands(app: App, options: Options, onResult?: (document: ob
     anew,
     say: (text) => pages.say(text),
     read: (next) => pages.read(next),
-    look: () => {
+    observe: () => {
       const now = app.clock.now();
       if (seen === undefined || now - seen.at > LOOK_HOLDS_MS)
-        seen = { at: now, assessment: look(app, invocationOf(['assess'])) };
+        seen = { at: now, assessment: observe(app, invocationOf(['assess'])) };
       return seen.assessment;
     },
     findFile: async (name) => ({ path: app.absolute(name), exists: await app.exists(name) }),
@@ -127,14 +127,14 @@ export function createHands(app: App, options: Options, onResult?: (document: ob
       const prompter = { ...app.prompter, interactive: true, typed: confirm };
       return anew(() => runCommand(['apply', file], { prompter }));
     },
-    runOf: (planId) => runOf(app, planId),
+    findRun: (planId) => findRun(app, planId),
     pass: (command) => runInvocation(app, invocationOf(command, [])),
     resume: (runId) => anew(() => runCommand(['runs', 'resume', runId])),
   };
 }
 
 /** With connections of its own: what a recovery changed must not be seen through an old one. */
-async function look(app: App, { values }: Invocation<App>): Promise<Assessment> {
+async function observe(app: App, { values }: Invocation<App>): Promise<Assessment> {
   const inner = await app.within(values, {});
   try {
     return await assessAny(await inner.app.connectAny());

@@ -4,20 +4,20 @@ import { EXIT } from '../core/errorCatalogue.ts';
 import { listOf } from '../plans/text.ts';
 import type { App } from '../verbs/app.ts';
 import { answersOf } from './ask.ts';
-import { createHands } from './commandRunner.ts';
+import { createRunner } from './commandRunner.ts';
 import { configIfAny, findPlaybook, loadPlaybooks, readPlaybook, yamlFiles } from './library.ts';
 import { problemLine } from './parse.ts';
-import { Progress, toldIn } from './progress.ts';
+import { listEvents, Progress } from './progress.ts';
 import { playbookReport } from './report.ts';
 import type { LintedFile } from './results.ts';
-import { eventsIn, keptRun } from './session.ts';
-import { goOnWithPlaybook, startPlaybook } from './start.ts';
-import { playbookText } from './words.ts';
+import { eventsIn, loadRun } from './session.ts';
+import { continuePlaybook, startPlaybook } from './start.ts';
+import { playbookText } from './text.ts';
 
 /** `playbook answers ID`: what was answered in a run, for `playbook run --answers FILE`. */
 export const playbookAnswersCommand: Command<App> = async (app, [runId = '']) => {
   const { planJson, records } = await app.playbookRuns(await app.anyConfig()).show(runId);
-  const { playbook } = keptRun(runId, planJson);
+  const { playbook } = loadRun(runId, planJson);
   const { events } = new Progress(playbook, eventsIn(records));
   const answers = answersOf(playbook, events);
   app.out.result(answers, () => stringify({ schemaVersion: 1, ...answers }));
@@ -25,9 +25,9 @@ export const playbookAnswersCommand: Command<App> = async (app, [runId = '']) =>
 };
 
 /** `playbook lint FILE|DIR…`: everything that is wrong, at once. */
-export const playbookLintCommand: Command<App> = async (app, places) => {
+export const playbookLintCommand: Command<App> = async (app, paths) => {
   const found: string[] = [];
-  for (const place of places) found.push(...(await yamlFiles(app, app.absolute(place))));
+  for (const path of paths) found.push(...(await yamlFiles(app, app.absolute(path))));
   const files: LintedFile[] = [];
   const seen = new Map<string, string>();
   for (const file of found) {
@@ -82,9 +82,9 @@ export const playbookListCommand: Command<App> = async (app, _, options) => {
 export const playbookReportCommand: Command<App> = async (app, [runId = '']) => {
   const store = app.playbookRuns(await app.anyConfig());
   const { head, records, summary, planJson } = await store.show(runId);
-  const { playbook } = keptRun(runId, planJson);
+  const { playbook } = loadRun(runId, planJson);
   const { state } = summary;
-  const events = toldIn(records).map(({ event, at }) => ({ at, event }));
+  const events = listEvents(records).map(({ event, at }) => ({ at, event }));
   app.out.result({ runId, playbook: playbook.id, state, events }, () =>
     playbookReport({ runId, playbook, head, state, records }),
   );
@@ -94,7 +94,7 @@ export const playbookReportCommand: Command<App> = async (app, [runId = '']) => 
 /** `playbook resume ID`: goes on at the same step, with the playbook and the answers that it was begun with. */
 export const playbookResumeCommand: Command<App> = async (app, [runId = ''], options) => {
   const playbooks = (await loadPlaybooks(app, options)).map((one) => one.playbook);
-  return goOnWithPlaybook(app, options, { hands: createHands(app, options), playbooks, runId });
+  return continuePlaybook(app, options, { runner: createRunner(app, options), playbooks, runId });
 };
 
 /** `playbook run ID`: leads through one, step by step. Refused where what is seen is not what it is for. */
@@ -102,7 +102,7 @@ export const playbookRunCommand: Command<App> = async (app, [id = ''], options) 
   const known = await loadPlaybooks(app, options);
   const { playbook } = findPlaybook(known, id);
   const playbooks = known.map((one) => one.playbook);
-  return startPlaybook(app, options, { hands: createHands(app, options), playbooks, playbook });
+  return startPlaybook(app, options, { runner: createRunner(app, options), playbooks, playbook });
 };
 
 /** `playbook show ID`: all of it, to be read before it is needed. */

@@ -4,7 +4,7 @@ import type { Condition } from './format.ts';
 import type { AnswerValue } from './progress.ts';
 
 /** What conditions are held against: one look, the answers so far, and the files of this machine. */
-export interface Facts {
+export interface ConditionInput {
   readonly assessment: Assessment;
   readonly answers: ReadonlyMap<string, AnswerValue>;
   /** What was looked for because of `file` conditions, by the name that they give. */
@@ -21,21 +21,21 @@ export interface FoundFile {
  * What of a condition is not so, as whole sentences; empty where it holds. Pure. One that does not hold always says
  * why: a refusal without a reason helps nobody.
  */
-export function unmet({ any: alternatives = [], not, ...atoms }: Condition, facts: Facts): string[] {
-  const isOneSo = alternatives.some((one) => holds(one, facts));
+export function unmet({ any: alternatives = [], not, ...atoms }: Condition, input: ConditionInput): string[] {
+  const isOneSo = alternatives.some((one) => holds(one, input));
   return [
-    ...KEYS.flatMap((key) => checked(key, atoms, facts)),
-    ...new Set(isOneSo ? [] : alternatives.flatMap((one) => unmet(one, facts))),
-    ...(not !== undefined && holds(not, facts) ? [stillSo(not, facts)] : []),
+    ...KEYS.flatMap((key) => checked(key, atoms, input)),
+    ...new Set(isOneSo ? [] : alternatives.flatMap((one) => unmet(one, input))),
+    ...(not !== undefined && holds(not, input) ? [describeUnmet(not, input)] : []),
   ];
 }
 
-export function holds(condition: Condition, facts: Facts): boolean {
-  return unmet(condition, facts).length === 0;
+export function holds(condition: Condition, input: ConditionInput): boolean {
+  return unmet(condition, input).length === 0;
 }
 
 /** Only findings say more than that it is so. */
-function stillSo({ finding, ...rest }: Condition, { assessment }: Facts): string {
+function describeUnmet({ finding, ...rest }: Condition, { assessment }: ConditionInput): string {
   const found = assessment.findings.find((one) => finding?.includes(one.code));
   if (found !== undefined) return `${found.code}: ${found.message}`;
   return `It is still so: ${Object.keys(rest).join(', ')}.`;
@@ -45,7 +45,10 @@ type Atoms = Omit<Condition, 'any' | 'not'>;
 
 /** For each key: the sentences that say what is so instead; none where it is as the condition wants it. */
 const CHECKS: {
-  readonly [Key in keyof Atoms]-?: (wanted: NonNullable<Atoms[Key]>, facts: Facts) => readonly string[];
+  readonly [Key in keyof Atoms]-?: (
+    wanted: NonNullable<Atoms[Key]>,
+    input: ConditionInput,
+  ) => readonly string[];
 } = {
   finding: (codes, { assessment }) =>
     unless(
@@ -170,10 +173,10 @@ const CHECKS: {
 };
 const KEYS = Object.keys(CHECKS) as (keyof Atoms)[];
 
-function checked<Key extends keyof Atoms>(key: Key, atoms: Atoms, facts: Facts): readonly string[] {
+function checked<Key extends keyof Atoms>(key: Key, atoms: Atoms, input: ConditionInput): readonly string[] {
   const wanted = atoms[key];
-  const check = CHECKS[key] as (wanted: Atoms[Key], facts: Facts) => readonly string[];
-  return wanted === undefined ? [] : check(wanted, facts);
+  const check = CHECKS[key] as (wanted: Atoms[Key], input: ConditionInput) => readonly string[];
+  return wanted === undefined ? [] : check(wanted, input);
 }
 
 function unless(isSo: boolean, otherwise: string): string[] {
@@ -194,22 +197,22 @@ function lostZones({ logServers }: Assessment): string[] {
 }
 
 /** The condition itself, and all that it is made of. */
-function partsOf(condition: Condition | undefined): Condition[] {
+function flatten(condition: Condition | undefined): Condition[] {
   if (condition === undefined) return [];
-  return [condition, ...(condition.any ?? []).flatMap(partsOf), ...partsOf(condition.not)];
+  return [condition, ...(condition.any ?? []).flatMap(flatten), ...flatten(condition.not)];
 }
 
 export function filesIn(condition: Condition | undefined): string[] {
-  return partsOf(condition).flatMap(({ file }) => file ?? []);
+  return flatten(condition).flatMap(({ file }) => file ?? []);
 }
 
 /** Every finding code that a condition names. */
 export function codesIn(condition: Condition | undefined): string[] {
-  return partsOf(condition).flatMap(({ finding }) => finding ?? []);
+  return flatten(condition).flatMap(({ finding }) => finding ?? []);
 }
 
 export function answersIn(condition: Condition | undefined): (readonly [step: string, value: string])[] {
-  return partsOf(condition).flatMap(({ answer = {} }) =>
+  return flatten(condition).flatMap(({ answer = {} }) =>
     Object.entries(answer).flatMap(([step, values]) => values.map((value) => [step, value] as const)),
   );
 }

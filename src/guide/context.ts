@@ -1,7 +1,7 @@
 import type { Prompter } from '../system/ports.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import type { AnyPlan } from '../verbs/runs/savedPlans.ts';
-import { type Facts, type FoundFile, filesIn, filled } from './conditions.ts';
+import { type ConditionInput, type FoundFile, filesIn, filled } from './conditions.ts';
 import type { Condition, Playbook } from './format.ts';
 import type { AnswersFile, PlaybookEvent, Progress } from './progress.ts';
 
@@ -19,7 +19,7 @@ export interface PlaybookOptions {
 
 /** What every step is given. */
 export interface Context {
-  readonly hands: Hands;
+  readonly runner: Runner;
   readonly playbook: Playbook;
   /** All that are known: a refusal names the right one. */
   readonly playbooks: readonly Playbook[];
@@ -32,7 +32,7 @@ export interface Context {
 }
 
 /** A person turned round at a question: not an error, and nothing was done. */
-export class Turn extends Error {
+export class Navigation extends Error {
   readonly to: 'back' | 'stop';
 
   constructor(to: 'back' | 'stop') {
@@ -43,15 +43,15 @@ export class Turn extends Error {
 }
 
 /** A look now, with the answers so far. */
-export async function factsNow(
-  { hands, progress }: Context,
+export async function gatherInput(
+  { runner, progress }: Context,
   ...conditions: readonly (Condition | undefined)[]
-): Promise<Facts> {
-  const assessment = await hands.look();
+): Promise<ConditionInput> {
+  const assessment = await runner.observe();
   const { answers } = progress;
   const files = new Map<string, FoundFile>();
   for (const file of conditions.flatMap(filesIn).map((name) => filled(name, answers)))
-    files.set(file, await hands.findFile(file));
+    files.set(file, await runner.findFile(file));
   return { assessment, answers, files };
 }
 
@@ -83,14 +83,14 @@ export type Confirm = (question: { message: string; word: string }) => Promise<b
  * What the engine works with: the commands of the tool, and nothing else. A playbook can do what a person at the
  * command line can, with the same consents. A command is what is typed after `vlog-dr`, word by word.
  */
-export interface Hands {
+export interface Runner {
   readonly prompter: Prompter;
   /** Text for the person, whole lines. */
   say(text: string): void;
   /** Resolves when a person has read it, as far as it would scroll off for this text. */
   read(next: string): Promise<void>;
   /** A look at the cluster, now. */
-  look(): Promise<Assessment>;
+  observe(): Promise<Assessment>;
   findFile(name: string): Promise<FoundFile>;
   /** Waits a little before the next look, or until interrupted: then it throws. */
   pause(): Promise<void>;
@@ -107,7 +107,7 @@ export interface Hands {
   /** `vlog-dr apply FILE`: shows the plan, asks by `confirm`, applies it in a run of its own. */
   apply(file: string, confirm: Confirm): Promise<Outcome>;
   /** The run that was begun for a plan, if there was one. */
-  runOf(planId: string): Promise<{ readonly runId: string; readonly isDone: boolean } | undefined>;
+  findRun(planId: string): Promise<{ readonly runId: string; readonly isDone: boolean } | undefined>;
   /** `vlog-dr runs resume ID` */
   resume(runId: string): Promise<Outcome>;
 }

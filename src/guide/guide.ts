@@ -3,26 +3,26 @@ import type { Options } from '../cli/options.ts';
 import { momentText } from '../cli/text.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
-import { causesOf } from '../core/findings/causes.ts';
+import { groupByCause } from '../core/findings/causes.ts';
 import type { AnyConfig } from '../engines/config/config.ts';
 import { listOf } from '../plans/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
-import { exitOf } from '../verbs/assess/command.ts';
+import { chooseExit } from '../verbs/assess/command.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import { comesBefore, fitting, reasonsFor } from './choose.ts';
-import { type CliHands, createHands } from './commandRunner.ts';
-import { firstWords } from './firstWords.ts';
+import { type CliRunner, createRunner } from './commandRunner.ts';
 import type { Playbook } from './format.ts';
 import { loadPlaybooks } from './library.ts';
 import type { Guidance } from './results.ts';
-import { goOnWithPlaybook, startPlaybook } from './start.ts';
-import { paragraph, playbookText } from './words.ts';
+import { continuePlaybook, startPlaybook } from './start.ts';
+import { summarize } from './summary.ts';
+import { paragraph, playbookText } from './text.ts';
 
 interface Guide {
   readonly app: App;
   readonly options: Options;
-  readonly hands: CliHands;
+  readonly runner: CliRunner;
   readonly playbooks: readonly Playbook[];
 }
 
@@ -32,9 +32,9 @@ interface Guide {
  */
 export const guideCommand: Command<App> = async (app, _, options): Promise<ExitCode> => {
   const playbooks = (await loadPlaybooks(app, options)).map((one) => one.playbook);
-  const guide: Guide = { app, options, hands: createHands(app, options), playbooks };
+  const guide: Guide = { app, options, runner: createRunner(app, options), playbooks };
   const stage = app.reporter.stage('looking at the cluster');
-  const assessment = await guide.hands.look();
+  const assessment = await guide.runner.observe();
   const inService = assessment.logServers.filter(({ state }) => state !== 'retired');
   const answering = inService.filter(({ state }) => state !== 'unreachable');
   stage.done(`${answering.length} of ${inService.length} servers answer`);
@@ -42,32 +42,36 @@ export const guideCommand: Command<App> = async (app, _, options): Promise<ExitC
   const config = await app.anyConfig();
   if (!app.prompter.interactive || app.flags.json) {
     app.out.result(guidance, () => guidanceText(guidance, config));
-    return exitOf(assessment);
+    return chooseExit(assessment);
   }
-  guide.hands.say(situationText(guidance));
+  guide.runner.say(situationText(guidance));
   if (assessment.verdict === 'unreachable')
     throw new DrError('E_UNREACHABLE', {
       message: `Nothing of ${config.cluster.name} answers, so nothing can be proposed. Nothing was changed.`,
       hint: whereNothingAnswers(config),
     });
   const [unfinished] = guidance.open;
-  if (unfinished && isNext(guide, assessment, guidance) && (await wantsToGoOn(guide, unfinished)))
-    return goOnWithPlaybook(app, options, { ...guide, runId: unfinished.runId });
+  if (unfinished && isNext(guide, assessment, guidance) && (await askToResume(guide, unfinished)))
+    return continuePlaybook(app, options, { ...guide, runId: unfinished.runId });
   if (assessment.verdict === 'ok') return offerPractice(guide, assessment, guidance);
   const { proposals, next } = guidance;
   if (proposals.length > 0) return proposed(guide, guidance, await choose(guide, guidance));
   app.out.result({ proposals, next }, () => noPlaybook(next));
-  return exitOf(assessment);
+  return chooseExit(assessment);
 };
 
 /** What was left unfinished is offered first, unless something worse has happened since. */
-function isNext({ hands, playbooks }: Guide, assessment: Assessment, { open, proposals }: Guidance): boolean {
+function isNext(
+  { runner, playbooks }: Guide,
+  assessment: Assessment,
+  { open, proposals }: Guidance,
+): boolean {
   const [run] = open;
   const old = playbooks.find(({ id }) => run?.command.split(' ').includes(id));
   const worst = playbooks.find(({ id }) => id === proposals[0]?.playbook);
   if (run === undefined || old === undefined || worst === undefined) return true;
   if (!comesBefore(worst, old, assessment)) return true;
-  hands.say(
+  runner.say(
     `\`${run.command}\` was not finished, and can wait. Later: \`vlog-dr playbook resume ${run.runId}\`\n`,
   );
   return false;
@@ -79,7 +83,7 @@ async function guidanceFor({ app, playbooks }: Guide, assessment: Assessment): P
     .filter(({ severity }) => severity !== 'planned' && verdict !== 'unreachable')
     .map((playbook) => {
       const { id, title, severity, minutes } = playbook;
-      const because = causesOf(reasonsFor(playbook, assessment)).map(
+      const because = groupByCause(reasonsFor(playbook, assessment)).map(
         ({ code, message }) => `${code}: ${message}`,
       );
       return { playbook: id, title, severity, minutes, because };
@@ -88,7 +92,7 @@ async function guidanceFor({ app, playbooks }: Guide, assessment: Assessment): P
   return {
     cluster: { id, name },
     verdict,
-    situation: firstWords(assessment),
+    situation: summarize(assessment),
     proposals,
     next: assessment.next?.command ?? null,
     practice: assessment.cluster.engine === 'native' ? 'lost-metastore' : 'restate-lost-metadata',
@@ -105,7 +109,7 @@ async function openRuns(app: App) {
     .reverse();
 }
 
-async function wantsToGoOn(guide: Guide, { command, startedAt }: Guidance['open'][number]): Promise<boolean> {
+async function askToResume(guide: Guide, { command, startedAt }: Guidance['open'][number]): Promise<boolean> {
   const answer = await ask(guide, {
     message: `\`${command}\` of ${momentText(startedAt)} was not finished. Go on with it?`,
     choices: [
@@ -128,9 +132,9 @@ async function choose(guide: Guide, { proposals }: Guidance): Promise<string> {
   if (first !== undefined && others.length === 0) return first.playbook;
   return ask(guide, {
     message: `${proposals.length} playbooks fit. Which one first?`,
-    choices: proposals.map(({ playbook, title, because, minutes }, place) => ({
+    choices: proposals.map(({ playbook, title, because, minutes }, index) => ({
       value: playbook,
-      title: place === 0 ? `${title} (recommended)` : title,
+      title: index === 0 ? `${title} (recommended)` : title,
       consequence: `${because[0] ?? ''} Takes ${minutesText(minutes)}.`,
     })),
     explanation:
@@ -140,11 +144,11 @@ async function choose(guide: Guide, { proposals }: Guidance): Promise<string> {
 
 /** The reasons, and the question whether to begin. */
 async function proposed(guide: Guide, { proposals }: Guidance, id: string): Promise<ExitCode> {
-  const { app, options, hands, playbooks } = guide;
+  const { app, options, runner, playbooks } = guide;
   const proposal = proposals.find((one) => one.playbook === id);
   const playbook = playbooks.find((one) => one.id === id);
   if (proposal === undefined || playbook === undefined) throw new Error(`playbook ${id} was not proposed`);
-  hands.say(proposalText(proposal));
+  runner.say(proposalText(proposal));
   for (;;) {
     const answer = await ask(guide, {
       message: 'Begin?',
@@ -165,8 +169,8 @@ async function proposed(guide: Guide, { proposals }: Guidance, id: string): Prom
       explanation: `${playbook.symptom.trim()}\n\n${playbook.now.trim()}`,
     });
     const chosen = answer === 'dry-run' ? options.with({ dryRun: true }) : options;
-    if (answer !== 'read') return startPlaybook(app, chosen, { hands, playbooks, playbook });
-    hands.say(playbookText(playbook));
+    if (answer !== 'read') return startPlaybook(app, chosen, { runner, playbooks, playbook });
+    runner.say(playbookText(playbook));
   }
 }
 
@@ -176,7 +180,7 @@ async function offerPractice(
   assessment: Assessment,
   { practice }: Guidance,
 ): Promise<ExitCode> {
-  const { app, options, hands, playbooks } = guide;
+  const { app, options, runner, playbooks } = guide;
   const planned = fitting(playbooks, assessment).filter(({ severity }) => severity === 'planned');
   const answer = await ask(guide, {
     message: 'What now?',
@@ -197,17 +201,17 @@ async function offerPractice(
     explanation:
       'Nothing needs to be done. A drill shows whether the tool, this machine and you can do a recovery, and how long it takes.',
   });
-  if (answer === 'drill') return hands.pass(['drill', 'run', practice]);
+  if (answer === 'drill') return runner.pass(['drill', 'run', practice]);
   const playbook = planned.find(({ id }) => id === answer);
-  return playbook === undefined ? EXIT.done : startPlaybook(app, options, { hands, playbooks, playbook });
+  return playbook === undefined ? EXIT.done : startPlaybook(app, options, { runner, playbooks, playbook });
 }
 
 async function ask(
-  { hands }: Guide,
+  { runner }: Guide,
   question: { message: string; choices: readonly Choice[]; explanation: string },
 ): Promise<string> {
   const initial = question.choices[0]?.value ?? '';
-  const reply = await hands.ask({
+  const reply = await runner.ask({
     ...question,
     kind: 'choose',
     initial,

@@ -48,9 +48,9 @@ export function findPlaybook(known: readonly KnownPlaybook[], id: string): Known
   });
 }
 
-export async function yamlFiles(app: App, place: string): Promise<string[]> {
-  const files = await app.filesAt(place);
-  return files.filter((file) => file === place || /\.ya?ml$/.test(file));
+export async function yamlFiles(app: App, path: string): Promise<string[]> {
+  const files = await app.filesAt(path);
+  return files.filter((file) => file === path || /\.ya?ml$/.test(file));
 }
 
 export async function readPlaybook(app: App, file: string): Promise<Parsed> {
@@ -89,12 +89,12 @@ const NOT_GIVEN = [
 /** Asks commander itself, so that a playbook takes exactly what the command line takes. */
 export function playbookCommands(table: CommandTable<App>): Commands {
   const takes: Commands['takes'] = (command, flag) => {
-    const { options = [], hiddenOptions = [] } = specOf(table, command) ?? {};
+    const { options = [], hiddenOptions = [] } = findSpec(table, command) ?? {};
     return [...options, ...hiddenOptions].some(([flags]) => flags.split(' ')[0] === flag);
   };
   const plans: Commands['plans'] = (command) => takes(command, '--plan-out');
-  const problemOf: Commands['problemOf'] = (command) => {
-    const spec = specOf(table, command);
+  const findProblem: Commands['findProblem'] = (command) => {
+    const spec = findSpec(table, command);
     if (spec === undefined) return 'a command of vlog-dr';
     if (NOT_IN_PLAYBOOKS.test(spec.path)) return 'a command that a playbook may run';
     const given = NOT_GIVEN.filter((flag) =>
@@ -106,11 +106,11 @@ export function playbookCommands(table: CommandTable<App>): Commands {
       return 'a command without --apply: plans are applied after asking';
     return notUnderstood(table, command);
   };
-  return { problemOf, plans, takes };
+  return { findProblem, plans, takes };
 }
 
 /** The command of a command line: the longest path that it begins with. */
-function specOf({ commands }: CommandTable<App>, command: readonly string[]): CommandSpec<App> | undefined {
+function findSpec({ commands }: CommandTable<App>, command: readonly string[]): CommandSpec<App> | undefined {
   const [first = '', second = ''] = command;
   return (
     commands.find(({ path }) => path === `${first} ${second}`) ?? commands.find(({ path }) => path === first)

@@ -3,7 +3,7 @@ import { upgradePlaybook } from '../compat/formats/playbooks.ts';
 import { DrError, messageOf } from '../core/errors.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
 import type { ConfigProblem } from '../engines/config/config.ts';
-import { parseYaml, problemsOf } from '../engines/config/problems.ts';
+import { parseYaml, toProblems } from '../engines/config/problems.ts';
 import { ADDRESS_NAMES, answersIn, codesIn } from './conditions.ts';
 import {
   CONSENT_FLAGS,
@@ -68,7 +68,7 @@ function shapedAs<T>(
     return { problems: [{ path: '(the whole file)', expected: 'YAML', received }] };
   }
   const shaped = schema.safeParse(document);
-  return shaped.success ? { value: shaped.data } : { problems: problemsOf(shaped.error, document) };
+  return shaped.success ? { value: shaped.data } : { problems: toProblems(shaped.error, document) };
 }
 
 /** Keys and values. An alias can lead back to where it stands. */
@@ -84,62 +84,62 @@ function textsIn(document: unknown): string[] {
 /** What the command line knows of a command. */
 export interface Commands {
   /** What is wrong with it as a step of a playbook; `undefined` when nothing is. */
-  problemOf(command: readonly string[]): string | undefined;
+  findProblem(command: readonly string[]): string | undefined;
   /** Whether it makes a plan that has to be applied. */
   plans(command: readonly string[]): boolean;
   takes(command: readonly string[], flag: string): boolean;
 }
 
-type Say = (path: string, expected: string, received: string) => void;
+type AddProblem = (path: string, expected: string, received: string) => void;
 
 const PHASES = ['activation', 'recovery', 'reconstitution'];
 
 /** What a schema cannot say: every reference leads somewhere, and no step changes anything unasked. */
 function ruleProblems(playbook: Playbook, commands: Commands): ConfigProblem[] {
   const problems: ConfigProblem[] = [];
-  const say: Say = (path, expected, received) => problems.push({ path, expected, received });
+  const say: AddProblem = (path, expected, received) => problems.push({ path, expected, received });
   const known = new Map<string, Step>();
-  const around = { known, commands, say };
-  conditionProblems('appliesWhen', playbook.appliesWhen, around);
+  const context = { known, commands, say };
+  conditionProblems('appliesWhen', playbook.appliesWhen, context);
   if (playbook.minutes.least > playbook.minutes.most)
     say('minutes.least', `at most ${playbook.minutes.most}`, String(playbook.minutes.least));
-  playbook.steps.forEach((step, place) => {
-    stepProblems(`steps[${place}]`, step, playbook.steps[place - 1], around);
+  playbook.steps.forEach((step, index) => {
+    stepProblems(`steps[${index}]`, step, playbook.steps[index - 1], context);
     known.set(step.id, step);
   });
-  playbook.afterwards?.forEach((one, place) => {
-    if (typeof one !== 'string') conditionProblems(`afterwards[${place}].when`, one.when, around);
+  playbook.afterwards?.forEach((one, index) => {
+    if (typeof one !== 'string') conditionProblems(`afterwards[${index}].when`, one.when, context);
   });
   return problems;
 }
 
-interface Surroundings {
+interface StepContext {
   /** Steps before this one, by their id. */
   readonly known: ReadonlyMap<string, Step>;
   readonly commands: Commands;
-  readonly say: Say;
+  readonly say: AddProblem;
 }
 
-function stepProblems(path: string, step: Step, before: Step | undefined, around: Surroundings): void {
-  const { known, say } = around;
+function stepProblems(path: string, step: Step, before: Step | undefined, context: StepContext): void {
+  const { known, say } = context;
   if (known.has(step.id)) say(`${path}.id`, 'an id that no other step has', `"${step.id}"`);
   if (before !== undefined && PHASES.indexOf(step.phase) < PHASES.indexOf(before.phase))
     say(`${path}.phase`, `${before.phase} or later`, `"${step.phase}"`);
-  conditionProblems(`${path}.when`, step.when, around);
+  conditionProblems(`${path}.when`, step.when, context);
   switch (step.do) {
     case 'run':
-      runProblems(path, step, around);
+      runProblems(path, step, context);
       return;
     case 'manual':
-      conditionProblems(`${path}.check`, step.check, around);
+      conditionProblems(`${path}.check`, step.check, context);
       placeholderProblems(`${path}.instruction`, step.instruction, [...known.keys(), ...ADDRESS_NAMES], say);
       return;
     case 'decide': {
       const ids = step.options.map((option) => option.id);
       if (!ids.includes(step.recommended))
         say(`${path}.recommended`, ids.join(' or '), `"${step.recommended}"`);
-      step.options.forEach((option, place) => {
-        conditionProblems(`${path}.options[${place}].recommendedWhen`, option.recommendedWhen, around);
+      step.options.forEach((option, index) => {
+        conditionProblems(`${path}.options[${index}].recommendedWhen`, option.recommendedWhen, context);
       });
       return;
     }
@@ -148,18 +148,18 @@ function stepProblems(path: string, step: Step, before: Step | undefined, around
   }
 }
 
-function runProblems(path: string, step: RunStep, around: Surroundings): void {
-  const { known, commands, say } = around;
+function runProblems(path: string, step: RunStep, context: StepContext): void {
+  const { known, commands, say } = context;
   const names = [...known.keys(), ...(step.each === undefined ? [] : [step.each.of])];
   placeholderProblems(`${path}.command`, step.command, names, say);
-  conditionProblems(`${path}.needs`, step.needs, around);
-  conditionProblems(`${path}.verify`, step.verify, around);
+  conditionProblems(`${path}.needs`, step.needs, context);
+  conditionProblems(`${path}.verify`, step.verify, context);
   codeProblems(`${path}.each.finding`, step.each?.finding ?? [], say);
   const from = step.each?.answer;
   if (from !== undefined && known.get(from)?.do !== 'ask')
     say(`${path}.each.answer`, 'an earlier `ask` step', `"${from}"`);
   const words = step.command.split(/\s+/).map((word) => word.replace(/\$\{[^}]*\}/g, '1'));
-  const problem = commands.problemOf(words);
+  const problem = commands.findProblem(words);
   if (problem !== undefined) {
     say(`${path}.command`, problem, JSON.stringify(step.command));
     return;
@@ -175,15 +175,15 @@ function runProblems(path: string, step: RunStep, around: Surroundings): void {
     say(`${path}.needs`, 'what must be so before this is applied', 'nothing');
 }
 
-function placeholderProblems(path: string, text: string, names: readonly string[], say: Say): void {
+function placeholderProblems(path: string, text: string, names: readonly string[], add: AddProblem): void {
   for (const [whole, name = ''] of text.matchAll(/\$\{([^}]*)\}/g))
-    if (!names.includes(name)) say(path, 'the id of an earlier question, or what `each` is of', whole);
+    if (!names.includes(name)) add(path, 'the id of an earlier question, or what `each` is of', whole);
 }
 
 function conditionProblems(
   path: string,
   condition: Condition | undefined,
-  { known, say }: Surroundings,
+  { known, say }: StepContext,
 ): void {
   codeProblems(path, codesIn(condition), say);
   placeholderProblems(path, JSON.stringify(condition ?? {}), [...known.keys()], say);
@@ -195,6 +195,6 @@ function conditionProblems(
   }
 }
 
-function codeProblems(path: string, named: readonly string[], say: Say): void {
-  for (const code of named) if (!(code in EXPLAINED)) say(path, 'the code of a finding', `"${code}"`);
+function codeProblems(path: string, named: readonly string[], add: AddProblem): void {
+  for (const code of named) if (!(code in EXPLAINED)) add(path, 'the code of a finding', `"${code}"`);
 }

@@ -154,11 +154,11 @@ export class Progress {
   /** The last question that can still be answered otherwise: nothing was applied since. */
   backFrom(step: string): string | undefined {
     const applied = this.#events.findLastIndex((event) => event.type === 'ran' && event.runId !== undefined);
-    const place = this.#order.indexOf(step);
+    const index = this.#order.indexOf(step);
     return this.#events
       .slice(applied + 1)
       .filter((event) => event.type === 'answer')
-      .findLast((one) => one.question === '' && one.by === 'person' && this.#order.indexOf(one.step) < place)
+      .findLast((one) => one.question === '' && one.by === 'person' && this.#order.indexOf(one.step) < index)
       ?.step;
   }
 
@@ -168,22 +168,22 @@ export class Progress {
 }
 
 /** An event, and when it was written down. */
-export interface Told {
+export interface TimedEvent {
   readonly event: PlaybookEvent;
   readonly begunAt: number;
   readonly at: number;
 }
 
 /** Everything that was written down, oldest first, less what a step back took away. */
-export function toldIn(records: readonly JournalRecord[]): Told[] {
+export function listEvents(records: readonly JournalRecord[]): TimedEvent[] {
   const begun = new Map<string, number>();
-  const told: Told[] = [];
+  const events: TimedEvent[] = [];
   for (const record of records) {
     if (record.type === 'begin') begun.set(record.step, record.at);
     if (record.type !== 'done') continue;
     const event = playbookEventSchema.safeParse(record.result);
     if (event.success)
-      told.push({ event: event.data, begunAt: begun.get(record.step) ?? record.at, at: record.at });
+      events.push({ event: event.data, begunAt: begun.get(record.step) ?? record.at, at: record.at });
   }
-  return told;
+  return events;
 }

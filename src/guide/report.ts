@@ -2,7 +2,7 @@ import { durationText, momentText } from '../cli/text.ts';
 import { shellText } from '../core/commandLine.ts';
 import type { JournalRecord, RunHead, RunSummary } from '../plans/runs/journal.ts';
 import type { Playbook } from './format.ts';
-import { type EventOf, type Told, toldIn } from './progress.ts';
+import { type EventOf, listEvents, type TimedEvent } from './progress.ts';
 
 interface PlaybookStory {
   readonly runId: string;
@@ -15,19 +15,19 @@ interface PlaybookStory {
 /** What was seen, who was asked what, what was done, and what is left: for those who were not there. */
 export function playbookReport(story: PlaybookStory): string {
   const { playbook, head, records, runId } = story;
-  const told = toldIn(records);
+  const events = listEvents(records);
   return report(
     `${playbook.title}: ${head.cluster.name}`,
-    inline(verdictOf(story, told)),
+    inline(decideVerdict(story, events)),
     list([...describeRunHead(head, records), `Run: ${runId} of playbook ${playbook.id}`]),
     section('What had happened', inline(playbook.symptom), inline(playbook.now)),
     section('What to do next', list(nextSteps(story))),
-    ...playbookSections(playbook, told),
+    ...playbookSections(playbook, events),
     section(
       'What was not to be done',
       list(playbook.doNot.map(({ command, because }) => `\`${command}\`: ${because}`)),
     ),
-    section('What each command printed', ...printed(told)),
+    section('What each command printed', ...printed(events)),
   );
 }
 
@@ -40,10 +40,10 @@ export function describeRunHead({ cluster, at, by }: RunHead, records: readonly 
 }
 
 /** Decisions, steps, and their times: also part of the report of a drill. */
-export function playbookSections(playbook: Playbook, told: readonly Told[]): string[] {
+export function playbookSections(playbook: Playbook, events: readonly TimedEvent[]): string[] {
   return [
-    section('Who was asked what', asked(playbook, told) || 'Nobody was asked anything.'),
-    section('What was done', steps(playbook, told)),
+    section('Who was asked what', asked(playbook, events) || 'Nobody was asked anything.'),
+    section('What was done', steps(playbook, events)),
   ];
 }
 
@@ -57,8 +57,8 @@ const OPEN: Readonly<Record<PlaybookStory['state'], string>> = {
   unreadable: 'UNREADABLE. Its journal cannot be trusted.',
 };
 
-function verdictOf({ state, records }: PlaybookStory, told: readonly Told[]): string {
-  const stopped = told.find(({ event }) => event.type === 'stopped')?.event;
+function decideVerdict({ state, records }: PlaybookStory, events: readonly TimedEvent[]): string {
+  const stopped = events.find(({ event }) => event.type === 'stopped')?.event;
   if (state === 'done' && stopped?.type === 'stopped') return `STOPPED. ${stopped.because}`;
   const failed = records.findLast((record) => record.type === 'failed');
   return state === 'failed' && failed !== undefined ? `${OPEN[state]} ${failed.message}` : OPEN[state];
@@ -79,8 +79,8 @@ const BY: Readonly<Record<EventOf<'answer'>['by'], string>> = {
   'only choice': 'nobody: there was one choice only',
 };
 
-function asked(playbook: Playbook, told: readonly Told[]): string {
-  const rows = told.flatMap(({ event, at }): string[][] => {
+function asked(playbook: Playbook, events: readonly TimedEvent[]): string {
+  const rows = events.flatMap(({ event, at }): string[][] => {
     if (event.type === 'back')
       return [
         [momentText(at), 'Went back', `to \`${event.to}\`: what was answered after it does not count`, ''],
@@ -101,11 +101,11 @@ function answerText(value: string | readonly string[]): string {
   return typeof value === 'string' ? `\`${value}\`` : value.map((one) => `\`${one}\``).join(', ');
 }
 
-function steps(playbook: Playbook, told: readonly Told[]): string {
+function steps(playbook: Playbook, events: readonly TimedEvent[]): string {
   return table(
     ['Step', 'Phase', 'Outcome', 'Began', 'Took', 'Commands'],
     playbook.steps.map((step) => {
-      const own = told.filter(({ event }) => event.type !== 'back' && event.step === step.id);
+      const own = events.filter(({ event }) => event.type !== 'back' && event.step === step.id);
       const [first] = own;
       const last = own.at(-1);
       const finished = own.find(({ event }) => event.type === 'finished')?.event;
@@ -124,8 +124,8 @@ function steps(playbook: Playbook, told: readonly Told[]): string {
   );
 }
 
-function printed(told: readonly Told[]): string[] {
-  return told.flatMap(({ event }) =>
+function printed(events: readonly TimedEvent[]): string[] {
+  return events.flatMap(({ event }) =>
     event.type === 'ran'
       ? [inline(`\`vlog-dr ${shellText(event.command)}\``), event.text === '' ? '' : fenced(event.text)]
       : [],
@@ -172,7 +172,7 @@ export function fenced(text: string): string {
 function inline(text: string): string {
   const pieces = text.split('`');
   if (pieces.length % 2 === 0) return escaped(text);
-  return pieces.map((piece, place) => (place % 2 === 1 ? `\`${oneLine(piece)}\`` : escaped(piece))).join('');
+  return pieces.map((piece, index) => (index % 2 === 1 ? `\`${oneLine(piece)}\`` : escaped(piece))).join('');
 }
 
 /** What a message says must not become markup, nor a new line of it a heading. */

@@ -1,18 +1,18 @@
 import { shellText } from '../core/commandLine.ts';
 import { DrError } from '../core/errors.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
-import { applyPlanned, mustBeGood, nameOf } from './applyPlanned.ts';
+import { applyPlanned, assertSucceeded, nameOf } from './applyPlanned.ts';
 import { answerTo } from './ask.ts';
 import { unfit } from './choose.ts';
-import { addressIn, type Facts, filled, holds, placeholdersIn, unmet } from './conditions.ts';
-import { type Context, factsNow, type Work } from './context.ts';
+import { addressIn, type ConditionInput, filled, holds, placeholdersIn, unmet } from './conditions.ts';
+import { type Context, gatherInput, type Work } from './context.ts';
 import type { Condition, Each, ManualStep, RunStep } from './format.ts';
 import { stepEvents } from './progress.ts';
-import { commandText, filledLines, notPlannedText, stepExplained, wouldBeDoneText } from './words.ts';
+import { commandText, filledLines, notPlannedText, stepExplained, wouldBeDoneText } from './text.ts';
 
 /** Runs the step's command, once or for each thing that it is about, and looks whether it came to what it was for. */
 export async function run(context: Context, step: RunStep): Promise<'done' | 'already so'> {
-  const items = await itemsOf(context, step);
+  const items = await listItems(context, step);
   let wasNeeded = false;
   for (const item of items) {
     if (context.progress.hasRun(step.id, item) || (await runFor(context, step, item))) wasNeeded = true;
@@ -27,19 +27,19 @@ export async function run(context: Context, step: RunStep): Promise<'done' | 'al
 }
 
 /** A plan in which nothing had to be done has no run. */
-function didSomething({ hands, progress }: Context, step: RunStep): boolean {
+function didSomething({ runner, progress }: Context, step: RunStep): boolean {
   return stepEvents(progress.events, 'ran', step.id).some(
-    ({ runId, command }) => runId !== undefined || step.review !== undefined || !hands.plans(command),
+    ({ runId, command }) => runId !== undefined || step.review !== undefined || !runner.plans(command),
   );
 }
 
 /** What the step is done for, as the first look found it: a resume goes on with the same list. */
-async function itemsOf(context: Context, step: RunStep): Promise<readonly string[]> {
+async function listItems(context: Context, step: RunStep): Promise<readonly string[]> {
   const { each } = step;
   if (each === undefined) return [''];
   const known = context.progress.items(step.id);
   if (known !== undefined) return known;
-  const assessment = await context.hands.look();
+  const assessment = await context.runner.observe();
   const { items } = await context.record(`list ${step.id}`, async () => ({
     type: 'items' as const,
     step: step.id,
@@ -62,50 +62,50 @@ function thingsFor({ of, finding }: Each, { findings, logs, logServers }: Assess
 
 /** False where nothing had to be done. */
 async function runFor(context: Context, step: RunStep, item: string): Promise<boolean> {
-  const { hands, progress, playbooks, options } = context;
+  const { runner, progress, playbooks, options } = context;
   const unanswered = placeholdersIn(step.command).filter(
     (id) => id !== step.each?.of && !progress.answers.has(id),
   );
   // Only where a dry run had nobody to ask: otherwise an earlier question is answered, or the step left out with it.
   if (options.dryRun && unanswered.length > 0) {
-    hands.say(notPlannedText(unanswered.map((id) => `The answer to ${id}.`)));
+    runner.say(notPlannedText(unanswered.map((id) => `The answer to ${id}.`)));
     return true;
   }
   if (await applyPlanned.goOn(context, step, item)) return true;
-  const facts = await factsNow(context, step.needs, step.verify);
-  const notSo = step.needs === undefined ? [] : unmet(step.needs, facts);
+  const input = await gatherInput(context, step.needs, step.verify);
+  const notSo = step.needs === undefined ? [] : unmet(step.needs, input);
   if (notSo.length > 0) {
-    if (step.verify !== undefined && holds(step.verify, facts)) return false;
+    if (step.verify !== undefined && holds(step.verify, input)) return false;
     if (options.dryRun) {
-      hands.say(notPlannedText(notSo));
+      runner.say(notPlannedText(notSo));
       return true;
     }
-    throw unfit(`Step ${step.id} must not be done now: ${notSo.join(' ')}`, facts.assessment, playbooks);
+    throw unfit(`Step ${step.id} must not be done now: ${notSo.join(' ')}`, input.assessment, playbooks);
   }
-  const command = commandOf(step, item, progress.answers);
-  if (hands.plans(command) && step.review === undefined)
+  const command = buildCommand(step, item, progress.answers);
+  if (runner.plans(command) && step.review === undefined)
     await applyPlanned.fromNew(context, step, { item, command });
   else await runPlain(context, step, { item, command });
   return true;
 }
 
 async function runPlain(
-  { hands, options, record }: Context,
+  { runner, options, record }: Context,
   step: RunStep,
   { item, command }: Work,
 ): Promise<void> {
-  hands.say(commandText(hands.commandLine(command)));
+  runner.say(commandText(runner.commandLine(command)));
   if (options.dryRun) return;
   await record(`run ${nameOf(step, item)}`, async () => {
-    const outcome = await hands.run(command);
-    hands.say(outcome.text);
-    mustBeGood(step, outcome);
+    const outcome = await runner.run(command);
+    runner.say(outcome.text);
+    assertSucceeded(step, outcome);
     return { type: 'ran', step: step.id, item, command, ...outcome };
   });
 }
 
 /** Word by word, so that an answer with a blank stays one word. */
-function commandOf(step: RunStep, item: string, answers: Facts['answers']): string[] {
+function buildCommand(step: RunStep, item: string, answers: ConditionInput['answers']): string[] {
   const withItem = step.each === undefined ? answers : new Map([...answers, [step.each.of, item]]);
   return step.command.split(/\s+/).map((word) => filled(word, withItem));
 }
@@ -120,18 +120,18 @@ async function untilSo(
   { step, message, explanation }: { step: string; message: string; explanation: string },
 ): Promise<void> {
   let isWaiting = context.options.answers?.answers[step] === 'wait';
-  let said = '';
+  let lastText = '';
   for (;;) {
-    const reasons = unmet(condition, await factsNow(context, condition));
+    const reasons = unmet(condition, await gatherInput(context, condition));
     if (reasons.length === 0) return;
     const text = `Not yet: ${reasons.join(' ')}`;
-    if (text !== said) context.hands.say(text);
-    said = text;
+    if (text !== lastText) context.runner.say(text);
+    lastText = text;
     if (isWaiting) {
-      await context.hands.pause();
+      await context.runner.pause();
       continue;
     }
-    if (!context.hands.prompter.interactive) throw unverified(context, step, reasons);
+    if (!context.runner.prompter.interactive) throw unverified(context, step, reasons);
     const { value } = await answerTo(context, {
       step,
       question: 'check',
@@ -153,7 +153,7 @@ async function untilSo(
       explanation,
     });
     isWaiting = value === 'wait';
-    said = '';
+    lastText = '';
   }
 }
 
@@ -168,20 +168,20 @@ function unverified({ runId }: Context, step: string, reasons: readonly string[]
 
 /** Something that a person does elsewhere; done when the check says so. */
 export async function manual(context: Context, step: ManualStep): Promise<'done' | 'already so'> {
-  const { hands, options, progress } = context;
-  const facts = await factsNow(context, step.check);
-  const notYet = unmet(step.check, facts);
+  const { runner, options, progress } = context;
+  const input = await gatherInput(context, step.check);
+  const notYet = unmet(step.check, input);
   if (notYet.length === 0) return 'already so';
-  const answers = new Map([...addressIn(facts.assessment), ...progress.answers]);
+  const answers = new Map([...addressIn(input.assessment), ...progress.answers]);
   const instruction = filled(step.instruction, answers).replace(/\S+/g, (word) => {
-    const file = facts.files.get(word);
+    const file = input.files.get(word);
     return file === undefined ? word : shellText([file.path]);
   });
   if (options.dryRun) {
-    hands.say(wouldBeDoneText(instruction, notYet));
+    runner.say(wouldBeDoneText(instruction, notYet));
     return 'done';
   }
-  hands.say(filledLines('Do this', instruction));
+  runner.say(filledLines('Do this', instruction));
   await untilSo(context, step.check, {
     step: step.id,
     message: 'Is it done?',

@@ -9,11 +9,11 @@ import type { App } from '../verbs/app.ts';
 import { applyPlanned } from './applyPlanned.ts';
 import { askFor, decide } from './ask.ts';
 import { unmet } from './conditions.ts';
-import { type Context, factsNow, type PlaybookOptions, Turn } from './context.ts';
+import { type Context, gatherInput, Navigation, type PlaybookOptions } from './context.ts';
 import type { Playbook, Step } from './format.ts';
-import { type PlaybookEvent, type PlaybookRun, Progress, playbookRunSchema, toldIn } from './progress.ts';
+import { listEvents, type PlaybookEvent, type PlaybookRun, Progress, playbookRunSchema } from './progress.ts';
 import { manual, run } from './run.ts';
-import { leftOutText, stepHead, wouldStopText } from './words.ts';
+import { leftOutText, stepHead, wouldStopText } from './text.ts';
 
 /** What a run of a playbook came to. `runId` is absent for a dry run: nothing is written down of it. */
 export interface SessionResult extends Ended {
@@ -23,7 +23,7 @@ export interface SessionResult extends Ended {
 interface Session {
   readonly playbook: Playbook;
   readonly options: PlaybookOptions;
-  readonly context: Pick<Context, 'hands' | 'playbooks'>;
+  readonly context: Pick<Context, 'runner' | 'playbooks'>;
 }
 
 /** Runs a playbook from its beginning, under a journal of its own. */
@@ -31,7 +31,7 @@ export async function beginPlaybook(app: App, session: Session): Promise<Session
   const { playbook, options } = session;
   if (options.dryRun) return walkWithout(session);
   const config = await app.anyConfig();
-  const kept: PlaybookRun = {
+  const saved: PlaybookRun = {
     schemaVersion: 1,
     playbook,
     ...(options.twoPerson && { options: { twoPerson: true } }),
@@ -39,7 +39,7 @@ export async function beginPlaybook(app: App, session: Session): Promise<Session
   const cluster = { id: clusterIdIn(config) ?? 'unknown', name: config.cluster.name };
   const run = await app
     .playbookRuns(config)
-    .open({ command: `playbook run ${playbook.id}`, cluster }, toJson(kept, 2));
+    .open({ command: `playbook run ${playbook.id}`, cluster }, toJson(saved, 2));
   return journaled(app, session, run, []);
 }
 
@@ -51,18 +51,18 @@ export async function resumePlaybook(app: App, runId: string, session: Session):
 }
 
 /** The playbook and the options that a run was begun with. Throws `E_BAD_JOURNAL` or `E_UNKNOWN_VERSION`. */
-export function keptRun(runId: string, planJson: string): PlaybookRun {
-  const kept = decodeJson(playbookRunSchema, planJson);
-  if (kept.ok) return { ...kept.value, playbook: upgradePlaybook(kept.value.playbook) };
-  throw new DrError(kept.isUnknownVersion ? 'E_UNKNOWN_VERSION' : 'E_BAD_JOURNAL', {
-    message: `Cannot read the saved playbook of run ${runId}: ${kept.problem} The steps that were applied stay applied; nothing was changed now.`,
+export function loadRun(runId: string, planJson: string): PlaybookRun {
+  const saved = decodeJson(playbookRunSchema, planJson);
+  if (saved.ok) return { ...saved.value, playbook: upgradePlaybook(saved.value.playbook) };
+  throw new DrError(saved.isUnknownVersion ? 'E_UNKNOWN_VERSION' : 'E_BAD_JOURNAL', {
+    message: `Cannot read the saved playbook of run ${runId}: ${saved.problem} The steps that were applied stay applied; nothing was changed now.`,
     context: { runId },
   });
 }
 
 /** Everything that happened in a run, oldest first; what was only begun is not in it. */
 export function eventsIn(records: readonly JournalRecord[]): PlaybookEvent[] {
-  return toldIn(records).map(({ event }) => event);
+  return listEvents(records).map(({ event }) => event);
 }
 
 async function journaled(
@@ -96,7 +96,8 @@ async function journaled(
     return { ...ended, runId };
   } catch (error) {
     // Wherever a person stops: one answer, with the way on.
-    const isStopped = error instanceof Turn || (error instanceof DrError && error.code === 'E_INTERRUPTED');
+    const isStopped =
+      error instanceof Navigation || (error instanceof DrError && error.code === 'E_INTERRUPTED');
     if (!isStopped) tellOpen();
     await finish(isStopped ? 'interrupted' : 'failed');
     if (!isStopped) throw error;
@@ -139,7 +140,7 @@ export interface Ended {
  *    anywhere goes on at the same step: a plan without a run is planned again, a run is resumed.
  * 4. It is written down as finished, with what came of it.
  *
- * Throws `Turn` with `stop` where a person wants to go on another time; any other error leaves the step open.
+ * Throws `Navigation` with `stop` where a person wants to go on another time; any other error leaves the step open.
  */
 export async function walk(context: Context): Promise<Ended> {
   const { playbook, progress } = context;
@@ -149,7 +150,7 @@ export async function walk(context: Context): Promise<Ended> {
     try {
       await doStep(context, step);
     } catch (error) {
-      if (!(error instanceof Turn) || error.to === 'stop') throw error;
+      if (!(error instanceof Navigation) || error.to === 'stop') throw error;
       await turnBack(context, step);
     }
   }
@@ -157,19 +158,19 @@ export async function walk(context: Context): Promise<Ended> {
 }
 
 async function doStep(context: Context, step: Step): Promise<void> {
-  const { hands, playbook, options, record } = context;
-  const reasons = step.when === undefined ? [] : unmet(step.when, await factsNow(context, step.when));
+  const { runner, playbook, options, record } = context;
+  const reasons = step.when === undefined ? [] : unmet(step.when, await gatherInput(context, step.when));
   if (reasons.length > 0 && !(step.do === 'run' && (await applyPlanned.hasBegun(context, step)))) {
-    hands.say(leftOutText(step));
+    runner.say(leftOutText(step));
     return await finish(context, step, 'left out', reasons.join(' '));
   }
-  hands.say(stepHead(step, playbook.steps.indexOf(step) + 1, playbook.steps.length));
+  runner.say(stepHead(step, playbook.steps.indexOf(step) + 1, playbook.steps.length));
   switch (step.do) {
     case 'decide': {
       const because = await decide(context, step);
       if (because === undefined) break;
       if (options.dryRun) {
-        hands.say(wouldStopText(because));
+        runner.say(wouldStopText(because));
         break;
       }
       await record(`stop ${step.id}`, async () => ({ type: 'stopped', step: step.id, because }));
@@ -187,12 +188,12 @@ async function doStep(context: Context, step: Step): Promise<void> {
 }
 
 async function finish(
-  { hands, record }: Context,
+  { runner, record }: Context,
   step: Step,
   outcome: 'done' | 'left out' | 'already so',
   because?: string,
 ): Promise<void> {
-  if (outcome === 'already so') hands.say('  Nothing to do: it is already so.');
+  if (outcome === 'already so') runner.say('  Nothing to do: it is already so.');
   await record(`finish ${step.id}`, async () => ({
     type: 'finished',
     step: step.id,

@@ -3,49 +3,53 @@ import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import type { App } from '../verbs/app.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import { answerKey } from './ask.ts';
-import { mustFit } from './choose.ts';
+import { assertFits } from './choose.ts';
 import { holds } from './conditions.ts';
-import type { Context, Hands, PlaybookOptions } from './context.ts';
+import type { Context, PlaybookOptions, Runner } from './context.ts';
 import type { Playbook, Step } from './format.ts';
 import { parseAnswers } from './parse.ts';
 import { type PlaybookEvent, stepEvents } from './progress.ts';
 import type { PlaybookRunResult } from './results.ts';
-import { beginPlaybook, keptRun, resumePlaybook, type SessionResult } from './session.ts';
-import { concludedText, introText } from './words.ts';
+import { beginPlaybook, loadRun, resumePlaybook, type SessionResult } from './session.ts';
+import { concludedText, introText } from './text.ts';
 
-type Given = Pick<Context, 'hands' | 'playbooks'>;
+type Given = Pick<Context, 'runner' | 'playbooks'>;
 
 /** Leads through a playbook from its beginning. Throws `E_PLAYBOOK_UNFIT` where it is not for what is seen. */
 export async function startPlaybook(
   app: App,
   options: Options,
-  { hands, playbooks, playbook }: Given & { readonly playbook: Playbook },
+  { runner, playbooks, playbook }: Given & { readonly playbook: Playbook },
 ): Promise<ExitCode> {
   const answers = await answersFor(app, options, playbook);
-  mustFit(playbook, await hands.look(), playbooks);
-  hands.say(introText(playbook));
-  const wish: PlaybookOptions = {
+  assertFits(playbook, await runner.observe(), playbooks);
+  runner.say(introText(playbook));
+  const request: PlaybookOptions = {
     answers,
     yes: app.flags.yes,
     dryRun: options.flag('dryRun'),
     twoPerson: options.flag('twoPerson'),
   };
-  const result = await beginPlaybook(app, { playbook, options: wish, context: { hands, playbooks } });
-  return conclude(app, hands, playbook, result);
+  const result = await beginPlaybook(app, { playbook, options: request, context: { runner, playbooks } });
+  return conclude(app, runner, playbook, result);
 }
 
 /** Goes on with a run at the same step. */
-export async function goOnWithPlaybook(
+export async function continuePlaybook(
   app: App,
   options: Options,
-  { hands, playbooks, runId }: Given & { readonly runId: string },
+  { runner, playbooks, runId }: Given & { readonly runId: string },
 ): Promise<ExitCode> {
   const { planJson } = await app.playbookRuns(await app.anyConfig()).show(runId);
-  const { playbook, options: begunWith } = keptRun(runId, planJson);
+  const { playbook, options: begunWith } = loadRun(runId, planJson);
   const answers = await answersFor(app, options, playbook);
-  const wish = { answers, yes: app.flags.yes, ...begunWith, dryRun: false };
-  const result = await resumePlaybook(app, runId, { playbook, options: wish, context: { hands, playbooks } });
-  return conclude(app, hands, playbook, result);
+  const request = { answers, yes: app.flags.yes, ...begunWith, dryRun: false };
+  const result = await resumePlaybook(app, runId, {
+    playbook,
+    options: request,
+    context: { runner, playbooks },
+  });
+  return conclude(app, runner, playbook, result);
 }
 
 /** Those of another playbook would be taken for what they are not. */
@@ -60,11 +64,11 @@ async function answersFor(app: App, options: Options, playbook: Playbook) {
 /** Says how a run of a playbook ended, and what is still wrong. Exit 0: it is done, and nothing is. */
 async function conclude(
   app: App,
-  hands: Hands,
+  runner: Runner,
   playbook: Playbook,
   result: SessionResult,
 ): Promise<ExitCode> {
-  const assessment = await hands.look();
+  const assessment = await runner.observe();
   const { outcome, because, runId, events } = result;
   const isDry = runId === undefined;
   const document: PlaybookRunResult = {
@@ -82,7 +86,7 @@ async function conclude(
     findings: assessment.findings,
   };
   const text = concludedText(playbook, document, afterwardsNow(playbook, assessment));
-  await hands.read(text);
+  await runner.read(text);
   app.out.result(document, () => text);
   // A walk with plans only has done what it was for, whatever the cluster is like.
   if (isDry) return EXIT.done;
@@ -106,9 +110,9 @@ function stepResult(
 
 /** What is still to do after a playbook, as the cluster is now: nobody is sent after what was never lost. */
 export function afterwardsNow({ afterwards = [] }: Playbook, assessment: Assessment): string[] {
-  const facts = { assessment, answers: new Map(), files: new Map() };
+  const input = { assessment, answers: new Map(), files: new Map() };
   return afterwards.flatMap((one) => {
     if (typeof one === 'string') return [one];
-    return holds(one.when, facts) ? [one.text] : [];
+    return holds(one.when, input) ? [one.text] : [];
   });
 }

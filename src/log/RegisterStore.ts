@@ -56,7 +56,7 @@ const TRIES = 50;
  * Several registers as they stood at one moment, where the engine has no read over all: read twice, until nothing
  * moved between the two.
  */
-export async function readUntilStill(
+export async function readUntilStable(
   store: { get(key: string): Promise<RegisterValue | undefined> },
   names: () => Promise<readonly string[]>,
 ): Promise<RegisterSet> {

@@ -11,8 +11,8 @@ import type { MetaStore } from '../log/MetaStore.ts';
 /** The evidence that the flags name; local paths absolute, so that a resume from elsewhere finds the same. */
 export function evidenceFrom(app: Files & Stores, options: Options): EvidenceOptions {
   const into = options.text('into');
-  const located = (place: string) =>
-    isAddress(place) ? place : app.absolute(place.replace(/^file:\/\//, ''));
+  const located = (location: string) =>
+    isAddress(location) ? location : app.absolute(location.replace(/^file:\/\//, ''));
   return {
     useRepository: options.flag('backup'),
     backups: options.texts('fromBackup'),
@@ -27,7 +27,7 @@ export function evidenceFrom(app: Files & Stores, options: Options): EvidenceOpt
 const CHECK_SECONDS = 10;
 
 /** How long each server reads its entries for a plan. */
-export function checkOf(options: Options): Pick<ExtraEvidence, 'checkMs'> {
+export function parseCheckTime(options: Options): Pick<ExtraEvidence, 'checkMs'> {
   const seconds = options.count('checkEntries') ?? CHECK_SECONDS;
   return seconds === 0 ? {} : { checkMs: seconds * 1_000 };
 }
@@ -53,7 +53,7 @@ export async function openEvidence(
     into: into ?? cluster.metaStore,
     extra: {
       useRepository: evidence.useRepository,
-      dataDirs: evidence.dataDirs.map((name) => ({ name, inventory: () => app.inventoryOf(name) })),
+      dataDirs: evidence.dataDirs.map((name) => ({ name, inventory: () => app.readInventory(name) })),
       caches: [...caches, ...(await readBackups(cluster, evidence.backups))],
       rejected,
       metaStores,
@@ -61,18 +61,18 @@ export async function openEvidence(
   };
 }
 
-function isAddress(place: string): boolean {
-  return /^(etcd\+)?https?:\/\//.test(place);
+function isAddress(location: string): boolean {
+  return /^(etcd\+)?https?:\/\//.test(location);
 }
 
 async function readCaches(
   app: Files & Stores,
-  places: readonly string[],
+  locations: readonly string[],
 ): Promise<{ caches: ChainEvidence[]; rejected: RejectedEvidence[] }> {
   const caches: ChainEvidence[] = [];
   const rejected: RejectedEvidence[] = [];
-  for (const place of places) {
-    for (const name of await app.filesAt(place)) {
+  for (const location of locations) {
+    for (const name of await app.filesAt(location)) {
       const decoded = decodeAnyRegister(await app.readText(name));
       if (decoded.ok) caches.push({ source: 'cache', name, chain: decoded.value });
       else rejected.push({ source: 'cache', name, problem: decoded.problem });

@@ -17,8 +17,8 @@ export interface SavedPlan<P extends Plan = Plan> {
 
 const trailerSchema = z.looseObject({ evidence: evidenceOptionsSchema, fileDigest: z.string() });
 
-export function encodePlanFile(kept: SavedPlan): string {
-  return kept.earlier?.text ?? `${toJson(planFile(kept), 2)}\n`;
+export function encodePlanFile(saved: SavedPlan): string {
+  return saved.earlier?.text ?? `${toJson(planFile(saved), 2)}\n`;
 }
 
 function planFile({ plan, evidence }: SavedPlan) {
@@ -27,11 +27,11 @@ function planFile({ plan, evidence }: SavedPlan) {
 }
 
 /** The same to write it down: in pieces where hundreds of thousands of segments are longer than a string may be. */
-export function planFileText(kept: SavedPlan): string | AsyncIterable<string> {
+export function planFileText(saved: SavedPlan): string | AsyncIterable<string> {
   try {
-    return encodePlanFile(kept);
+    return encodePlanFile(saved);
   } catch (error) {
-    if (error instanceof RangeError) return inPieces(planFile(kept));
+    if (error instanceof RangeError) return inPieces(planFile(saved));
     throw error;
   }
 }

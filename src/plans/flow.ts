@@ -16,7 +16,7 @@ import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../engines/config/config.ts';
-import { type AnyConnection, type RestateConnection, restateParts } from '../engines/connection.ts';
+import { type AnyConnection, type RestateConnection, restateDeps } from '../engines/connection.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/MetaStoreAdmin.ts';
 import type { Cluster } from '../engines/native/cluster.ts';
 import { assertOneCluster } from '../engines/native/liveness.ts';
@@ -38,7 +38,7 @@ export interface PlanApp extends Cli, Files, Clusters, Stores {
 }
 
 /** What an apply works on. `into` and `extra` are those that the plan was made with. */
-interface PlanParts {
+interface PlanDeps {
   readonly cluster: Cluster;
   readonly into: MetaStore;
   readonly extra: ExtraEvidence;
@@ -49,12 +49,12 @@ interface PlanParts {
 }
 
 /** As much of it as the apply of most plans needs. */
-export interface Applying<P extends Plan> extends Pick<PlanParts, 'cluster' | 'journal'> {
+export interface Applying<P extends Plan> extends Pick<PlanDeps, 'cluster' | 'journal'> {
   readonly plan: P;
 }
 
 /** What an apply to a Restate cluster works on. */
-interface RestatePlanParts extends RestateContext {
+interface RestatePlanDeps extends RestateContext {
   readonly connection: RestateConnection;
   readonly evidence: EvidenceOptions;
   readonly journal: Journal;
@@ -68,7 +68,7 @@ export type RestateApplying<P extends Plan> = RestateContext & {
   readonly journal: Journal;
 };
 
-export type PartsOf<P extends Plan> = P['kind'] extends RestateKind ? RestatePlanParts : PlanParts;
+export type DepsFor<P extends Plan> = P['kind'] extends RestateKind ? RestatePlanDeps : PlanDeps;
 
 /** What an apply came to, for `--json` and for people. */
 export interface Applied {
@@ -86,10 +86,10 @@ export interface PlanKind<P extends Plan> {
   /** What to do with a plan that was only shown, if its decision does not determine that. */
   next?(plan: P, typed: Typed): Advice | undefined;
   /** How the command ends when nothing is applied, where the plan's decision does not say it. */
-  exitOf?(plan: P): ExitCode;
+  exitCode?(plan: P): ExitCode;
   /** Throws when the plan says itself that it may not be applied. Nothing has been changed then. */
   refuseUnlessApplicable(plan: P): void;
-  apply(plan: P, parts: PartsOf<P>): Promise<Applied>;
+  apply(plan: P, deps: DepsFor<P>): Promise<Applied>;
 }
 
 /** For plans with a decision of their own: what they need, or what stands in the way, said as an error. */
@@ -132,31 +132,31 @@ export async function finishPlan<P extends Plan>(
   { plan, kind, evidence = NO_EVIDENCE }: Planned<P>,
   options: Options,
 ): Promise<ExitCode> {
-  const kept = { plan, evidence };
+  const saved = { plan, evidence };
   const file = options.text('planOut');
   if (file !== undefined) {
-    await app.writeNewText(file, planFileText(kept));
+    await app.writeNewText(file, planFileText(saved));
     app.reporter.note(`The plan is in ${file}: \`vlog-dr apply ${shellText([file])}\` carries it out.`);
   }
-  if (options.flag('apply')) return applyPlan(app, connection, kept, kind);
+  if (options.flag('apply')) return applyPlan(app, connection, saved, kind);
   const next = app.typed && (kind.next ?? nextByDecision)(plan, app.typed);
   app.out.result({ ...plan, evidence, applied: false }, () => `${kind.text(plan, app.out)}\n`, next);
-  return (kind.exitOf ?? exitByDecision)(plan);
+  return (kind.exitCode ?? exitByDecision)(plan);
 }
 
 /** Shows the plan, asks, and carries it out: in the run that was begun for it and not finished, or in one of its own. */
 export async function applyPlan<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
-  { begun, ...kept }: SavedPlan<P> & { readonly begun?: string },
+  { begun, ...saved }: SavedPlan<P> & { readonly begun?: string },
   kind: PlanKind<P>,
 ): Promise<ExitCode> {
-  const { plan } = kept;
-  showPlan(app, connection, kept, kind);
+  const { plan } = saved;
+  showPlan(app, connection, saved, kind);
   kind.refuseUnlessApplicable(plan);
   if (!hasWork(plan)) {
     app.out.result({ ...plan, applied: false }, () => 'Nothing was changed.');
-    return (kind.exitOf ?? exitByDecision)(plan);
+    return (kind.exitCode ?? exitByDecision)(plan);
   }
   if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
   const sentence =
@@ -164,23 +164,23 @@ export async function applyPlan<P extends Plan>(
       ? 'The action above will be done.'
       : 'What is listed above will be done, in that order.';
   const consent = await confirmApply(app, connection.config.cluster, sentence);
-  if (begun === undefined) return print(app, await runPlan(app, connection, { ...kept, consent }, kind));
+  if (begun === undefined) return print(app, await runPlan(app, connection, { ...saved, consent }, kind));
   app.reporter.note(`It was begun in run ${begun}, and goes on there.`);
   const run = await app.runs(connection.config).resume(begun);
-  return print(app, await carryOut(app, connection, { kept, kind, run }));
+  return print(app, await carryOut(app, connection, { saved, kind, run }));
 }
 
 /** Goes on with a run that was killed or stopped. It was consented to when it was begun. */
 export async function resumeRun<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
-  { kept, runId }: { readonly kept: SavedPlan<P>; readonly runId: string },
+  { saved, runId }: { readonly saved: SavedPlan<P>; readonly runId: string },
   kind: PlanKind<P>,
 ): Promise<ExitCode> {
-  showPlan(app, connection, kept, kind);
+  showPlan(app, connection, saved, kind);
   if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
   const run = await app.runs(connection.config).resume(runId);
-  return print(app, await carryOut(app, connection, { kept, kind, run }));
+  return print(app, await carryOut(app, connection, { saved, kind, run }));
 }
 
 /** A plan that was carried out: what `--json` prints, what a person reads, and how the command ends. */
@@ -198,20 +198,20 @@ function print(app: PlanApp, { document, text, next, exit }: Done): ExitCode {
 export async function runPlan<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
-  { consent, ...kept }: SavedPlan<P> & Pick<RunHead, 'consent'>,
+  { consent, ...saved }: SavedPlan<P> & Pick<RunHead, 'consent'>,
   kind: PlanKind<P>,
 ): Promise<Done> {
   const runs = app.runs(connection.config);
-  const { plan } = kept;
+  const { plan } = saved;
   const head = { command: plan.command ?? plan.kind, cluster: plan.cluster, ...(consent && { consent }) };
-  const run = await runs.open(head, planFileText(kept));
-  return carryOut(app, connection, { kept, kind, run });
+  const run = await runs.open(head, planFileText(saved));
+  return carryOut(app, connection, { saved, kind, run });
 }
 
 async function carryOut<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
-  { kept, kind, run }: { kept: SavedPlan<P>; kind: PlanKind<P>; run: OpenRun },
+  { saved, kind, run }: { saved: SavedPlan<P>; kind: PlanKind<P>; run: OpenRun },
 ): Promise<Done> {
   let outcome: RunOutcome = 'interrupted';
   let finished: Promise<void> | undefined;
@@ -223,7 +223,7 @@ async function carryOut<P extends Plan>(
   app.defer(finish);
   let applied: Applied;
   try {
-    applied = await kind.apply(kept.plan, await partsOf(app, connection, { kept, run }));
+    applied = await kind.apply(saved.plan, await openDeps(app, connection, { saved, run }));
     outcome = 'done';
   } catch (error) {
     outcome = isRefused(error, run.journal) ? 'refused' : 'failed';
@@ -235,8 +235,8 @@ async function carryOut<P extends Plan>(
   }
   const { runId } = run;
   const steps = run.journal.report();
-  const document = { ...kept.plan, applied: true, runId, steps, ...applied.results };
-  return { document, ...textAfter(applied, kept.evidence), exit: applied.exit };
+  const document = { ...saved.plan, applied: true, runId, steps, ...applied.results };
+  return { document, ...textAfter(applied, saved.evidence), exit: applied.exit };
 }
 
 /** What was filled is not the configured MetaStore: the next commands would ask the old one. */
@@ -258,32 +258,32 @@ function isRefused(error: unknown, journal: Journal): boolean {
   return isOutOfDate && journal.report().every(({ outcome }) => outcome !== 'done');
 }
 
-/** A plan's kind and the connection agree: `mustBeThisCluster` has seen to it. */
-async function partsOf<P extends Plan>(
+/** A plan's kind and the connection agree: `assertSameCluster` has seen to it. */
+async function openDeps<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
-  { kept, run }: { kept: SavedPlan<P>; run: OpenRun },
-): Promise<PartsOf<P>> {
-  const journal = await journalFor(app.runs(connection.config), kept, run);
+  { saved, run }: { saved: SavedPlan<P>; run: OpenRun },
+): Promise<DepsFor<P>> {
+  const journal = await journalFor(app.runs(connection.config), saved, run);
   const parts =
     connection.engine === 'restate'
       ? {
           connection,
           journal,
-          evidence: kept.evidence,
+          evidence: saved.evidence,
           keep: app.registerKeep(connection.config),
-          parts: restateParts(connection),
+          deps: restateDeps(connection),
           clock: connection.clock,
           registerStoreAdmin: () => app.openRegisterStoreAdmin(connection.config),
         }
       : {
-          ...(await openEvidence(app, connection, kept.evidence)),
+          ...(await openEvidence(app, connection, saved.evidence)),
           cluster: connection.cluster,
           journal,
           writeLines: app.writeLines,
           metaStoreAdmin: () => app.openMetaStoreAdmin(connection.config),
         };
-  return parts as PartsOf<P>;
+  return parts as DepsFor<P>;
 }
 
 /** Adapts the journal of a run whose plan an earlier release made: that release may also have begun the run. */
@@ -310,7 +310,7 @@ function showPlan<P extends Plan>(
   { plan, earlier }: SavedPlan<P>,
   kind: PlanKind<P>,
 ): void {
-  mustBeThisCluster(connection, plan);
+  assertSameCluster(connection, plan);
   // A plan that an earlier release saved lists the steps of that release. The operator must see those that will be run now.
   const actions = hasWork(plan) ? listActions(kind.steps(plan).steps) : plan.actions;
   app.reporter.note(kind.text({ ...plan, actions }, app.out));
@@ -323,7 +323,7 @@ function showPlan<P extends Plan>(
   });
 }
 
-function mustBeThisCluster({ engine, config }: AnyConnection, plan: Plan): void {
+function assertSameCluster({ engine, config }: AnyConnection, plan: Plan): void {
   if (isOfCluster(config, plan.cluster) && (engine === 'restate') === isRestatePlan(plan)) return;
   throw new DrError('E_WRONG_CLUSTER', {
     message: `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}); the configuration is of ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}). Nothing was changed.`,

@@ -1,6 +1,6 @@
-import type { NodeHands, NodePlace } from '../engines/restate/Cluster.ts';
-import { placeOf } from '../engines/restate/nodeControl.ts';
-import type { RestateParts } from '../engines/restate/observe.ts';
+import type { NodeControl, NodeLocation } from '../engines/restate/Cluster.ts';
+import { locateNode } from '../engines/restate/nodeControl.ts';
+import type { RestateDeps } from '../engines/restate/observe.ts';
 import type { Journal } from './runs/journal.ts';
 import type { Step } from './steps.ts';
 
@@ -9,11 +9,12 @@ export function nodeStep(
   node: string,
   name: string,
   describe: string,
-  act: (hands: NodeHands, place: NodePlace, runId: string) => Promise<void>,
-): Step<{ readonly parts: RestateParts; readonly journal: Journal }> {
+  act: (processControl: NodeControl, node: NodeLocation, runId: string) => Promise<void>,
+): Step<{ readonly deps: RestateDeps; readonly journal: Journal }> {
   return {
     name,
     describe,
-    run: ({ parts: { hands }, journal }) => act(hands, placeOf(hands.places, node), journal.runId),
+    run: ({ deps: { processControl }, journal }) =>
+      act(processControl, locateNode(processControl.locations, node), journal.runId),
   };
 }

@@ -26,7 +26,7 @@ export function names(servers: readonly string[]): string {
 }
 
 /** `s1+s2, or s3`: any one of these sets would do. */
-export function eitherOf(sets: readonly (readonly string[])[]): string {
+export function anyOfText(sets: readonly (readonly string[])[]): string {
   return sets.map((set) => set.join('+')).join(', or ');
 }
 
@@ -70,7 +70,7 @@ export function unsignedAssumption({ isSigned }: { readonly isSigned: boolean })
 /** More lines of one kind than this hide those that count. */
 const MOST_LINES = 10;
 
-export function someOf(lines: readonly string[]): readonly string[] {
+export function truncateLines(lines: readonly string[]): readonly string[] {
   if (lines.length <= MOST_LINES) return lines;
   return [
     ...lines.slice(0, MOST_LINES),
@@ -88,9 +88,9 @@ interface PlanEnding {
 export function actionsText({ actions, assumptions }: PlanEnding): string[] {
   return [
     ...(actions.length === 0 ? [] : ['', 'What will be done:']),
-    ...actionLines(actions).map((says, place) => `  ${place + 1}. ${says}`),
+    ...actionLines(actions).map((says, index) => `  ${index + 1}. ${says}`),
     ...(assumptions.length === 0 ? [] : ['', 'This rests on:']),
-    ...someOf(assumptions.map((one) => `  - ${one}`)),
+    ...truncateLines(assumptions.map((one) => `  - ${one}`)),
   ];
 }
 
@@ -177,17 +177,17 @@ function actionLines(actions: readonly PlanAction[]): string[] {
     return steps.map(({ logId, says }) =>
       logs.size > 1 && logId !== undefined && !says.includes(`log ${logId}`) ? `Log ${logId}: ${says}` : says,
     );
-  const place = steps.findIndex(({ logId }) => logId !== undefined);
+  const index = steps.findIndex(({ logId }) => logId !== undefined);
   const common = (all: typeof steps) =>
     all.filter(({ logId }) => logId === undefined).map(({ says }) => says);
   const words = new Map([...logs].map((logId) => [logId, new Set<string>()]));
   for (const { logId = '', name, when } of steps)
-    words.get(logId)?.add(`${wordsFor(name)}${when ? ` ${when}` : ''}`);
+    words.get(logId)?.add(`${describeName(name)}${when ? ` ${when}` : ''}`);
   const ofLogs = [...words].map(([logId, own]) => ({ logId, text: [...own].join('; ') }));
-  return [...common(steps.slice(0, place)), ...byLogs(ofLogs), ...common(steps.slice(place))];
+  return [...common(steps.slice(0, index)), ...byLogs(ofLogs), ...common(steps.slice(index))];
 }
 
-function wordsFor(name: string): string {
+function describeName(name: string): string {
   return STEPS[name] ?? name.replace(/^complete (\S+)$/, 'complete the copies on $1');
 }
 
@@ -209,5 +209,5 @@ export function holdingText(one: Holding): string {
 
 /** The sentence that names the servers whose return would make a loglet sealable, with a leading space. */
 export function settleText(sets: readonly (readonly string[])[]): string {
-  return sets.length === 0 ? '' : ` The return of any of these would settle it: ${eitherOf(sets)}.`;
+  return sets.length === 0 ? '' : ` The return of any of these would settle it: ${anyOfText(sets)}.`;
 }

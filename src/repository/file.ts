@@ -41,13 +41,13 @@ class FileRepository implements Repository {
       return await readFile(this.#pathOf(key));
     } catch (error) {
       if (!isFileError(error, 'ENOENT', 'ENOTDIR', 'EISDIR')) throw fileFailure(`get ${key}`, error);
-      await this.#mustBeThere(`get ${key}`);
+      await this.#assertExists(`get ${key}`);
       return undefined;
     }
   }
 
   async *list(prefix: string): AsyncIterable<string> {
-    await this.#mustBeThere(`list ${prefix}`);
+    await this.#assertExists(`list ${prefix}`);
     // From the last directory that it names: to go down from the root would read the names of all logs for each log.
     yield* this.#below(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix);
   }
@@ -81,10 +81,10 @@ class FileRepository implements Repository {
     const linked = () => {
       isVisible = true;
     };
-    await this.#mustBeThere(`put ${key}`);
+    await this.#assertExists(`put ${key}`);
     try {
       await makeDirectory(dirname(path));
-      await this.#mustBeWithin(dirname(path));
+      await this.#assertWithin(dirname(path));
       return await write(path, linked);
     } catch (error) {
       const subject = `put ${key}`;
@@ -121,15 +121,15 @@ class FileRepository implements Repository {
   }
 
   /** Whoever may add names to a repository must not choose what we write elsewhere. */
-  async #mustBeWithin(directory: string): Promise<void> {
-    const [root, place] = await Promise.all([realpath(this.#dir), realpath(directory)]);
-    if (place === join(root, relative(this.#dir, directory))) return;
-    const message = `${directory} is a link to ${place}: nothing is written through it`;
+  async #assertWithin(directory: string): Promise<void> {
+    const [root, location] = await Promise.all([realpath(this.#dir), realpath(directory)]);
+    if (location === join(root, relative(this.#dir, directory))) return;
+    const message = `${directory} is a link to ${location}: nothing is written through it`;
     throw new PortError('denied', { subject: `put into ${directory}`, message });
   }
 
   /** A disk that was pulled out must not look like an empty repository: that one holds its directory for temporary files. */
-  async #mustBeThere(subject: string): Promise<void> {
+  async #assertExists(subject: string): Promise<void> {
     if (await holdsSomething(this.#dir)) return;
     throw new PortError('unavailable', { subject, message: `${this.#dir} is not there` });
   }

@@ -35,10 +35,10 @@ export class SetBackups {
   readonly #clock: Clock;
   readonly #writtenBy: string;
 
-  constructor(parts: { readonly repository: Repository; readonly clock: Clock; readonly writtenBy: string }) {
-    this.repository = parts.repository;
-    this.#clock = parts.clock;
-    this.#writtenBy = parts.writtenBy;
+  constructor(deps: { readonly repository: Repository; readonly clock: Clock; readonly writtenBy: string }) {
+    this.repository = deps.repository;
+    this.#clock = deps.clock;
+    this.#writtenBy = deps.writtenBy;
   }
 
   /** Durable when it resolves. `there`: the newest backup holds exactly this set. */

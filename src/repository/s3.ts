@@ -11,7 +11,7 @@ import {
 } from '@aws-sdk/client-s3';
 import { sha256 } from '../core/canonical.ts';
 import { DrError, isPortError, PortError } from '../core/errors.ts';
-import { codesOf } from '../system/network.ts';
+import { errorCodes } from '../system/network.ts';
 import {
   isRepositoryKey,
   probeRepository,
@@ -65,7 +65,7 @@ class S3Repository implements Repository {
 
   /** After a lost answer the object itself says whether this call wrote it. */
   async putIfAbsent(key: string, bytes: Uint8Array, digest = sha256(bytes)): Promise<'created' | 'exists'> {
-    mustBeKey(key);
+    assertValidKey(key);
     try {
       return await this.#create(key, bytes, digest);
     } catch (error) {
@@ -77,7 +77,7 @@ class S3Repository implements Repository {
   }
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
-    mustBeKey(key);
+    assertValidKey(key);
     await this.#send(key, bytes, sha256(bytes)).catch((error: unknown) => {
       throw translate(`put ${key}`, error, { writes: true });
     });
@@ -284,7 +284,7 @@ function hurryFirst({ requestHandler }: S3Client['config'], firstAnswerMs: numbe
       return answer;
     } catch (error) {
       // By that name the SDK also calls a connection that the server ended.
-      const isReset = codesOf(error).some((code) => code === 'ECONNRESET' || code === 'EPIPE');
+      const isReset = errorCodes(error).some((code) => code === 'ECONNRESET' || code === 'EPIPE');
       if (error instanceof Error && error.name === 'TimeoutError' && !isReset)
         silentUntil = Date.now() + SILENCE_MS;
       throw error;
@@ -292,7 +292,7 @@ function hurryFirst({ requestHandler }: S3Client['config'], firstAnswerMs: numbe
   };
 }
 
-function mustBeKey(key: string): void {
+function assertValidKey(key: string): void {
   if (!isRepositoryKey(key)) throw new Error(`not a repository key: ${key}`);
 }
 

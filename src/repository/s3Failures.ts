@@ -1,6 +1,6 @@
 import type { HeadObjectCommandOutput, PutObjectCommandInput } from '@aws-sdk/client-s3';
 import { PortError, type PortFailure } from '../core/errors.ts';
-import { codesOf, NOT_SENT } from '../system/network.ts';
+import { errorCodes, NOT_SENT } from '../system/network.ts';
 
 interface S3Failure {
   readonly name: string;
@@ -29,14 +29,14 @@ export function isMissingKey(error: unknown): boolean {
 /** `writes`: a lost answer leaves open whether it was done. Nothing of the request is repeated: it may hold secrets. */
 export function translate(subject: string, error: unknown, { writes }: { writes: boolean }): PortError {
   if (error instanceof PortError) return error;
-  const said = describe(error);
-  const status = said.status === undefined ? '' : ` (${said.status})`;
-  const name = said.name === 'Error' ? 'no answer' : said.name;
-  const message = `${name}${status}: ${said.message}${said.bucket === undefined ? '' : ` (${said.bucket})`}`;
-  return new PortError(failureOf(said, writes), { subject, message, cause: error });
+  const text = describe(error);
+  const status = text.status === undefined ? '' : ` (${text.status})`;
+  const name = text.name === 'Error' ? 'no answer' : text.name;
+  const message = `${name}${status}: ${text.message}${text.bucket === undefined ? '' : ` (${text.bucket})`}`;
+  return new PortError(toFailure(text, writes), { subject, message, cause: error });
 }
 
-function failureOf({ name, message, status, codes }: S3Failure, writes: boolean): PortFailure {
+function toFailure({ name, message, status, codes }: S3Failure, writes: boolean): PortFailure {
   if (WRONG_BYTES.test(`${name} ${message}`)) return 'corrupt';
   if (status === 404) return 'notFound';
   if (status === 409 || status === 429 || name === 'SlowDown') return 'unavailable';
@@ -54,7 +54,7 @@ function describe(error: unknown): S3Failure {
     name: error.name,
     message: error.message,
     status: metadata?.httpStatusCode,
-    codes: codesOf(error),
+    codes: errorCodes(error),
     ...('BucketName' in error && { bucket: String(error.BucketName) }),
   };
 }

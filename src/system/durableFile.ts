@@ -13,8 +13,8 @@ export function isFileError(error: unknown, ...codes: string[]): error is NodeJS
 export function fileFailure(subject: string, error: unknown): unknown {
   if (!isFileError(error)) return error;
   const isRefused = isFileError(error, 'EACCES', 'EPERM', 'EROFS');
-  const said = { subject, message: error.message, cause: error };
-  return new PortError(isRefused ? 'denied' : 'unavailable', said);
+  const fields = { subject, message: error.message, cause: error };
+  return new PortError(isRefused ? 'denied' : 'unavailable', fields);
 }
 
 /** Makes the names in a directory durable. */

@@ -19,7 +19,7 @@ export function isOverheard(url: string): boolean {
 }
 
 /** The path in `unix:/run/vlog-dr/s1.sock`, the address of a server behind a unix socket; `undefined` of every other. */
-export function socketPathOf(url: string): string | undefined {
+export function parseSocketPath(url: string): string | undefined {
   return /^unix:(?:\/\/)?(\/[^?#]+)$/.exec(url)?.[1];
 }
 
@@ -70,11 +70,11 @@ export function tlsFailure(codes: readonly string[]): string | undefined {
 }
 
 /** All codes in an error. A connection tried at several addresses fails with one error for each. */
-export function codesOf(error: unknown): string[] {
+export function errorCodes(error: unknown): string[] {
   if (!(error instanceof Error)) return [];
   const own = 'code' in error ? [String(error.code)] : [];
   const inner = error instanceof AggregateError ? error.errors : [];
-  return [...own, ...[...inner, error.cause].flatMap(codesOf)];
+  return [...own, ...[...inner, error.cause].flatMap(errorCodes)];
 }
 
 const LOWEST = 10_240;

@@ -142,12 +142,11 @@ export async function signalProcess(identity: ProcessIdentity, signal: NodeJS.Si
   }
 }
 
-const LOOK_AGAIN_MS = 20;
+const POLL_MS = 20;
 
 /** Resolves when it is gone: by itself within `graceMs`, else killed. */
 export async function endProcess(identity: ProcessIdentity, clock: Clock, graceMs = 0): Promise<void> {
   const deadline = clock.now() + graceMs;
   if (graceMs > 0) await signalProcess(identity, 'SIGTERM');
-  while (await signalProcess(identity, clock.now() < deadline ? 0 : 'SIGKILL'))
-    await clock.sleep(LOOK_AGAIN_MS);
+  while (await signalProcess(identity, clock.now() < deadline ? 0 : 'SIGKILL')) await clock.sleep(POLL_MS);
 }

@@ -11,14 +11,14 @@ const situations = readdirSync(FIXTURES, { withFileTypes: true })
   .map((entry) => entry.name);
 
 test.each(situations)('%s: this is said, and nothing is changed by asking', async (name) => {
-  const situation = await openSituation(name);
+  const state = await openSituation(name);
   try {
     const said: string[] = [];
-    for (const command of COMMANDS) said.push(await situation.ask(command));
+    for (const command of COMMANDS) said.push(await state.ask(command));
     await expect(said.join('\n')).toMatchFileSnapshot(join(FIXTURES, name, 'said.txt'));
-    expect(situation.changesAsked).toEqual([]);
+    expect(state.changesAsked).toEqual([]);
   } finally {
-    await situation.close();
+    await state.close();
   }
 });
 

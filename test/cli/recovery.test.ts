@@ -71,9 +71,9 @@ describe('rebuild-metastore and apply', () => {
       text.replace('"kind": "rebuild-metastore"', '"kind": "seal"'),
       '[]',
     ];
-    for (const [place, one] of changed.entries()) {
-      await writeFile(sandbox.file(`changed-${place}.json`), one);
-      expect(await refused(2, 'apply', sandbox.file(`changed-${place}.json`), '--yes')).toBe('E_BAD_PLAN');
+    for (const [index, one] of changed.entries()) {
+      await writeFile(sandbox.file(`changed-${index}.json`), one);
+      expect(await refused(2, 'apply', sandbox.file(`changed-${index}.json`), '--yes')).toBe('E_BAD_PLAN');
     }
     const config = (await sandbox.text('vlog-dr.yaml')).replace(
       /id: [0-9a-f-]{36}/,

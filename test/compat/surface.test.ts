@@ -8,7 +8,7 @@ import { COMMAND_TABLE } from '../../src/commands.ts';
 import { ERROR_CATALOGUE } from '../../src/core/errorCatalogue.ts';
 import { EXPLAINED } from '../../src/core/findings/finding.ts';
 import { openApiDocument } from '../../src/log/server/http/openapi.ts';
-import { metricsOf } from '../../src/verbs/backup/follow/metrics.ts';
+import { listMetrics } from '../../src/verbs/backup/follow/metrics.ts';
 import { CliSandbox } from '../support/cli.ts';
 import { runMain } from '../support/inProcess.ts';
 import { DIFFERENCES } from './differences.ts';
@@ -52,7 +52,7 @@ afterAll(() => sandbox.down());
 /** `npm test` starts no Restate cluster, so this exporter is given the status that its follower would report. */
 function listRestateMetrics(): string[] {
   const registers = { versions: new Map([['nodes_config', 1]]), snapshots: 1, failures: 0, savedAt: 0 };
-  return metricsOf({ logs: [], alarms: [], metaStore: 'ok', isBackedUp: true, registers }, 0).flatMap(
+  return listMetrics({ logs: [], alarms: [], metaStore: 'ok', isBackedUp: true, registers }, 0).flatMap(
     ({ type, name, samples }) =>
       samples.map(({ labels }) => `${type} ${name}{${Object.keys(labels).sort()}}`),
   );

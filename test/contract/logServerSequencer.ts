@@ -25,7 +25,7 @@ export function sequencerContract({ world, server }: Given): void {
     };
     await Promise.all(sent.map(send));
     const inOrder = [...at].sort(([a], [b]) => (a < b ? -1 : 1));
-    expect(inOrder.map(([position]) => position)).toEqual(sent.map((_, place) => 100n + BigInt(place)));
+    expect(inOrder.map(([position]) => position)).toEqual(sent.map((_, index) => 100n + BigInt(index)));
     expect(value(await server().acknowledgedTail(id)).tail).toBe(300n);
     for (const one of world().servers) {
       const read = value(await one.read({ logletId: id, from: 100n, to: 300n, uncommitted: true }));

@@ -29,8 +29,8 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
 
     const set = (chain: Chain, expected?: ChainIdentity) => store.compareAndSet(LOG, expected, chain);
     const install = async (chains: readonly Chain[], before?: Chain) => {
-      for (const [place, chain] of chains.entries()) {
-        const previous = chains[place - 1] ?? before;
+      for (const [index, chain] of chains.entries()) {
+        const previous = chains[index - 1] ?? before;
         expect(await set(chain, previous && identityOf(previous))).toEqual({ outcome: 'installed' });
       }
     };
@@ -112,13 +112,13 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
     test('of 20 at once, from two clients, one wins and all know it', async () => {
       const another = await subject.another();
       await install([aChain()]);
-      const candidates = Array.from({ length: 20 }, (_, place) => extended(aChain(), BigInt(place + 1)));
+      const candidates = Array.from({ length: 20 }, (_, index) => extended(aChain(), BigInt(index + 1)));
       const outcomes = await Promise.all(
-        candidates.map((chain, place) =>
-          (place % 2 === 0 ? store : another).compareAndSet(LOG, identityOf(aChain()), chain),
+        candidates.map((chain, index) =>
+          (index % 2 === 0 ? store : another).compareAndSet(LOG, identityOf(aChain()), chain),
         ),
       );
-      const winners = candidates.filter((_, place) => outcomes[place]?.outcome === 'installed');
+      const winners = candidates.filter((_, index) => outcomes[index]?.outcome === 'installed');
       expect(winners).toHaveLength(1);
       expect(await store.get(LOG)).toEqual(winners[0]);
       for (const outcome of outcomes)

@@ -59,8 +59,8 @@ describe('what of a span objects hold', () => {
         const inside = within(span, all);
         expect(flat([...inside, ...without(span, all)])).toEqual(flat([span]));
         // Joined: no two of them touch.
-        inside.forEach((one, place) => {
-          const next = inside[place + 1];
+        inside.forEach((one, index) => {
+          const next = inside[index + 1];
           if (next !== undefined) expect(next.from).toBeGreaterThan(one.to);
         });
       }),
@@ -71,7 +71,7 @@ describe('what of a span objects hold', () => {
 describe('an object of entries', () => {
   const payloads = fc.array(fc.uint8Array({ maxLength: 40 }), { minLength: 1, maxLength: 10 });
   const entriesOf = (from: bigint, all: readonly Uint8Array[]) =>
-    all.map((payload, place) => ({ position: from + BigInt(place), payload, crc: crc32c(payload) }));
+    all.map((payload, index) => ({ position: from + BigInt(index), payload, crc: crc32c(payload) }));
   const headOf = (from: bigint, count: number) => ({
     clusterId: CLUSTER,
     logId: logId('1'),

@@ -22,7 +22,7 @@ const nodesets = fc
     maxLength: 6,
   })
   .map((members) =>
-    members.map(([location, state], place) => ({ serverId: serverId(`N${place + 1}`), location, state })),
+    members.map(([location, state], index) => ({ serverId: serverId(`N${index + 1}`), location, state })),
   );
 
 const replications = fc

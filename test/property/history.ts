@@ -131,7 +131,7 @@ export class Historian {
     const dice = this.#dice;
     this.world = new World(0);
     const size = 3 + dice.below(4);
-    for (let place = 1; place <= size; place += 1) this.world.add(`s${place}`, `eu/z${dice.below(3)}`);
+    for (let index = 1; index <= size; index += 1) this.world.add(`s${index}`, `eu/z${dice.below(3)}`);
     this.#mode = dice.pick(['off', 'off', 'best-effort', 'required', 'mixed'] as const) ?? 'off';
     this.#begin();
   }
@@ -468,8 +468,8 @@ export class Historian {
   #close(who: Reconfigurer): void {
     const { next, read } = who;
     if (next === undefined) return;
-    for (const [place, segment] of read.segments.entries()) {
-      const after = read.segments[place + 1];
+    for (const [index, segment] of read.segments.entries()) {
+      const after = read.segments[index + 1];
       const successor = after ?? next;
       const { logletId: id, nodeset } = successor;
       const chainVersion = after === undefined ? next.chainVersion : 1;

@@ -19,7 +19,7 @@ import {
 import { intolerableNodeset } from '../../src/core/placement/policy.ts';
 import {
   chooseMembers,
-  outcomeOf,
+  judgeLoglet,
   quorumAfter,
   type Tolerance,
   toleratedDataLoss,
@@ -40,7 +40,7 @@ interface Server {
 
 const universes: fc.Arbitrary<Server[]> = fc
   .array(fc.constantFrom(...LOCATIONS), { minLength: 1, maxLength: 6 })
-  .map((zones) => zones.map((location, place) => ({ id: NAMES[place] ?? serverId('x'), location })));
+  .map((zones) => zones.map((location, index) => ({ id: NAMES[index] ?? serverId('x'), location })));
 
 const policies: fc.Arbitrary<Durability> = fc.oneof(
   fc.constantFrom<Durability>({ kind: 'all' }, { kind: 'majority' }),
@@ -118,7 +118,7 @@ describe('what a loglet survives', () => {
         };
         for (const lost of subsetsOf(servers)) {
           const left = servers.filter((one) => !lost.includes(one));
-          const outcome = outcomeOf(loglet as Parameters<typeof outcomeOf>[0], idsOf(lost));
+          const outcome = judgeLoglet(loglet as Parameters<typeof judgeLoglet>[0], idsOf(lost));
           expect(outcome.sealable).toBe(!losesData(durability, servers, lost));
           expect(outcome.canHost).toBe(canHostSuccessor(nextRules, nodesetOf(left)));
           const untouched =
@@ -162,7 +162,7 @@ describe('what a loglet survives', () => {
   });
 
   test('a search that is too long says that it did not see all', () => {
-    const servers = Array.from({ length: 40 }, (_, place) => ({ id: `s${place}`, location: 'eu/z1' }));
+    const servers = Array.from({ length: 40 }, (_, index) => ({ id: `s${index}`, location: 'eu/z1' }));
     const { losses, complete } = minimalFatalLosses('server', servers, (lost) => lost.length > 20);
     expect(complete).toBe(false);
     expect(losses.every(({ names }) => names.length === 21)).toBe(true);
@@ -265,7 +265,7 @@ describe('members of the MetaStore', () => {
   const sizes = fc.constantFrom(1, 3, 5, 7);
   const places = fc
     .array(fc.constantFrom(...LOCATIONS, 'us/z2', 'ap/z1'), { minLength: 1, maxLength: 9 })
-    .map((zones) => zones.map((location, place) => ({ id: `m${place + 1}`, location })));
+    .map((zones) => zones.map((location, index) => ({ id: `m${index + 1}`, location })));
 
   test('are chosen so that no single zone, and no single region, takes the majority, where that can be', () => {
     fc.assert(

@@ -27,7 +27,7 @@ const RUNS = { numRuns: 400 };
 
 const nodesets = fc
   .array(fc.constantFrom('eu/z1', 'eu/z2', 'eu/z3', 'us/z1', 'us', ''), { minLength: 1, maxLength: 6 })
-  .map((zones) => zones.map((location, place) => member(NAMES[place] ?? serverId('x'), location)));
+  .map((zones) => zones.map((location, index) => member(NAMES[index] ?? serverId('x'), location)));
 
 function member(id: ServerId, location: string): NodesetMember {
   return { serverId: id, storeId: storeId(`${id}-disk`), location };

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { serverId } from '../../src/core/ids.ts';
 import { isSealQuorum } from '../../src/core/quorum.ts';
-import { logletIdOf, writeSystem } from '../../src/core/restate/loglets.ts';
+import { makeLogletId, writeSystem } from '../../src/core/restate/loglets.ts';
 import { rebuildLog } from '../../src/core/restate/rebuildLog.ts';
 import type { LogletAnswer } from '../../src/core/restate/rebuiltLog.ts';
 import type { ClusterNode, Segment } from '../../src/core/restate/values.ts';
@@ -52,11 +52,11 @@ function truth({ loglets }: History): [index: number, base: bigint][] {
 }
 
 function nodesOf(size: number): ClusterNode[] {
-  return Array.from({ length: size }, (_, place) => ({
-    id: place + 1,
-    name: `n${place + 1}`,
+  return Array.from({ length: size }, (_, index) => ({
+    id: index + 1,
+    name: `n${index + 1}`,
     generation: 1,
-    address: `http://n${place + 1}`,
+    address: `http://n${index + 1}`,
     location: '',
     roles: ['log-server'],
     storageState: 'read-write',
@@ -67,10 +67,10 @@ function nodesOf(size: number): ClusterNode[] {
 function answersOf(history: History, bits: number, withRecords: boolean): Map<bigint, LogletAnswer[]> {
   return new Map(
     history.loglets.map(({ answers }, index) => {
-      const logletId = logletIdOf(LOG, index);
+      const logletId = makeLogletId(LOG, index);
       const isOpen = history.lastIsOpen && index === history.loglets.length - 1;
       const given = answers.map(
-        ({ localTail, knownTail, trimPoint, sealed, records }, place): LogletAnswer => {
+        ({ localTail, knownTail, trimPoint, sealed, records }, index): LogletAnswer => {
           const copy = {
             logletId,
             localTail,
@@ -78,7 +78,7 @@ function answersOf(history: History, bits: number, withRecords: boolean): Map<bi
             trimPoint,
             sealed: sealed && !isOpen,
           };
-          return { nodeId: place + 1, copy, ...(withRecords && records && { records }) };
+          return { nodeId: index + 1, copy, ...(withRecords && records && { records }) };
         },
       );
       return [logletId, given.filter(({ nodeId }) => (bits >> (nodeId - 1)) & 1)];
@@ -96,7 +96,7 @@ function rebuild(history: History, bits: number, options: { withRecords: boolean
         kind: 'replicated',
         index,
         base,
-        logletId: logletIdOf(LOG, index),
+        logletId: makeLogletId(LOG, index),
         ...otherwise,
         sequencer: { id: 1, generation: 1 },
       }),
@@ -127,12 +127,12 @@ const UNSEEN_SUCCESSOR: History = {
     system: writeSystem({ node: 3 }, []),
     tail: 1n,
     completedBeyond: false,
-    answers: [1n, others, others].map((localTail, place) => ({
-      serverId: serverId(`N${place + 1}`),
+    answers: [1n, others, others].map((localTail, index) => ({
+      serverId: serverId(`N${index + 1}`),
       localTail,
       knownTail: 1n,
       trimPoint: 0n,
-      sealed: place === 0,
+      sealed: index === 0,
     })),
   })),
 };

@@ -44,10 +44,10 @@ const truths: fc.Arbitrary<Truth> = fc
     fc.bigInt({ min: 0n, max: 5n }),
   )
   .map(([size, durability, heights, bits, start]) => {
-    const nodeset = NAMES.slice(0, size).map((id, place) => member(id, `eu/z${place % 3}`));
+    const nodeset = NAMES.slice(0, size).map((id, index) => member(id, `eu/z${index % 3}`));
     return {
       loglet: { nodeset, durability, start },
-      tails: new Map(nodeset.map(({ serverId: id }, place) => [id, start + BigInt(heights[place] ?? 0)])),
+      tails: new Map(nodeset.map(({ serverId: id }, index) => [id, start + BigInt(heights[index] ?? 0)])),
       answering: NAMES.slice(0, size).filter((_, bit) => (bits >> bit) & 1),
     };
   })
@@ -171,7 +171,7 @@ describe('tail inference agrees with every history that the survivors can have b
 });
 
 describe('what a store knows to be committed', () => {
-  const nodeset = NAMES.slice(0, 3).map((id, place) => member(id, `eu/z${place}`));
+  const nodeset = NAMES.slice(0, 3).map((id, index) => member(id, `eu/z${index}`));
   const loglet: LogletShape = { nodeset, durability: { kind: 'all' }, start: 0n };
   const answer = (id: string, localTail: bigint, knownCommitted: bigint) => ({
     serverId: serverId(id),

@@ -1,20 +1,20 @@
 import { isPortError } from '../../src/core/errors.ts';
 import type { LogId, ServerId } from '../../src/core/ids.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
-import { lookAt } from '../../src/engines/native/clusterState.ts';
+import { observeCluster } from '../../src/engines/native/clusterState.ts';
 import { observe } from '../../src/engines/native/observe.ts';
 import type { ChainCache } from '../../src/log/MetaStore.ts';
 import { createJournal, type Journal, type JournalRecord } from '../../src/plans/runs/journal.ts';
 import { applyAdmit, planAdmit } from '../../src/verbs/admit/apply.ts';
-import { lookAtAdmit } from '../../src/verbs/admit/observe.ts';
+import { observeAdmit } from '../../src/verbs/admit/observe.ts';
 import { applyFence, planFence } from '../../src/verbs/fence/apply.ts';
 import { applyReconfigure, planReconfigure } from '../../src/verbs/reconfigure/apply.ts';
-import { lookAtReconfigure, type Wish } from '../../src/verbs/reconfigure/observe.ts';
+import { observeReconfigure, type RequestedChange } from '../../src/verbs/reconfigure/observe.ts';
 import { applyRepair, planRepair } from '../../src/verbs/repair/native/apply.ts';
 import { applyRetire, planRetire } from '../../src/verbs/retire/apply.ts';
-import { lookAtRetire } from '../../src/verbs/retire/observe.ts';
+import { observeRetire } from '../../src/verbs/retire/observe.ts';
 import { applySeal, planSeal } from '../../src/verbs/seal/native/apply.ts';
-import { lookAtSeal } from '../../src/verbs/seal/native/observe.ts';
+import { observeSeal } from '../../src/verbs/seal/native/observe.ts';
 import type { Rng } from './sim/rng.ts';
 import type { SimProcess } from './sim/simProcess.ts';
 import type { World } from './sim/world.ts';
@@ -103,33 +103,33 @@ const identity = ({ clusterId, name }: Cluster) => ({ id: clusterId, name });
 
 function reconfigureSomehow(chore: Chore): Promise<void> {
   const { cluster, server, rng } = chore;
-  const wish = rng.chance(0.6)
+  const request = rng.chance(0.6)
     ? { exclude: [server] }
     : { durability: rng.pick([{ kind: 'all' }, { kind: 'majority' }, cluster.policy.durability] as const) };
-  return reconfigure(chore, wish);
+  return reconfigure(chore, request);
 }
 
-export async function reconfigure({ cluster, journal, logId }: Chore, wish: Wish): Promise<void> {
-  const situation = await lookAtReconfigure(cluster, logId, wish);
-  const plan = planReconfigure({ cluster: identity(cluster), situation, wish });
+export async function reconfigure({ cluster, journal, logId }: Chore, wish: RequestedChange): Promise<void> {
+  const state = await observeReconfigure(cluster, logId, wish);
+  const plan = planReconfigure({ cluster: identity(cluster), state, wish });
   if (plan.decision === 'apply') await applyReconfigure({ cluster, plan, journal });
 }
 
 export async function seal({ cluster, journal, logId }: Chore, consents = false): Promise<void> {
-  const situation = await lookAtSeal(cluster, { logId });
+  const state = await observeSeal(cluster, { logId });
   const consent = { acceptLoss: new Set<LogId>(consents ? [logId] : []), metaStoreDown: false };
-  const plan = planSeal({ cluster: identity(cluster), situation, consent });
+  const plan = planSeal({ cluster: identity(cluster), state, consent });
   if (plan.decision === 'apply') await applySeal({ cluster, plan, journal });
 }
 
 export async function repair({ cluster, journal }: Chore, replace: readonly ServerId[] = []): Promise<void> {
-  const plan = planRepair({ cluster: identity(cluster), look: await lookAt(cluster), replace });
+  const plan = planRepair({ cluster: identity(cluster), observed: await observeCluster(cluster), replace });
   if (plan.decision === 'apply') await applyRepair({ cluster, plan, journal });
 }
 
 async function retire({ cluster, journal, server }: Chore): Promise<void> {
   const consent = { acceptLoss: new Set<LogId>(), destroyed: false };
-  const plan = planRetire(await lookAtRetire(cluster, server, consent));
+  const plan = planRetire(await observeRetire(cluster, server, consent));
   if (plan.decision === 'apply') await applyRetire({ cluster, plan, journal });
 }
 
@@ -139,7 +139,7 @@ export async function fence({ cluster, journal }: Chore): Promise<void> {
 }
 
 export async function admit({ cluster, journal, server }: Chore): Promise<void> {
-  const plan = planAdmit(await lookAtAdmit(cluster, server));
+  const plan = planAdmit(await observeAdmit(cluster, server));
   if (plan.decision === 'apply') await applyAdmit({ cluster, plan, journal });
 }
 

@@ -3,7 +3,7 @@ import { MemoryMetaStore } from '../support/memory/metaStore.ts';
 import { cacheAtHand, followAdvice } from './advice.ts';
 import { admit, start, wipe } from './faults.ts';
 import { forget } from './oracle/forgotten.ts';
-import { type Recovery, type RecoveryWish, recover, type Started } from './recovery.ts';
+import { type Recovery, type RecoveryRequest, recover, type Started } from './recovery.ts';
 import type { Rng } from './sim/rng.ts';
 import type { SimProcess } from './sim/simProcess.ts';
 import type { World } from './sim/world.ts';
@@ -253,7 +253,7 @@ async function operate(
   for (let tries = 0; tries < TRIES + scenario.recoveryKills; tries += 1) {
     const kill = kills > 0;
     kills -= 1;
-    const wish: RecoveryWish = {
+    const request: RecoveryRequest = {
       operator: work.name,
       into: work.into,
       caches: scenario.caches ? work.caches : new Map(),
@@ -263,7 +263,7 @@ async function operate(
       ...(kill && { killAt: { call: rng.between(1, 160), lastHappens: rng.chance(0.5) } }),
       ...(resume && { resume }),
     };
-    const { recovery, started } = await recover(world, wish);
+    const { recovery, started } = await recover(world, request);
     work.recoveries.push(recovery);
     if (recovery.results !== undefined) return;
     resume = scenario.resumes && recovery.killed ? started : undefined;

@@ -45,7 +45,7 @@ export const MUTATIONS: readonly Mutation[] = [
         instead: 'const possible = responders[0]?.localTail ?? loglet.start;',
       },
       {
-        code: 'const whole = await loglet.repair(chain.generation, survey.copies, inferred.tail);',
+        code: 'const whole = await loglet.repair(chain.generation, answers.copies, inferred.tail);',
         instead: 'const whole = new Set<ServerId>();',
       },
     ],
@@ -80,9 +80,9 @@ export const MUTATIONS: readonly Mutation[] = [
           'segment.nodeset.filter((member) => live.stores.some((one) => one.serverId === member.serverId)).map((member) => member.serverId),',
       },
       {
-        code: 'const inferred = inferTail(segment, survey.copies.map(answerOf));',
+        code: 'const inferred = inferTail(segment, answers.copies.map(answerOf));',
         instead:
-          "const empty = survey.replies.flatMap((reply) => reply.said === 'no' ? [{ serverId: reply.serverId, localTail: segment.start, knownCommitted: segment.start }] : []);\n  const inferred = inferTail(segment, [...survey.copies.map(answerOf), ...empty]);",
+          "const empty = answers.replies.flatMap((reply) => reply.kind === 'no' ? [{ serverId: reply.serverId, localTail: segment.start, knownCommitted: segment.start }] : []);\n  const inferred = inferTail(segment, [...answers.copies.map(answerOf), ...empty]);",
       },
     ],
   },
@@ -193,7 +193,7 @@ export const MUTATIONS: readonly Mutation[] = [
     profiles: ['tails'],
     edits: [
       {
-        code: 'if (answer?.ok !== true || !showsUnsealed(segment, survey.copies)) return undefined;',
+        code: 'if (answer?.ok !== true || !showsUnsealed(segment, answers.copies)) return undefined;',
         instead: 'if (answer?.ok !== true) return undefined;',
       },
     ],
@@ -241,7 +241,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'trim what is not determined',
     profiles: ['network', 'quorums'],
-    edits: [{ code: 'await mustBeDetermined(ctx, chain, trimPoint);', instead: '' }],
+    edits: [{ code: 'await assertDetermined(ctx, chain, trimPoint);', instead: '' }],
   },
   {
     name: 'go on where another process gave positions, and overwrite',
@@ -332,7 +332,7 @@ export const MUTATIONS: readonly Mutation[] = [
     profiles: ['quorums', 'network'],
     edits: [
       {
-        code: 'return containsCommitQuorum(quorumSystem(facts.durability, facts.nodeset), serversOf(unsealed));',
+        code: 'return containsCommitQuorum(quorumSystem(info.durability, info.nodeset), serversOf(unsealed));',
         instead: 'return unsealed.length > 0;',
       },
     ],
@@ -366,7 +366,7 @@ export const MUTATIONS: readonly Mutation[] = [
         instead: 'return state.localTail > state.descriptor.start;',
       },
       {
-        code: "if (state.activatedAt !== undefined) facts.installed.push({ kind: 'activated', by: copy.serverId });",
+        code: "if (state.activatedAt !== undefined) info.installed.push({ kind: 'activated', by: copy.serverId });",
         instead: '',
       },
     ],

@@ -1,5 +1,5 @@
 import type { LogId, Position } from '../../src/core/ids.ts';
-import { standStill } from '../../src/verbs/restore-point/native/create.ts';
+import { pauseLogs } from '../../src/verbs/restore-point/native/create.ts';
 import type { World } from './sim/world.ts';
 import { type Actor, act, expected, type Plane, pause, recordAppend } from './workload.ts';
 
@@ -17,7 +17,7 @@ export async function pointsAmidGossip(world: World, plane: Plane, rounds: numbe
     act(world, `gossip${n}`, anyLog, (actor) => gossip(actor, talk)),
   );
   const rng = world.rng('points');
-  let refused: Awaited<ReturnType<typeof standStill>>['refused'] = new Set();
+  let refused: Awaited<ReturnType<typeof pauseLogs>>['refused'] = new Set();
   for (let round = 0; round < rounds; round += 1) {
     await pause(world, rng.next() * 200);
     const process = world.process('points');
@@ -26,7 +26,7 @@ export async function pointsAmidGossip(world: World, plane: Plane, rounds: numbe
       world.network.stretch(process.name, serverId, rng.next() * 300);
     const beganAt = world.scheduler.elapsed;
     await expected(world, async () => {
-      const barrier = await standStill(world.cluster(process, plane.metaStore), refused);
+      const barrier = await pauseLogs(world.cluster(process, plane.metaStore), refused);
       const { cut } = barrier;
       ({ refused } = barrier);
       world.story.tell(() => (cut.shown ? 'a restore point is shown' : `no restore point: ${cut.because}`));

@@ -167,10 +167,10 @@ function isAllowed(
 /** Every way in which the members that cannot be asked may have been activated. */
 function* activations(view: View, register: readonly Loglet[]): Iterable<PossibleWorld> {
   function* from(
-    place: number,
+    index: number,
     active: ReadonlyMap<LogletId, ReadonlySet<ServerId>>,
   ): Iterable<PossibleWorld> {
-    const loglet = register[place];
+    const loglet = register[index];
     if (loglet === undefined) {
       yield { register, active };
       return;
@@ -181,7 +181,7 @@ function* activations(view: View, register: readonly Loglet[]): Iterable<Possibl
     for (const more of subsets(unknown)) {
       const on = new Set([...marked, ...more]);
       if (loglet.closedInFavour && !commits(loglet.durability, loglet.nodeset, on)) continue;
-      yield* from(place + 1, new Map([...active, [loglet.logletId, on]]));
+      yield* from(index + 1, new Map([...active, [loglet.logletId, on]]));
     }
   }
   const settled = Math.max(

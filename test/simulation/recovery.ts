@@ -30,7 +30,7 @@ export interface Recovery {
   finishedAt?: number;
 }
 
-export interface RecoveryWish {
+export interface RecoveryRequest {
   readonly operator: string;
   readonly into: string;
   /** Given with `--from-caches`. */
@@ -61,20 +61,20 @@ export interface Started {
 /** Observe, plan, apply: the shipped operations, in a process that can be killed. */
 export async function recover(
   world: World,
-  wish: RecoveryWish,
+  request: RecoveryRequest,
 ): Promise<{ recovery: Recovery; started?: Started }> {
-  const process = world.process(wish.operator);
-  wish.isolate(process);
-  if (wish.killAt !== undefined) process.killAtCall(wish.killAt.call, wish.killAt.lastHappens);
+  const process = world.process(request.operator);
+  request.isolate(process);
+  if (request.killAt !== undefined) process.killAtCall(request.killAt.call, request.killAt.lastHappens);
   const recovery: Recovery = {
     operator: process.name,
-    into: wish.into,
+    into: request.into,
     plannedAt: world.scheduler.elapsed,
     killed: false,
   };
   const box: { started?: Started } = {};
   const outcome = await process.whileAlive(
-    attempt(world, process, wish, recovery, box).then(() => 'done' as const),
+    attempt(world, process, request, recovery, box).then(() => 'done' as const),
   );
   recovery.killed = outcome === 'died';
   recovery.finishedAt = world.scheduler.elapsed;
@@ -97,17 +97,17 @@ function describe(recovery: Recovery): string {
 async function attempt(
   world: World,
   process: SimProcess,
-  wish: RecoveryWish,
+  request: RecoveryRequest,
   recovery: Recovery,
   box: { started?: Started },
 ): Promise<void> {
-  const cluster = world.cluster(process, wish.into, wish.chainCache);
+  const cluster = world.cluster(process, request.into, request.chainCache);
   const into = cluster.metaStore;
   try {
-    const started = wish.resume ?? (await plan(world, process, wish));
+    const started = request.resume ?? (await plan(world, process, request));
     recovery.plan = started.plan;
     box.started = started;
-    if (wish.planOnly || started.plan.logs.some((log) => log.decision === 'refuse')) return;
+    if (request.planOnly || started.plan.logs.some((log) => log.decision === 'refuse')) return;
     if (started.plan.logs.every((log) => log.decision !== 'install')) return;
     const journal = createJournal({
       runId: process.random.ulid(),
@@ -134,7 +134,7 @@ async function attempt(
   }
 }
 
-async function plan(world: World, process: SimProcess, wish: RecoveryWish): Promise<Started> {
+async function plan(world: World, process: SimProcess, wish: RecoveryRequest): Promise<Started> {
   const cluster = world.cluster(process, wish.into, wish.chainCache);
   const extra: ExtraEvidence = {
     caches: [...wish.caches.values()].map((chain) => ({ source: 'cache', name: 'a cache', chain })),
@@ -159,7 +159,7 @@ const MOST_CHOICES = 4;
 function withSides(
   world: World,
   forked: RebuildPlan,
-  { wish, make }: { readonly wish: RecoveryWish; readonly make: (consent: Consent) => RebuildPlan },
+  { wish, make }: { readonly wish: RecoveryRequest; readonly make: (consent: Consent) => RebuildPlan },
 ): RebuildPlan {
   if (wish.choosesSides !== true) return forked;
   const rng = world.rng(`sides ${world.scheduler.elapsed}`);
@@ -180,18 +180,18 @@ function withSides(
 }
 
 /** Consent is given by an operator who speaks the truth. */
-function consentFor(refused: RebuildPlan, wish: RecoveryWish): Consent {
+function consentFor(refused: RebuildPlan, request: RecoveryRequest): Consent {
   const named = (flag: string): Set<LogId> =>
     new Set(
       refused.logs
-        .filter((log) => wish.consents && log.needs.some((need) => need.startsWith(flag)))
+        .filter((log) => request.consents && log.needs.some((need) => need.startsWith(flag)))
         .map((log) => log.logId),
     );
   return {
     acceptLoss: named('--accept-loss'),
     acceptUnproven: named('--accept-unproven'),
-    oldMetaStoreDestroyed: wish.oldMetaStoreDestroyed,
-    repositoryDestroyed: wish.repositoryDestroyed ?? false,
+    oldMetaStoreDestroyed: request.oldMetaStoreDestroyed,
+    repositoryDestroyed: request.repositoryDestroyed ?? false,
   };
 }
 

@@ -281,7 +281,7 @@ function policyOf(rng: Rng, servers: number, zones: number, nodesetSize: number)
 
 function anyOf(rng: Rng, servers: number, nodesetSize: number): Durability {
   const ids = rng.some(
-    Array.from({ length: servers }, (_, place) => serverId(`s${place + 1}`)),
+    Array.from({ length: servers }, (_, index) => serverId(`s${index + 1}`)),
     nodesetSize,
   );
   const [first, ...others] = ids;

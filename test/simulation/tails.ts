@@ -53,8 +53,8 @@ async function sequencerDies(round: Round): Promise<void> {
   world.server(sequencer).kill();
   world.network.join(sequencer, laggard);
   await Promise.all(
-    Array.from({ length: rng.between(2, 4) }, async (_, place) => {
-      const asker = client(round, `q${place}`);
+    Array.from({ length: rng.between(2, 4) }, async (_, index) => {
+      const asker = client(round, `q${index}`);
       const unseen = rng.chance(0.5) ? [laggard] : rng.some(others, 1);
       await apart(world, asker.process, unseen, () =>
         expected(world, () => tail({ world, log: round.log }, asker.log, true)),

@@ -42,9 +42,9 @@ type Command = (world: World, typist: Typist, words: Words) => Promise<unknown>;
 
 const COMMANDS: Readonly<Record<string, Command>> = {
   'rebuild-metastore': async (world, typist, { flags }) => {
-    const { name, metaStore, ...wish } = typist;
+    const { name, metaStore, ...request } = typist;
     const { recovery } = await recover(world, {
-      ...wish,
+      ...request,
       caches: new Map(),
       choosesSides: true,
       repositoryDestroyed: flags.has('--repository-destroyed'),

@@ -91,17 +91,17 @@ export function visibleLoglets(observation: Observation, logId: LogId): Map<Logl
       one.copies.push({ serverId, sealed: state.sealed, activated: state.activatedAt !== undefined });
     if (state.activatedAt !== undefined || state.localTail > descriptor.start || state.close !== undefined)
       one.installed = true;
-    descriptor.lineage.forEach((entry, place) => {
-      const before = descriptor.lineage[place + 1]?.logletId;
+    descriptor.lineage.forEach((entry, index) => {
+      const before = descriptor.lineage[index + 1]?.logletId;
       draft(entry.logletId, { ...entry, predecessor: before }).installed = true;
     });
   }
   for (const { source, chain } of observation.chains.filter((one) => one.chain.logId === logId)) {
-    chain.segments.forEach((segment, place) => {
-      const one = draft(segment.logletId, { ...segment, predecessor: chain.segments[place - 1]?.logletId });
+    chain.segments.forEach((segment, index) => {
+      const one = draft(segment.logletId, { ...segment, predecessor: chain.segments[index - 1]?.logletId });
       one.installed = true;
       if (source === 'snapshot') one.listed = true;
-      if (place < chain.segments.length - 1) return;
+      if (index < chain.segments.length - 1) return;
       one.rules ??= chain.nextRules;
       one.snapshots ??= chain.snapshots;
     });

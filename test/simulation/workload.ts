@@ -137,8 +137,8 @@ export function recordAppend(
   result: Awaited<ReturnType<VirtualLog['append']>>,
 ): void {
   const inLog = result.outcome === 'unknown' ? result.acknowledged : result.positions.length;
-  result.positions.slice(0, inLog).forEach((position, place) => {
-    world.oracle.ack(log, position, texts[place] ?? '');
+  result.positions.slice(0, inLog).forEach((position, index) => {
+    world.oracle.ack(log, position, texts[index] ?? '');
   });
   if (result.outcome === 'partial') for (const text of texts.slice(inLog)) world.oracle.deny(log, text);
 }

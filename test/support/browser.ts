@@ -58,7 +58,7 @@ export class Reader {
     return new Reader(await chromium.launch({ executablePath, args: QUIET }), dir);
   }
 
-  async look(html: string, view: { width: number; colorScheme: 'light' | 'dark' }): Promise<Seen> {
+  async observe(html: string, view: { width: number; colorScheme: 'light' | 'dark' }): Promise<Seen> {
     const file = join(this.#dir, 'page.html');
     await writeFile(file, html);
     const { width, colorScheme } = view;

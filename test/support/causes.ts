@@ -4,10 +4,10 @@
  */
 export function uncaused(logs: ReadonlyMap<string, readonly string[]>): string[] {
   return [...logs].flatMap(([log, entries]) =>
-    entries.flatMap((cause, place) => {
+    entries.flatMap((cause, index) => {
       const [from = '', position] = cause.split('@');
       const isThere = cause === '' || Number(position) < (logs.get(from)?.length ?? 0);
-      return isThere ? [] : [`${log}@${place} was caused by ${cause}`];
+      return isThere ? [] : [`${log}@${index} was caused by ${cause}`];
     }),
   );
 }

@@ -160,12 +160,12 @@ export class TestCluster {
 
   #start(count: number, zones: number): Map<ServerId, MemoryLogServer> {
     const servers = new Map<ServerId, MemoryLogServer>();
-    for (let place = 1; place <= count; place += 1) {
-      const id = serverId(`s${place}`);
+    for (let index = 1; index <= count; index += 1) {
+      const id = serverId(`s${index}`);
       const server = new MemoryLogServer({
         serverId: id,
         clusterId: this.clusterId,
-        location: `r1/z${((place - 1) % zones) + 1}`,
+        location: `r1/z${((index - 1) % zones) + 1}`,
         generation: FIRST_GENERATION,
         clock: this.clock,
         random: this.random,

@@ -55,11 +55,11 @@ export class Etcd {
     const scheme = tls === undefined ? 'http' : 'https';
     const etcd = new Etcd(
       dir,
-      Array.from({ length: members }, (_, place) => ({
-        name: `m${place + 1}`,
-        endpoint: `${scheme}://127.0.0.1:${ports[place * 2]}`,
-        peer: `${peerTls ? scheme : 'http'}://127.0.0.1:${ports[place * 2 + 1]}`,
-        dataDir: join(dir, `m${place + 1}`),
+      Array.from({ length: members }, (_, index) => ({
+        name: `m${index + 1}`,
+        endpoint: `${scheme}://127.0.0.1:${ports[index * 2]}`,
+        peer: `${peerTls ? scheme : 'http'}://127.0.0.1:${ports[index * 2 + 1]}`,
+        dataDir: join(dir, `m${index + 1}`),
       })),
       tls,
     );

@@ -9,8 +9,8 @@ import {
 import {
   type Descriptor,
   descriptorDigest,
-  segmentOf,
   successorDescriptor,
+  toSegment,
 } from '../../src/core/descriptor.ts';
 import type { Durability, NodesetMember, SuccessorRule } from '../../src/core/durability.ts';
 import type {
@@ -33,10 +33,10 @@ import {
   storeId,
 } from '../../src/core/ids.ts';
 import {
-  closeRecordOf,
   type LogletState,
   type LogTrim,
   type ServerStatus,
+  toCloseRecord,
 } from '../../src/core/logletState.ts';
 import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts';
 import { type Reconstruction, reconstructLog } from '../../src/core/reconstruct/reconstruct.ts';
@@ -175,11 +175,11 @@ export class World {
         generationStart: 1,
         trimPoint: 0n,
         retired,
-        segments: [segmentOf(descriptor)],
+        segments: [toSegment(descriptor)],
         nextRules,
         snapshots,
       };
-    } else this.register = extendChain(register, segmentOf(descriptor), descriptor);
+    } else this.register = extendChain(register, toSegment(descriptor), descriptor);
   }
 
   activate(name: string, on?: Ids): void {
@@ -211,7 +211,7 @@ export class World {
 
   close(name: string, by: Descriptor, on?: Ids): void {
     const ended = this.chain.segments.find((one) => one.logletId === name);
-    const close = closeRecordOf(ended, by);
+    const close = toCloseRecord(ended, by);
     this.each(name, on, (state) => {
       state.sealed = true;
       state.tailAtSeal ??= state.localTail;

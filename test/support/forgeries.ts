@@ -8,7 +8,7 @@ import { PrivateKey, PublicKey } from '../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../src/repository/signed/SignedRepository.ts';
 import { RestorePoints } from '../../src/repository/snapshots/restorePoints.ts';
 import { Snapshots } from '../../src/repository/snapshots/Snapshots.ts';
-import { keepObjects, whatStays } from '../../src/verbs/keys/revoke.ts';
+import { listRetained, retainObjects } from '../../src/verbs/keys/revoke.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from './cluster.ts';
 import { MemoryMetaStore } from './memory/metaStore.ts';
 import { MemoryRepository } from './memory/repository.ts';
@@ -43,9 +43,9 @@ export async function signedWorld(): Promise<SignedWorld> {
   await log.append(payloads('a', 'b', 'c'));
   await writeRest(world, repository, { says: 'true', at: 1_000, number: 1 });
   const signed = new SignedRepository(below, { trusted: [publicHalf(OLD), NEW], own: NEW });
-  const signers = { raw: below, signed, places: PLACES };
-  const { objects } = await whatStays(signers, OLD.text);
-  await keepObjects(signers, { revoked: OLD.text, objects, writtenAt: 1, writtenBy: 'a test' });
+  const signers = { raw: below, signed, prefixes: PLACES };
+  const { objects } = await listRetained(signers, OLD.text);
+  await retainObjects(signers, { revoked: OLD.text, objects, writtenAt: 1, writtenBy: 'a test' });
   for (const name of ['s3', 's4', 's5']) world.server(name).kill();
   return { world, below };
 }
@@ -107,9 +107,9 @@ async function writeRest(
 }
 
 function entriesThatSay(says: string): Entry[] {
-  return ['a', 'b', 'c'].map((text, place) => {
+  return ['a', 'b', 'c'].map((text, index) => {
     const payload = Buffer.from(`${text} ${says}`);
-    return { position: BigInt(place), payload, crc: crc32c(payload) };
+    return { position: BigInt(index), payload, crc: crc32c(payload) };
   });
 }
 

@@ -68,7 +68,7 @@ export class Operator {
       if (ACCEPTS.test(line) && !(isAll || this.#accepts || this.#isTrue(line))) return false;
       const isApplied = line.includes('--apply');
       // What it says now of what is lost is what he agrees to.
-      if (isApplied && ACCEPTS.test(line)) await this.look();
+      if (isApplied && ACCEPTS.test(line)) await this.observe();
       const result = await this.#run(line.replace(/^vlog-dr /, ''));
       typed += 1;
       queue.unshift(...nextIn(result));
@@ -118,7 +118,7 @@ export class Operator {
   }
 
   /** The assessment; what it states as lost is kept. */
-  async look(): Promise<Assessment> {
+  async observe(): Promise<Assessment> {
     const { stdout } = await this.#sandbox.run(['assess', '--json']);
     const found = JSON.parse(stdout) as Assessment;
     this.#stated.push(...statedIn(found), ...this.#newlyRecorded(found));
@@ -139,7 +139,7 @@ export class Operator {
 
   /** Nothing is wrong but what cannot be helped. The logs that are left: nobody knows of one whose register and disks are all gone. */
   async mustBeHealthy(): Promise<string[]> {
-    const { findings, logs } = await this.look();
+    const { findings, logs } = await this.observe();
     const left = logs.filter(({ segments }) => segments.length > 0).map(({ logId }) => String(logId));
     const wrong = findings.filter(
       ({ severity, code, logId, next }) =>
@@ -167,7 +167,7 @@ export class Operator {
   /** Reads every acknowledged entry back. What was stated as lost is written off; anything else is a failure. */
   async readBack(): Promise<void> {
     const acked = this.#sandbox.file('acked.jsonl');
-    await this.look();
+    await this.observe();
     const stated = this.#stated;
     this.#stated = [];
     const { stdout, stderr, code } = await this.#sandbox.run(['verify', '--acked', acked, '--json']);

@@ -19,7 +19,7 @@ export function operationsOn(cluster: TestCluster, difference: Partial<Cluster> 
     name: 'test',
     logServers: cluster.servers,
     locations: new Map(
-      [...cluster.servers.values()].map((server, place) => [server.serverId, `r1/z${(place % 3) + 1}`]),
+      [...cluster.servers.values()].map((server, index) => [server.serverId, `r1/z${(index % 3) + 1}`]),
     ),
     metaStore: cluster.metaStore,
     ...(withSnapshots && {
@@ -33,25 +33,29 @@ export function operationsOn(cluster: TestCluster, difference: Partial<Cluster> 
   };
 }
 
-export interface RebuildWish {
+export interface RebuildRequest {
   readonly consent?: Partial<Consent>;
   readonly extra?: ExtraEvidence;
   readonly into?: MetaStore;
   readonly reconfigure?: boolean;
 }
 
-export async function planned(cluster: Cluster, wish: RebuildWish = {}): Promise<RebuildPlan> {
-  const observation = await observe(cluster, wish.extra ?? {}, wish.into ?? new MemoryMetaStore());
+export async function planned(cluster: Cluster, request: RebuildRequest = {}): Promise<RebuildPlan> {
+  const observation = await observe(cluster, request.extra ?? {}, request.into ?? new MemoryMetaStore());
   return planRebuild({
     observation,
     clusterName: cluster.name,
-    consent: { ...NO_CONSENT, ...wish.consent },
+    consent: { ...NO_CONSENT, ...request.consent },
     recoveryId: recoveryId(cluster.random.ulid()),
-    reconfigure: wish.reconfigure === true,
+    reconfigure: request.reconfigure === true,
   });
 }
 
-export async function applied(cluster: Cluster, plan: RebuildPlan, wish: RebuildWish & { into: MetaStore }) {
+export async function applied(
+  cluster: Cluster,
+  plan: RebuildPlan,
+  request: RebuildRequest & { into: MetaStore },
+) {
   const { journal } = memoryJournal({ runId: cluster.random.ulid(), clock: cluster.clock });
-  return applyRebuild({ cluster, plan, into: wish.into, extra: wish.extra ?? {}, journal });
+  return applyRebuild({ cluster, plan, into: request.into, extra: request.extra ?? {}, journal });
 }

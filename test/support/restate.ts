@@ -170,7 +170,7 @@ export class RestateSandbox {
   /** A node listens before it answers. */
   async answers(count: number): Promise<void> {
     await eventually(`answers of ${count} nodes`, async () => {
-      const nodes = await this.cluster.look();
+      const nodes = await this.cluster.observe();
       return nodes.filter(({ answer }) => answer.kind === 'answered').length >= count;
     });
   }

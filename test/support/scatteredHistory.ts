@@ -30,9 +30,9 @@ export function liveAndSeal(given: {
 }): SealedLoglet {
   const { copies, size, numbers } = given;
   const roll = dice(numbers);
-  const nodeset = Array.from({ length: size }, (_, place) => ({
-    serverId: serverId(`N${place + 1}`),
-    location: LOCATIONS[place] ?? '',
+  const nodeset = Array.from({ length: size }, (_, index) => ({
+    serverId: serverId(`N${index + 1}`),
+    location: LOCATIONS[index] ?? '',
   }));
   const system = writeSystem(copies, nodeset);
   const subsets = subsetsOf(system.members);

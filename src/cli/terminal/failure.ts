@@ -20,11 +20,11 @@ export function failureText(
   terminal: Terminal,
   { isVerbose, typed }: { readonly isVerbose: boolean; readonly typed: Typed },
 ): string {
-  const told = (text: string) => fitted(pasteable(text, typed), terminal);
+  const format = (text: string) => fitted(pasteable(text, typed), terminal);
   const lines = [
     `${paint(terminal, 'red', error.code)}: ${paint(terminal, 'bold', error.title)}`,
-    ...error.message.split('\n').map((line) => told(`  ${line}`)),
-    told(`${paint(terminal, 'cyan', 'next')}: ${error.hint}`),
+    ...error.message.split('\n').map((line) => format(`  ${line}`)),
+    format(`${paint(terminal, 'cyan', 'next')}: ${error.hint}`),
   ];
   if (isVerbose) lines.push(...causes(error));
   return `${lines.join('\n')}\n`;
@@ -64,7 +64,7 @@ export function toDrError(error: unknown): DrError {
 }
 
 /** Names the page of the command that was not understood. */
-export function withHelpOf(command: string, error: DrError): DrError {
+export function withHelpHint(command: string, error: DrError): DrError {
   if (error.code !== 'E_USAGE') return error;
   const { message, hint, context } = error;
   return new DrError('E_USAGE', {
@@ -78,7 +78,7 @@ export function withHelpOf(command: string, error: DrError): DrError {
 function fromPort(error: PortError): DrError {
   const code = codeOf(error);
   return new DrError(code, {
-    message: `${error.message}. ${truthAfter(error)}`,
+    message: `${error.message}. ${describeEffect(error)}`,
     ...(code === 'E_CORRUPT' && originOf(error) === 'metaStore' && { hint: REGISTER_DAMAGED }),
     context: { subject: error.subject, failure: error.failure },
     cause: error,
@@ -111,7 +111,7 @@ const UNAVAILABLE = {
   repository: 'E_REPOSITORY_UNAVAILABLE',
 } as const satisfies Record<Part, ErrorCode>;
 
-function truthAfter({ failure }: PortError): string {
+function describeEffect({ failure }: PortError): string {
   switch (failure) {
     case 'outcomeUnknown':
       return 'This last step may or may not have been done; everything before it was.';

@@ -7,8 +7,8 @@ import { fitted, type Terminal } from './terminal.ts';
 const SEARCH_FROM = 12;
 
 /** What a key asks for in a list. Text is typed there for nothing else, so single keys are free. */
-const KEYS: Readonly<Record<string, Turn>> = { '?': 'explain', left: 'back', escape: 'back' };
-type Turn = 'explain' | 'back' | 'stop';
+const KEYS: Readonly<Record<string, Navigation>> = { '?': 'explain', left: 'back', escape: 'back' };
+type Navigation = 'explain' | 'back' | 'stop';
 
 /**
  * Questions with inquirer, drawn on stderr so that stdout stays for results. In lists the arrow keys choose, `?`
@@ -33,10 +33,10 @@ export async function inquirerAsker(io: {
   const list = async (
     question: GuidedQuestion,
     keys: readonly string[],
-  ): Promise<string | readonly string[] | Turn> => {
+  ): Promise<string | readonly string[] | Navigation> => {
     const choices = [
-      ...(question.choices ?? []).map((choice) => choiceOf(choice, terminal)),
-      ...(question.kind === 'many' ? [] : turns(question)),
+      ...(question.choices ?? []).map((choice) => formatChoice(choice, terminal)),
+      ...(question.kind === 'many' ? [] : navigationKeys(question)),
     ];
     const base = {
       name: 'value',
@@ -54,7 +54,7 @@ export async function inquirerAsker(io: {
               { ...base, type: 'search', source: (term?: string) => matching(choices, term) },
             ])
           : prompt<{ value: string }>([{ ...base, ...initial, type: 'select', choices }]);
-    let pressed: Turn | undefined;
+    let pressed: Navigation | undefined;
     const onKey = (_: string | undefined, key: { name?: string; sequence?: string } | undefined) => {
       const name = keys.find((one) => one === key?.name || one === key?.sequence);
       pressed = name === undefined ? undefined : KEYS[name];
@@ -84,7 +84,7 @@ export async function inquirerAsker(io: {
     }
   };
 
-  const line = async (question: GuidedQuestion): Promise<string | Turn> => {
+  const line = async (question: GuidedQuestion): Promise<string | Navigation> => {
     terminal.write(
       `  (? explains${question.canGoBack ? ', < goes back' : ''}, Ctrl-C stops: it can go on later)\n`,
     );
@@ -106,12 +106,12 @@ export async function inquirerAsker(io: {
 /** So that no answer of the cluster's can be taken for a turn. */
 const VALUE = '=';
 
-function choiceOf({ value, title, consequence }: Choice, terminal: Terminal) {
+function formatChoice({ value, title, consequence }: Choice, terminal: Terminal) {
   const description = consequence === undefined ? {} : { description: fitted(consequence.trim(), terminal) };
   return { value: `${VALUE}${value}`, name: title, short: title, ...description };
 }
 
-function turns({ canGoBack }: GuidedQuestion) {
+function navigationKeys({ canGoBack }: GuidedQuestion) {
   return [
     { value: 'explain', name: '? Explain this question', short: 'explain' },
     ...(canGoBack ? [{ value: 'back', name: '< Back to the question before', short: 'back' }] : []),

@@ -68,7 +68,7 @@ export function createOutput(
     line: (value, text) => {
       stdout.write(isJson ? document(value) : `${fitted(text, terminal)}\n`);
     },
-    look: (value, { line, screen }, next) => {
+    update: (value, { line, screen }, next) => {
       if (isJson) stdout.write(document(value));
       else if (terminal.rows === undefined) stdout.write(`${marked(terminal, line)}\n`);
       else {

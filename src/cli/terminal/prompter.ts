@@ -95,8 +95,8 @@ export function plainAsker({ input, terminal }: { input: Readable; terminal: Ter
 }
 
 function listText({ choices = [], initial }: GuidedQuestion): string {
-  const line = ({ value, title, consequence }: Choice, place: number) =>
-    `  ${place + 1}. ${title}${value === initial ? ' [Enter]' : ''}${consequence === undefined ? '' : `\n     ${consequence}`}\n`;
+  const line = ({ value, title, consequence }: Choice, index: number) =>
+    `  ${index + 1}. ${title}${value === initial ? ' [Enter]' : ''}${consequence === undefined ? '' : `\n     ${consequence}`}\n`;
   return choices.map(line).join('');
 }
 
@@ -104,14 +104,14 @@ function answerIn(question: GuidedQuestion, typed: string): string | readonly st
   const { kind, choices = [], initial } = question;
   if (kind === 'text' || kind === 'typed') return typed === '' ? undefined : typed;
   if (typed === '') return initial;
-  const chosen = typed.split(/[\s,]+/).map((one) => choiceOf(choices, one));
+  const chosen = typed.split(/[\s,]+/).map((one) => findChoice(choices, one));
   const values = chosen.flatMap((choice) => choice?.value ?? []);
   if (values.length !== chosen.length) return undefined;
   return kind === 'many' ? values : values.length === 1 ? values[0] : undefined;
 }
 
 /** By its number, or by its own name. */
-function choiceOf(choices: readonly Choice[], typed: string): Choice | undefined {
+function findChoice(choices: readonly Choice[], typed: string): Choice | undefined {
   return choices.find(({ value }) => value === typed) ?? choices[Number(typed) - 1];
 }
 

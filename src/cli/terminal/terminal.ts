@@ -41,7 +41,7 @@ const ASCII: Readonly<Record<string, string>> = {
 };
 
 /** The few marks that are used, for a terminal that shows ASCII only. */
-function asciiOf(text: string): string {
+function toAscii(text: string): string {
   return text.replace(/[…✓✗✔✖·–→]/g, (mark) => ASCII[mark] ?? '?');
 }
 
@@ -150,15 +150,15 @@ export function textTable(
 }
 
 function folded(rows: readonly (readonly string[])[], columns: number): string[][] {
-  const widths = (rows[0] ?? []).map((_, place) => Math.max(...rows.map((row) => row[place]?.length ?? 0)));
+  const widths = (rows[0] ?? []).map((_, index) => Math.max(...rows.map((row) => row[index]?.length ?? 0)));
   const widest = widths.indexOf(Math.max(...widths));
   const others = widths.reduce((sum, width, place) => (place === widest ? sum : sum + width + 2), 0);
   const fold = (cell: string) =>
     wrapped(cell.split(OUTSIDE_COMMANDS), { label: '', width: Math.max(20, columns - others) }).join('\n');
-  return rows.map((row) => row.map((cell, place) => (place === widest ? fold(cell) : cell)));
+  return rows.map((row) => row.map((cell, index) => (index === widest ? fold(cell) : cell)));
 }
 
-export function terminalOf(
+export function openTerminal(
   stream: Writable & { readonly isTTY?: boolean; readonly columns?: number; readonly rows?: number },
   env: Environment,
 ): Terminal {
@@ -174,7 +174,7 @@ export function terminalOf(
       return wantsMotion(isTerminal, env) ? stream.rows : undefined;
     },
     write: (text) => {
-      stream.write(isTerminal && !hasUnicode ? asciiOf(text) : text);
+      stream.write(isTerminal && !hasUnicode ? toAscii(text) : text);
     },
   };
 }

@@ -1,10 +1,10 @@
 import type { Options } from '../../cli/options.ts';
-import { serverIdOf } from '../../core/restate/values.ts';
-import { restateParts } from '../../engines/connection.ts';
+import { toServerId } from '../../core/restate/values.ts';
+import { restateDeps } from '../../engines/connection.ts';
 import { rebuildMetastoreCommand } from '../../verbs/rebuild-metastore/command.ts';
 import type { RegistersPlan, RestateLogPlan } from '../../verbs/rebuild-metastore/restate/schema.ts';
-import { lookAtEnd } from '../../verbs/seal/restate/observe.ts';
-import type { EndLogSituation } from '../../verbs/seal/restate/plan.ts';
+import { observeEnd } from '../../verbs/seal/restate/observe.ts';
+import type { EndLogState } from '../../verbs/seal/restate/plan.ts';
 import { ignoreFlags } from '../ignoredFlags.ts';
 import { mapDocuments, type Wrapper } from '../wrapper.ts';
 
@@ -22,23 +22,23 @@ export const withLostNodes: Wrapper = (current) => async (app, args, options) =>
   if (connection.engine !== 'restate' || args.length !== 1 || !/^\d{1,9}$/.test(log))
     return await current(app, args, options);
   const shared = { ...app, connectAny: async () => connection };
-  const situation = await lookAtEnd(restateParts(connection), Number(log));
+  const state = await observeEnd(restateDeps(connection), Number(log));
   // As before, these commands refuse to run while the metadata store is down. They must not rebuild it unasked.
-  if (situation.end.majority !== 'no' || situation.store.state !== 'serves') {
+  if (state.end.majority !== 'no' || state.store.state !== 'serves') {
     const why = `no node is given up here; ${REPLACEMENT} does that`;
-    const rest = ignoreFlags(app, avoidLostNodes(options, situation), ['lost', 'acceptLoss'], why);
+    const rest = ignoreFlags(app, avoidLostNodes(options, state), ['lost', 'acceptLoss'], why);
     return await current(shared, args, rest);
   }
   app.reporter.warn(`Giving up nodes for a single log is deprecated: running ${REPLACEMENT} instead.`);
-  const adding = mapDocuments(shared, (plan: RegistersPlan) => addForced(plan, situation));
+  const adding = mapDocuments(shared, (plan: RegistersPlan) => addForced(plan, state));
   return await rebuildMetastoreCommand(adding, [], options.with({ withoutSilent: true, backup: true }));
 };
 
 /** A node that was declared lost gets no part in the new segment, even if it still answers. */
-function avoidLostNodes(options: Options, { nodes, answering }: EndLogSituation): Options {
+function avoidLostNodes(options: Options, { nodes, answering }: EndLogState): Options {
   const lost = options.texts('lost');
   const live = nodes.filter(({ id }) => answering.has(id));
-  const others = live.filter(({ id, name }) => !lost.includes(name) && !lost.includes(serverIdOf(id)));
+  const others = live.filter(({ id, name }) => !lost.includes(name) && !lost.includes(toServerId(id)));
   if (others.length === live.length || options.texts('servers').length > 0) return options;
   const usable = others.filter(
     ({ roles, storageState }) => roles.includes('log-server') && storageState === 'read-write',
@@ -47,7 +47,7 @@ function avoidLostNodes(options: Options, { nodes, answering }: EndLogSituation)
 }
 
 /** `forced` says which nodes are given up, where each affected log ends, and which records may be lost. */
-function addForced(plan: RegistersPlan, { logId: id, nodes, last }: EndLogSituation): object {
+function addForced(plan: RegistersPlan, { logId: id, nodes, last }: EndLogState): object {
   const logId = String(id);
   const describeEnd = ({ loss, segments }: RestateLogPlan) => {
     const possiblyLost = [...loss.lost, ...loss.possiblyLost];
@@ -61,7 +61,7 @@ function addForced(plan: RegistersPlan, { logId: id, nodes, last }: EndLogSituat
   const forced = {
     lost: nodes
       .filter(({ name }) => plan.given.includes(`--lost ${name}`))
-      .map((node) => ({ id: serverIdOf(node.id), name: node.name })),
+      .map((node) => ({ id: toServerId(node.id), name: node.name })),
     ...(own && describeEnd(own)),
     otherLogs: affected.map((log) => ({ logId: log.logId, ...describeEnd(log) })),
   };

@@ -5,8 +5,8 @@ import { logletName } from '../../core/restate/loglets.ts';
 import { type ClusterNode, EPOCH_PREFIX, lastReplicated, type Segment } from '../../core/restate/values.ts';
 import { readRegisters } from '../../engines/restate/backup.ts';
 import type { RestateCluster } from '../../engines/restate/Cluster.ts';
-import { decodeSet } from '../../engines/restate/look.ts';
-import { Lanes } from '../../system/lanes.ts';
+import { decodeSet } from '../../engines/restate/observeLogs.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import type { Verification, VerifyProblem } from '../../verbs/verify/result.ts';
 import { capture, type Wrapper } from '../wrapper.ts';
 
@@ -28,14 +28,14 @@ export const withVerifyFields: Wrapper = (current) => async (app, args, options)
   const { exit, document, text, next } = await capture<Verification>(current, shared, args, options);
   const { nodes, chains } = decodeSet('store', 'the store', set).set;
   const request = { cluster, problems: document.problems, isProbed: options.flag('probe') };
-  const [looks, partitions, logs] = await Promise.all([
-    cluster.look(),
+  const [observed, partitions, logs] = await Promise.all([
+    cluster.observe(),
     describePartitions(cluster),
-    Lanes.each([...(chains?.logs ?? [])], LOGS_AT_A_TIME, ([id, segments]) =>
+    TaskPool.each([...(chains?.logs ?? [])], LOGS_AT_A_TIME, ([id, segments]) =>
       describeLog(request, id, segments),
     ),
   ]);
-  const described = looks.map((look) => describeNode(look, set, nodes?.nodes ?? []));
+  const described = observed.map((observed) => describeNode(observed, set, nodes?.nodes ?? []));
   app.out.result({ ...document, nodes: described, logs, partitions }, () => text, next);
   return exit;
 };

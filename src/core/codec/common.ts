@@ -135,8 +135,8 @@ export function* toJsonPieces(value: object): Iterable<string> {
 
 function* elementsJson(elements: readonly unknown[]): Iterable<string> {
   // Inside two arrays an element gets its indentation at no cost.
-  for (const [place, element] of elements.entries())
-    yield `${place === 0 ? '[' : ','}${toJson([[element]], 2).slice('[\n  ['.length, -'\n  ]\n]'.length)}`;
+  for (const [index, element] of elements.entries())
+    yield `${index === 0 ? '[' : ','}${toJson([[element]], 2).slice('[\n  ['.length, -'\n  ]\n]'.length)}`;
   yield '\n  ]';
 }
 

@@ -7,7 +7,7 @@ import { toJson } from './common.ts';
 
 /** An entry as `log read --json` shows it. */
 export function describeEntry({ position, payload }: Entry): object {
-  const text = textOf(payload);
+  const text = decodeText(payload);
   return {
     position,
     sha256: sha256(payload),
@@ -19,7 +19,7 @@ export function describeEntry({ position, payload }: Entry): object {
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** `undefined` where the bytes are no text. */
-function textOf(payload: Uint8Array): string | undefined {
+function decodeText(payload: Uint8Array): string | undefined {
   try {
     return UTF8.decode(payload);
   } catch {

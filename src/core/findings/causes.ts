@@ -41,15 +41,15 @@ export const causeSchema = z.object({
 export type Cause = WithCommand<typeof causeSchema>;
 
 /** Findings by cause, in their order: worst first. A single finding keeps its own words. */
-export function causesOf(findings: readonly Reported[]): Cause[] {
+export function groupByCause(findings: readonly Reported[]): Cause[] {
   const groups = grouped(findings, ({ severity, code }) => `${severity} ${code}`);
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
-    return first === undefined ? [] : [causeOf(first, group)];
+    return first === undefined ? [] : [toCause(first, group)];
   });
 }
 
-function causeOf(first: Reported, group: readonly Reported[]): Cause {
+function toCause(first: Reported, group: readonly Reported[]): Cause {
   const logs = distinct(group.map((one) => one.logId ?? ''));
   const servers = distinct(group.flatMap((one) => one.servers ?? [])).sort();
   const { many } = EXPLAINED[first.code as FindingCode];

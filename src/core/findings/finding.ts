@@ -1,7 +1,7 @@
 import { type NextCommand, nextCommand } from '../commandLine.ts';
 import type { LogId, LogletId, ServerId } from '../ids.ts';
 import { capital } from '../logNames.ts';
-import type { Situation } from './situation.ts';
+import type { ClusterState } from './clusterState.ts';
 
 /** `critical`: entries or the chain are lost, or can be at any moment. `warning`: the next loss may do it. */
 export type Severity = 'critical' | 'warning' | 'info';
@@ -23,7 +23,7 @@ export interface Finding extends Subject {
 }
 
 /** Pure, and blind to all others. */
-export type Check = (situation: Situation) => Finding[];
+export type Check = (state: ClusterState) => Finding[];
 
 interface Subject {
   readonly logId?: LogId;

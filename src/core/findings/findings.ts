@@ -6,8 +6,8 @@ import { metaStoreChecks } from './checks/metaStore.ts';
 import { recoveryChecks } from './checks/recovery.ts';
 import { segmentChecks } from './checks/segments.ts';
 import { serverChecks } from './checks/servers.ts';
+import type { ClusterState, LogState } from './clusterState.ts';
 import { EXPLAINED, type Finding, type FindingCode, type Severity } from './finding.ts';
-import type { LogSituation, Situation } from './situation.ts';
 
 /** Those of Restate are in `verbs/assess`. */
 const CHECKS = [
@@ -24,11 +24,9 @@ const WEIGHT: Readonly<Record<Severity, number>> = { critical: 0, warning: 1, in
 const RANK = new Map(Object.keys(EXPLAINED).map((code, rank) => [code, rank]));
 
 /** Everything that is wrong, worst first. Pure: the same situation gives the same list. */
-export function findingsOf(situation: Situation): Finding[] {
-  const findings = CHECKS.flatMap((check) => check(situation)).sort(worstFirst);
-  return isSplit(situation.metaStore)
-    ? findings.filter(({ code }) => !DEPEND_ON_ENDPOINT.has(code))
-    : findings;
+export function runChecks(state: ClusterState): Finding[] {
+  const findings = CHECKS.flatMap((check) => check(state)).sort(worstFirst);
+  return isSplit(state.metaStore) ? findings.filter(({ code }) => !DEPEND_ON_ENDPOINT.has(code)) : findings;
 }
 
 /** While the MetaStore is split, these describe whichever side happened to answer, and their remedies would write to it. */
@@ -66,7 +64,7 @@ const BARRING: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'DESCRIPTORS_DIFFER',
 ]);
 
-export function isUsable(log: LogSituation, findings: readonly Finding[]): boolean {
+export function isUsable(log: LogState, findings: readonly Finding[]): boolean {
   const isBarred = findings.some(
     ({ code, logId }) => code === 'METASTORE_SPLIT' || (BARRING.has(code) && logId === log.logId),
   );
@@ -74,7 +72,7 @@ export function isUsable(log: LogSituation, findings: readonly Finding[]): boole
 }
 
 /** Why nothing may be done to the data, in whole sentences. */
-export function barred({ observation }: Situation, findings: readonly Finding[]): string[] {
+export function barred({ observation }: ClusterState, findings: readonly Finding[]): string[] {
   if (!observation.registerReadable)
     return [
       'The MetaStore does not answer: which segments have ended, and where, is not certain without it.',

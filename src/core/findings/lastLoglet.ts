@@ -10,7 +10,7 @@ import {
   type Voter,
 } from '../quorum.ts';
 import { liveMembers } from '../reconstruct/candidates.ts';
-import type { LogletFacts } from '../reconstruct/facts.ts';
+import type { LogletInfo } from '../reconstruct/logletInfo.ts';
 
 /** The value of a log's `taking` if nothing shows whether it takes appends. */
 export const NOT_EXAMINED = 'not examined';
@@ -32,7 +32,7 @@ type Taking =
   | typeof NOT_EXAMINED;
 
 export interface LastLoglet {
-  readonly facts: LogletFacts;
+  readonly info: LogletInfo;
   readonly live: readonly Copy[];
   /** Members that do not answer, or answer with another store or without the loglet. */
   readonly missing: readonly ServerId[];
@@ -47,32 +47,32 @@ export interface LastLoglet {
 
 /** `undefined` when only a close record names it: nobody here knows its policy. */
 export function lastLoglet(
-  facts: LogletFacts,
+  info: LogletInfo,
   servers: ReadonlyMap<ServerId, ObservedServer>,
   refused?: ReadonlySet<LogletId>,
 ): LastLoglet | undefined {
-  const { durability } = facts;
+  const { durability } = info;
   if (durability === undefined) return undefined;
-  const live = liveMembers(facts);
+  const live = liveMembers(info);
   const answering = new Set(live.map((copy) => copy.serverId));
-  const missing = facts.nodeset
+  const missing = info.nodeset
     .map((member) => member.serverId)
     .filter((id) => !answering.has(id))
     .sort();
-  const margin = marginOf({ nodeset: facts.nodeset, durability }, answering);
-  const unseen = facts.nodeset
+  const margin = computeMargin({ nodeset: info.nodeset, durability }, answering);
+  const unseen = info.nodeset
     .filter(({ serverId, storeId }) => isRunningUnseen(servers.get(serverId), storeId))
     .map(({ serverId }) => serverId);
   const runningMargin =
     unseen.length === 0
       ? margin
-      : marginOf({ nodeset: facts.nodeset, durability }, new Set([...answering, ...unseen]));
+      : computeMargin({ nodeset: info.nodeset, durability }, new Set([...answering, ...unseen]));
   const full = idsOf(live).filter((id) => {
     const answer = servers.get(id)?.answer;
     return answer?.kind === 'answered' && answer.status.room === 'none';
   });
-  const taking = takingOf({ ...facts, durability }, { live, unseen, full, servers, refused });
-  return { facts, live, missing, taking, margin, runningMargin, full };
+  const taking = judgeAppends({ ...info, durability }, { live, unseen, full, servers, refused });
+  return { info, live, missing, taking, margin, runningMargin, full };
 }
 
 interface Seen {
@@ -83,20 +83,20 @@ interface Seen {
   readonly refused: ReadonlySet<LogletId> | undefined;
 }
 
-function takingOf(facts: LogletFacts & { readonly durability: Durability }, seen: Seen): Taking {
+function judgeAppends(info: LogletInfo & { readonly durability: Durability }, seen: Seen): Taking {
   const { live, unseen, full } = seen;
   // The log goes on elsewhere, though all who had the rest may be back, and open.
-  if (facts.segment?.loss !== undefined) return 'nothing: sealed';
-  const system = quorumSystem(facts.durability, facts.nodeset);
+  if (info.segment?.loss !== undefined) return 'nothing: sealed';
+  const system = quorumSystem(info.durability, info.nodeset);
   const commits = (ids: readonly ServerId[]): boolean => containsCommitQuorum(system, new Set(ids));
   const held = new Set(live.map((copy) => copy.serverId));
-  const absent = facts.nodeset.map((member) => member.serverId).filter((id) => !held.has(id));
+  const absent = info.nodeset.map((member) => member.serverId).filter((id) => !held.has(id));
   const open = live.filter((copy) => !copy.state.sealed);
   const active = open.filter((copy) => copy.state.activatedAt !== undefined);
   const storing = idsOf(active).filter((id) => !full.includes(id));
-  const isSequencerUnseen = unseen.some((id) => id === facts.descriptor?.sequencer.serverId);
+  const isSequencerUnseen = unseen.some((id) => id === info.descriptor?.sequencer.serverId);
   if (commits(storing) && !isSequencerUnseen)
-    return hasSequencer(facts, seen) ? 'appends' : 'appends after a new sequencer';
+    return hasSequencer(info, seen) ? 'appends' : 'appends after a new sequencer';
   if (commits([...storing, ...unseen])) return NOT_EXAMINED;
   if (commits([...idsOf(active), ...unseen])) return 'nothing: disks full';
   if (!commits([...idsOf(open), ...absent])) return 'nothing: sealed';
@@ -112,9 +112,9 @@ function idsOf(copies: readonly Copy[]): ServerId[] {
  * A sequencer is one process, and a restarted server is another. It ends at the first sealed copy that it meets,
  * though a commit quorum of others may be open.
  */
-function hasSequencer(facts: LogletFacts, { live, servers, refused }: Seen): boolean {
-  const sequencer = facts.descriptor?.sequencer ?? facts.segment?.sequencer;
-  if (live.some(({ state }) => state.sealed) || refused?.has(facts.logletId) === true) return false;
+function hasSequencer(info: LogletInfo, { live, servers, refused }: Seen): boolean {
+  const sequencer = info.descriptor?.sequencer ?? info.segment?.sequencer;
+  if (live.some(({ state }) => state.sealed) || refused?.has(info.logletId) === true) return false;
   const answer = sequencer && servers.get(sequencer.serverId)?.answer;
   return answer?.kind === 'answered' && answer.status.incarnation === sequencer?.incarnation;
 }
@@ -129,7 +129,7 @@ export interface Margin {
   readonly zones: readonly string[];
 }
 
-export function marginOf(
+export function computeMargin(
   { nodeset, durability }: { readonly nodeset: readonly Voter[]; readonly durability: Durability },
   responders: ReadonlySet<ServerId>,
 ): Margin {

@@ -2,7 +2,7 @@ import { type Chain, registerState } from '../chain.ts';
 import { largest } from '../compare.ts';
 import type { ChainEvidence, Observation } from '../evidence.ts';
 import { compareGenerations, describeGeneration, greatestGeneration } from '../generation.ts';
-import type { LogletFacts } from '../reconstruct/facts.ts';
+import type { LogletInfo } from '../reconstruct/logletInfo.ts';
 import type { Reconstruction } from '../reconstruct/reconstruct.ts';
 
 interface Outdated {
@@ -43,18 +43,18 @@ function lacksBeginning(
   return { how: 'older', message };
 }
 
-function installedAfter(register: Chain, path: readonly LogletFacts[]): string | undefined {
+function installedAfter(register: Chain, path: readonly LogletInfo[]): string | undefined {
   const listed = new Set(register.segments.map((segment) => segment.logletId));
   const top = register.segments.at(-1)?.index ?? 0;
   const later = path.find(
-    (facts) => facts.index > top && !listed.has(facts.logletId) && isMarkedInstalled(facts),
+    (info) => info.index > top && !listed.has(info.logletId) && isMarkedInstalled(info),
   );
   return later && `loglet ${later.logletId}, segment ${later.index}, was installed after it`;
 }
 
 /** By a mark that stores carry. What chains list is compared as a whole, with its version. */
-function isMarkedInstalled(facts: LogletFacts): boolean {
-  return facts.installed.some(({ kind }) => kind !== 'listed');
+function isMarkedInstalled(info: LogletInfo): boolean {
+  return info.installed.some(({ kind }) => kind !== 'listed');
 }
 
 /** Chains are read from the register before anybody keeps them: one that it does not continue was there once. */

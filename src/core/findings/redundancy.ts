@@ -5,12 +5,12 @@ import { type Location, type NodesetMember, zoneOf } from '../durability.ts';
 import type { Copy } from '../evidence.ts';
 import type { Position, ServerId } from '../ids.ts';
 import { LIMITS } from '../limits.ts';
-import { type CloseRecord, closeRecordOf } from '../logletState.ts';
+import { type CloseRecord, toCloseRecord } from '../logletState.ts';
 import { containsCommitQuorum, quorumSystem } from '../quorum.ts';
 import { liveCopies, liveMembers } from '../reconstruct/candidates.ts';
-import type { LogletFacts } from '../reconstruct/facts.ts';
+import type { LogletInfo } from '../reconstruct/logletInfo.ts';
 import { givenTail, uncovered } from '../reconstruct/segments.ts';
-import { factsOf, type LogSituation, type Situation } from './situation.ts';
+import { type ClusterState, findLoglet, type LogState } from './clusterState.ts';
 
 /** What would make the copies of one ended segment whole, and what is then still short. */
 export interface Redundancy extends Ended {
@@ -45,9 +45,9 @@ interface Completion {
  * was retired. What is only silent may return in a minute, and is waited for, unless it is in `replace`. A server in
  * `replace` that answers still gives its copies to others. Pure.
  */
-export function redundancyOf(
-  situation: Situation,
-  log: LogSituation,
+export function planRedundancy(
+  state: ClusterState,
+  log: LogState,
   replace: ReadonlySet<ServerId> = new Set(),
 ): Redundancy[] {
   const { register } = log;
@@ -55,37 +55,36 @@ export function redundancyOf(
   const segments = endedSegments(log, register);
   const held = copiesHeld(segments);
   return segments.map((ended) => {
-    const { facts, end } = ended;
-    const from = facts.start > register.trimPoint ? facts.start : register.trimPoint;
+    const { info, end } = ended;
+    const from = info.start > register.trimPoint ? info.start : register.trimPoint;
     // A later copy that ended below the trim point is begun again: a copy has no holes.
-    const live = liveCopies(facts).filter(({ state }) => state.later !== true || state.localTail >= from);
-    const completions = live.flatMap((copy) => completionOf(copy, { live, from, end }) ?? []);
-    const whole = live.filter((copy) => becomesWhole(copy, { completions, from, end, facts }));
-    const awaited = mayReturn(situation, log, facts).filter(({ serverId }) => !replace.has(serverId));
-    const kept = whole.filter(({ serverId }) => !replace.has(serverId));
-    const there = [...kept.map(({ serverId }) => locationOf(situation, serverId)), ...awaited.map(located)];
-    const wanted = log.rebuilt.segments.find((one) => one.logletId === facts.logletId)?.copiesWanted ?? 0;
-    const record = recordOf(situation, log, { ended, register });
-    const lost = givenUp(live, { from, end, facts });
+    const live = liveCopies(info).filter(({ state }) => state.later !== true || state.localTail >= from);
+    const completions = live.flatMap((copy) => planCompletion(copy, { live, from, end }) ?? []);
+    const whole = live.filter((copy) => becomesWhole(copy, { completions, from, end, info }));
+    const awaited = mayReturn(state, log, info).filter(({ serverId }) => !replace.has(serverId));
+    const retained = whole.filter(({ serverId }) => !replace.has(serverId));
+    const there = [...retained.map(({ serverId }) => locationOf(state, serverId)), ...awaited.map(located)];
+    const wanted = log.rebuilt.segments.find((one) => one.logletId === info.logletId)?.copiesWanted ?? 0;
+    const record = findCloseRecord(state, log, { ended, register });
+    const lost = givenUp(live, { from, end, info });
     // Without a record nobody could tell a new store where the segment ends.
-    const canCopy =
-      from < end && record !== undefined && lost !== undefined && facts.descriptor !== undefined;
+    const canCopy = from < end && record !== undefined && lost !== undefined && info.descriptor !== undefined;
     const newCopies = canCopy
-      ? place(candidates(situation, log, { facts, live, replace }), { there, wanted, held })
+      ? place(candidates(state, log, { info, live, replace }), { there, wanted, held })
       : [];
     // One that is listed and lost an entry still gives the others.
-    const isListed = ({ storeId }: Copy) => facts.laterCopies?.some((one) => one.storeId === storeId);
+    const isListed = ({ storeId }: Copy) => info.laterCopies?.some((one) => one.storeId === storeId);
     const later = live.filter((copy) => copy.state.later && (whole.includes(copy) || isListed(copy)));
     const laterCopies = [
       ...later.map(({ serverId, storeId }) => ({
         serverId,
         storeId,
-        location: locationOf(situation, serverId),
+        location: locationOf(state, serverId),
       })),
-      ...awaited.filter((member) => facts.laterCopies?.includes(member)),
+      ...awaited.filter((member) => info.laterCopies?.includes(member)),
       ...newCopies,
     ].sort((a, b) => (a.serverId < b.serverId ? -1 : 1));
-    const short = Math.max(0, wanted - kept.length - newCopies.length);
+    const short = Math.max(0, wanted - retained.length - newCopies.length);
     return {
       ...ended,
       from,
@@ -100,22 +99,22 @@ export function redundancyOf(
   });
 }
 
-function recordOf(
-  situation: Situation,
-  log: LogSituation,
-  { ended: { facts, next, end }, register }: { readonly ended: Ended; readonly register: Chain },
+function findCloseRecord(
+  state: ClusterState,
+  log: LogState,
+  { ended: { info, next, end }, register }: { readonly ended: Ended; readonly register: Chain },
 ): CloseRecord | undefined {
-  const inRegister = register.segments.find(({ logletId }) => logletId === facts.logletId);
-  if (next.descriptor !== undefined) return closeRecordOf(inRegister, next.descriptor);
+  const inRegister = register.segments.find(({ logletId }) => logletId === info.logletId);
+  if (next.descriptor !== undefined) return toCloseRecord(inRegister, next.descriptor);
   // Another copy may have been told the end of a successor that is not in the chain.
-  if (facts.close?.successor.logletId === next.logletId) return facts.close;
-  if (mayReturn(situation, log, next).length > 0) return undefined;
+  if (info.close?.successor.logletId === next.logletId) return info.close;
+  if (mayReturn(state, log, next).length > 0) return undefined;
   // It is gone with its disks, and with them which version installed it. The register's was not an earlier one.
-  return closeRecordOf(inRegister, { ...next, start: end, chainVersion: register.version });
+  return toCloseRecord(inRegister, { ...next, start: end, chainVersion: register.version });
 }
 
 /** `undefined` when the copy lacks nothing that another one has. */
-function completionOf(
+function planCompletion(
   copy: Copy,
   { live, from, end }: { readonly live: readonly Copy[]; readonly from: Position; readonly end: Position },
 ): Completion | undefined {
@@ -138,13 +137,13 @@ function completionOf(
 /** Whether it holds all of the segment, or will once it is completed. */
 export function becomesWhole(
   copy: Copy,
-  segment: Pick<Redundancy, 'completions' | 'from' | 'end' | 'facts'>,
+  segment: Pick<Redundancy, 'completions' | 'from' | 'end' | 'info'>,
 ): boolean {
   const planned = segment.completions.find((one) => one.copy === copy);
   const reaches = planned?.missing?.to ?? givenTail(copy.state);
-  const { from, end, facts } = segment;
+  const { from, end, info } = segment;
   const unhealed = within({ from, to: end }, copy.state.corrupt ?? []).flatMap((span) =>
-    without(span, [...(planned?.damaged ?? []), ...(facts.lost ?? [])]),
+    without(span, [...(planned?.damaged ?? []), ...(info.lost ?? [])]),
   );
   return reaches >= segment.end && unhealed.length === 0;
 }
@@ -152,16 +151,16 @@ export function becomesWhole(
 /** `undefined` where these copies lack more than what was given up, or more than a store can list. */
 function givenUp(
   live: readonly Copy[],
-  { from, end, facts }: Pick<Redundancy, 'from' | 'end' | 'facts'>,
+  { from, end, info }: Pick<Redundancy, 'from' | 'end' | 'info'>,
 ): Span[] | undefined {
   const gaps = uncovered({ from, to: end }, live);
-  const isAccepted = gaps.every((gap) => without(gap, facts.lost ?? []).length === 0);
+  const isAccepted = gaps.every((gap) => without(gap, info.lost ?? []).length === 0);
   return isAccepted && gaps.length <= LIMITS.corruptPerCopy ? gaps : undefined;
 }
 
 /** Holders that do not answer, and were not retired: one for each server. */
-function mayReturn({ servers }: Situation, { rebuilt }: LogSituation, facts: LogletFacts): NodesetMember[] {
-  const silent = [...(facts.laterCopies ?? []), ...facts.nodeset].filter(({ serverId, storeId }) => {
+function mayReturn({ servers }: ClusterState, { rebuilt }: LogState, info: LogletInfo): NodesetMember[] {
+  const silent = [...(info.laterCopies ?? []), ...info.nodeset].filter(({ serverId, storeId }) => {
     const state = servers.get(serverId)?.state ?? 'unreachable';
     return (state === 'unreachable' || state === 'foreign') && !rebuilt.retired.includes(storeId);
   });
@@ -170,10 +169,10 @@ function mayReturn({ servers }: Situation, { rebuilt }: LogSituation, facts: Log
 
 /** Servers that can take a copy now: in service, fenced, and without one. */
 function candidates(
-  { servers }: Situation,
-  { rebuilt }: LogSituation,
+  { servers }: ClusterState,
+  { rebuilt }: LogState,
   of: {
-    readonly facts: LogletFacts;
+    readonly info: LogletInfo;
     readonly live: readonly Copy[];
     readonly replace: ReadonlySet<ServerId>;
   },
@@ -183,7 +182,7 @@ function candidates(
     if (state !== 'ok' || answer.kind !== 'answered' || !configured) return [];
     if (holders.has(serverId) || of.replace.has(serverId)) return [];
     const { storeId } = answer.status;
-    const isMember = of.facts.nodeset.some((member) => member.storeId === storeId);
+    const isMember = of.info.nodeset.some((member) => member.storeId === storeId);
     return isMember || rebuilt.retired.includes(storeId) ? [] : [{ serverId, storeId, location }];
   });
 }
@@ -191,7 +190,7 @@ function candidates(
 /** How many of these segments each server has: an empty disk takes over what the one before it held. */
 function copiesHeld(segments: readonly Ended[]): Map<ServerId, number> {
   const held = new Map<ServerId, number>();
-  for (const { serverId } of segments.flatMap(({ facts }) => liveCopies(facts)))
+  for (const { serverId } of segments.flatMap(({ info }) => liveCopies(info)))
     held.set(serverId, (held.get(serverId) ?? 0) + 1);
   return held;
 }
@@ -228,36 +227,36 @@ function located({ location }: NodesetMember): Location {
   return location;
 }
 
-function locationOf({ servers }: Situation, serverId: ServerId): Location {
+function locationOf({ servers }: ClusterState, serverId: ServerId): Location {
   return servers.get(serverId)?.server.location ?? '';
 }
 
 interface Ended {
-  readonly facts: LogletFacts;
+  readonly info: LogletInfo;
   readonly end: Position;
-  readonly next: LogletFacts;
+  readonly next: LogletInfo;
 }
 
 /** The segments whose end is final and not wholly trimmed: a later one was activated on a commit quorum, or closed. */
-export function endedSegments(log: LogSituation, { segments, trimPoint }: Chain): Ended[] {
+export function endedSegments(log: LogState, { segments, trimPoint }: Chain): Ended[] {
   const ended: Ended[] = [];
   let isFinal = false;
-  for (let place = segments.length - 1; place > 0; place -= 1) {
-    const [segment, before] = [segments[place], segments[place - 1]];
-    const next = segment && factsOf(log, segment.logletId);
-    const facts = before && factsOf(log, before.logletId);
-    isFinal ||= (next !== undefined && showsActive(next)) || facts?.close !== undefined;
-    if (!isFinal || facts === undefined || next === undefined) continue;
+  for (let index = segments.length - 1; index > 0; index -= 1) {
+    const [segment, before] = [segments[index], segments[index - 1]];
+    const next = segment && findLoglet(log, segment.logletId);
+    const info = before && findLoglet(log, before.logletId);
+    isFinal ||= (next !== undefined && showsActive(next)) || info?.close !== undefined;
+    if (!isFinal || info === undefined || next === undefined) continue;
     // An empty one stays: servers may hold what was given up, and have to know that it ends there.
-    if (next.start <= trimPoint && facts.start < next.start) continue;
-    ended.push({ facts, end: next.start, next });
+    if (next.start <= trimPoint && info.start < next.start) continue;
+    ended.push({ info, end: next.start, next });
   }
   return ended.reverse();
 }
 
-function showsActive(facts: LogletFacts): boolean {
-  if (facts.durability === undefined) return false;
-  const active = liveMembers(facts).filter((copy) => copy.state.activatedAt !== undefined);
-  const system = quorumSystem(facts.durability, facts.nodeset);
+function showsActive(info: LogletInfo): boolean {
+  if (info.durability === undefined) return false;
+  const active = liveMembers(info).filter((copy) => copy.state.activatedAt !== undefined);
+  const system = quorumSystem(info.durability, info.nodeset);
   return containsCommitQuorum(system, new Set(active.map((copy) => copy.serverId)));
 }

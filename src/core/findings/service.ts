@@ -3,8 +3,8 @@ import type { Position } from '../ids.ts';
 import { capital, logsText } from '../logNames.ts';
 import type { Loss } from '../reconstruct/loss.ts';
 import { joined } from '../reconstruct/segments.ts';
+import type { LogState } from './clusterState.ts';
 import { NOT_EXAMINED } from './lastLoglet.ts';
-import type { LogSituation } from './situation.ts';
 
 /** As much of an assessed log as tells what its users can do now. */
 interface ServedLog {
@@ -23,7 +23,7 @@ interface ServedLog {
 /** Of more logs than this no positions are told. */
 const MOST_WITH_POSITIONS = 2;
 
-/** As much of an assessment as `serviceOf` reads. */
+/** As much of an assessment as `describeService` reads. */
 export interface Served {
   readonly cluster: { readonly engine: 'native' | 'restate' };
   readonly verdict: 'ok' | 'attention' | 'unreachable';
@@ -32,18 +32,19 @@ export interface Served {
 }
 
 /** Which positions can be read and written now, and for whom: the first thing that is said of a cluster. */
-export function serviceOf({ cluster, verdict, logs, findings }: Served): string {
+export function describeService({ cluster, verdict, logs, findings }: Served): string {
   if (verdict === 'unreachable') return 'Nothing answers: no server, and no MetaStore.';
   if (logs.length === 0)
     return findings.some(({ code }) => code === 'METASTORE_ACCESS_FAILED')
       ? 'The logs could not be examined.'
       : 'No log is known.';
   // Which of Restate's records can be read, `verify` finds out; and its clients know nothing of logs.
-  if (cluster.engine === 'restate') return appendsOf(logs);
-  if (logs.some(({ taking }) => taking === NOT_EXAMINED)) return appendsOf(logs);
-  const said = logs.length > MOST_WITH_POSITIONS ? ofMany(logs) : logs.map((log) => ofOne(log, findings));
+  if (cluster.engine === 'restate') return describeAppends(logs);
+  if (logs.some(({ taking }) => taking === NOT_EXAMINED)) return describeAppends(logs);
+  const sentences =
+    logs.length > MOST_WITH_POSITIONS ? ofMany(logs) : logs.map((log) => ofOne(log, findings));
   const isServed = logs.some((log) => log.writable || isReadable(log));
-  return [...said, ...(isServed ? forWhom(findings) : [])].join(' ');
+  return [...sentences, ...(isServed ? forWhom(findings) : [])].join(' ');
 }
 
 /** Clients go on with the chain that they know; one that starts now asks the MetaStore. */
@@ -72,7 +73,7 @@ function ofOne(log: ServedLog, findings: Served['findings']): string {
   return `${takes}, ${writable ? 'and' : 'but'} positions ${trimPoint} to ${tail} can be read${except}.${more}`;
 }
 
-function appendsOf(logs: readonly ServedLog[]): string {
+function describeAppends(logs: readonly ServedLog[]): string {
   const unknown = logs.filter(({ taking }) => taking === NOT_EXAMINED).map(({ logId }) => logId);
   if (unknown.length > 0) {
     const stopped = logs.filter(({ writable, taking }) => !writable && taking !== NOT_EXAMINED);
@@ -99,7 +100,7 @@ function ofMany(logs: readonly ServedLog[]): string[] {
     partial.length === 0
       ? 'Everything can be read.'
       : `Parts of ${logsText(partial)} cannot be read${partial.length === logs.length ? '' : '; everything else can'}.`;
-  return [appendsOf(logs), reads];
+  return [describeAppends(logs), reads];
 }
 
 function isReadable({ trimPoint, tail }: ServedLog): boolean {
@@ -121,10 +122,7 @@ function hasUnknownEnd({ loss, tail, tailKind }: ServedLog): boolean {
  * What would be lost if everything that does not answer now never came back. A living register says itself that nothing follows its last segment: that servers alone could not show it is no loss
  * then. It holds one side of a fork only. `known`: positions below it are known to have been acknowledged.
  */
-export function lossNow(
-  { register, rebuilt }: LogSituation,
-  known: Position | undefined,
-): Omit<Loss, 'safe'> {
+export function lossNow({ register, rebuilt }: LogState, known: Position | undefined): Omit<Loss, 'safe'> {
   const gaps = rebuilt.segments.flatMap((segment) => segment.missing);
   const [gone, silent] = [
     gaps.filter((gap) => gap.wouldReturn.length === 0),

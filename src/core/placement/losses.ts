@@ -33,7 +33,7 @@ export function domainOf(level: Level, { id, location }: Placed): string | undef
 }
 
 /** The domains of a level, each with what stands in it, in the order in which they come. */
-export function domainsOf<T extends Placed>(level: Level, all: readonly T[]): Map<string, T[]> {
+export function byDomain<T extends Placed>(level: Level, all: readonly T[]): Map<string, T[]> {
   return grouped(all, (one) => domainOf(level, one));
 }
 
@@ -75,9 +75,10 @@ export function minimalFatalLosses<T extends Placed>(
   all: readonly T[],
   isFatal: (lost: readonly T[]) => boolean,
 ): FatalLosses {
-  const domains = [...domainsOf(level, all)];
-  const losing = (places: readonly number[]) => isFatal(places.flatMap((place) => domains[place]?.[1] ?? []));
-  const places = domains.map((_, place) => place);
+  const domains = [...byDomain(level, all)];
+  const losing = (indexes: readonly number[]) =>
+    isFatal(indexes.flatMap((index) => domains[index]?.[1] ?? []));
+  const indexes = domains.map((_, index) => index);
   const found: number[][] = [];
   const looked = new Set<string>();
   const hasGivenUp = () => looked.size >= LOOKED_AT || found.length > LISTED;
@@ -86,28 +87,28 @@ export function minimalFatalLosses<T extends Placed>(
     const key = spared.join();
     if (looked.has(key) || hasGivenUp()) return;
     looked.add(key);
-    let loss = found.find((known) => known.every((place) => !spared.includes(place)));
+    let loss = found.find((known) => known.every((index) => !spared.includes(index)));
     if (loss === undefined) {
-      const rest = places.filter((place) => !spared.includes(place));
+      const rest = indexes.filter((index) => !spared.includes(index));
       if (!losing(rest)) return;
-      loss = rest.reduceRight((needed, place) => {
-        const fewer = needed.filter((other) => other !== place);
+      loss = rest.reduceRight((needed, index) => {
+        const fewer = needed.filter((other) => other !== index);
         return losing(fewer) ? fewer : needed;
       }, rest);
       found.push(loss);
     }
-    for (const place of loss.toReversed()) search([...spared, place].sort((a, b) => a - b));
+    for (const index of loss.toReversed()) search([...spared, index].sort((a, b) => a - b));
   };
   search([]);
   return {
     losses: found
       .sort(smallestFirst)
       .slice(0, LISTED)
-      .map((loss) => ({ level, names: loss.map((place) => domains[place]?.[0] ?? '') })),
+      .map((loss) => ({ level, names: loss.map((index) => domains[index]?.[0] ?? '') })),
     complete: !hasGivenUp(),
   };
 }
 
 function smallestFirst(a: readonly number[], b: readonly number[]): number {
-  return a.length - b.length || (a.map((place, at) => place - (b[at] ?? 0)).find(Boolean) ?? 0);
+  return a.length - b.length || (a.map((index, at) => index - (b[at] ?? 0)).find(Boolean) ?? 0);
 }

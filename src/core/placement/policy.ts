@@ -1,7 +1,7 @@
 import { type Durability, type Location, zoneOf } from '../durability.ts';
 import { serverId, storeId } from '../ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../quorum.ts';
-import { domainsOf, type Loss } from './losses.ts';
+import { byDomain, type Loss } from './losses.ts';
 import { type Tolerance, toleratedDomains } from './tolerance.ts';
 
 /** What a configuration lets a nodeset be. */
@@ -70,27 +70,30 @@ function worstNodeset(
   lost: readonly Server[],
   survivors: readonly Server[],
 ): string[] | undefined {
-  const room = roomOf(policy);
+  const room = nodesetSize(policy);
   for (let others = 0; others < room; others += 1) {
     const { taken, besides } = widest(lost, room - others, survivors, others);
     const all = [...taken, ...besides];
-    const isAdmitted = all.length >= policy.minNodesetSize && domainsOf('zone', all).size >= policy.minZones;
+    const isAdmitted = all.length >= policy.minNodesetSize && byDomain('zone', all).size >= policy.minZones;
     if (isAdmitted && holdsQuorum(policy.durability, taken, all)) return all.map(({ id }) => id);
   }
   return undefined;
 }
 
 /** As `chooseNodeset`: never less than the policy needs. */
-function roomOf({ durability, nodesetSize, minNodesetSize, minZones }: NodesetPolicy): number {
+function nodesetSize({ durability, nodesetSize, minNodesetSize, minZones }: NodesetPolicy): number {
   const copies = durability.kind === 'count' || durability.kind === 'spread' ? durability.copies : 1;
   return Math.max(nodesetSize, copies, minNodesetSize, minZones);
 }
 
 /** So many of the lost and so many others, over as many zones as these can span. */
 function widest(lost: readonly Server[], most: number, survivors: readonly Server[], others: number) {
-  const kept = new Set(survivors.map(({ location }) => zoneOf(location)));
-  const isKept = ({ location }: Server) => kept.has(zoneOf(location));
-  const taken = zoneByZone([...lost.filter((one) => !isKept(one)), ...lost.filter(isKept)]).slice(0, most);
+  const retained = new Set(survivors.map(({ location }) => zoneOf(location)));
+  const isRetained = ({ location }: Server) => retained.has(zoneOf(location));
+  const taken = zoneByZone([...lost.filter((one) => !isRetained(one)), ...lost.filter(isRetained)]).slice(
+    0,
+    most,
+  );
   const spanned = new Set(taken.map(({ location }) => zoneOf(location)));
   const isFresh = ({ location }: Server) => !spanned.has(zoneOf(location));
   const besides = [...zoneByZone(survivors.filter(isFresh)), ...survivors.filter((one) => !isFresh(one))];
@@ -99,13 +102,13 @@ function widest(lost: readonly Server[], most: number, survivors: readonly Serve
 
 /** One of each zone first, in the order in which zones come. */
 function zoneByZone(servers: readonly Server[]): Server[] {
-  const lanes = [...domainsOf('zone', servers).values()];
-  const longest = Math.max(0, ...lanes.map((lane) => lane.length));
-  return Array.from({ length: longest }, (_, row) => lanes.flatMap((lane) => lane[row] ?? [])).flat();
+  const pool = [...byDomain('zone', servers).values()];
+  const longest = Math.max(0, ...pool.map((queue) => queue.length));
+  return Array.from({ length: longest }, (_, row) => pool.flatMap((queue) => queue[row] ?? [])).flat();
 }
 
 function fromLargeZones(servers: readonly Server[], count: number): readonly Server[] {
-  const zones = [...domainsOf('zone', servers).values()].sort((a, b) => b.length - a.length);
+  const zones = [...byDomain('zone', servers).values()].sort((a, b) => b.length - a.length);
   return zoneByZone(zones.flat()).slice(0, count);
 }
 

@@ -14,7 +14,7 @@ import {
   type QuorumSystem,
   quorumSystem,
 } from '../quorum.ts';
-import { domainOf, domainsOf, isLost, type Level, type Loss, type Placed } from './losses.ts';
+import { byDomain, domainOf, isLost, type Level, type Loss, type Placed } from './losses.ts';
 
 /** So many regions, zones and servers, all of them lost at once. */
 export interface Tolerance {
@@ -31,9 +31,9 @@ export function* toleratedDomains<T extends Placed>(
   all: readonly T[],
   { region, zone }: Pick<Tolerance, 'region' | 'zone'>,
 ): Generator<{ readonly losses: readonly Loss[]; readonly left: readonly T[] }> {
-  for (const regions of choices([...domainsOf('region', all).keys()], region)) {
+  for (const regions of choices([...byDomain('region', all).keys()], region)) {
     const outside = all.filter((one) => !isIn('region', regions, one));
-    for (const zones of choices([...domainsOf('zone', outside).keys()], zone)) {
+    for (const zones of choices([...byDomain('zone', outside).keys()], zone)) {
       const losses: readonly Loss[] = [
         { level: 'region', names: regions },
         { level: 'zone', names: zones },
@@ -54,9 +54,9 @@ function* choices(names: readonly string[], count: number): Generator<readonly s
     yield names.slice(0, count);
     return;
   }
-  for (const [place, name] of names.entries()) {
-    if (names.length - place < count) return;
-    for (const others of choices(names.slice(place + 1), count - 1)) yield [name, ...others];
+  for (const [index, name] of names.entries()) {
+    if (names.length - index < count) return;
+    for (const others of choices(names.slice(index + 1), count - 1)) yield [name, ...others];
   }
 }
 
@@ -118,7 +118,7 @@ export function toleratedHostLoss(
 }
 
 function smallestZonesFirst(servers: readonly PlacedServer[]): PlacedServer[] {
-  const zones = domainsOf('zone', servers);
+  const zones = byDomain('zone', servers);
   const sizeOf = ({ location }: PlacedServer) => zones.get(zoneOf(location))?.length ?? 0;
   return [...servers].sort(
     (a, b) => sizeOf(a) - sizeOf(b) || (zoneOf(a.location) < zoneOf(b.location) ? -1 : 1),
@@ -168,7 +168,7 @@ export const logletOutcomeSchema = z.object({
   rebuildProven: z.boolean(),
 });
 
-export function outcomeOf(
+export function judgeLoglet(
   loglet: PlacedLoglet,
   lost: ReadonlySet<ServerId>,
 ): z.infer<typeof logletOutcomeSchema> {
@@ -250,6 +250,6 @@ function costOf(one: Placed, chosen: readonly Placed[], most: number): number[] 
 }
 
 function isLess(a: readonly number[], b: readonly number[]): boolean {
-  const at = a.findIndex((value, place) => value !== b[place]);
+  const at = a.findIndex((value, index) => value !== b[index]);
   return at >= 0 && (a[at] ?? 0) < (b[at] ?? 0);
 }

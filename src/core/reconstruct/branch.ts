@@ -1,24 +1,24 @@
 import type { Copy } from '../evidence.ts';
 import { compareGenerations, compareMoments, type Generation } from '../generation.ts';
 import type { LogletId } from '../ids.ts';
-import { type LogletFacts, type MergedFacts, mergeFacts } from './facts.ts';
+import { type LogletInfo, type MergedLoglets, mergeLoglets } from './logletInfo.ts';
 
 /** The tree of loglets, told apart into the chain and what is beside it (protocol §5, siblings). */
 export interface Branching {
   /** The chain: installed loglets, ascending by index, each the predecessor of the next. */
-  readonly path: readonly LogletFacts[];
+  readonly path: readonly LogletInfo[];
   /** Installed siblings of one generation: two control planes wrote. Nothing may be changed until a side is chosen. */
-  readonly forks: readonly (readonly LogletFacts[])[];
+  readonly forks: readonly (readonly LogletInfo[])[];
   /** The same where the operator has chosen; the kept side is on the path. */
-  readonly decided: readonly (readonly LogletFacts[])[];
+  readonly decided: readonly (readonly LogletInfo[])[];
   /** What the forks have that the path has not, chosen or not: it may hold acknowledged entries. */
-  readonly otherSides: readonly LogletFacts[];
+  readonly otherSides: readonly LogletInfo[];
   /** Installed once, then left out by a recovery of a later generation. */
-  readonly abandoned: readonly LogletFacts[];
+  readonly abandoned: readonly LogletInfo[];
   /** Not known to be installed, and would succeed the chain's last loglet. */
-  readonly candidates: readonly LogletFacts[];
+  readonly candidates: readonly LogletInfo[];
   /** Not installed, and never can be: another loglet was installed in that place. */
-  readonly orphans: readonly LogletFacts[];
+  readonly orphans: readonly LogletInfo[];
 }
 
 /**
@@ -26,47 +26,45 @@ export interface Branching {
  * the side that the operator keeps where there is a fork. It decides nothing that generations decide.
  */
 export function chooseBranch(
-  merged: MergedFacts,
+  merged: MergedLoglets,
   latest: Generation | undefined,
   chosen?: LogletId,
 ): Branching {
   const all = [...merged.loglets.values()].sort(byIndex);
-  const installed = all.filter((facts) => facts.installed.length > 0);
+  const installed = all.filter((info) => info.installed.length > 0);
   const children = childrenOf(installed);
-  const reach = reachOf(installed, children);
-  const known = new Set(installed.map((facts) => facts.logletId));
-  const roots = installed.filter((facts) => facts.predecessor === undefined || !known.has(facts.predecessor));
-  const path: LogletFacts[] = [];
-  const forks: LogletFacts[][] = [];
-  const decided: LogletFacts[][] = [];
-  const keptSide = withAncestors(chosen, merged);
+  const reach = computeReach(installed, children);
+  const known = new Set(installed.map((info) => info.logletId));
+  const roots = installed.filter((info) => info.predecessor === undefined || !known.has(info.predecessor));
+  const path: LogletInfo[] = [];
+  const forks: LogletInfo[][] = [];
+  const decided: LogletInfo[][] = [];
+  const chosenSide = withAncestors(chosen, merged);
   for (let siblings = topRoots(roots, reach); siblings.length > 0; ) {
     const { best, ties } = greatest(siblings, reach, path.at(-1));
-    const kept = ties.length > 1 ? ties.find((facts) => keptSide.has(facts.logletId)) : undefined;
-    if (ties.length > 1) (kept === undefined ? forks : decided).push(ties);
-    const next = kept ?? best;
+    const chosen = ties.length > 1 ? ties.find((info) => chosenSide.has(info.logletId)) : undefined;
+    if (ties.length > 1) (chosen === undefined ? forks : decided).push(ties);
+    const next = chosen ?? best;
     path.push(next);
     siblings = (children.get(next.logletId) ?? []).filter(
       (child) => !isOverruled(child, reach.get(child.logletId)?.generation, { parent: next, latest }),
     );
   }
-  const onPath = new Set(path.map((facts) => facts.logletId));
+  const onPath = new Set(path.map((info) => info.logletId));
   const tip = path.at(-1);
-  const unmarked = all.filter((facts) => facts.installed.length === 0);
-  const candidates = unmarked.filter(
-    (facts) => facts.predecessor === tip?.logletId && !isOutdone(facts, tip),
-  );
+  const unmarked = all.filter((info) => info.installed.length === 0);
+  const candidates = unmarked.filter((info) => info.predecessor === tip?.logletId && !isOutdone(info, tip));
   const allForks = [...forks, ...forksElsewhere(installed, path, reach)];
-  const beside = installed.filter((facts) => !onPath.has(facts.logletId) && !isBelow(facts, path));
+  const beside = installed.filter((info) => !onPath.has(info.logletId) && !isBelow(info, path));
   const otherSides = descending(beside, new Set([...allForks, ...decided].flat()));
   return {
     path,
     forks: allForks,
     decided,
     otherSides,
-    abandoned: beside.filter((facts) => !otherSides.includes(facts)),
+    abandoned: beside.filter((info) => !otherSides.includes(info)),
     candidates,
-    orphans: unmarked.filter((facts) => !candidates.includes(facts)),
+    orphans: unmarked.filter((info) => !candidates.includes(info)),
   };
 }
 
@@ -77,10 +75,10 @@ export function isForkedOnServers(
   latest: Generation | undefined,
 ): boolean {
   if (decided.length + abandoned.length === 0) return false;
-  return decided.length > 0 || chooseBranch(mergeFacts(copies, []), latest).forks.length > 0;
+  return decided.length > 0 || chooseBranch(mergeLoglets(copies, []), latest).forks.length > 0;
 }
 
-function withAncestors(id: LogletId | undefined, { loglets }: MergedFacts): Set<LogletId> {
+function withAncestors(id: LogletId | undefined, { loglets }: MergedLoglets): Set<LogletId> {
   const found = new Set<LogletId>();
   for (let next = id; next !== undefined && !found.has(next); next = loglets.get(next)?.predecessor)
     found.add(next);
@@ -88,46 +86,46 @@ function withAncestors(id: LogletId | undefined, { loglets }: MergedFacts): Set<
 }
 
 /** Those of them that are one of `roots`, or come of one of these. `loglets` ascend by index. */
-function descending(loglets: readonly LogletFacts[], roots: ReadonlySet<LogletFacts>): LogletFacts[] {
+function descending(loglets: readonly LogletInfo[], roots: ReadonlySet<LogletInfo>): LogletInfo[] {
   const found = new Set<LogletId>();
-  for (const facts of loglets)
-    if (roots.has(facts) || (facts.predecessor !== undefined && found.has(facts.predecessor)))
-      found.add(facts.logletId);
-  return loglets.filter((facts) => found.has(facts.logletId));
+  for (const info of loglets)
+    if (roots.has(info) || (info.predecessor !== undefined && found.has(info.predecessor)))
+      found.add(info.logletId);
+  return loglets.filter((info) => found.has(info.logletId));
 }
 
-function byIndex(a: LogletFacts, b: LogletFacts): number {
+function byIndex(a: LogletInfo, b: LogletInfo): number {
   return a.index - b.index || (a.logletId < b.logletId ? -1 : 1);
 }
 
-function childrenOf(installed: readonly LogletFacts[]): Map<LogletId, LogletFacts[]> {
-  const children = new Map<LogletId, LogletFacts[]>();
-  for (const facts of installed) {
-    if (facts.predecessor === undefined) continue;
-    const siblings = children.get(facts.predecessor);
-    if (siblings === undefined) children.set(facts.predecessor, [facts]);
-    else siblings.push(facts);
+function childrenOf(installed: readonly LogletInfo[]): Map<LogletId, LogletInfo[]> {
+  const children = new Map<LogletId, LogletInfo[]>();
+  for (const info of installed) {
+    if (info.predecessor === undefined) continue;
+    const siblings = children.get(info.predecessor);
+    if (siblings === undefined) children.set(info.predecessor, [info]);
+    else siblings.push(info);
   }
   return children;
 }
 
 /** The greatest generation found in a loglet's subtree: the recovery that decided last decided for this side. */
-function reachOf(
-  installed: readonly LogletFacts[],
-  children: ReadonlyMap<LogletId, readonly LogletFacts[]>,
+function computeReach(
+  installed: readonly LogletInfo[],
+  children: ReadonlyMap<LogletId, readonly LogletInfo[]>,
 ): Map<LogletId, Reach | undefined> {
   const reach = new Map<LogletId, Reach | undefined>();
-  for (const facts of [...installed].reverse()) {
-    let greatestOne = ownReach(facts);
-    for (const child of children.get(facts.logletId) ?? []) {
+  for (const info of [...installed].reverse()) {
+    let greatestOne = ownReach(info);
+    for (const child of children.get(info.logletId) ?? []) {
       greatestOne = later(greatestOne, reach.get(child.logletId));
     }
-    reach.set(facts.logletId, greatestOne);
+    reach.set(info.logletId, greatestOne);
   }
   return reach;
 }
 
-function ownReach({ generation, generationFrom: from }: LogletFacts): Reach | undefined {
+function ownReach({ generation, generationFrom: from }: LogletInfo): Reach | undefined {
   return generation && from !== undefined ? { generation, from } : undefined;
 }
 
@@ -138,26 +136,22 @@ function later(a: Reach | undefined, b: Reach | undefined): Reach | undefined {
 }
 
 function greatest(
-  siblings: readonly LogletFacts[],
+  siblings: readonly LogletInfo[],
   reach: ReadonlyMap<LogletId, Reach | undefined>,
-  parent: LogletFacts | undefined,
+  parent: LogletInfo | undefined,
 ) {
   const ranked = [...siblings].sort((a, b) => compareReach(b, a, reach));
   const [best] = ranked;
   if (best === undefined) throw new Error('no sibling to choose from');
   const ties = ranked.filter(
-    (facts) =>
-      compareReach(facts, best, reach) === 0 ||
-      (reach.get(facts.logletId) === undefined && mayRival(facts, reach.get(best.logletId), parent)),
+    (info) =>
+      compareReach(info, best, reach) === 0 ||
+      (reach.get(info.logletId) === undefined && mayRival(info, reach.get(best.logletId), parent)),
   );
   return { best, ties };
 }
 
-function compareReach(
-  a: LogletFacts,
-  b: LogletFacts,
-  reach: ReadonlyMap<LogletId, Reach | undefined>,
-): number {
+function compareReach(a: LogletInfo, b: LogletInfo, reach: ReadonlyMap<LogletId, Reach | undefined>): number {
   const [left, right] = [reach.get(a.logletId), reach.get(b.logletId)];
   if (left === undefined || right === undefined)
     return Number(left !== undefined) - Number(right !== undefined);
@@ -169,34 +163,34 @@ function compareReach(
  * snapshot) the chain's end is in the piece of the greatest generation, and of the greatest index among those.
  */
 function topRoots(
-  roots: readonly LogletFacts[],
+  roots: readonly LogletInfo[],
   reach: ReadonlyMap<LogletId, Reach | undefined>,
-): LogletFacts[] {
+): LogletInfo[] {
   if (roots.length === 0) return [];
   const { ties } = greatest(roots, reach, undefined);
-  const highest = Math.max(...ties.map((facts) => facts.index));
-  return ties.filter((facts) => facts.index === highest);
+  const highest = Math.max(...ties.map((info) => info.index));
+  return ties.filter((info) => info.index === highest);
 }
 
 /** A loglet of another piece whose index the path holds too, in one generation, is the other side of a fork. */
 function forksElsewhere(
-  installed: readonly LogletFacts[],
-  path: readonly LogletFacts[],
+  installed: readonly LogletInfo[],
+  path: readonly LogletInfo[],
   reach: ReadonlyMap<LogletId, Reach | undefined>,
-): LogletFacts[][] {
+): LogletInfo[][] {
   const [first] = path;
-  const byId = new Map(installed.map((facts) => [facts.logletId, facts]));
-  const onPath = new Map(path.map((facts) => [facts.index, facts]));
-  return installed.flatMap((facts) => {
-    const rival = onPath.get(facts.index);
-    if (rival === undefined || rival === facts || rootOf(facts, byId).index === first?.index) return [];
-    return compareReach(facts, rival, reach) === 0 ? [[rival, facts]] : [];
+  const byId = new Map(installed.map((info) => [info.logletId, info]));
+  const onPath = new Map(path.map((info) => [info.index, info]));
+  return installed.flatMap((info) => {
+    const rival = onPath.get(info.index);
+    if (rival === undefined || rival === info || findRoot(info, byId).index === first?.index) return [];
+    return compareReach(info, rival, reach) === 0 ? [[rival, info]] : [];
   });
 }
 
-function rootOf(facts: LogletFacts, byId: ReadonlyMap<LogletId, LogletFacts>): LogletFacts {
-  let root = facts;
-  for (let above: LogletFacts | undefined = facts; above !== undefined; ) {
+function findRoot(info: LogletInfo, byId: ReadonlyMap<LogletId, LogletInfo>): LogletInfo {
+  let root = info;
+  for (let above: LogletInfo | undefined = info; above !== undefined; ) {
     root = above;
     above = root.predecessor === undefined ? undefined : byId.get(root.predecessor);
   }
@@ -204,9 +198,9 @@ function rootOf(facts: LogletFacts, byId: ReadonlyMap<LogletId, LogletFacts>): L
 }
 
 /** Part of the chain that the walk back did not reach, not a rival of it. */
-function isBelow(facts: LogletFacts, path: readonly LogletFacts[]): boolean {
+function isBelow(info: LogletInfo, path: readonly LogletInfo[]): boolean {
   const [first] = path;
-  return first !== undefined && facts.index < first.index;
+  return first !== undefined && info.index < first.index;
 }
 
 /**
@@ -216,9 +210,9 @@ function isBelow(facts: LogletFacts, path: readonly LogletFacts[]): boolean {
  * into its own: where a later generation stands than that register's, and nothing more was made of it, it decides nothing.
  */
 export function isOverruled(
-  child: LogletFacts,
+  child: LogletInfo,
   reach: Generation | undefined,
-  { parent, latest }: { readonly parent: LogletFacts; readonly latest: Generation | undefined },
+  { parent, latest }: { readonly parent: LogletInfo; readonly latest: Generation | undefined },
 ): boolean {
   const { lastIn, generationFrom = 0 } = parent;
   if (lastIn === undefined) return false;
@@ -237,7 +231,7 @@ interface Reach {
  * Whether a sibling that only a close record names may be of the generation that the chosen one reached, or of a later
  * one. It is not when it has the smaller version and a recovery after the parent went on from the chosen one.
  */
-function mayRival(named: LogletFacts, chosen: Reach | undefined, parent: LogletFacts | undefined): boolean {
+function mayRival(named: LogletInfo, chosen: Reach | undefined, parent: LogletInfo | undefined): boolean {
   const before = parent?.descriptor?.generation;
   if (before === undefined || chosen === undefined) return true;
   const hasRecovery = compareGenerations(chosen.generation, before) > 0;
@@ -250,7 +244,7 @@ function mayRival(named: LogletFacts, chosen: Reach | undefined, parent: LogletF
  * Whether the register still ended with the parent at the version that was to install this loglet, or later: versions
  * only rise, so it lost, and never was in the chain of that generation or a later one.
  */
-function isOutdone(candidate: LogletFacts, parent: LogletFacts | undefined): boolean {
+function isOutdone(candidate: LogletInfo, parent: LogletInfo | undefined): boolean {
   const { descriptor } = candidate;
   if (parent?.lastIn === undefined || descriptor === undefined) return false;
   const { generation, chainVersion: version } = descriptor;

@@ -2,14 +2,14 @@ import { coverage, type NonWitness } from '../coverage.ts';
 import type { ChainEvidence, Copy, ObservedServer } from '../evidence.ts';
 import type { ServerId, StoreId } from '../ids.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../quorum.ts';
-import { type LogletFacts, successorTerms } from './facts.ts';
+import { type LogletInfo, successorTerms } from './logletInfo.ts';
 import { once } from './order.ts';
 
 /** What the question "could there be a loglet that nobody here has seen?" is asked of. */
 export interface Witnesses {
-  readonly path: readonly LogletFacts[];
+  readonly path: readonly LogletInfo[];
   /** Every loglet that anything mentions. */
-  readonly loglets: readonly LogletFacts[];
+  readonly loglets: readonly LogletInfo[];
   readonly servers: readonly ObservedServer[];
   readonly chains: readonly ChainEvidence[];
   readonly damagedServers: ReadonlySet<ServerId>;
@@ -19,24 +19,24 @@ export interface Witnesses {
 
 /** A candidate that took no entry itself, and whose successor nobody here can have seen. */
 export interface UnseenSuccessor {
-  readonly candidate: LogletFacts;
+  readonly candidate: LogletInfo;
   readonly nonWitnesses: readonly NonWitness[];
 }
 
 /** Copies that count for quorums: the very store that the nodeset names, in service, answering now. */
-export function liveMembers(facts: LogletFacts): Copy[] {
-  return facts.copies.filter(
+export function liveMembers(info: LogletInfo): Copy[] {
+  return info.copies.filter(
     (copy) =>
       !copy.offline &&
       copy.retired !== true &&
-      facts.nodeset.some((member) => member.serverId === copy.serverId && member.storeId === copy.storeId),
+      info.nodeset.some((member) => member.serverId === copy.serverId && member.storeId === copy.storeId),
   );
 }
 
 /** All that give entries back now: the members, and later copies, which no quorum counts. */
-export function liveCopies(facts: LogletFacts): Copy[] {
-  const members = liveMembers(facts);
-  return facts.copies.filter(
+export function liveCopies(info: LogletInfo): Copy[] {
+  const members = liveMembers(info);
+  return info.copies.filter(
     (copy) => members.includes(copy) || (copy.state.later === true && !copy.offline && copy.retired !== true),
   );
 }
@@ -46,24 +46,24 @@ export function serversOf(copies: readonly Copy[]): Set<ServerId> {
 }
 
 /** Unsealed on a commit quorum: nobody can have sealed it on a seal quorum, so it has no successor. */
-export function isUnsealed(facts: LogletFacts): boolean {
-  if (facts.durability === undefined || facts.descriptor === undefined || facts.close !== undefined)
+export function isUnsealed(info: LogletInfo): boolean {
+  if (info.durability === undefined || info.descriptor === undefined || info.close !== undefined)
     return false;
-  const unsealed = liveMembers(facts).filter((copy) => !copy.state.sealed);
-  return containsCommitQuorum(quorumSystem(facts.durability, facts.nodeset), serversOf(unsealed));
+  const unsealed = liveMembers(info).filter((copy) => !copy.state.sealed);
+  return containsCommitQuorum(quorumSystem(info.durability, info.nodeset), serversOf(unsealed));
 }
 
 /** Whether those who answer meet every commit quorum: nothing can be acknowledged, now or ever, without one of them. */
-export function respondersSeal(facts: LogletFacts): boolean {
-  if (facts.durability === undefined) return false;
-  return isSealQuorum(quorumSystem(facts.durability, facts.nodeset), serversOf(liveMembers(facts)));
+export function respondersSeal(info: LogletInfo): boolean {
+  if (info.durability === undefined) return false;
+  return isSealQuorum(quorumSystem(info.durability, info.nodeset), serversOf(liveMembers(info)));
 }
 
 /**
  * Unmarked, and its responders are a seal quorum: not activated on them now, and sealed by us before anything is
  * concluded, it never held and never can hold an acknowledged entry.
  */
-export function isDeadOnArrival(candidate: LogletFacts): boolean {
+export function isDeadOnArrival(candidate: LogletInfo): boolean {
   return candidate.installed.length === 0 && respondersSeal(candidate);
 }
 
@@ -71,7 +71,7 @@ export function isDeadOnArrival(candidate: LogletFacts): boolean {
  * Whether a store of its nodeset answers without it. It was not provisioned everywhere, so it was never installed, and
  * behind the fence it never will be. A store that trimmed so far may have dropped it: that one tells nothing.
  */
-export function isIncomplete(candidate: LogletFacts, witnesses: Witnesses): boolean {
+export function isIncomplete(candidate: LogletInfo, witnesses: Witnesses): boolean {
   const holders = serversOf(candidate.copies);
   return witnesses.servers.some(({ serverId, answer }) => {
     if (answer.kind !== 'answered' || answer.offline || holders.has(serverId)) return false;
@@ -84,14 +84,14 @@ export function isIncomplete(candidate: LogletFacts, witnesses: Witnesses): bool
 }
 
 /** For people: which silent servers would make a candidate decidable. */
-export function setsThatWouldDecide(candidate: LogletFacts): ServerId[][] {
+export function setsThatWouldDecide(candidate: LogletInfo): ServerId[][] {
   if (candidate.durability === undefined) return candidate.nodeset.map((member) => [member.serverId]);
   const system = quorumSystem(candidate.durability, candidate.nodeset);
   return setsThatWouldSeal(system, serversOf(liveMembers(candidate)));
 }
 
 /** Who did not witness the successor of the last loglet of this path, and whether they could be its nodeset. */
-export function coverageAfter(tip: LogletFacts, witnesses: Witnesses) {
+export function coverageAfter(tip: LogletInfo, witnesses: Witnesses) {
   return coverage({
     servers: witnesses.servers,
     oldStores: oldStores([...witnesses.path, tip]),
@@ -108,10 +108,7 @@ export function coverageAfter(tip: LogletFacts, witnesses: Witnesses) {
  * the *candidate's* rules: its successor may be smaller than any that the tip allows. Unless the candidate is unsealed
  * on a commit quorum, it is asked the same question as the tip.
  */
-export function unseenSuccessors(
-  candidates: readonly LogletFacts[],
-  witnesses: Witnesses,
-): UnseenSuccessor[] {
+export function unseenSuccessors(candidates: readonly LogletInfo[], witnesses: Witnesses): UnseenSuccessor[] {
   return candidates.flatMap((candidate) => {
     if (isUnsealed(candidate)) return [];
     const { nonWitnesses, canHost } = coverageAfter(candidate, witnesses);
@@ -143,10 +140,10 @@ export function unseenDecisions(witnesses: Witnesses): UnseenSuccessor[] {
  * toward its nodeset. Alone they hide nothing: what they held is gone.
  */
 export function hostsOfOtherSide(witnesses: Witnesses): ServerId[] {
-  for (const [place, facts] of witnesses.path.entries()) {
-    const { nonWitnesses, canHost } = coverageAfter(facts, {
+  for (const [index, info] of witnesses.path.entries()) {
+    const { nonWitnesses, canHost } = coverageAfter(info, {
       ...witnesses,
-      path: witnesses.path.slice(0, place),
+      path: witnesses.path.slice(0, index),
     });
     const unheard = nonWitnesses.filter(({ why }) => why === 'silent' || why === 'other cluster');
     if (canHost && unheard.length > 0) return unheard.map(({ server }) => server.serverId);
@@ -154,18 +151,18 @@ export function hostsOfOtherSide(witnesses: Witnesses): ServerId[] {
   return [];
 }
 
-function oldStores(path: readonly LogletFacts[]): Set<StoreId> {
+function oldStores(path: readonly LogletInfo[]): Set<StoreId> {
   const stores = new Set<StoreId>();
-  for (const facts of path) {
-    for (const member of facts.nodeset) stores.add(member.storeId);
-    for (const seen of facts.descriptor?.stores ?? []) stores.add(seen.storeId);
+  for (const info of path) {
+    for (const member of info.nodeset) stores.add(member.storeId);
+    for (const seen of info.descriptor?.stores ?? []) stores.add(seen.storeId);
   }
   return stores;
 }
 
 /** Of all loglets, also those beside the chain: an orphan, too, shows that a server came back with another disk. */
 export function storesByServer(
-  loglets: Iterable<Pick<LogletFacts, 'nodeset' | 'descriptor'>>,
+  loglets: Iterable<Pick<LogletInfo, 'nodeset' | 'descriptor'>>,
 ): Map<ServerId, Set<StoreId>> {
   const stores = new Map<ServerId, Set<StoreId>>();
   const add = (id: ServerId, store: StoreId): void => {
@@ -173,9 +170,9 @@ export function storesByServer(
     if (held === undefined) stores.set(id, new Set([store]));
     else held.add(store);
   };
-  for (const facts of loglets) {
-    for (const member of facts.nodeset) add(member.serverId, member.storeId);
-    for (const seen of facts.descriptor?.stores ?? []) add(seen.serverId, seen.storeId);
+  for (const info of loglets) {
+    for (const member of info.nodeset) add(member.serverId, member.storeId);
+    for (const seen of info.descriptor?.stores ?? []) add(seen.serverId, seen.storeId);
   }
   return stores;
 }

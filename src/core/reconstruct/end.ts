@@ -18,7 +18,7 @@ import {
   unseenSuccessors,
   type Witnesses,
 } from './candidates.ts';
-import type { LogletFacts } from './facts.ts';
+import type { LogletInfo } from './logletInfo.ts';
 
 export { isDeadOnArrival, liveMembers } from './candidates.ts';
 
@@ -34,7 +34,7 @@ type EndProof =
   | {
       readonly kind: 'none';
       readonly nonWitnesses: readonly NonWitness[];
-      readonly undecided: readonly LogletFacts[];
+      readonly undecided: readonly LogletInfo[];
       readonly beyond: readonly UnseenSuccessor[];
     };
 
@@ -55,17 +55,17 @@ export type LastLoglet =
     };
 
 export interface EndOfChain {
-  readonly tip: LogletFacts;
+  readonly tip: LogletInfo;
   readonly last: LastLoglet;
   readonly proof: EndProof;
   /** Loglets after the tip that were, at most, provisioned or installed, and never took an entry. */
-  readonly dropped: readonly LogletFacts[];
+  readonly dropped: readonly LogletInfo[];
   /** Why the repository that the log requires proved nothing: it is not the one that was in use until the end. */
   readonly staleRepository?: string;
 }
 
 interface EndInput extends Witnesses {
-  readonly candidates: readonly LogletFacts[];
+  readonly candidates: readonly LogletInfo[];
   readonly repository: RepositoryEvidence | undefined;
 }
 
@@ -83,13 +83,13 @@ export function endOfChain(input: EndInput): EndOfChain | undefined {
   return 'tip' in listed ? listed : { ...endByCoverage(input, tip), ...listed };
 }
 
-function isActive(facts: LogletFacts): boolean {
-  if (facts.durability === undefined) return false;
-  const active = liveMembers(facts).filter((copy) => copy.state.activatedAt !== undefined);
+function isActive(info: LogletInfo): boolean {
+  if (info.durability === undefined) return false;
+  const active = liveMembers(info).filter((copy) => copy.state.activatedAt !== undefined);
   // Every member that answers must take appends, or the log would limp until somebody reconfigures.
   return (
-    active.length === liveMembers(facts).length &&
-    containsCommitQuorum(quorumSystem(facts.durability, facts.nodeset), serversOf(active))
+    active.length === liveMembers(info).length &&
+    containsCommitQuorum(quorumSystem(info.durability, info.nodeset), serversOf(active))
   );
 }
 
@@ -104,14 +104,14 @@ function endByRepository(input: EndInput): EndOfChain | { readonly staleReposito
   if (newest === undefined || repository === undefined || !repository.canFence) return {};
   const { snapshots, segments } = newest;
   if (snapshots.mode !== 'required' || snapshots.repositoryId !== repository.repositoryId) return {};
-  const place = input.path.findIndex((facts) => facts.logletId === segments.at(-1)?.logletId);
-  const tip = input.path[place];
+  const index = input.path.findIndex((info) => info.logletId === segments.at(-1)?.logletId);
+  const tip = input.path[index];
   if (tip === undefined) return {};
-  const beyond = input.path.slice(place + 1);
+  const beyond = input.path.slice(index + 1);
   const staleRepository = whyStale({ ...input, newest, repository, beyond });
   if (staleRepository !== undefined) return { staleRepository };
   const dropped = [...beyond, ...input.candidates];
-  const proof: EndProof = { kind: 'repository fence', notListed: dropped.map((facts) => facts.logletId) };
+  const proof: EndProof = { kind: 'repository fence', notListed: dropped.map((info) => info.logletId) };
   return { tip, last: sealedState(tip), proof, dropped };
 }
 
@@ -123,7 +123,7 @@ export function newestSnapshot(chains: readonly ChainEvidence[]) {
     .at(-1);
 }
 
-function endByCoverage(input: EndInput, tip: LogletFacts): EndOfChain {
+function endByCoverage(input: EndInput, tip: LogletInfo): EndOfChain {
   const { nonWitnesses, canHost } = coverageAfter(tip, input);
   const whole = input.candidates.filter((candidate) => !isIncomplete(candidate, input));
   const undecided = whole.filter((candidate) => !isDeadOnArrival(candidate));
@@ -137,7 +137,7 @@ function endByCoverage(input: EndInput, tip: LogletFacts): EndOfChain {
 }
 
 /** What sealing the tip on everybody who answers will show. */
-function sealedState(tip: LogletFacts): LastLoglet {
+function sealedState(tip: LogletInfo): LastLoglet {
   const answers = liveMembers(tip).map(({ serverId, state }) => tailAnswer(serverId, state));
   if (tip.durability === undefined) {
     // Only a close record names it: its servers must say what it is.
@@ -162,7 +162,7 @@ interface RepositoryState {
   readonly newest: Chain;
   readonly repository: RepositoryEvidence;
   /** Loglets that were installed after the last one that it lists. */
-  readonly beyond: readonly LogletFacts[];
+  readonly beyond: readonly LogletInfo[];
   readonly chains: readonly ChainEvidence[];
   /** The greatest number of a generation that anything tells of, but for the fence of the recovery that asks. */
   readonly latestGeneration: number;
@@ -183,27 +183,27 @@ function whyStale({
   if (unlisted !== undefined)
     return `it does not list loglet ${unlisted.logletId}, which came after its newest snapshot`;
   const known = Math.max(repository.greatestClaim?.number ?? 1, newest.generation.number);
-  const told = chains
+  const reported = chains
     .filter(({ source }) => source !== 'snapshot')
     .map(({ chain }) => chain.generation.number)
     .reduce((most, one) => Math.max(most, one), latestGeneration);
-  return told > known ? `it knows of no recovery after generation ${known}, and there was one` : undefined;
+  return reported > known
+    ? `it knows of no recovery after generation ${known}, and there was one`
+    : undefined;
 }
 
 /**
  * Under `required` a loglet is listed before it is activated, and before anybody provisions a successor to it. One that only
  * a chain names may have waited for its snapshot, if those who answer show that it was never activated.
  */
-function mustBeListed(facts: LogletFacts): boolean {
+function mustBeListed(info: LogletInfo): boolean {
   return (
-    wasActivated(facts) ||
-    facts.installed.some(({ kind }) => kind === 'extended by') ||
-    !respondersSeal(facts)
+    wasActivated(info) || info.installed.some(({ kind }) => kind === 'extended by') || !respondersSeal(info)
   );
 }
 
-function wasActivated(facts: LogletFacts): boolean {
-  return facts.installed.some(({ kind }) =>
+function wasActivated(info: LogletInfo): boolean {
+  return info.installed.some(({ kind }) =>
     ['activated', 'entries', 'closed', 'named by a close record'].includes(kind),
   );
 }

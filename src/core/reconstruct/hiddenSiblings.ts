@@ -4,11 +4,11 @@ import type { ObservedServer, RepositoryEvidence } from '../evidence.ts';
 import { compareGenerations } from '../generation.ts';
 import type { LogletId, ServerId, StoreId } from '../ids.ts';
 import { isDeadOnArrival, isIncomplete, storesOfAnyLog, type Witnesses } from './candidates.ts';
-import { type LogletFacts, successorTerms } from './facts.ts';
+import { type LogletInfo, successorTerms } from './logletInfo.ts';
 
 /** A loglet of the chain that may have an installed sibling on servers that were never checked. */
 export interface HiddenSibling {
-  readonly of: LogletFacts;
+  readonly of: LogletInfo;
   /** Unreachable servers that no reconfiguration has checked since that loglet was provisioned. */
   readonly unchecked: readonly ServerId[];
 }
@@ -40,7 +40,7 @@ export function findHiddenSibling(input: HiddenSiblingInput): HiddenSibling | un
   let found: HiddenSibling | undefined;
   for (let index = newest; index > 0; index -= 1) {
     const [parent, child] = [path[index - 1], path[index]];
-    if (parent === undefined || child === undefined || wasKeptByRecovery(child, path[newest])) break;
+    if (parent === undefined || child === undefined || wasChosenByRecovery(child, path[newest])) break;
     // The descriptor of a loglet that was trimmed or lost is gone. The nearest later one stands in for it.
     described = parent.descriptor ?? described;
     const { nextRules: rules, snapshots } = successorTerms(parent, input.chains) ?? described;
@@ -53,7 +53,7 @@ export function findHiddenSibling(input: HiddenSiblingInput): HiddenSibling | un
 }
 
 /** A recovery that kept a loglet has overruled its siblings, with a proof or with the operator's consent. That decision is final. */
-function wasKeptByRecovery({ leastGeneration: own }: LogletFacts, newest: LogletFacts | undefined): boolean {
+function wasChosenByRecovery({ leastGeneration: own }: LogletInfo, newest: LogletInfo | undefined): boolean {
   return (
     own !== undefined && newest?.generation !== undefined && compareGenerations(newest.generation, own) > 0
   );
@@ -145,10 +145,10 @@ function storeHistories({ path, servers, retired }: HiddenSiblingInput): StoreHi
 /** By predecessor: the servers that hold an unmarked loglet whose other members may have activated it. */
 function undecidedSiblings(witnesses: Witnesses): Map<LogletId, Set<ServerId>> {
   const holders = new Map<LogletId, Set<ServerId>>();
-  for (const facts of witnesses.loglets) {
-    const { predecessor, installed, copies } = facts;
+  for (const info of witnesses.loglets) {
+    const { predecessor, installed, copies } = info;
     if (predecessor === undefined || installed.length > 0) continue;
-    if (isDeadOnArrival(facts) || isIncomplete(facts, witnesses)) continue;
+    if (isDeadOnArrival(info) || isIncomplete(info, witnesses)) continue;
     const servers = copies.map(({ serverId }) => serverId);
     holders.set(predecessor, new Set([...(holders.get(predecessor) ?? []), ...servers]));
   }

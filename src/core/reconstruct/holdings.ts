@@ -5,7 +5,7 @@ import { shellText } from '../commandLine.ts';
 import type { LogId, LogletId, Position } from '../ids.ts';
 import { committedLowerBound, tailAnswer } from '../tail.ts';
 import type { Branching } from './branch.ts';
-import type { LogletFacts } from './facts.ts';
+import type { LogletInfo } from './logletInfo.ts';
 
 /** What servers hold of a loglet that is not in the chain. */
 export const holdingSchema = z.strictObject({
@@ -35,9 +35,9 @@ type Side = Frozen<z.infer<typeof sideSchema>>;
  * repair (protocol §4). What lies above may have been. `next`: where the loglet's successor starts; what copies hold from
  * there on was never part of any log.
  */
-function holdingOf(facts: LogletFacts, next?: Position): Holding {
-  const { logletId, index, start, durability, nodeset, descriptor, close } = facts;
-  const copies = facts.copies.filter(({ storeId }) => nodeset.some((member) => member.storeId === storeId));
+function toHolding(info: LogletInfo, next?: Position): Holding {
+  const { logletId, index, start, durability, nodeset, descriptor, close } = info;
+  const copies = info.copies.filter(({ storeId }) => nodeset.some((member) => member.storeId === storeId));
   const tail = highest(
     copies.map(({ state }) => state.localTail),
     start,
@@ -68,15 +68,15 @@ function holdingOf(facts: LogletFacts, next?: Position): Holding {
 }
 
 /** What is held of loglets that are all on one side of a fork, or in none: each ends where the next of them starts. */
-export function holdingsOf(loglets: readonly LogletFacts[]): Holding[] {
-  return loglets.map((facts) => {
-    const successors = loglets.filter((one) => one.predecessor === facts.logletId);
-    return holdingOf(
-      facts,
+export function listHoldings(loglets: readonly LogletInfo[]): Holding[] {
+  return loglets.map((info) => {
+    const successors = loglets.filter((one) => one.predecessor === info.logletId);
+    return toHolding(
+      info,
       successors[0] &&
         highest(
           successors.map(({ start }) => start),
-          facts.start,
+          info.start,
         ),
     );
   });
@@ -86,7 +86,7 @@ export function holdingsOf(loglets: readonly LogletFacts[]): Holding[] {
  * What came back of a loglet from the position on where a loss was accepted. The log went on without it, and most of it was
  * acknowledged: a copy that was closed since does not tell any more how much.
  */
-export function givenUpIn({ logletId, index, copies, segment, close }: LogletFacts): Holding | undefined {
+export function givenUpIn({ logletId, index, copies, segment, close }: LogletInfo): Holding | undefined {
   const from = segment?.loss?.from ?? (close?.lossAccepted ? close.end : undefined);
   const holders = copies.filter(({ state }) => from !== undefined && state.localTail > from);
   if (from === undefined || holders.length === 0) return undefined;
@@ -103,17 +103,17 @@ export function givenUpIn({ logletId, index, copies, segment, close }: LogletFac
 }
 
 /** The sides of every fork, chosen between or not. */
-export function sidesOf({ path, forks, decided, otherSides }: Branching): Side[] {
+export function listSides({ path, forks, decided, otherSides }: Branching): Side[] {
   const all = [...path, ...otherSides];
-  const sidesIn = (ties: readonly LogletFacts[]): Side[] =>
+  const sidesIn = (ties: readonly LogletInfo[]): Side[] =>
     ties.map((first) => ({
       logletId: first.logletId,
-      loglets: [...ownEndOf(first, ties, path), ...holdingsOf(withDescendants(first, all))],
+      loglets: [...ownEndOf(first, ties, path), ...listHoldings(withDescendants(first, all))],
     }));
   return [
     ...forks.flatMap(sidesIn),
     ...decided.flatMap((ties) =>
-      sidesIn(ties).map((side, place) => ({ ...side, kept: path.includes(ties[place] as LogletFacts) })),
+      sidesIn(ties).map((side, index) => ({ ...side, kept: path.includes(ties[index] as LogletInfo) })),
     ),
   ];
 }
@@ -125,26 +125,26 @@ export function lostBeside(
 ): Holding[] {
   const beside = new Set(abandoned.map(({ logletId }) => logletId));
   const dismissed = new Set(register?.dismissed);
-  return holdingsOf([...path, ...otherSides, ...abandoned]).filter(
+  return listHoldings([...path, ...otherSides, ...abandoned]).filter(
     ({ logletId, from, acknowledged }) =>
       beside.has(logletId) && !dismissed.has(logletId) && acknowledged > from,
   );
 }
 
 /** Each side ended the last common loglet itself. What one of them took in beyond the other is that side's alone. */
-function ownEndOf(first: LogletFacts, ties: readonly LogletFacts[], path: readonly LogletFacts[]): Holding[] {
+function ownEndOf(first: LogletInfo, ties: readonly LogletInfo[], path: readonly LogletInfo[]): Holding[] {
   const from = lowest(
     ties.map(({ start }) => start),
     first.start,
   );
   const parent = path.find(({ logletId }) => logletId === first.predecessor);
   if (parent === undefined || from === first.start) return [];
-  return [{ ...holdingOf(parent), from, acknowledged: from, to: first.start }];
+  return [{ ...toHolding(parent), from, acknowledged: from, to: first.start }];
 }
 
 /** `all` ascend by index, but for where the path ends. */
-function withDescendants(first: LogletFacts, all: readonly LogletFacts[]): LogletFacts[] {
-  const found: LogletFacts[] = [first];
+function withDescendants(first: LogletInfo, all: readonly LogletInfo[]): LogletInfo[] {
+  const found: LogletInfo[] = [first];
   for (const one of found) found.push(...all.filter(({ predecessor }) => predecessor === one.logletId));
   return found;
 }

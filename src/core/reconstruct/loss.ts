@@ -28,7 +28,7 @@ interface LossInput {
 }
 
 /** What becomes of the positions from the trim point on. Everything acknowledged is in one of the lists. */
-export function lossOf(input: LossInput): Loss {
+export function computeLoss(input: LossInput): Loss {
   const { segments, end } = input;
   const missing = segments.flatMap((segment) => segment.missing);
   const lost: Interval[] = missing.filter(isLost).map(({ from, to }) => ({ from, to }));
@@ -57,8 +57,8 @@ export function lossOf(input: LossInput): Loss {
 /** Stored up to T, and acknowledged at least as far as P, or as far as a store was told. */
 function unknownOutcome({ tip, last }: EndOfChain): Interval[] {
   if (last.state !== 'sealed') return [];
-  const told = tip.copies.map((copy) => copy.state.knownCommitted);
-  const from = told.reduce((most, one) => (one > most ? one : most), last.committed);
+  const reported = tip.copies.map((copy) => copy.state.knownCommitted);
+  const from = reported.reduce((most, one) => (one > most ? one : most), last.committed);
   return from < last.tail ? [{ from, to: last.tail }] : [];
 }
 
@@ -70,7 +70,7 @@ function isLost(gap: MissingInterval): boolean {
 function firstDoubt({ end, trim, forks, hiddenSibling }: LossInput): Position | undefined {
   if (end === undefined) return trim.trimPoint;
   const { last, proof } = end;
-  const doubts = forks.flat().map((facts) => facts.start);
+  const doubts = forks.flat().map((info) => info.start);
   if (hiddenSibling !== undefined) doubts.push(largest(hiddenSibling.of.start, trim.trimPoint));
   if (last.state === 'unsealable') doubts.push(last.tailAcceptingLoss);
   // Enough answer to go on with, not enough to know all: commit quorums of such a policy need not meet.

@@ -7,8 +7,8 @@ import { type Contradiction, contradictionText } from '../tail.ts';
 import type { Branching } from './branch.ts';
 import { hostsOfOtherSide, setsThatWouldDecide, type Witnesses } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
-import type { LogletFacts, MergedFacts } from './facts.ts';
 import type { HiddenSibling } from './hiddenSiblings.ts';
+import type { LogletInfo, MergedLoglets } from './logletInfo.ts';
 import type { SegmentVerdict } from './segments.ts';
 import type { TrimFinding } from './trim.ts';
 
@@ -43,10 +43,10 @@ type ProblemKind =
 
 interface ProblemInput {
   readonly logId: LogId;
-  readonly merged: MergedFacts;
+  readonly merged: MergedLoglets;
   readonly branching: Branching;
   readonly end: EndOfChain | undefined;
-  readonly path: readonly LogletFacts[];
+  readonly path: readonly LogletInfo[];
   readonly segments: readonly SegmentVerdict[];
   readonly trim: TrimFinding;
   readonly witnesses: Witnesses;
@@ -54,7 +54,7 @@ interface ProblemInput {
   readonly hiddenSibling: HiddenSibling | undefined;
 }
 
-export function verdictOf(problems: readonly LogProblem[]): Verdict {
+export function decideVerdict(problems: readonly LogProblem[]): Verdict {
   if (problems.some((problem) => problem.weighs === 'contradiction')) return 'contradiction';
   return problems.length > 0 ? 'unproven' : 'proven';
 }
@@ -80,7 +80,7 @@ function forkProblems({ branching, path }: ProblemInput): LogProblem[] {
       (sides): LogProblem => ({
         kind: 'side chosen',
         weighs: 'unproven',
-        message: `${forkText(sides)} The operator keeps the side of ${sides.find((facts) => path.includes(facts))?.logletId}.`,
+        message: `${forkText(sides)} The operator keeps the side of ${sides.find((info) => path.includes(info))?.logletId}.`,
       }),
     ),
   ];
@@ -109,18 +109,18 @@ function hiddenSiblingProblem({ of, unchecked }: HiddenSibling): LogProblem {
   };
 }
 
-function forkText(sides: readonly LogletFacts[]): string {
+function forkText(sides: readonly LogletInfo[]): string {
   const [first] = sides;
-  const ids = sides.map((facts) => facts.logletId).join(' and ');
+  const ids = sides.map((info) => info.logletId).join(' and ');
   return `Segment ${first?.index} was installed ${sides.length} times in generation ${describe(first)}: ${ids}. Two control planes ran.`;
 }
 
-function describe(facts: LogletFacts | undefined): string {
-  return facts?.generation === undefined ? 'unknown' : describeGeneration(facts.generation);
+function describe(info: LogletInfo | undefined): string {
+  return info?.generation === undefined ? 'unknown' : describeGeneration(info.generation);
 }
 
 function disagreementProblems({ merged, path }: ProblemInput): LogProblem[] {
-  const onPath = new Set(path.map((facts) => facts.logletId));
+  const onPath = new Set(path.map((info) => info.logletId));
   const differing = merged.disagreements
     .filter((one) => onPath.has(one.logletId))
     .map((one): LogProblem => ({ kind: 'disagreement', weighs: 'contradiction', message: one.message }));
@@ -136,23 +136,23 @@ function disagreementProblems({ merged, path }: ProblemInput): LogProblem[] {
 
 /** What stores know must fit the boundaries that the chain fixes. */
 function boundaryProblems({ path, end }: ProblemInput): LogProblem[] {
-  return path.flatMap((facts, place) => {
-    const next = path[place + 1];
+  return path.flatMap((info, index) => {
+    const next = path[index + 1];
     const boundary = next?.start ?? (end?.last.state === 'sealed' ? end.last.tail : undefined);
     // A later recovery fixed this boundary, and said then what it cost: its word is not doubted again.
-    if (boundary === undefined || isDecidedLater(facts, next)) return [];
+    if (boundary === undefined || isDecidedLater(info, next)) return [];
     const gap = next === undefined && end?.last.state === 'sealed' ? end.last.contradiction : undefined;
-    return [...committedBeyond(facts, { boundary, next, gap }), ...closeAgainst(facts, next)];
+    return [...committedBeyond(info, { boundary, next, gap }), ...closeAgainst(info, next)];
   });
 }
 
-function isDecidedLater(facts: LogletFacts, next: LogletFacts | undefined): boolean {
-  if (facts.segment?.loss !== undefined) return true;
-  const [own, later] = [facts.descriptor?.generation, next?.descriptor?.generation];
+function isDecidedLater(info: LogletInfo, next: LogletInfo | undefined): boolean {
+  if (info.segment?.loss !== undefined) return true;
+  const [own, later] = [info.descriptor?.generation, next?.descriptor?.generation];
   return own !== undefined && later !== undefined && compareGenerations(later, own) > 0;
 }
 
-function isEndedLater({ descriptor, lastIn }: LogletFacts): boolean {
+function isEndedLater({ descriptor, lastIn }: LogletInfo): boolean {
   return (
     descriptor !== undefined &&
     lastIn !== undefined &&
@@ -161,21 +161,21 @@ function isEndedLater({ descriptor, lastIn }: LogletFacts): boolean {
 }
 
 function committedBeyond(
-  facts: LogletFacts,
+  info: LogletInfo,
   {
     boundary,
     next,
     gap,
   }: {
     readonly boundary: Position;
-    readonly next: LogletFacts | undefined;
+    readonly next: LogletInfo | undefined;
     /** Of the last loglet: what members that answer say against each other. */
     readonly gap: Contradiction | undefined;
   },
 ): LogProblem[] {
   // An operator accepted this loss once, knowing that such a store may return.
-  if (facts.copies.some(({ state: { close } }) => close?.lossAccepted && close.end === boundary)) return [];
-  const beyond = facts.copies.filter(
+  if (info.copies.some(({ state: { close } }) => close?.lossAccepted && close.end === boundary)) return [];
+  const beyond = info.copies.filter(
     ({ state }) => state.knownCommitted > boundary && !isOfOtherSide(state, next),
   );
   const highest = beyond.reduce(
@@ -189,8 +189,8 @@ function committedBeyond(
       weighs: 'contradiction',
       message:
         gap === undefined
-          ? `${listed(beyond.map((copy) => copy.serverId))} ${beyond.length === 1 ? 'knows' : 'know'} of acknowledged entries up to ${highest} in segment ${facts.index}, which ends at ${boundary}. Positions ${boundary} to ${highest} are lost.`
-          : contradictionText(gap, `segment ${facts.index}`),
+          ? `${listed(beyond.map((copy) => copy.serverId))} ${beyond.length === 1 ? 'knows' : 'know'} of acknowledged entries up to ${highest} in segment ${info.index}, which ends at ${boundary}. Positions ${boundary} to ${highest} are lost.`
+          : contradictionText(gap, `segment ${info.index}`),
     },
   ];
 }
@@ -199,13 +199,13 @@ function committedBeyond(
  * The other side of a fork closed this copy at its own boundary, and raised what it knows to that. Both lie above all
  * that was acknowledged before the fork.
  */
-function isOfOtherSide({ close, knownCommitted }: LogletState, next: LogletFacts | undefined): boolean {
+function isOfOtherSide({ close, knownCommitted }: LogletState, next: LogletInfo | undefined): boolean {
   return next !== undefined && close?.successor.logletId !== next.logletId && close?.end === knownCommitted;
 }
 
 /** A record that names another successor is no matter of boundaries: that one is a fork, or abandoned. */
-function closeAgainst(facts: LogletFacts, next: LogletFacts | undefined): LogProblem[] {
-  const differing = facts.copies.find(
+function closeAgainst(info: LogletInfo, next: LogletInfo | undefined): LogProblem[] {
+  const differing = info.copies.find(
     ({ state: { close } }) => close?.successor.logletId === next?.logletId && close?.end !== next?.start,
   );
   if (differing === undefined || next === undefined) return [];
@@ -213,7 +213,7 @@ function closeAgainst(facts: LogletFacts, next: LogletFacts | undefined): LogPro
     {
       kind: 'close record against boundary',
       weighs: 'contradiction',
-      message: `Segment ${facts.index} was closed at ${differing.state.close?.end} on ${differing.serverId}, but its successor ${next.logletId} starts at ${next.start}.`,
+      message: `Segment ${info.index} was closed at ${differing.state.close?.end} on ${differing.serverId}, but its successor ${next.logletId} starts at ${next.start}.`,
     },
   ];
 }
@@ -228,27 +228,31 @@ function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
   const isConfirmed = trim.confirmed > last.tail;
   const by = isConfirmed ? '' : `, as only ${trim.claimedBy} says`;
   const to = isConfirmed ? trim.confirmed : trim.claimed;
-  const said = `The log was trimmed to ${to}${by}, but segment ${tip.index} ends at ${last.tail}`;
+  const message = `The log was trimmed to ${to}${by}, but segment ${tip.index} ends at ${last.tail}`;
   // A recovery ended the log there, with somebody's consent: its word is not doubted again.
   if (isEndedLater(tip))
     return [
       {
         kind: 'trim beyond the tail',
         weighs: 'unproven',
-        message: `${said}, as an earlier recovery decided: what was trimmed lay in a segment that it left out.`,
+        message: `${message}, as an earlier recovery decided: what was trimmed lay in a segment that it left out.`,
       },
     ];
   if (proof.kind === 'none')
-    return [{ kind: 'trim beyond the tail', weighs: 'unproven', message: `${said}: it has a successor.` }];
+    return [{ kind: 'trim beyond the tail', weighs: 'unproven', message: `${message}: it has a successor.` }];
   if (isConfirmed)
     return [
-      { kind: 'trim beyond the tail', weighs: 'contradiction', message: `${said}, and nothing follows it.` },
+      {
+        kind: 'trim beyond the tail',
+        weighs: 'contradiction',
+        message: `${message}, and nothing follows it.`,
+      },
     ];
   return [
     {
       kind: 'trim beyond the tail',
       weighs: 'unproven',
-      message: `${said}, and nothing follows it. If that is right, entries are gone, and the log goes on at ${to}. If it is wrong, leave it out of the evidence.`,
+      message: `${message}, and nothing follows it. If that is right, entries are gone, and the log goes on at ${to}. If it is wrong, leave it out of the evidence.`,
     },
   ];
 }
@@ -264,7 +268,7 @@ function headProblems({ path, trim, logId }: ProblemInput): LogProblem[] {
       },
     ];
   }
-  const gap = path.find((facts, place) => place > 0 && facts.index !== (path[place - 1]?.index ?? 0) + 1);
+  const gap = path.find((info, index) => index > 0 && info.index !== (path[index - 1]?.index ?? 0) + 1);
   if (gap === undefined && (first.index === 0 || first.start <= trim.claimed)) return [];
   const below = gap ?? first;
   return [

@@ -1,5 +1,5 @@
 import { type Chain, chainProblems, type Segment } from '../chain.ts';
-import { segmentOf } from '../descriptor.ts';
+import { toSegment } from '../descriptor.ts';
 import type { ChainEvidence, Observation, ObservedServer, RejectedEvidence } from '../evidence.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../generation.ts';
 import type { LogId, Position, ServerId, StoreId } from '../ids.ts';
@@ -9,13 +9,13 @@ import { type Branching, chooseBranch, isForkedOnServers } from './branch.ts';
 import { liveCopies, liveMembers, storesByServer } from './candidates.ts';
 import type { Consent } from './consent.ts';
 import { type EndOfChain, endOfChain } from './end.ts';
-import { type LogletFacts, type MergedFacts, mergeFacts, successorTerms } from './facts.ts';
 import { findHiddenSibling } from './hiddenSiblings.ts';
-import { type Loss, lossFrom, lossOf } from './loss.ts';
+import { type LogletInfo, type MergedLoglets, mergeLoglets, successorTerms } from './logletInfo.ts';
+import { computeLoss, type Loss, lossFrom } from './loss.ts';
 import { chainsOf, copiesOf, inOrder, once } from './order.ts';
-import { findProblems, type LogProblem, type Verdict, verdictOf } from './problems.ts';
+import { decideVerdict, findProblems, type LogProblem, type Verdict } from './problems.ts';
 import { judgeSegment, type SegmentVerdict, uncovered } from './segments.ts';
-import { dismissedIn, retiredStores, type TrimFinding, trimOf, versionSeen } from './trim.ts';
+import { dismissedIn, findTrim, retiredStores, type TrimFinding, versionSeen } from './trim.ts';
 
 /** One log, rebuilt from evidence. */
 export interface Reconstruction {
@@ -59,7 +59,7 @@ export function reconstructLog(
   const observation = inOrder(observed);
   const chains = chainsOf(observation, logId);
   const copies = copiesOf(observation, logId);
-  const merged = mergeFacts(copies, chains);
+  const merged = mergeLoglets(copies, chains);
   const latest = stood ?? latestGeneration(observation);
   const branching = chooseBranch(merged, latest, consent.chosenSides?.get(logId));
   const witnesses = {
@@ -72,12 +72,12 @@ export function reconstructLog(
   };
   const { repository } = observation;
   const end = endOfChain({ ...witnesses, candidates: branching.candidates, repository });
-  const path = keptPath(branching.path, end);
+  const path = retainedPath(branching.path, end);
   const retired = retiredStores(path, chains);
   const { servers } = observation;
-  const trim = trimOf(logId, { servers, chains }, { path, retired: new Set(retired) });
+  const trim = findTrim(logId, { servers, chains }, { path, retired: new Set(retired) });
   const segments = judgeAll(path, end, trim, { servers, retired });
-  const chain = end && chainOf({ observation, logId, path, end, trim, retired, chains, consent });
+  const chain = end && buildChain({ observation, logId, path, end, trim, retired, chains, consent });
   // A fork that is visible is reported as such, and is never proven.
   const isForked = branching.forks.length + branching.decided.length > 0;
   const hiddenSibling = isForked ? undefined : findHiddenSibling({ ...witnesses, path, repository, retired });
@@ -95,7 +95,7 @@ export function reconstructLog(
   });
   return {
     logId,
-    verdict: verdictOf(problems),
+    verdict: decideVerdict(problems),
     problems,
     segments,
     ...(end && { end }),
@@ -104,7 +104,7 @@ export function reconstructLog(
     rejected: merged.rejected,
     trimPoint: trim.trimPoint,
     trim,
-    loss: lossOf({ segments, end, trim, forks: branching.forks, hiddenSibling }),
+    loss: computeLoss({ segments, end, trim, forks: branching.forks, hiddenSibling }),
     versionSeen: versionSeen(copies, chains),
     retired,
     ...(chain && { chain }),
@@ -133,7 +133,7 @@ export function logsIn(observation: Observation): LogId[] {
 }
 
 /** Whoever holds a record that cannot be read, or not be told right from wrong, may hold an unseen successor. */
-function damagedServers(observation: Observation, merged: MergedFacts): Set<ServerId> {
+function damagedServers(observation: Observation, merged: MergedLoglets): Set<ServerId> {
   const undecidable = new Set(merged.undecidable);
   const holdsUndecidable = (loglets: readonly LogletState[]) =>
     undecidable.size > 0 && loglets.some((state) => undecidable.has(state.descriptor.logletId));
@@ -145,34 +145,34 @@ function damagedServers(observation: Observation, merged: MergedFacts): Set<Serv
 }
 
 /** Under a repository fence the chain may end before the last installed loglet. */
-function keptPath(path: readonly LogletFacts[], end: EndOfChain | undefined): readonly LogletFacts[] {
+function retainedPath(path: readonly LogletInfo[], end: EndOfChain | undefined): readonly LogletInfo[] {
   if (end === undefined) return path;
   return path.slice(0, path.indexOf(end.tip) + 1);
 }
 
 function judgeAll(
-  path: readonly LogletFacts[],
+  path: readonly LogletInfo[],
   end: EndOfChain | undefined,
   { trimPoint, claimed }: TrimFinding,
   { servers, retired }: { servers: readonly ObservedServer[]; retired: readonly StoreId[] },
 ): SegmentVerdict[] {
-  const around = {
+  const context = {
     servers: new Map(servers.map((one) => [one.serverId, one])),
     retired: new Set(retired),
     inService: serversInService(servers, path, retired),
   };
-  return path.map((facts, place) => {
-    const active = facts === end?.tip && end.last.state === 'active';
-    return judgeSegment(facts, { end: endOf(path, place, end), trimPoint, claimed, active }, around);
+  return path.map((info, index) => {
+    const active = info === end?.tip && end.last.state === 'active';
+    return judgeSegment(info, { end: findEnd(path, index, end), trimPoint, claimed, active }, context);
   });
 }
 
-function endOf(
-  path: readonly LogletFacts[],
-  place: number,
+function findEnd(
+  path: readonly LogletInfo[],
+  index: number,
   end: EndOfChain | undefined,
 ): Position | undefined {
-  const next = path[place + 1];
+  const next = path[index + 1];
   if (next !== undefined) return next.start;
   if (end?.last.state === 'sealed') return end.last.tail;
   return end?.last.state === 'unsealable' ? end.last.tailAcceptingLoss : undefined;
@@ -181,7 +181,7 @@ function endOf(
 interface ChainInput {
   readonly observation: Observation;
   readonly logId: LogId;
-  readonly path: readonly LogletFacts[];
+  readonly path: readonly LogletInfo[];
   readonly end: EndOfChain;
   readonly trim: TrimFinding;
   readonly retired: readonly StoreId[];
@@ -193,7 +193,7 @@ interface ChainInput {
  * The chain as the register will hold it: the last segment open, to be closed by extending it. Where the operator
  * accepts loss, the last segment says from where on entries may be missing.
  */
-function chainOf(input: ChainInput): Reconstruction['chain'] {
+function buildChain(input: ChainInput): Reconstruction['chain'] {
   const { observation, logId, end, trim, retired, chains, consent } = input;
   const { trimPoint } = trim;
   const unnamed = end.tip.durability === undefined;
@@ -204,10 +204,10 @@ function chainOf(input: ChainInput): Reconstruction['chain'] {
   if (tip === undefined || terms === undefined) return undefined;
   if (end.last.state === 'unsealable' && !consent.acceptLoss.has(logId)) return undefined;
   const segments = path
-    .map((facts, place) => ({
-      ...segmentFrom(facts, path[place + 1]?.start),
-      ...laterCopiesIn(facts, { trimPoint, end: path[place + 1]?.start }, observation),
-      ...dutyOf(path[place - 1], chains),
+    .map((info, index) => ({
+      ...segmentFrom(info, path[index + 1]?.start),
+      ...laterCopiesIn(info, { trimPoint, end: path[index + 1]?.start }, observation),
+      ...inheritDuty(path[index - 1], chains),
     }))
     .filter((segment) => segment.end === undefined || segment.end > trimPoint || segment.start >= trimPoint);
   const last = segments.at(-1);
@@ -232,7 +232,7 @@ function chainOf(input: ChainInput): Reconstruction['chain'] {
 }
 
 /** Nobody is left who knows what the last loglet allowed: its own policy on as many servers is the safe reading. */
-function fallbackTerms(tip: LogletFacts): Pick<Chain, 'nextRules' | 'snapshots'> | undefined {
+function fallbackTerms(tip: LogletInfo): Pick<Chain, 'nextRules' | 'snapshots'> | undefined {
   if (tip.durability === undefined) return undefined;
   return {
     nextRules: [{ durability: tip.durability, minNodesetSize: tip.nodeset.length, minZones: 0 }],
@@ -240,35 +240,35 @@ function fallbackTerms(tip: LogletFacts): Pick<Chain, 'nextRules' | 'snapshots'>
   };
 }
 
-function segmentFrom(facts: LogletFacts, end: Position | undefined): Segment {
-  const { index, logletId, start, nodeset, durability = { kind: 'all' } } = facts;
-  const base: Segment = facts.descriptor
-    ? segmentOf(facts.descriptor)
-    : { index, logletId, kind: 'native', start, nodeset, durability, ...sequencerIn(facts) };
-  const { lost } = facts;
-  const loss = facts.segment?.loss;
-  const said = { ...(end !== undefined && { end }), ...(loss && { loss }), ...(lost && { lost }) };
-  return { ...base, ...said, ...archiveIn(facts, end) };
+function segmentFrom(info: LogletInfo, end: Position | undefined): Segment {
+  const { index, logletId, start, nodeset, durability = { kind: 'all' } } = info;
+  const base: Segment = info.descriptor
+    ? toSegment(info.descriptor)
+    : { index, logletId, kind: 'native', start, nodeset, durability, ...sequencerIn(info) };
+  const { lost } = info;
+  const loss = info.segment?.loss;
+  const fields = { ...(end !== undefined && { end }), ...(loss && { loss }), ...(lost && { lost }) };
+  return { ...base, ...fields, ...archiveIn(info, end) };
 }
 
 /** What is in the repository outlives the register that said so; only up to an end is it the segment's. */
-function archiveIn({ archive, start }: LogletFacts, end: Position | undefined): Partial<Segment> {
+function archiveIn({ archive, start }: LogletInfo, end: Position | undefined): Partial<Segment> {
   if (archive === undefined || end === undefined) return {};
   const fits = archive.spans.every(({ from, to }) => from >= start && to <= end);
   return fits ? { kind: 'archive', archive } : {};
 }
 
 /** The duty to list a segment before it is activated outlives the register that said so. */
-function dutyOf(
-  predecessor: LogletFacts | undefined,
+function inheritDuty(
+  predecessor: LogletInfo | undefined,
   chains: readonly ChainEvidence[],
 ): Pick<Segment, 'snapshotRequired'> {
   const terms = predecessor && successorTerms(predecessor, chains);
   return terms?.snapshots.mode === 'required' ? { snapshotRequired: true } : {};
 }
 
-function sequencerIn(facts: LogletFacts): Pick<Segment, 'sequencer'> {
-  const sequencer = facts.segment?.sequencer;
+function sequencerIn(info: LogletInfo): Pick<Segment, 'sequencer'> {
+  const sequencer = info.segment?.sequencer;
   return sequencer === undefined ? {} : { sequencer };
 }
 
@@ -290,17 +290,17 @@ function withLoss(segment: Segment, end: EndOfChain, { claimed, trimPoint }: Tri
  * silent is believed to be where a chain saw it last. They say nothing about who acknowledged what.
  */
 function laterCopiesIn(
-  facts: LogletFacts,
+  info: LogletInfo,
   { trimPoint, end }: { readonly trimPoint: Position; readonly end: Position | undefined },
   { servers }: Pick<Observation, 'servers'>,
 ): Pick<Segment, 'copies'> {
   if (end === undefined) return {};
-  const from = facts.start > trimPoint ? facts.start : trimPoint;
+  const from = info.start > trimPoint ? info.start : trimPoint;
   const byId = new Map(servers.map((server) => [server.serverId, server]));
-  const found = liveCopies(facts)
+  const found = liveCopies(info)
     .filter((copy) => copy.state.later === true && uncovered({ from, to: end }, [copy]).length === 0)
     .map(({ serverId, storeId }) => ({ serverId, storeId, location: byId.get(serverId)?.location ?? '' }));
-  const listed = (facts.laterCopies ?? []).filter(
+  const listed = (info.laterCopies ?? []).filter(
     ({ serverId }) => (byId.get(serverId)?.answer.kind ?? 'silent') === 'silent',
   );
   const copies = [...found, ...listed].sort((a, b) => (a.serverId < b.serverId ? -1 : 1));
@@ -310,7 +310,7 @@ function laterCopiesIn(
 /** How many could hold copies, now or when they are back. One whose stores are all retired never will. */
 function serversInService(
   servers: readonly ObservedServer[],
-  path: readonly LogletFacts[],
+  path: readonly LogletInfo[],
   retired: readonly StoreId[],
 ): number {
   const storesOf = storesByServer(path);

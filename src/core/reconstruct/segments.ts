@@ -4,7 +4,7 @@ import type { Durability, NodesetMember } from '../durability.ts';
 import type { Copy, Interval, ObservedServer } from '../evidence.ts';
 import type { LogletId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
-import type { InstallEvidence, LogletFacts } from './facts.ts';
+import type { InstallEvidence, LogletInfo } from './logletInfo.ts';
 
 /** One segment of the rebuilt chain: what we believe, why, and what is left of its data. */
 export interface SegmentVerdict {
@@ -42,7 +42,7 @@ export interface MissingInterval {
 }
 
 /** What is known beside the loglet itself. */
-interface Around {
+interface Context {
   readonly servers: ReadonlyMap<ServerId, ObservedServer>;
   readonly retired: ReadonlySet<StoreId>;
   /** How many servers are not retired, whether or not they answer now. */
@@ -60,15 +60,15 @@ interface Bounds {
 
 /** The verdict on a segment. */
 export function judgeSegment(
-  facts: LogletFacts,
+  info: LogletInfo,
   { end, trimPoint, claimed, active }: Bounds,
-  around: Around,
+  context: Context,
 ): SegmentVerdict {
-  const copies = giving(facts);
-  const from = facts.start > trimPoint ? facts.start : trimPoint;
+  const copies = giving(info);
+  const from = info.start > trimPoint ? info.start : trimPoint;
   const gone = copies.length === 0 ? claimed : trimPoint;
-  const isTrimmed = end !== undefined && end <= gone && end > facts.start;
-  const archived = end === undefined ? [] : (facts.archive?.spans ?? []);
+  const isTrimmed = end !== undefined && end <= gone && end > info.start;
+  const archived = end === undefined ? [] : (info.archive?.spans ?? []);
   const below = claimed > from ? [{ from, to: claimed }] : [];
   const absent =
     end !== undefined && end <= trimPoint
@@ -77,26 +77,26 @@ export function judgeSegment(
           without(gap, archived),
         );
   const gaps = absent.flatMap((gap) => without(gap, below));
-  const silent = silentMembers(facts, around);
-  const copiesWanted = Math.min(facts.nodeset.length, Math.max(1, around.inService));
+  const silent = silentMembers(info, context);
+  const copiesWanted = Math.min(info.nodeset.length, Math.max(1, context.inService));
   const isArchived = archived.length > 0;
   const isLost = !isTrimmed && !isArchived && copies.length === 0 && !active;
-  const { lost = [] } = facts;
+  const { lost = [] } = info;
   const missing = (span: Span, accepted: boolean): MissingInterval => ({
     ...span,
-    logletId: facts.logletId,
+    logletId: info.logletId,
     wouldReturn: silent,
     whole: isLost,
     accepted,
   });
   return {
-    index: facts.index,
-    logletId: facts.logletId,
-    start: facts.start,
+    index: info.index,
+    logletId: info.logletId,
+    start: info.start,
     ...(end !== undefined && { end }),
     state: active ? 'active' : isTrimmed ? 'trimmed' : isArchived ? 'archived' : isLost ? 'lost' : 'sealed',
-    nodeset: facts.nodeset,
-    ...(facts.durability && { durability: facts.durability }),
+    nodeset: info.nodeset,
+    ...(info.durability && { durability: info.durability }),
     responders: copies.map((copy) => copy.serverId),
     // An empty segment has nothing to copy.
     underReplicated:
@@ -105,7 +105,7 @@ export function judgeSegment(
       (end === undefined || from < end) &&
       wholeCopies(copies, { from, to: end }, lost) < copiesWanted,
     copiesWanted,
-    evidence: facts.installed,
+    evidence: info.installed,
     missing: gaps.flatMap((gap) => [
       ...without(gap, lost).map((span) => missing(span, false)),
       ...within(gap, lost).map((span) => missing(span, true)),
@@ -117,15 +117,15 @@ export function judgeSegment(
 /** The first position of a span that a member holds, or may hold while it is silent; the end of the span if none does. */
 export function firstPossible(
   span: { readonly from: Position; readonly to: Position },
-  path: readonly LogletFacts[],
-  around: Pick<Around, 'retired'> & { readonly servers: readonly ObservedServer[] },
+  path: readonly LogletInfo[],
+  context: Pick<Context, 'retired'> & { readonly servers: readonly ObservedServer[] },
 ): Position {
-  const servers = new Map(around.servers.map((one) => [one.serverId, one]));
-  for (const [place, facts] of path.entries()) {
-    const next = path[place + 1]?.start;
-    const copies = giving(facts);
-    const mayReturn = silentMembers(facts, { servers, retired: around.retired }).length > 0;
-    const from = facts.start > span.from ? facts.start : span.from;
+  const servers = new Map(context.servers.map((one) => [one.serverId, one]));
+  for (const [index, info] of path.entries()) {
+    const next = path[index + 1]?.start;
+    const copies = giving(info);
+    const mayReturn = silentMembers(info, { servers, retired: context.retired }).length > 0;
+    const from = info.start > span.from ? info.start : span.from;
     const to = next ?? (mayReturn ? span.to : highestTail(copies, from));
     if (from >= span.to) return span.to;
     if (to <= from && next !== undefined) continue;
@@ -144,9 +144,9 @@ function lowestHeld(copies: readonly Copy[], span: { from: Position; to: Positio
 }
 
 /** Those that may give entries back: of members, and later copies. */
-function giving(facts: LogletFacts): Copy[] {
-  const stores = new Set(facts.nodeset.map((member) => member.storeId));
-  return facts.copies.filter(
+function giving(info: LogletInfo): Copy[] {
+  const stores = new Set(info.nodeset.map((member) => member.storeId));
+  return info.copies.filter(
     ({ retired, storeId, state }) => retired !== true && (stores.has(storeId) || state.later === true),
   );
 }
@@ -157,10 +157,10 @@ function giving(facts: LogletFacts): Copy[] {
  * address may be wrong: the member itself has said nothing.
  */
 function silentMembers(
-  facts: LogletFacts,
-  { servers, retired }: Pick<Around, 'servers' | 'retired'>,
+  info: LogletInfo,
+  { servers, retired }: Pick<Context, 'servers' | 'retired'>,
 ): ServerId[] {
-  const silent = [...facts.nodeset, ...(facts.laterCopies ?? [])]
+  const silent = [...info.nodeset, ...(info.laterCopies ?? [])]
     .filter((member) => !retired.has(member.storeId))
     .map((member) => member.serverId)
     .filter((id) => ['silent', 'other cluster'].includes(servers.get(id)?.answer.kind ?? 'silent'));

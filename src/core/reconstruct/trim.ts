@@ -2,7 +2,7 @@ import type { Chain } from '../chain.ts';
 import type { ChainEvidence, Copy, ObservedServer } from '../evidence.ts';
 import { compareGenerations, type Generation } from '../generation.ts';
 import type { LogId, Position, StoreId } from '../ids.ts';
-import type { LogletFacts } from './facts.ts';
+import type { LogletInfo } from './logletInfo.ts';
 import { trimsIn } from './order.ts';
 import { firstPossible } from './segments.ts';
 
@@ -30,17 +30,17 @@ interface Claim {
  * A snapshot or a cache alone may be right, when no store was told yet, and may be wrong: believed, it would hide entries
  * that all servers hold; not believed, it shows at worst what was to be trimmed. It is used for what nobody holds.
  */
-export function trimOf(
+export function findTrim(
   logId: LogId,
   { servers, chains }: { servers: readonly ObservedServer[]; chains: readonly ChainEvidence[] },
-  { path, retired }: { path: readonly LogletFacts[]; retired: ReadonlySet<StoreId> },
+  { path, retired }: { path: readonly LogletInfo[]; retired: ReadonlySet<StoreId> },
 ): TrimFinding {
   const isCopy = ({ source }: ChainEvidence) => source === 'snapshot' || source === 'cache';
   const firm = [
     ...servers.flatMap((server) => trimsOn(server, logId)),
-    ...chains.filter((one) => !isCopy(one)).map(claimOf),
+    ...chains.filter((one) => !isCopy(one)).map(toClaim),
   ];
-  const copied = chains.filter(isCopy).map(claimOf);
+  const copied = chains.filter(isCopy).map(toClaim);
   const confirmed = largest(firm.filter((claim) => isValid(claim, path)))?.trimPoint ?? 0n;
   const most = largest(copied.filter((claim) => isValid(claim, path)));
   const ignored = [...firm, ...copied].filter(
@@ -62,7 +62,7 @@ function trimsOn({ serverId, answer }: ObservedServer, logId: LogId): Claim[] {
   }));
 }
 
-function claimOf({ name, chain: { trimPoint, generation } }: ChainEvidence): Claim {
+function toClaim({ name, chain: { trimPoint, generation } }: ChainEvidence): Claim {
   return { by: name, trimPoint, generation };
 }
 
@@ -78,7 +78,7 @@ function largest(claims: readonly Claim[]): Claim | undefined {
  * that no longer decides. Of a loglet without a descriptor only the generations that list it are known: where its own may
  * be later, it is.
  */
-function isValid(claim: Claim, path: readonly LogletFacts[]): boolean {
+function isValid(claim: Claim, path: readonly LogletInfo[]): boolean {
   const later = path.find(
     ({ leastGeneration }) =>
       leastGeneration !== undefined && compareGenerations(leastGeneration, claim.generation) > 0,
@@ -87,9 +87,9 @@ function isValid(claim: Claim, path: readonly LogletFacts[]): boolean {
 }
 
 /** A rebuilt register takes over from all evidence which stores were taken out of service, and which loglets were dealt with. */
-export function retiredStores(path: readonly LogletFacts[], chains: readonly ChainEvidence[]): StoreId[] {
+export function retiredStores(path: readonly LogletInfo[], chains: readonly ChainEvidence[]): StoreId[] {
   const stores = new Set<StoreId>(chains.flatMap(({ chain }) => chain.retired));
-  for (const facts of path) for (const store of facts.descriptor?.retired ?? []) stores.add(store);
+  for (const info of path) for (const store of info.descriptor?.retired ?? []) stores.add(store);
   return [...stores].sort();
 }
 

@@ -2,13 +2,13 @@ import { type Span, within, without } from '../archive.ts';
 import { largest } from '../compare.ts';
 import type { Interval } from '../evidence.ts';
 import type { RegisterSet } from '../registerSet.ts';
-import { fMajority, logletIdOf, membersOf, placeOf, showsExistence } from './loglets.ts';
+import { fMajority, makeLogletId, membersOf, showsExistence, splitLogletId } from './loglets.ts';
 import { rebuildEpochs, rebuildTable } from './rebuildPartitions.ts';
 import { rebuildNodes } from './rebuildSet.ts';
 import {
   asCopy,
   asMade,
-  heldOf,
+  heldSpans,
   type RebuiltRegister,
   type SetEvidence,
   type StoredLoglet,
@@ -25,7 +25,7 @@ import {
   RULES,
   SCHEMA,
   type Segment,
-  serverIdOf,
+  toServerId,
 } from './values.ts';
 
 /** What copies of the nodes' volumes hold of one log, up to the moment at which its chain ended with a seal. */
@@ -61,8 +61,10 @@ export function logsAtPoint(
   const copies = [...stored.values()].flat();
   return [...logs].map(([logId, segments]) => {
     const lastIndex = segments.at(-1)?.index ?? 0;
-    const found = copies.filter((copy) => placeOf(copy.logletId).logId === logId && showsExistence(copy));
-    const newer = found.filter(({ logletId }) => placeOf(logletId).index > lastIndex);
+    const found = copies.filter(
+      (copy) => splitLogletId(copy.logletId).logId === logId && showsExistence(copy),
+    );
+    const newer = found.filter(({ logletId }) => splitLogletId(logletId).index > lastIndex);
     const first = from.get(logId) ?? 1n;
     return {
       logId,
@@ -70,12 +72,12 @@ export function logsAtPoint(
       missing: [
         // Trimmed, and the chain does not tell of it any more.
         { from: 1n, to: segments[0]?.base ?? 1n },
-        ...segments.flatMap((segment, place) => missingOf(segment, segments[place + 1]?.base, found)),
+        ...segments.flatMap((segment, index) => findMissing(segment, segments[index + 1]?.base, found)),
       ].flatMap((span) => without(span, [{ from: 0n, to: first }])),
       later: recordsIn(newer),
-      unused: Math.max(lastIndex, ...newer.map(({ logletId }) => placeOf(logletId).index)) + 1,
-      thin: segments.flatMap((segment, place) => {
-        const end = segments[place + 1]?.base ?? 0n;
+      unused: Math.max(lastIndex, ...newer.map(({ logletId }) => splitLogletId(logletId).index)) + 1,
+      thin: segments.flatMap((segment, index) => {
+        const end = segments[index + 1]?.base ?? 0n;
         if (segment.kind !== 'replicated' || end <= first || end === segment.base) return [];
         if (isEndFound(segment, end, { nodes, stored })) return [];
         return [{ index: segment.index, nodeset: segment.nodeset.filter((id) => stored.has(id)) }];
@@ -91,21 +93,21 @@ export function logsAtPoint(
 function isEndFound(loglet: Loglet, end: bigint, { nodes, stored }: Copies): boolean {
   const members = membersOf(loglet.nodeset, nodes);
   const areEnough = (ids: readonly number[]) =>
-    fMajority(loglet.replication, members, new Set(ids.map(serverIdOf))) !== 'no';
+    fMajority(loglet.replication, members, new Set(ids.map(toServerId))) !== 'no';
   const isAtEnd = ({ logletId, localTail }: StoredLoglet) =>
     logletId === loglet.logletId && loglet.base + localTail - 1n >= end;
   const there = [...stored.keys()];
   return areEnough(there) && !areEnough(there.filter((id) => !stored.get(id)?.some(isAtEnd)));
 }
 
-function missingOf(segment: Segment, end: bigint | undefined, copies: readonly StoredLoglet[]): Span[] {
+function findMissing(segment: Segment, end: bigint | undefined, copies: readonly StoredLoglet[]): Span[] {
   if (segment.kind !== 'replicated' || end === undefined) return [];
   // A reader skips everything up to the highest trim point that any node reports, even if another node still has the records.
   const trimmed = copies
     .filter(({ logletId }) => logletId === segment.logletId)
     .map(({ trimPoint }) => trimPoint)
     .reduce(largest, 0n);
-  const readable = within({ from: segment.base + trimmed, to: end }, heldOf(segment, copies));
+  const readable = within({ from: segment.base + trimmed, to: end }, heldSpans(segment, copies));
   return without({ from: segment.base, to: end }, readable);
 }
 
@@ -143,7 +145,7 @@ export function goneOnAt(
             ...(lastReplicated(before) ?? shapeOf(logs)),
             index,
             base: mark.base,
-            logletId: logletIdOf(logId, index),
+            logletId: makeLogletId(logId, index),
           },
         ],
       ];

@@ -51,7 +51,7 @@ export interface DigestRange {
 }
 
 /** A partition processor as the cluster's own tables show it: the source of the epochs that no node caches. */
-export interface PartitionLook {
+export interface PartitionStatus {
   readonly partitionId: number;
   readonly leader?: NodeIncarnation;
   readonly leaderEpoch: bigint;
@@ -60,7 +60,7 @@ export interface PartitionLook {
 }
 
 /** One copy of a partition's state, as the node that holds it shows it. */
-export interface ReplicaLook {
+export interface ReplicaStatus {
   readonly partitionId: number;
   readonly node: NodeIncarnation;
   readonly leads: boolean;
@@ -107,7 +107,7 @@ export interface NodeSettings {
 }
 
 /** Who writes a loglet, as a node knows it that has the loglet in memory. */
-export interface SequencerLook {
+export interface SequencerStatus {
   readonly logletId: bigint;
   /** Whose log-server says it. */
   readonly nodeId: number;

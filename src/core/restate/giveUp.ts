@@ -11,11 +11,11 @@ import {
   CHAINS,
   type ClusterNode,
   NODES,
-  nodeIdOf,
   PARTITIONS,
   type PartitionEpoch,
   type Problem,
-  serverIdOf,
+  toNodeId,
+  toServerId,
 } from './values.ts';
 
 /**
@@ -48,7 +48,7 @@ export function withoutLost(rebuilt: RebuiltSet, evidence: SetEvidence): Rebuilt
   };
   const made = [
     nodesRegister(nodes, evidence),
-    chainsOf(rebuilt, logs, survivors),
+    buildChains(rebuilt, logs, survivors),
     ...partitionsOf(survivors, replicaSet),
   ];
   const held = findHeldLogs(newestCopy(CHAINS, evidence.sets)?.set);
@@ -129,8 +129,8 @@ const UNKNOWN_RECORD_FORMAT: Unknown = {
 /** Those that an earlier try has disabled already are as lost as the others. */
 function silentAmong(nodes: readonly ClusterNode[], evidence: SetEvidence): ReadonlySet<number> {
   const answering = new Set(
-    evidence.looks.flatMap((look) =>
-      look.ident === undefined ? [] : [nodeIdAt(evidence, nodes, look.address)],
+    evidence.observed.flatMap((observed) =>
+      observed.ident === undefined ? [] : [nodeIdAt(evidence, nodes, observed.address)],
     ),
   );
   return new Set(
@@ -142,12 +142,12 @@ function silentAmong(nodes: readonly ClusterNode[], evidence: SetEvidence): Read
 function isWhole({ logId, segments }: RebuiltLog, survivors: Survivors): boolean {
   const { nodes, lost, left } = survivors;
   const next = appliedBy(survivors, logId) + 1n;
-  const answering = new Set(left.map(({ id }) => serverIdOf(id)));
+  const answering = new Set(left.map(({ id }) => toServerId(id)));
   // A node that was disabled or removed after the records were written may have held them.
   const isGone = (id: number): boolean => lost.has(id) || nodes.every((node) => node.id !== id);
   const asWritten = (nodeset: readonly number[]) =>
     membersOf(nodeset, nodes).map((member) =>
-      isGone(nodeIdOf(member.serverId)) ? { ...member, state: 'read-write' as const } : member,
+      isGone(toNodeId(member.serverId)) ? { ...member, state: 'read-write' as const } : member,
     );
   return segments.every(
     ({ segment, end }) =>
@@ -182,10 +182,10 @@ function contradictionsIn({ evidence, left, lost, nodes }: Survivors, isNeeded: 
 }
 
 /** A rebuild only helps nodes that wait for the metadata store. */
-function explainUnknownProgress({ looks }: SetEvidence): string {
+function explainUnknownProgress({ observed }: SetEvidence): string {
   const problem =
     'No node reports how far its partitions have read, so it is not known where their logs may end.';
-  return looks.some(({ ident }) => ident?.node !== undefined)
+  return observed.some(({ ident }) => ident?.node !== undefined)
     ? `${problem} Only a node with the \`admin\` role reports it. Start one, or wait until it answers, and run this command again.`
     : `${problem} The nodes that answer were restarted and are waiting for a metadata store. First bring the store back with \`vlog-dr rebuild-metastore\`, without \`--without-silent\` and \`--lost\`. Then run this command again.`;
 }
@@ -204,7 +204,7 @@ function nodesRegister(nodes: readonly ClusterNode[], evidence: SetEvidence): Re
   return asMade(evidence, { key: NODES, content, from: 'what is left, without the lost nodes' });
 }
 
-function chainsOf(
+function buildChains(
   { logs: before }: RebuiltSet,
   logs: readonly RebuiltLog[],
   { evidence, replication }: Survivors,
@@ -236,7 +236,7 @@ function partitionsOf(
   const content = { kind: 'table' as const, base: copy.value, table: { ...table, replication }, replication };
   return [
     asMade(evidence, { key: PARTITIONS, content, from: 'what is left, with fewer copies' }),
-    ...table.partitions.map(({ id }) => epochOf(survivors, id, findReplicaSet(id))),
+    ...table.partitions.map(({ id }) => buildEpoch(survivors, id, findReplicaSet(id))),
   ];
 }
 
@@ -245,7 +245,7 @@ function listWorkers({ left }: Survivors): number[] {
 }
 
 /** Led by those that have its state; by any where none has. */
-function epochOf(survivors: Survivors, partitionId: number, holders: readonly number[]): RebuiltRegister {
+function buildEpoch(survivors: Survivors, partitionId: number, holders: readonly number[]): RebuiltRegister {
   const { evidence, replication } = survivors;
   const guessed = guessedVersion(evidence.stated.plannedAt);
   const seen = evidence.sets.flatMap(({ epochs }) => epochs.filter((one) => one.partitionId === partitionId));

@@ -1,30 +1,30 @@
-import { domainsOf, namedScopes, type ScopedCopies } from '../durability.ts';
+import { byDomain, namedScopes, type ScopedCopies } from '../durability.ts';
 import type { ServerId } from '../ids.ts';
 import { type QuorumSystem, quorumSystem, type Voter } from '../quorum.ts';
 import type { ScatteredCopy } from './evidence.ts';
-import { type ClusterNode, type StorageState, serverIdOf } from './values.ts';
+import { type ClusterNode, type StorageState, toServerId } from './values.ts';
 
 /** Loglet ids are derived: `log << 32 | segment index`. That is what lets loglets be found that nobody names any more. */
 const INDEX_BITS = 32n;
 
-export function logletIdOf(logId: number, index: number): bigint {
+export function makeLogletId(logId: number, index: number): bigint {
   return (BigInt(logId) << INDEX_BITS) | BigInt(index);
 }
 
-export function placeOf(logletId: bigint): { readonly logId: number; readonly index: number } {
+export function splitLogletId(logletId: bigint): { readonly logId: number; readonly index: number } {
   return { logId: Number(logletId >> INDEX_BITS), index: Number(BigInt.asUintN(32, logletId)) };
 }
 
 /** As the engine prints it: `1_0`. */
 export function logletName(logletId: bigint): string {
-  const { logId, index } = placeOf(logletId);
+  const { logId, index } = splitLogletId(logletId);
   return `${logId}_${index}`;
 }
 
 /** The loglet that is printed so. */
 export function logletNamed(name: string): bigint {
   const [logId, index] = name.split('_').map(Number);
-  return logletIdOf(logId ?? 0, index ?? 0);
+  return makeLogletId(logId ?? 0, index ?? 0);
 }
 
 /** Whether an answer shows that the loglet existed. One that is empty and open looks like one that never did. */
@@ -47,26 +47,26 @@ export function nextToAsk(
 ): bigint[] {
   const firsts = new Map<number, number>();
   const lasts = new Map<number, number>();
-  for (const { logId, index } of known.map(placeOf)) {
+  for (const { logId, index } of known.map(splitLogletId)) {
     firsts.set(logId, Math.min(index, firsts.get(logId) ?? index));
     lasts.set(logId, Math.max(index, lasts.get(logId) ?? index));
   }
-  for (const { logId, index } of answers.filter(showsExistence).map((copy) => placeOf(copy.logletId)))
+  for (const { logId, index } of answers.filter(showsExistence).map((copy) => splitLogletId(copy.logletId)))
     lasts.set(logId, Math.max(index, lasts.get(logId) ?? index));
-  const logs = new Set([-1, ...lasts.keys()].flatMap((logId) => placesBehind(logId)));
+  const logs = new Set([-1, ...lasts.keys()].flatMap((logId) => indexesBehind(logId)));
   for (const logId of lasts.keys()) logs.add(logId);
   return [...logs].flatMap((logId) => {
     const first = firsts.get(logId) ?? 0;
     const last = lasts.get(logId) ?? first - 1;
-    const places = [...Array(last + 1 - first).keys()].map((place) => first + place);
-    return [...places, ...placesBehind(last)]
-      .map((index) => logletIdOf(logId, index))
+    const indexes = [...Array(last + 1 - first).keys()].map((index) => first + index);
+    return [...indexes, ...indexesBehind(last)]
+      .map((index) => makeLogletId(logId, index))
       .filter((id) => !asked.has(id));
   });
 }
 
-function placesBehind(last: number): number[] {
-  return Array.from({ length: BLANKS }, (_, place) => last + 1 + place);
+function indexesBehind(last: number): number[] {
+  return Array.from({ length: BLANKS }, (_, index) => last + 1 + index);
 }
 
 export interface StorageMember extends Voter {
@@ -98,7 +98,7 @@ export function fMajority(
 ): FMajority {
   const effective = effectiveNodeset(nodeset);
   const verdicts = namedScopes(copies).map(({ scope, need }): FMajority => {
-    const domains = domainsOf(scope, effective);
+    const domains = byDomain(scope, effective);
     const complete = [...domains.values()].filter((domain) =>
       domain.every((member) => answered.has(member.serverId)),
     );
@@ -117,7 +117,7 @@ export function fMajority(
 export function sealSystem(copies: ScopedCopies, nodeset: readonly StorageMember[]): QuorumSystem {
   const effective = effectiveNodeset(nodeset);
   const fitting = Object.fromEntries(
-    namedScopes(copies).map(({ scope, need }) => [scope, Math.min(need, domainsOf(scope, effective).size)]),
+    namedScopes(copies).map(({ scope, need }) => [scope, Math.min(need, byDomain(scope, effective).size)]),
   );
   return quorumSystem({ kind: 'scopes', copies: fitting }, effective);
 }
@@ -130,7 +130,7 @@ export function writeSystem(copies: ScopedCopies, nodeset: readonly Voter[]): Qu
 /** Whether these nodes can take new records: at every named scope enough domains with a writable node. */
 export function canWrite(copies: ScopedCopies, nodeset: readonly StorageMember[]): boolean {
   const writable = nodeset.filter((member) => member.state === 'read-write');
-  return namedScopes(copies).every(({ scope, need }) => domainsOf(scope, writable).size >= need);
+  return namedScopes(copies).every(({ scope, need }) => byDomain(scope, writable).size >= need);
 }
 
 /** A nodeset's members with their states; a node that the configuration has deleted is out of every nodeset. */
@@ -138,7 +138,7 @@ export function membersOf(nodeset: readonly number[], nodes: readonly ClusterNod
   return nodeset.map((id) => {
     const node = nodes.find((one) => one.id === id);
     return {
-      serverId: serverIdOf(id),
+      serverId: toServerId(id),
       // The engine writes `region.zone`.
       location: node?.location.replaceAll('.', '/') ?? '',
       state: node?.storageState ?? 'disabled',

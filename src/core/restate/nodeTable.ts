@@ -3,7 +3,7 @@ import type { FoundSet } from './sets.ts';
 import type { ClusterNode, NodesConfiguration, Problem } from './values.ts';
 
 /** A node by its address, with all that it or its directory says. */
-export interface NodeLook {
+export interface ObservedNode {
   readonly address: string;
   /** As the configuration calls it. */
   readonly name?: string;
@@ -20,19 +20,19 @@ const GENERATION_LIFT = 1_000;
  * The nodes of a cluster whose configuration no register and no cache has any more. An id is on the disk of a node and
  * nowhere else: with a wrong one a node refuses to start on its log-store, or two would answer for one.
  */
-export function makeNodeTable(looks: readonly NodeLook[]) {
+export function makeNodeTable(observed: readonly ObservedNode[]) {
   const problems: Problem[] = [];
-  const nodes = looks.flatMap((look) => {
-    const id = look.marker?.nodeId ?? look.givenId;
-    const name = look.marker?.nodeName ?? look.name;
-    if (id !== undefined && name !== undefined) return [nodeOf(look, { id, name })];
-    problems.push(unknownNode(look));
+  const nodes = observed.flatMap((observed) => {
+    const id = observed.marker?.nodeId ?? observed.givenId;
+    const name = observed.marker?.nodeName ?? observed.name;
+    if (id !== undefined && name !== undefined) return [toNode(observed, { id, name })];
+    problems.push(unknownNode(observed));
     return [];
   });
   return { nodes: nodes.sort((a, b) => a.id - b.id), problems: [...problems, ...twiceIn(nodes)] };
 }
 
-function nodeOf({ address, ident }: NodeLook, { id, name }: { id: number; name: string }): ClusterNode {
+function toNode({ address, ident }: ObservedNode, { id, name }: { id: number; name: string }): ClusterNode {
   const roles = ident?.roles ?? ['log-server', 'worker', 'metadata-server', 'admin', 'http-ingress'];
   return {
     id,
@@ -46,7 +46,7 @@ function nodeOf({ address, ident }: NodeLook, { id, name }: { id: number; name: 
   };
 }
 
-function unknownNode({ address, name, ident }: NodeLook): Problem {
+function unknownNode({ address, name, ident }: ObservedNode): Problem {
   const who = name === undefined ? address : `${name} (${address})`;
   const serves = ident === undefined ? '' : ', which answers,';
   return {
@@ -56,8 +56,8 @@ function unknownNode({ address, name, ident }: NodeLook): Problem {
 }
 
 function twiceIn(nodes: readonly ClusterNode[]): Problem[] {
-  return nodes.flatMap((node, place) => {
-    const other = nodes.slice(0, place).find(({ id, name }) => id === node.id || name === node.name);
+  return nodes.flatMap((node, index) => {
+    const other = nodes.slice(0, index).find(({ id, name }) => id === node.id || name === node.name);
     if (other === undefined) return [];
     return [
       {
@@ -74,11 +74,11 @@ function twiceIn(nodes: readonly ClusterNode[]): Problem[] {
  */
 export function generationsAfter(
   { nodes }: NodesConfiguration,
-  looks: readonly NodeLook[],
+  observed: readonly ObservedNode[],
 ): ReadonlyMap<number, number> {
   return new Map(
     nodes.map(({ id, generation }) => {
-      const live = looks.find((look) => look.ident?.node?.id === id)?.ident?.node?.generation;
+      const live = observed.find((observed) => observed.ident?.node?.id === id)?.ident?.node?.generation;
       return [id, live === undefined ? generation + GENERATION_LIFT : Math.max(live, generation)];
     }),
   );
@@ -113,7 +113,7 @@ export function identify(evidence: IdentityEvidence): {
   readonly identity?: ClusterIdentity;
   readonly problems: readonly Problem[];
 } {
-  const claims = claimsOf(evidence);
+  const claims = listClaims(evidence);
   const first = claims.find((claim) => claim.fingerprint !== undefined);
   if (first?.fingerprint === undefined) return { problems: [] };
   const identity = {
@@ -124,7 +124,7 @@ export function identify(evidence: IdentityEvidence): {
   return { identity, problems: claims.flatMap((claim) => strangerIn(claim, identity)) };
 }
 
-function claimsOf({ configured, sets, markers }: IdentityEvidence): Claim[] {
+function listClaims({ configured, sets, markers }: IdentityEvidence): Claim[] {
   const claims: Claim[] = [
     { source: 'configuration', from: 'the configuration', ...configured },
     ...sets.flatMap(({ source, name, nodes }): Claim[] =>

@@ -1,5 +1,5 @@
 import { findHeldLogs, withoutHold } from './inspection.ts';
-import { placeOf } from './loglets.ts';
+import { splitLogletId } from './loglets.ts';
 import { rebuildLog } from './rebuildLog.ts';
 import type { LogletAnswer, LogletShape, RebuiltLog } from './rebuiltLog.ts';
 import { asCopy, asMade, isLive, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
@@ -62,7 +62,7 @@ function rebuildLogs(
       sequencer === undefined ? [] : [[logletId, sequencer] as const],
     ),
   );
-  const living = new Set(evidence.looks.flatMap(({ ident }) => ident?.node?.id ?? []));
+  const living = new Set(evidence.observed.flatMap(({ ident }) => ident?.node?.id ?? []));
   const ids = [...(chains?.logs.keys() ?? []), ...answers.keys()];
   return [...new Set(ids)]
     .sort((a, b) => a - b)
@@ -94,7 +94,7 @@ function answersBy(evidence: SetEvidence, nodes: readonly ClusterNode[]) {
     answering.add(nodeId);
     for (const { records, ...copy } of copies) {
       const answer = { nodeId, copy, ...(records !== undefined && { records }) };
-      const { logId } = placeOf(copy.logletId);
+      const { logId } = splitLogletId(copy.logletId);
       const ofLog = answers.get(logId) ?? new Map<bigint, LogletAnswer[]>();
       answers.set(logId, ofLog.set(copy.logletId, [...(ofLog.get(copy.logletId) ?? []), answer]));
     }

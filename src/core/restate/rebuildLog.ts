@@ -1,16 +1,16 @@
 import type { Interval } from '../evidence.ts';
 import type { NodeIncarnation } from './evidence.ts';
-import { logletIdOf, logletName, placeOf } from './loglets.ts';
+import { logletName, makeLogletId, splitLogletId } from './loglets.ts';
 import {
+  assessLoglet,
   type LogEvidence,
   type LogletAnswer,
-  type LogletLook,
-  lookAtLoglet,
+  type LogletStatus,
   type RebuiltLog,
   type RebuiltSegment,
   silentCouldHold,
 } from './rebuiltLog.ts';
-import { type Problem, type Segment, verdictOf } from './values.ts';
+import { decideVerdict, type Problem, type Segment } from './values.ts';
 
 /**
  * The chain of one log from what a register told and what the log-servers hold.
@@ -46,11 +46,11 @@ class Walk {
   /** What the register tells, each end held against the loglets. False when the log never existed. */
   known(): boolean {
     const segments = this.#evidence.chain?.segments ?? [];
-    this.#segments = segments.map((segment, place): RebuiltSegment => {
-      const end = segments[place + 1]?.base;
-      const look = this.#lookAt(segment);
-      if (look !== undefined && end !== undefined) this.#checkKnownEnd(segment, end, look);
-      return { segment, from: 'register', ...(end !== undefined && { end }), ...(look && { look }) };
+    this.#segments = segments.map((segment, index): RebuiltSegment => {
+      const end = segments[index + 1]?.base;
+      const observed = this.#assessSegment(segment);
+      if (observed !== undefined && end !== undefined) this.#checkKnownEnd(segment, end, observed);
+      return { segment, from: 'register', ...(end !== undefined && { end }), ...(observed && { observed }) };
     });
     return segments.length > 0 || this.#lastExisting() >= 0;
   }
@@ -62,7 +62,7 @@ class Walk {
     let index = last === undefined ? 0 : last.index + 1;
     if (index > until) return;
     if (last?.kind === 'other') {
-      this.#say(
+      this.#report(
         'contradiction',
         `Segment ${last.index} of log ${this.#evidence.logId} is of kind ${last.name}, and loglets exist behind it: it cannot be said where they begin.`,
       );
@@ -70,9 +70,9 @@ class Walk {
     }
     let base = last === undefined ? 1n : this.#closeLast(last);
     for (; index <= until; index += 1) {
-      const look = this.#look(index);
-      const tail = index === until ? undefined : this.#settledTail(index, look, base);
-      base = this.#add({ index, base, look, tail });
+      const observed = this.#assess(index);
+      const tail = index === until ? undefined : this.#settledTail(index, observed, base);
+      base = this.#add({ index, base, observed, tail });
     }
     this.#dropTrimmed();
   }
@@ -81,8 +81,8 @@ class Walk {
   #closeLast(last: Segment): bigint {
     this.#segments = this.#segments.filter((one) => one.segment.kind !== 'sealed');
     const closed = this.#segments.at(-1);
-    if (last.kind === 'sealed' || closed?.look === undefined) return last.base;
-    const tail = this.#settledTail(closed.segment.index, closed.look, closed.segment.base);
+    if (last.kind === 'sealed' || closed?.observed === undefined) return last.base;
+    const tail = this.#settledTail(closed.segment.index, closed.observed, closed.segment.base);
     const end = closed.segment.base + tail - 1n;
     this.#segments = [...this.#segments.slice(0, -1), { ...closed, end }];
     // An empty one shares its base with its successor, and a chain has one segment for each base.
@@ -95,16 +95,16 @@ class Walk {
    * acknowledged by one of them and a lost node: lower would give up acknowledged records. What is taken in too much was
    * acknowledged to nobody; what was applied of later segments is seen once more.
    */
-  #settledTail(index: number, { bounds, answering }: LogletLook, base: bigint): bigint {
+  #settledTail(index: number, { bounds, answering }: LogletStatus, base: bigint): bigint {
     const { told, reachable, highest } = bounds;
     if (highest === told) return told;
-    const name = logletName(logletIdOf(this.#evidence.logId, index));
+    const name = logletName(makeLogletId(this.#evidence.logId, index));
     const upTo =
       highest === undefined ? 'an unknown place, silent nodes could hold more' : `${base + highest - 1n}`;
-    this.#say(
+    this.#report(
       'unproven',
       `Loglet ${name} ends between ${base + told - 1n} and ${upTo}, as ${answering.join(', ') || 'nobody'} tell: taken is the highest that may have been acknowledged of what they hold, ${base + reachable - 1n}. Every later segment begins where these sums put it.`,
-      this.#look(index).wouldSettle,
+      this.#assess(index).wouldSettle,
     );
     return reachable;
   }
@@ -112,30 +112,30 @@ class Walk {
   #add({
     index,
     base,
-    look,
+    observed,
     tail,
   }: {
     index: number;
     base: bigint;
-    look: LogletLook;
+    observed: LogletStatus;
     tail: bigint | undefined;
   }): bigint {
     const { logId, otherwise, sequencers } = this.#evidence;
-    const logletId = logletIdOf(logId, index);
+    const logletId = makeLogletId(logId, index);
     if (tail === 1n) {
       this.#dropped.push({ logletId, because: 'empty' });
       return base;
     }
     const end = tail === undefined ? undefined : base + tail - 1n;
-    const told = sequencers.get(logletId);
-    const sequencer = told ?? this.#guessedSequencer();
+    const reported = sequencers.get(logletId);
+    const sequencer = reported ?? this.#guessedSequencer();
     const segment: Segment = { kind: 'replicated', index, base, logletId, sequencer, ...otherwise };
     this.#segments.push({
       segment,
       from: 'loglets' as const,
-      look,
+      observed,
       ...(end !== undefined && { end }),
-      ...(told === undefined && { isSequencerGuessed: true as const }),
+      ...(reported === undefined && { isSequencerGuessed: true as const }),
     });
     this.#completed += 1;
     return end ?? base;
@@ -156,9 +156,14 @@ class Walk {
   #dropTrimmed(): void {
     for (;;) {
       const [head, next] = this.#segments;
-      if (head?.from !== 'loglets' || head.look === undefined || head.end === undefined || next === undefined)
+      if (
+        head?.from !== 'loglets' ||
+        head.observed === undefined ||
+        head.end === undefined ||
+        next === undefined
+      )
         return;
-      if (head.segment.base + head.look.trimPoint < head.end) return;
+      if (head.segment.base + head.observed.trimPoint < head.end) return;
       this.#drop(this.#segments.shift(), 'trimmed');
     }
   }
@@ -172,13 +177,13 @@ class Walk {
    * Log-servers may have been told of more: of two seals that ran at once the one that lost the chain completes records beyond the end
    * that counts, and tells every node that they are acknowledged (seen). So what a register says of an end stands.
    */
-  #checkKnownEnd(segment: Segment, end: bigint, { bounds, exists }: LogletLook): void {
+  #checkKnownEnd(segment: Segment, end: bigint, { bounds, exists }: LogletStatus): void {
     if (segment.kind !== 'replicated') return;
     const name = logletName(segment.logletId);
     const reached = bounds.highest === undefined ? undefined : segment.base + bounds.highest - 1n;
     if (reached === undefined || reached >= end) return;
     this.#lost.push({ from: reached, to: end });
-    this.#say(
+    this.#report(
       'loss',
       `Loglet ${name} ended at ${end}, and ${exists ? `its log-servers hold it up to ${reached} only` : 'its log-servers hold nothing of it'}: what is missing was on disks that are gone.`,
     );
@@ -189,12 +194,12 @@ class Walk {
     const { logId, answering, otherwise, nodes } = this.#evidence;
     const last = this.#segments.at(-1);
     if (last?.segment.kind === 'other') return;
-    if (last?.look?.state === 'active' || !silentCouldHold(answering, otherwise, nodes)) return;
+    if (last?.observed?.state === 'active' || !silentCouldHold(answering, otherwise, nodes)) return;
     const silent = nodes.filter(({ id, roles }) => roles.includes('log-server') && !answering.has(id));
-    this.#say(
+    this.#report(
       'unproven',
       `Log ${logId} could go on behind segment ${last?.segment.index ?? 0}: ${silent.map(({ name }) => name).join(', ')} are enough to have acknowledged records of a later loglet, and are silent.`,
-      lookAtLoglet(this.#answersFor(last), otherwise, nodes).wouldSettle,
+      assessLoglet(this.#answersFor(last), otherwise, nodes).wouldSettle,
     );
   }
 
@@ -209,11 +214,11 @@ class Walk {
     const { logId } = this.#evidence;
     return {
       logId,
-      verdict: verdictOf(this.#problems),
+      verdict: decideVerdict(this.#problems),
       segments: this.#segments,
       dropped: this.#dropped,
-      last: last?.segment.kind === 'sealed' ? 'sealed in the chain' : (last?.look?.state ?? 'unknown'),
-      ...(last !== undefined && atRiskOf(last)),
+      last: last?.segment.kind === 'sealed' ? 'sealed in the chain' : (last?.observed?.state ?? 'unknown'),
+      ...(last !== undefined && findAtRisk(last)),
       lost: this.#lost,
       completed: this.#completed,
       problems: this.#problems,
@@ -223,35 +228,35 @@ class Walk {
   #lastExisting(): number {
     const { logId, answers, nodes, otherwise } = this.#evidence;
     const indices = [...answers].flatMap(([logletId, given]) => {
-      const place = placeOf(logletId);
-      return place.logId === logId && lookAtLoglet(given, otherwise, nodes).exists ? [place.index] : [];
+      const place = splitLogletId(logletId);
+      return place.logId === logId && assessLoglet(given, otherwise, nodes).exists ? [place.index] : [];
     });
     return Math.max(-1, ...indices);
   }
 
-  #look(index: number): LogletLook {
+  #assess(index: number): LogletStatus {
     const known = this.#evidence.chain?.segments.find(
       (one) => one.kind === 'replicated' && one.index === index,
     );
     const shape = known?.kind === 'replicated' ? known : this.#evidence.otherwise;
-    const answers = this.#evidence.answers.get(logletIdOf(this.#evidence.logId, index)) ?? [];
-    return lookAtLoglet(answers, shape, this.#evidence.nodes);
+    const answers = this.#evidence.answers.get(makeLogletId(this.#evidence.logId, index)) ?? [];
+    return assessLoglet(answers, shape, this.#evidence.nodes);
   }
 
-  #lookAt(segment: Segment): LogletLook | undefined {
-    return segment.kind === 'replicated' ? this.#look(segment.index) : undefined;
+  #assessSegment(segment: Segment): LogletStatus | undefined {
+    return segment.kind === 'replicated' ? this.#assess(segment.index) : undefined;
   }
 
-  #say(weighs: Problem['weighs'], message: string, wouldSettle?: Problem['wouldSettle']): void {
+  #report(weighs: Problem['weighs'], message: string, wouldSettle?: Problem['wouldSettle']): void {
     const { logId } = this.#evidence;
     const settle = wouldSettle !== undefined && wouldSettle.length > 0;
     this.#problems.push({ weighs, logId, message, ...(settle && { wouldSettle }) });
   }
 }
 
-function atRiskOf({ segment, end, look }: RebuiltSegment): { atRisk?: Interval } {
-  if (look === undefined || end !== undefined) return {};
-  const { committed, highest } = look.bounds;
+function findAtRisk({ segment, end, observed }: RebuiltSegment): { atRisk?: Interval } {
+  if (observed === undefined || end !== undefined) return {};
+  const { committed, highest } = observed.bounds;
   const from = segment.base + committed - 1n;
   if (highest === undefined) return { atRisk: { from } };
   return highest > committed ? { atRisk: { from, to: segment.base + highest - 1n } } : {};

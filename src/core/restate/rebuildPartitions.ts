@@ -1,5 +1,5 @@
 import { largest } from '../compare.ts';
-import type { NodeIncarnation, PartitionLook } from './evidence.ts';
+import type { NodeIncarnation, PartitionStatus } from './evidence.ts';
 import { HOLD_REASON } from './inspection.ts';
 import { countPartitions, equalRanges } from './provisioning.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
@@ -36,7 +36,7 @@ export function rebuildTable(
   };
 }
 
-interface Around {
+interface Context {
   readonly nodes: readonly ClusterNode[];
   readonly table: PartitionTable;
   readonly logs: readonly RebuiltLog[];
@@ -45,7 +45,7 @@ interface Around {
 /** The epochs of all partitions; see `rebuildEpoch`. */
 export function rebuildEpochs(
   evidence: SetEvidence,
-  { nodes, table, logs }: Around,
+  { nodes, table, logs }: Context,
 ): { readonly epochs: readonly RebuiltEpoch[]; readonly registers: readonly RebuiltRegister[] } {
   const keys = evidence.sets.flatMap(({ source, registers }) =>
     source === 'store' ? [...registers.keys()] : [],
@@ -81,8 +81,8 @@ export function isLeaderKnown(
 }
 
 function epochEvidence(
-  { sets, partitions = [], replicas = [], answers, unverified, looks, stated }: SetEvidence,
-  { partitionId, nodes, table, logs }: Around & { partitionId: number },
+  { sets, partitions = [], replicas = [], answers, unverified, observed, stated }: SetEvidence,
+  { partitionId, nodes, table, logs }: Context & { partitionId: number },
 ): Parameters<typeof rebuildEpoch>[0] {
   const key = `${EPOCH_PREFIX}${partitionId}`;
   const epochIn = (source: 'store' | 'backup') =>
@@ -96,7 +96,7 @@ function epochEvidence(
   // Who leads says so itself; what the others know of it may be of before.
   const leading = replicas.find((one) => one.partitionId === partitionId && one.leads);
   const look = seen && leading ? { ...seen, leader: leading.node } : seen;
-  const held = looks.flatMap(({ marker, givenId }) => {
+  const held = observed.flatMap(({ marker, givenId }) => {
     const id = marker?.nodeId ?? givenId;
     return id !== undefined && marker?.partitions?.includes(partitionId) === true ? [id] : [];
   });
@@ -121,7 +121,7 @@ function epochEvidence(
     applied: applied.reduce(largest, 0n),
     ...(stored !== undefined && { stored }),
     ...(backup !== undefined && { backup }),
-    ...(look !== undefined && { look }),
+    ...(look !== undefined && { observed: look }),
     ...(held.length > 0 && { holders: held }),
     ...(table.replication !== undefined && { replication: table.replication }),
   };
@@ -152,7 +152,7 @@ export interface EpochEvidence {
   /** The store was emptied, and live nodes write epochs into it. They count from 1 again. */
   readonly isBegunAnew?: boolean;
   /** What live nodes do now. */
-  readonly look?: PartitionLook;
+  readonly observed?: PartitionStatus;
   /** The highest epoch whose records a partition store has applied. */
   readonly applied?: bigint;
   /**
@@ -188,21 +188,21 @@ export interface RebuiltEpoch {
  * although the partition has a leader.
  */
 export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
-  const { look, backup, applied = 0n, isBegunAnew = false, guessed } = evidence;
+  const { observed, backup, applied = 0n, isBegunAnew = false, guessed } = evidence;
   // In an emptied store only what a recovery wrote counts. Nodes reuse numbers that the log already has.
   const isOfNodes = isBegunAnew && (evidence.stored?.currentVersion ?? 0) < FIRST_GUESS;
   const stored = isOfNodes ? undefined : evidence.stored;
-  const shown = largest(look?.leaderEpoch ?? 0n, applied);
+  const shown = largest(observed?.leaderEpoch ?? 0n, applied);
   const isHeld = stored?.freeze === HOLD_REASON;
   if (stored !== undefined && stored.epoch >= shown && evidence.isPassedOver !== true && !isHeld)
     return { epoch: stored, from: 'kept' };
   const known = stored ?? backup;
   // No node shows the register's version. So the replica set gets the same one: nodes show that to the next recovery.
-  const seen = Math.max(stored?.version ?? 0, backup?.version ?? 0, look?.currentVersion ?? 0);
+  const seen = Math.max(stored?.version ?? 0, backup?.version ?? 0, observed?.currentVersion ?? 0);
   const version = versionAbove(seen, guessed);
-  if (look !== undefined) {
-    const { leader } = look;
-    const isRaised = evidence.isPassedOver === true || applied > look.leaderEpoch;
+  if (observed !== undefined) {
+    const { leader } = observed;
+    const isRaised = evidence.isPassedOver === true || applied > observed.leaderEpoch;
     return {
       from: isRaised ? 'raised' : 'live',
       ...(evidence.isPassedOver === true && leader !== undefined && { passedOver: leader }),
@@ -210,12 +210,12 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
         version,
         partitionId: evidence.partitionId,
         // Nodes go on electing while this is written, and the later epoch stands.
-        epoch: isRaised || isOfNodes ? highEpoch(evidence) : look.leaderEpoch,
+        epoch: isRaised || isOfNodes ? highEpoch(evidence) : observed.leaderEpoch,
         ...(leader !== undefined && !isRaised && { leader }),
-        replicaSet: look.currentReplicaSet,
+        replicaSet: observed.currentReplicaSet,
         // The log may tell of moves that this node missed. Nodes stop themselves when one version names two replica sets.
         currentVersion: version,
-        replication: known?.replication ?? replicationFor(evidence, look.currentReplicaSet.length),
+        replication: known?.replication ?? replicationFor(evidence, observed.currentReplicaSet.length),
       },
     };
   }
@@ -247,8 +247,8 @@ function replicationFor({ replication }: EpochEvidence, copies: number): Replica
 }
 
 /** Above everything that anybody shows, and above what an earlier recovery began with. */
-function highEpoch({ stored, backup, look, applied, guessed }: EpochEvidence): bigint {
-  const shown = [stored?.epoch, backup?.epoch, look?.leaderEpoch, applied];
+function highEpoch({ stored, backup, observed, applied, guessed }: EpochEvidence): bigint {
+  const shown = [stored?.epoch, backup?.epoch, observed?.leaderEpoch, applied];
   return epochAbove(
     shown.map((epoch) => epoch ?? 0n),
     guessed,

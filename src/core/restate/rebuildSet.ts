@@ -16,6 +16,7 @@ import {
 import { type FoundSet, newestCopy } from './sets.ts';
 import {
   type ClusterNode,
+  decideVerdict,
   EPOCH_PREFIX,
   NODES,
   type NodesConfiguration,
@@ -24,7 +25,6 @@ import {
   RULES,
   SCHEMA,
   type Verdict,
-  verdictOf,
 } from './values.ts';
 
 export interface RebuiltSet {
@@ -65,7 +65,7 @@ export function rebuildSet(evidence: SetEvidence): RebuiltSet {
     passedOver: new Set(
       epochs.flatMap(({ passedOver }) => (passedOver === undefined ? [] : [passedOver.id])),
     ),
-    unknowns: unknownsOf({ registers, sets: evidence.sets, stated: evidence.stated, epochs }),
+    unknowns: listUnknowns({ registers, sets: evidence.sets, stated: evidence.stated, epochs }),
     problems: [
       ...problems,
       ...nodes.problems,
@@ -78,7 +78,7 @@ export function rebuildSet(evidence: SetEvidence): RebuiltSet {
 
 /** Of the whole set: no log is better than what they share. */
 export function verdictOfSet({ problems, logs }: RebuiltSet): Verdict {
-  return verdictOf([...problems, ...logs.flatMap((log) => log.problems)]);
+  return decideVerdict([...problems, ...logs.flatMap((log) => log.problems)]);
 }
 
 /**
@@ -105,13 +105,13 @@ function others(evidence: SetEvidence, read: ReadonlySet<string>): RebuiltRegist
  * every change after it failed, and the first reconfiguration left its log sealed.
  */
 function olderThanLive(evidence: SetEvidence, registers: readonly RebuiltRegister[]): Problem[] {
-  const cached = evidence.looks.flatMap(({ ident }) => [...(ident?.versions.keys() ?? [])]);
+  const cached = evidence.observed.flatMap(({ ident }) => [...(ident?.versions.keys() ?? [])]);
   const keys = new Set([...registers.map(({ key }) => key), ...cached]);
   return [...keys].flatMap((key): Problem[] => {
     const { live } = versionsSeen(evidence, key);
     const copy = newestCopy(key, evidence.sets);
     if (key.startsWith(EPOCH_PREFIX) || live <= (copy?.value.version ?? 0)) return [];
-    const holder = evidence.looks.find(({ ident }) => (ident?.versions.get(key) ?? 0) === live);
+    const holder = evidence.observed.find(({ ident }) => (ident?.versions.get(key) ?? 0) === live);
     const newest =
       copy === undefined
         ? 'no copy can be read'
@@ -156,7 +156,7 @@ export const HOW_TO_SEE_SERVICES =
 
 const BACKUP = 'a backup (`--from-backup`)';
 
-function unknownsOf(rebuilt: {
+function listUnknowns(rebuilt: {
   readonly registers: readonly RebuiltRegister[];
   readonly sets: readonly FoundSet[];
   readonly stated: SetEvidence['stated'];
@@ -241,7 +241,7 @@ export function rebuildNodes(evidence: SetEvidence, identity: ClusterIdentity | 
   if (copy === undefined || known === undefined) return makeNodes(evidence, identity);
   if (isLive(evidence, NODES, copy))
     return { nodes: known.nodes, register: asCopy(NODES, copy), problems: [] };
-  const generations = generationsAfter(known, evidence.looks);
+  const generations = generationsAfter(known, evidence.observed);
   const before = known.nodes.map((node) => ({
     ...node,
     generation: generations.get(node.id) ?? node.generation,
@@ -259,17 +259,17 @@ export function rebuildNodes(evidence: SetEvidence, identity: ClusterIdentity | 
  * acknowledged. One that holds nothing may be new, and joins by itself.
  */
 function joinedSince(evidence: SetEvidence, { nodes: known, removedIds = [] }: NodesConfiguration) {
-  const looks = evidence.looks.filter(({ address }) => {
+  const observed = evidence.observed.filter(({ address }) => {
     const id = nodeIdAt(evidence, known, address);
     if (id !== undefined) return known.every((node) => node.id !== id) && !removedIds.includes(id);
     return evidence.stored.get(address)?.some(showsExistence) === true;
   });
-  return makeNodeTable(looks);
+  return makeNodeTable(observed);
 }
 
 function makeNodes(evidence: SetEvidence, identity: ClusterIdentity | undefined): RebuiltNodes {
   const { name } = evidence.configured;
-  const { nodes, problems } = makeNodeTable(evidence.looks);
+  const { nodes, problems } = makeNodeTable(evidence.observed);
   const fingerprint = identity?.fingerprint ?? 0n;
   const content = {
     kind: 'nodes' as const,

@@ -4,13 +4,13 @@ import type { Position, ServerId } from '../ids.ts';
 import { containsCommitQuorum, isSealQuorum, type QuorumSystem, setsThatWouldSeal } from '../quorum.ts';
 import type { NodeIncarnation, ScatteredCopy } from './evidence.ts';
 import { membersOf, sealSystem, showsExistence, writeSystem } from './loglets.ts';
-import type { ApplicationLoss } from './lossSurvey.ts';
+import type { ApplicationLoss } from './lossScan.ts';
 import {
   type ClusterNode,
   type Problem,
   type Replication,
   type Segment,
-  serverIdOf,
+  toServerId,
   type Verdict,
 } from './values.ts';
 
@@ -41,7 +41,7 @@ export interface RebuiltSegment {
   readonly end?: bigint;
   /** `register`: a register tells it. `loglets`: found on the log-servers, its base by summing the tails before it. `fillers`: written by the recovery. */
   readonly from: 'register' | 'loglets' | 'fillers';
-  readonly look?: LogletLook;
+  readonly observed?: LogletStatus;
   /** No register and no node told who writes it. */
   readonly isSequencerGuessed?: true;
 }
@@ -79,7 +79,7 @@ export interface LogletShape {
 }
 
 /** What the answers about one loglet come to. Offsets begin at 1; tails are exclusive. */
-export interface LogletLook {
+export interface LogletStatus {
   readonly exists: boolean;
   readonly answering: readonly ServerId[];
   readonly sealedOn: readonly ServerId[];
@@ -94,24 +94,24 @@ export interface LogletLook {
 }
 
 /** Reads the answers of a loglet's nodeset under the quorums of its own replication (Bifrost's write quorum, f-majority). */
-export function lookAtLoglet(
+export function assessLoglet(
   answers: readonly LogletAnswer[],
   shape: LogletShape,
   nodes: readonly ClusterNode[],
-): LogletLook {
+): LogletStatus {
   const members = membersOf(shape.nodeset, nodes);
   const inNodeset = answers.filter(({ nodeId }) => shape.nodeset.includes(nodeId));
   const write = writeSystem(shape.replication, members);
   const seal = sealSystem(shape.replication, members);
-  const answering = inNodeset.map(({ nodeId }) => serverIdOf(nodeId));
+  const answering = inNodeset.map(({ nodeId }) => toServerId(nodeId));
   const on = (isIt: (copy: ScatteredCopy) => boolean): ServerId[] =>
-    inNodeset.filter(({ copy }) => isIt(copy)).map(({ nodeId }) => serverIdOf(nodeId));
+    inNodeset.filter(({ copy }) => isIt(copy)).map(({ nodeId }) => toServerId(nodeId));
   const sealedOn = on((copy) => copy.sealed);
   const exists = inNodeset.some(({ copy }) => showsExistence(copy));
   const isActive = containsCommitQuorum(write, new Set(on((copy) => !copy.sealed)));
   const isSealed = sealedOn.length > 0 && isSealQuorum(seal, new Set(sealedOn));
   const copies = inNodeset.map(({ nodeId, copy, records }) => ({
-    serverId: serverIdOf(nodeId),
+    serverId: toServerId(nodeId),
     localTail: copy.localTail,
     knownTail: copy.knownGlobalTail,
     trimPoint: copy.trimPoint,
@@ -136,7 +136,7 @@ export function silentCouldHold(
   nodes: readonly ClusterNode[],
 ): boolean {
   const system = writeSystem(shape.replication, membersOf(shape.nodeset, nodes));
-  const silent = shape.nodeset.filter((id) => !answering.has(id)).map(serverIdOf);
+  const silent = shape.nodeset.filter((id) => !answering.has(id)).map(toServerId);
   return containsCommitQuorum(system, new Set(silent));
 }
 
@@ -202,9 +202,13 @@ export function scatteredTail(
 }
 
 /** Records are acknowledged in order, so none is behind one that nobody stored. */
-function firstGap(copies: readonly ScatteredAnswer[], told: Position, ends: readonly Position[]): Position {
-  const starts = [told, ...ends.filter((end) => end > told)];
-  return starts.find((position) => !copies.some((copy) => mayHold(copy, position))) ?? told;
+function firstGap(
+  copies: readonly ScatteredAnswer[],
+  reported: Position,
+  ends: readonly Position[],
+): Position {
+  const starts = [reported, ...ends.filter((end) => end > reported)];
+  return starts.find((position) => !copies.some((copy) => mayHold(copy, position))) ?? reported;
 }
 
 /** Who holds a position changes only here. */

@@ -1,4 +1,4 @@
-import type { NodeIncarnation, SequencerLook } from './evidence.ts';
+import type { NodeIncarnation, SequencerStatus } from './evidence.ts';
 import type { RebuiltLog, RebuiltSegment } from './rebuiltLog.ts';
 import type { Chains, Segment } from './values.ts';
 
@@ -17,8 +17,8 @@ export function guessedSequencers(logs: readonly RebuiltLog[]): bigint[] {
   );
 }
 
-function isToComplete({ look }: RebuiltSegment): boolean {
-  return look !== undefined && look.highestLocal > look.bounds.committed;
+function isToComplete({ observed }: RebuiltSegment): boolean {
+  return observed !== undefined && observed.highestLocal > observed.bounds.committed;
 }
 
 /**
@@ -28,13 +28,13 @@ function isToComplete({ look }: RebuiltSegment): boolean {
  */
 export function sequencersToCorrect(
   chains: Chains,
-  looks: readonly SequencerLook[],
+  observed: readonly SequencerStatus[],
   loglets: ReadonlySet<bigint>,
 ): Map<bigint, NodeIncarnation> {
   const corrections = new Map<bigint, NodeIncarnation>();
   for (const [logletId, guess] of sequencersIn(chains)) {
-    const known = looks.flatMap((look) =>
-      look.logletId === logletId && look.sequencer !== undefined ? [look.sequencer] : [],
+    const known = observed.flatMap((observed) =>
+      observed.logletId === logletId && observed.sequencer !== undefined ? [observed.sequencer] : [],
     );
     const [first, second] = known;
     if (!loglets.has(logletId) || first === undefined || second === undefined) continue;

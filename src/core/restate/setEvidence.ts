@@ -3,14 +3,14 @@ import type { Interval } from '../evidence.ts';
 import type { RegisterValue } from '../registerSet.ts';
 import type {
   PartitionAnswer,
-  PartitionLook,
-  ReplicaLook,
+  PartitionStatus,
+  ReplicaStatus,
   ScatteredCopy,
-  SequencerLook,
+  SequencerStatus,
 } from './evidence.ts';
 import { HOLD_REASON } from './inspection.ts';
-import type { SurveyedLoss } from './lossSurvey.ts';
-import type { IdentityEvidence, NodeLook } from './nodeTable.ts';
+import type { MeasuredLoss } from './lossScan.ts';
+import type { IdentityEvidence, ObservedNode } from './nodeTable.ts';
 import { type FoundRegister, type FoundSet, guessedVersion, newestCopy, versionAbove } from './sets.ts';
 import type { SignOfLife } from './signsOfLife.ts';
 import {
@@ -26,21 +26,21 @@ import {
 
 /** Everything that was found of a cluster. Values only. */
 export interface SetEvidence extends IdentityEvidence {
-  readonly looks: readonly NodeLook[];
+  readonly observed: readonly ObservedNode[];
   /** What each log-server that answered stored, by its address. */
   readonly stored: ReadonlyMap<string, readonly StoredLoglet[]>;
   /** Of the nodes that do not answer this machine. */
   readonly signsOfLife?: readonly SignOfLife[];
-  readonly partitions?: readonly PartitionLook[];
+  readonly partitions?: readonly PartitionStatus[];
   /** What partition stores have applied, the epoch of the last leader included. */
-  readonly replicas?: readonly ReplicaLook[];
-  readonly sequencers?: readonly SequencerLook[];
+  readonly replicas?: readonly ReplicaStatus[];
+  readonly sequencers?: readonly SequencerStatus[];
   /** How partitions answer their clients, where a store serves them. */
   readonly answers?: ReadonlyMap<number, PartitionAnswer>;
   /** Partitions that a recovery has just waited for in vain. */
   readonly unverified?: readonly number[];
   /** The loss of each log that is shortened, as the surviving records show it. */
-  readonly losses?: ReadonlyMap<number, SurveyedLoss>;
+  readonly losses?: ReadonlyMap<number, MeasuredLoss>;
   /** The features that the nodes' version gives a new cluster. Requested only if no nodes configuration survives. */
   readonly defaultFeatures?: readonly string[];
   /** The operator's word, and the second at which they gave it. */
@@ -62,7 +62,7 @@ export interface StoredLoglet extends ScatteredCopy {
 }
 
 /** The LSNs of a loglet's records that these copies hold. */
-export function heldOf({ base, logletId }: Loglet, copies: readonly StoredLoglet[]): Span[] {
+export function heldSpans({ base, logletId }: Loglet, copies: readonly StoredLoglet[]): Span[] {
   return copies
     .filter((copy) => copy.logletId === logletId)
     .flatMap((copy): readonly Interval[] => copy.held ?? [])
@@ -159,12 +159,12 @@ export function findLiftedFreezes(
 
 /** `live`: the highest that a live node caches, or the store holds. `any`: the highest anywhere, backups included. */
 export function versionsSeen(
-  { sets, looks }: SetEvidence,
+  { sets, observed }: SetEvidence,
   key: string,
 ): { readonly live: number; readonly any: number } {
   const of = (sources: readonly FoundSet[]) =>
     sources.map(({ registers }) => registers.get(key)?.version ?? 0);
-  const cached = looks.map(({ ident }) => ident?.versions.get(key) ?? 0);
+  const cached = observed.map(({ ident }) => ident?.versions.get(key) ?? 0);
   return {
     live: Math.max(0, ...cached, ...of(sets.filter(({ source }) => source !== 'backup'))),
     any: Math.max(0, ...of(sets)),
@@ -181,15 +181,15 @@ export function isLive(evidence: SetEvidence, key: string, { value }: FoundRegis
  * another one, and another node at this one.
  */
 export function nodeIdAt(
-  { looks }: SetEvidence,
+  { observed }: SetEvidence,
   nodes: readonly ClusterNode[],
   address: string,
 ): number | undefined {
-  const look = looks.find((one) => sameAddress(one.address, address));
-  const said = look?.ident?.node?.id ?? look?.marker?.nodeId ?? look?.givenId;
+  const seen = observed.find((one) => sameAddress(one.address, address));
+  const reported = seen?.ident?.node?.id ?? seen?.marker?.nodeId ?? seen?.givenId;
   const known =
-    nodes.find(({ name }) => name === look?.name) ?? nodes.find((node) => sameAddress(node.address, address));
-  return said ?? known?.id;
+    nodes.find(({ name }) => name === seen?.name) ?? nodes.find((node) => sameAddress(node.address, address));
+  return reported ?? known?.id;
 }
 
 export function sameAddress(a: string, b: string): boolean {

@@ -1,9 +1,9 @@
 import { union } from '../archive.ts';
 import { largest, smallest } from '../compare.ts';
-import { logletIdOf, placeOf, showsExistence } from './loglets.ts';
+import { makeLogletId, showsExistence, splitLogletId } from './loglets.ts';
 import type { RebuiltLog, RebuiltSegment } from './rebuiltLog.ts';
-import { heldOf, type SetEvidence, type StoredLoglet } from './setEvidence.ts';
-import { type ClusterNode, type Loglet, type Problem, type Replication, verdictOf } from './values.ts';
+import { heldSpans, type SetEvidence, type StoredLoglet } from './setEvidence.ts';
+import { type ClusterNode, decideVerdict, type Loglet, type Problem, type Replication } from './values.ts';
 
 /** A cluster that continues without some of its nodes. */
 export interface Survivors {
@@ -23,15 +23,15 @@ export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
   const { evidence, left, lost, nodes, replication, probes } = survivors;
   const { logId } = log;
   const applied = appliedBy(survivors, logId);
-  const stored = storedOf(survivors, logId);
+  const stored = listStored(survivors, logId);
   const end = readableUntil(log, applied + 1n, stored);
-  const kept = log.segments.filter(({ segment }) => segment.kind !== 'sealed' && segment.base < end);
+  const retained = log.segments.filter(({ segment }) => segment.kind !== 'sealed' && segment.base < end);
   const unused = Math.max(-1, ...log.segments.map(({ segment }) => segment.index), ...existing(stored)) + 1;
   const loglet = (index: number, base: bigint, sequencer: ClusterNode | undefined): Loglet => ({
     kind: 'replicated',
     index,
     base,
-    logletId: logletIdOf(logId, index),
+    logletId: makeLogletId(logId, index),
     replication,
     sequencer: { id: sequencer?.id ?? 1, generation: sequencer?.generation ?? 1 },
     nodeset: left.map(({ id }) => id),
@@ -41,8 +41,8 @@ export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
   const count = probes > 1 ? surveyed?.fillers : undefined;
   const resumesAt = count === undefined ? end : end + count + BigInt(probes);
   const [holder] = findHolders(survivors, log, end);
-  const segments: RebuiltSegment[] = kept.map((one, index) =>
-    index === kept.length - 1 ? { ...one, end } : one,
+  const segments: RebuiltSegment[] = retained.map((one, index) =>
+    index === retained.length - 1 ? { ...one, end } : one,
   );
   if (count !== undefined) {
     // A live sequencer would take this loglet for empty, so the chain names a lost node.
@@ -69,9 +69,9 @@ export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
     last: 'active',
     lost: [{ from: end }],
     ...(surveyed !== undefined && { application: surveyed.application }),
-    ...(count !== undefined && { fillers: { logletId: logletIdOf(logId, unused), count } }),
+    ...(count !== undefined && { fillers: { logletId: makeLogletId(logId, unused), count } }),
     problems,
-    verdict: verdictOf(problems),
+    verdict: decideVerdict(problems),
   };
 }
 
@@ -104,7 +104,7 @@ export function appliedBy({ evidence, lost }: Survivors, partitionId: number): b
 
 /** The surviving nodes whose state of a partition can follow its log up to `end`. A state before a lost record never gets there. */
 export function findHolders(survivors: Survivors, log: RebuiltLog, end = 0n): number[] {
-  const stored = storedOf(survivors, log.logId);
+  const stored = listStored(survivors, log.logId);
   const replicas = (survivors.evidence.replicas ?? []).filter(
     ({ partitionId, appliedLsn }) =>
       partitionId === log.logId && appliedLsn > 0n && readableUntil(log, appliedLsn + 1n, stored) >= end,
@@ -112,12 +112,14 @@ export function findHolders(survivors: Survivors, log: RebuiltLog, end = 0n): nu
   return survivors.left.map(({ id }) => id).filter((id) => replicas.some(({ node }) => node.id === id));
 }
 
-function storedOf({ evidence }: Survivors, logId: number): StoredLoglet[] {
-  return [...evidence.stored.values()].flat().filter(({ logletId }) => placeOf(logletId).logId === logId);
+function listStored({ evidence }: Survivors, logId: number): StoredLoglet[] {
+  return [...evidence.stored.values()]
+    .flat()
+    .filter(({ logletId }) => splitLogletId(logletId).logId === logId);
 }
 
 function existing(stored: readonly StoredLoglet[]): number[] {
-  return stored.filter(showsExistence).map(({ logletId }) => placeOf(logletId).index);
+  return stored.filter(showsExistence).map(({ logletId }) => splitLogletId(logletId).index);
 }
 
 /**
@@ -129,10 +131,10 @@ function readableUntil({ segments }: RebuiltLog, next: bigint, stored: readonly 
   for (const { segment, end } of segments) {
     if (segment.kind !== 'replicated' || (end !== undefined && end <= at)) continue;
     const copies = stored.filter(({ logletId }) => logletId === segment.logletId);
-    const told = copies.map(({ knownGlobalTail }) => knownGlobalTail).reduce(largest, 1n);
+    const reported = copies.map(({ knownGlobalTail }) => knownGlobalTail).reduce(largest, 1n);
     const start = largest(at, segment.base);
-    const held = union(heldOf(segment, copies)).find(({ from, to }) => from <= start && start < to);
-    at = largest(at, smallest(held?.to ?? start, segment.base + told - 1n));
+    const held = union(heldSpans(segment, copies)).find(({ from, to }) => from <= start && start < to);
+    at = largest(at, smallest(held?.to ?? start, segment.base + reported - 1n));
     if (end === undefined || at < end) return at;
     // A seal that lost may have completed records beyond the end. They are not those of the next segment.
     at = end;

@@ -43,11 +43,11 @@ export const STORAGE_STATES = [
 export type StorageState = (typeof STORAGE_STATES)[number];
 
 /** A node by the name that the engine prints: `N3`. */
-export function serverIdOf(nodeId: number): ServerId {
+export function toServerId(nodeId: number): ServerId {
   return serverId(`N${nodeId}`);
 }
 
-export function nodeIdOf(id: string): number {
+export function toNodeId(id: string): number {
   return Number(id.slice(1));
 }
 
@@ -163,7 +163,7 @@ export interface Problem {
 
 export type Verdict = 'proven' | 'unproven' | 'contradiction';
 
-export function verdictOf(problems: readonly Problem[]): Verdict {
+export function decideVerdict(problems: readonly Problem[]): Verdict {
   if (problems.some((problem) => problem.weighs === 'contradiction')) return 'contradiction';
   return problems.length === 0 ? 'proven' : 'unproven';
 }

@@ -1,5 +1,5 @@
 import { largest } from '../compare.ts';
-import type { NodeIdent, PartitionLook, ReplicaLook } from './evidence.ts';
+import type { NodeIdent, PartitionStatus, ReplicaStatus } from './evidence.ts';
 import { canWrite, membersOf } from './loglets.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import type { SetEvidence } from './setEvidence.ts';
@@ -13,12 +13,12 @@ import type { ClusterNode, Segment } from './values.ts';
 export function judgeAppends(
   { last, segments }: RebuiltLog,
   nodes: readonly ClusterNode[],
-  { looks, signsOfLife = [] }: Pick<SetEvidence, 'looks' | 'signsOfLife'>,
+  { observed, signsOfLife = [] }: Pick<SetEvidence, 'observed' | 'signsOfLife'>,
 ): 'yes' | 'no' | 'not examined' {
   const segment = segments.at(-1)?.segment;
   if (segment?.kind === 'other') return 'not examined';
   if (segment?.kind !== 'replicated' || last === 'sealed') return 'no';
-  const storing = looks.flatMap(({ ident }) => (ident?.isStorageFailed ? [] : (ident?.node?.id ?? [])));
+  const storing = observed.flatMap(({ ident }) => (ident?.isStorageFailed ? [] : (ident?.node?.id ?? [])));
   const suffice = (ids: readonly number[]): boolean =>
     canWrite(
       segment.replication,
@@ -50,11 +50,11 @@ export function awaitsMembership(
 
 /** The ids of the nodes that take part in the cluster, whether or not this machine can reach them. */
 export function listRunning({
-  looks,
+  observed,
   signsOfLife = [],
-}: Pick<SetEvidence, 'looks' | 'signsOfLife'>): Set<number> {
+}: Pick<SetEvidence, 'observed' | 'signsOfLife'>): Set<number> {
   return new Set([
-    ...looks.flatMap(({ ident }) => ident?.node?.id ?? []),
+    ...observed.flatMap(({ ident }) => ident?.node?.id ?? []),
     ...signsOfLife.filter(showsParticipation).map(({ nodeId }) => nodeId),
   ]);
 }
@@ -64,7 +64,7 @@ export interface StalledReplica {
   readonly partitionId: number;
   readonly nodeId: number;
   /** Absent if the node runs no processor for the partition. */
-  readonly last?: ReplicaLook;
+  readonly last?: ReplicaStatus;
 }
 
 /**
@@ -73,8 +73,8 @@ export interface StalledReplica {
  * follower lags, and a stuck follower is still listed as active.
  */
 export function findStalledReplicas(
-  partitions: readonly PartitionLook[],
-  samples: readonly (readonly ReplicaLook[])[],
+  partitions: readonly PartitionStatus[],
+  samples: readonly (readonly ReplicaStatus[])[],
   running: ReadonlySet<number>,
 ): StalledReplica[] {
   return partitions.flatMap(({ partitionId, currentReplicaSet }) => {
@@ -89,7 +89,7 @@ export function findStalledReplicas(
   });
 }
 
-function isWorking(history: readonly ReplicaLook[], target: bigint): boolean {
+function isWorking(history: readonly ReplicaStatus[], target: bigint): boolean {
   // A processor that is starting reports no position, so opening its store would look like progress.
   const started = history.filter(({ replay, broken }) => replay !== 'starting' && broken === undefined);
   const initial = started[0]?.appliedLsn ?? 0n;
@@ -102,11 +102,14 @@ function isWorking(history: readonly ReplicaLook[], target: bigint): boolean {
 export function lastTrimmedLsn({
   segments,
 }: {
-  readonly segments: readonly { readonly segment: Segment; readonly look?: { readonly trimPoint: bigint } }[];
+  readonly segments: readonly {
+    readonly segment: Segment;
+    readonly observed?: { readonly trimPoint: bigint };
+  }[];
 }): bigint {
   return segments
-    .flatMap(({ segment, look }) =>
-      look !== undefined && look.trimPoint > 0n ? segment.base + look.trimPoint - 1n : [],
+    .flatMap(({ segment, observed }) =>
+      observed !== undefined && observed.trimPoint > 0n ? segment.base + observed.trimPoint - 1n : [],
     )
     .reduce(largest, (segments[0]?.segment.base ?? 1n) - 1n);
 }

@@ -1,7 +1,7 @@
 import type { Durability, Location } from '../../core/durability.ts';
 import type { ClusterId, ServerId } from '../../core/ids.ts';
 import type { Tolerance } from '../../core/placement/tolerance.ts';
-import type { MemberPlace } from '../MetaStoreAdmin.ts';
+import type { MemberConfig } from '../MetaStoreAdmin.ts';
 import type { EtcdConfigInput, RepositoryConfigInput, RestateConfigInput } from './schema.ts';
 
 interface CommonConfig {
@@ -54,7 +54,7 @@ export type EtcdConfig = Omit<EtcdConfigInput, 'members'> & {
   /** All keys begin with it. Begins with a slash and ends without one. */
   readonly prefix: string;
   /** The members, where the configuration names them: for recovering a lost majority. */
-  readonly members?: readonly MemberPlace[];
+  readonly members?: readonly MemberConfig[];
 };
 
 export type RepositoryConfig = RepositoryConfigInput & {

@@ -1,6 +1,6 @@
 import { parseDurability } from '../../core/durability.ts';
 import { clusterId, serverId } from '../../core/ids.ts';
-import type { MemberPlace } from '../MetaStoreAdmin.ts';
+import type { MemberConfig } from '../MetaStoreAdmin.ts';
 import type {
   Config,
   ConfigProblem,
@@ -30,7 +30,7 @@ export interface ConfigOverrides extends CredentialFiles {
 }
 
 /** What the file cannot know; paths in it are relative to its own directory, those of flags to the working one. */
-export interface Surroundings {
+export interface Context {
   readonly file: string;
   resolveFromFile(path: string): string;
   resolveFromHere(path: string): string;
@@ -43,19 +43,19 @@ const DEFAULTS = { requestMs: 5_000, appendMs: 15_000, suspectMs: 3_000, nodeset
 export function normalize(
   input: ClusterConfigInput,
   overrides: ConfigOverrides,
-  around: Surroundings,
+  context: Context,
   problems: ConfigProblem[],
 ): Config {
   const { cluster, logServers, tolerate, minZones = 0 } = input;
   const nodesetSize = input.nodesetSize ?? Math.min(DEFAULTS.nodesetSize, logServers.length);
   return {
-    file: around.file,
+    file: context.file,
     driver: 'native',
     cluster: { name: cluster.name, id: clusterId(cluster.id) },
-    metaStore: metaStoreOf(input, overrides.metaStore, around, problems),
+    metaStore: resolveMetaStore(input, overrides.metaStore, context, problems),
     logServers: logServers.map(({ id, url, location }) => ({ id: serverId(id), url: bare(url), location })),
-    ...repositoryOf(input.repository, overrides.repository, around),
-    durability: durabilityOf(overrides.durability ?? input.durability ?? 'all', problems),
+    ...resolveRepository(input.repository, overrides.repository, context),
+    durability: resolveDurability(overrides.durability ?? input.durability ?? 'all', problems),
     nodesetSize,
     // A majority of all servers: a silent minority can then not host a successor that nobody saw.
     minNodesetSize: input.minNodesetSize ?? Math.min(nodesetSize, Math.floor(logServers.length / 2) + 1),
@@ -65,14 +65,14 @@ export function normalize(
       appendMs: DEFAULTS.appendMs,
       suspectMs: DEFAULTS.suspectMs,
       ...input.timeouts,
-      requestMs: requestMsOf(input.timeouts?.requestMs, overrides.requestTimeoutMs, problems),
+      requestMs: resolveRequestMs(input.timeouts?.requestMs, overrides.requestTimeoutMs, problems),
     },
-    ...placesOf(input, overrides, around),
-    ...pathsIn(input, ['chainCacheDir'], around.resolveFromFile),
-    ...pathsIn(overrides, ['chainCacheDir'], around.resolveFromHere),
+    ...localPaths(input, overrides, context),
+    ...pathsIn(input, ['chainCacheDir'], context.resolveFromFile),
+    ...pathsIn(overrides, ['chainCacheDir'], context.resolveFromHere),
     credentials: {
-      ...pathsIn(input, CREDENTIALS, around.resolveFromFile),
-      ...pathsIn(overrides, CREDENTIALS, around.resolveFromHere),
+      ...pathsIn(input, CREDENTIALS, context.resolveFromFile),
+      ...pathsIn(overrides, CREDENTIALS, context.resolveFromHere),
     },
   };
 }
@@ -80,10 +80,10 @@ export function normalize(
 const CREDENTIALS = ['tokenFile', 'caFile', 'certFile', 'keyFile'] as const;
 
 /** What every cluster keeps on this machine. */
-function placesOf(
+function localPaths(
   { cluster, stateDir, playbooks }: ClusterConfigInput | RestateConfigInput,
   overrides: ConfigOverrides,
-  { resolveFromFile, resolveFromHere, defaultStateDir }: Surroundings,
+  { resolveFromFile, resolveFromHere, defaultStateDir }: Context,
 ): { readonly stateDir: string; readonly playbooksDir?: string } {
   return {
     stateDir: defaultStateDir(cluster.name),
@@ -107,15 +107,15 @@ function bare(url: string): string {
   return url.replace(/\/+$/, '');
 }
 
-function metaStoreOf(
+function resolveMetaStore(
   input: ClusterConfigInput,
   override: string | undefined,
-  around: Surroundings,
+  context: Context,
   problems: ConfigProblem[],
 ): MetaStoreConfig {
-  if (override === undefined) return ownMetaStore(input, around, problems);
-  const metaStore = ownMetaStore(input, around, []);
-  const found = metaStoreAt(override, { metaStore, cluster: input.cluster }, around.resolveFromHere);
+  if (override === undefined) return ownMetaStore(input, context, problems);
+  const metaStore = ownMetaStore(input, context, []);
+  const found = metaStoreAt(override, { metaStore, cluster: input.cluster }, context.resolveFromHere);
   if (found !== undefined) return found;
   problems.push({ path: '--metastore', expected: METASTORE_FORMS, received: describeValue(override) });
   return metaStore;
@@ -123,10 +123,10 @@ function metaStoreOf(
 
 function ownMetaStore(
   { metaStore, cluster }: ClusterConfigInput,
-  around: Surroundings,
+  context: Context,
   problems: ConfigProblem[],
 ): MetaStoreConfig {
-  if (metaStore.kind === 'etcd') return etcdOf(metaStore, cluster.id, around);
+  if (metaStore.kind === 'etcd') return resolveEtcd(metaStore, cluster.id, context);
   const { dir, endpoints } = metaStore;
   if ((dir === undefined) === (endpoints === undefined)) {
     const received = dir === undefined ? 'neither' : 'both';
@@ -134,7 +134,7 @@ function ownMetaStore(
   }
   const [url] = endpoints ?? [];
   if (url !== undefined) return { kind: 'file-http', url };
-  return { kind: 'file', dir: around.resolveFromFile(dir ?? '.') };
+  return { kind: 'file', dir: context.resolveFromFile(dir ?? '.') };
 }
 
 /** What may be written where a MetaStore is to be named. */
@@ -167,24 +167,24 @@ export function metaStoreAt(
 
 const ETCD_PATHS = ['caFile', 'certFile', 'keyFile', 'passwordFile', 'localRunDir'] as const;
 
-function etcdOf(etcd: EtcdConfigInput, clusterId: string, around: Surroundings): EtcdConfig {
+function resolveEtcd(etcd: EtcdConfigInput, clusterId: string, context: Context): EtcdConfig {
   const { members, ...rest } = etcd;
   // A path of this machine only where this one runs the members.
-  const there = (path: string) => (etcd.localRunDir === undefined ? path : around.resolveFromFile(path));
+  const there = (path: string) => (etcd.localRunDir === undefined ? path : context.resolveFromFile(path));
   return {
     prefix: `/vlog-dr/${clusterId}`,
     ...rest,
-    ...pathsIn(etcd, ETCD_PATHS, around.resolveFromFile),
+    ...pathsIn(etcd, ETCD_PATHS, context.resolveFromFile),
     endpoints: etcd.endpoints.map(bare),
-    ...(members && { members: members.map((member) => memberOf(member, there)) }),
+    ...(members && { members: members.map((member) => resolveMember(member, there)) }),
   };
 }
 
 /** Between members the same certificates are used as towards clients, unless there are others. */
-function memberOf(
+function resolveMember(
   { tls, ...member }: NonNullable<EtcdConfigInput['members']>[number],
   there: (path: string) => string,
-): MemberPlace {
+): MemberConfig {
   const { certFile = '', keyFile = '', caFile } = tls ?? {};
   const between = { peerCertFile: certFile, peerKeyFile: keyFile, ...(caFile && { peerCaFile: caFile }) };
   return {
@@ -200,10 +200,10 @@ function mapValues<T extends object>(all: T, change: (value: string) => string):
   return Object.fromEntries(Object.entries(all).map(([key, value]) => [key, change(value)])) as T;
 }
 
-function repositoryOf(
+function resolveRepository(
   own: RepositoryConfigInput | undefined,
   override: string | undefined,
-  { resolveFromFile }: Surroundings,
+  { resolveFromFile }: Context,
 ): { readonly repository?: RepositoryConfig } {
   const url = override ?? own?.url;
   if (url === undefined) return {};
@@ -211,7 +211,7 @@ function repositoryOf(
   return { repository: { mode: 'best-effort', ...own, ...(keys && { keys }), url } };
 }
 
-function durabilityOf(text: string, problems: ConfigProblem[]): Config['durability'] {
+function resolveDurability(text: string, problems: ConfigProblem[]): Config['durability'] {
   const policy = parseDurability(text);
   if (policy !== undefined) return policy;
   problems.push({
@@ -222,7 +222,7 @@ function durabilityOf(text: string, problems: ConfigProblem[]): Config['durabili
   return { kind: 'all' };
 }
 
-function requestMsOf(
+function resolveRequestMs(
   own: number | undefined,
   override: string | undefined,
   problems: ConfigProblem[],
@@ -257,24 +257,24 @@ function parseEtcdAddress(text: string): EtcdAddress | undefined {
 export function normalizeRestate(
   input: RestateConfigInput,
   overrides: ConfigOverrides,
-  around: Surroundings,
+  context: Context,
   problems: ConfigProblem[],
 ): RestateConfig {
   const { cluster, driver, addresses, nodes = [], localRunDir } = input;
-  const file = around.resolveFromFile;
+  const file = context.resolveFromFile;
   problems.push(...addressProblems(input));
-  const { repository: partitionSnapshots } = repositoryOf(input.partitionSnapshots, undefined, around);
+  const { repository: partitionSnapshots } = resolveRepository(input.partitionSnapshots, undefined, context);
   const tls = pathsIn(input, ['caFile', 'certFile', 'keyFile'], file);
   return {
-    file: around.file,
+    file: context.file,
     driver,
     cluster: {
       name: cluster.name,
       ...(cluster.fingerprint !== undefined && { fingerprint: BigInt(cluster.fingerprint) }),
     },
     addresses: addresses.map(bare),
-    metaStore: restateMetaStoreOf(input, overrides.metaStore, around, problems),
-    processControl: processControlOf(input),
+    metaStore: resolveRestateStore(input, overrides.metaStore, context, problems),
+    processControl: resolveProcessControl(input),
     nodes: nodes.map((node) => ({
       ...node,
       address: bare(node.address),
@@ -282,15 +282,17 @@ export function normalizeRestate(
       ...pathsIn(node, localRunDir === undefined ? ['configFile'] : ['configFile', 'dataDir'], file),
     })),
     ...pathsIn(input, ['localRunDir'], file),
-    ...repositoryOf(input.repository, overrides.repository, around),
+    ...resolveRepository(input.repository, overrides.repository, context),
     ...(partitionSnapshots && { partitionSnapshots }),
-    timeouts: { requestMs: requestMsOf(input.timeouts?.requestMs, overrides.requestTimeoutMs, problems) },
-    ...placesOf(input, overrides, around),
+    timeouts: {
+      requestMs: resolveRequestMs(input.timeouts?.requestMs, overrides.requestTimeoutMs, problems),
+    },
+    ...localPaths(input, overrides, context),
     ...(Object.keys(tls).length > 0 && { tls }),
   };
 }
 
-function processControlOf({ processControl, cluster }: RestateConfigInput): ProcessControl {
+function resolveProcessControl({ processControl, cluster }: RestateConfigInput): ProcessControl {
   switch (processControl?.kind) {
     case 'docker':
       return { kind: 'docker' };
@@ -303,13 +305,13 @@ function processControlOf({ processControl, cluster }: RestateConfigInput): Proc
   }
 }
 
-function restateMetaStoreOf(
+function resolveRestateStore(
   { metaStore = { kind: 'builtin' } }: RestateConfigInput,
   override: string | undefined,
-  around: Surroundings,
+  context: Context,
   problems: ConfigProblem[],
 ): RestateConfig['metaStore'] {
-  const own = metaStore.kind === 'etcd' ? withoutPrefix(etcdOf(metaStore, '', around)) : metaStore;
+  const own = metaStore.kind === 'etcd' ? withoutPrefix(resolveEtcd(metaStore, '', context)) : metaStore;
   if (override === undefined) return own;
   const parsed = parseEtcdAddress(override);
   if (parsed !== undefined)

@@ -1,33 +1,33 @@
 import type { z } from 'zod';
 import { DrError } from '../../core/errors.ts';
 import { type AnyConfig, type Config, type ConfigProblem, ENVIRONMENT } from './config.ts';
-import { type ConfigOverrides, normalize, normalizeRestate, type Surroundings } from './normalize.ts';
-import { configError, parseYaml, problemsOf } from './problems.ts';
+import { type ConfigOverrides, type Context, normalize, normalizeRestate } from './normalize.ts';
+import { configError, parseYaml, toProblems } from './problems.ts';
 import { ruleProblems } from './rules.ts';
 import { clusterConfigSchema, namedClustersSchema, restateConfigSchema } from './schema.ts';
 
 interface ParseRequest {
   readonly text: string;
-  readonly around: Surroundings;
+  readonly context: Context;
   readonly overrides: ConfigOverrides;
   /** `--cluster`; needed only where the file describes several. */
   readonly cluster?: string;
 }
 
 /** Text of a configuration file → the cluster asked for. Throws `E_CONFIG` with everything that is wrong. */
-export function parseConfig({ text, around, overrides, cluster }: ParseRequest): AnyConfig {
-  const { file } = around;
+export function parseConfig({ text, context, overrides, cluster }: ParseRequest): AnyConfig {
+  const { file } = context;
   const chosen = chooseCluster(readYaml(text, file), cluster, file);
   const problems: ConfigProblem[] = [];
   const config =
-    driverOf(chosen) === 'native'
-      ? normalize(shaped(clusterConfigSchema, chosen, file), overrides, around, problems)
-      : normalizeRestate(shaped(restateConfigSchema, chosen, file), overrides, around, problems);
+    detectDriver(chosen) === 'native'
+      ? normalize(shaped(clusterConfigSchema, chosen, file), overrides, context, problems)
+      : normalizeRestate(shaped(restateConfigSchema, chosen, file), overrides, context, problems);
   problems.push(...ruleProblems(config));
   if (problems.length > 0)
     throw configError(
       file,
-      problems.map((problem) => ({ ...problem, path: placeOf(problem.path, overrides) })),
+      problems.map((problem) => ({ ...problem, path: describeSource(problem.path, overrides) })),
     );
   return config;
 }
@@ -39,7 +39,7 @@ const INSTEAD: Readonly<Record<string, readonly [keyof ConfigOverrides, name: st
   'timeouts.requestMs': ['requestTimeoutMs', `--request-timeout or ${ENVIRONMENT.requestTimeout[0]}`],
 };
 
-function placeOf(path: string, overrides: ConfigOverrides): string {
+function describeSource(path: string, overrides: ConfigOverrides): string {
   const [override, name] = INSTEAD[path] ?? [];
   return override === undefined || name === undefined || overrides[override] === undefined ? path : name;
 }
@@ -47,11 +47,11 @@ function placeOf(path: string, overrides: ConfigOverrides): string {
 function shaped<T>(schema: z.ZodType<T>, document: unknown, file: string): T {
   const parsed = schema.safeParse(document);
   if (parsed.success) return parsed.data;
-  throw configError(file, problemsOf(parsed.error, document));
+  throw configError(file, toProblems(parsed.error, document));
 }
 
 /** Native clusters need no such line. */
-function driverOf(document: unknown): unknown {
+function detectDriver(document: unknown): unknown {
   if (typeof document !== 'object' || document === null || !('driver' in document)) return 'native';
   return document.driver;
 }
@@ -85,7 +85,7 @@ function chooseCluster(document: unknown, wanted: string | undefined, file: stri
 }
 
 function theOnlyCluster(document: object, wanted: string | undefined, file: string): unknown {
-  const schema = driverOf(document) === 'native' ? clusterConfigSchema : restateConfigSchema;
+  const schema = detectDriver(document) === 'native' ? clusterConfigSchema : restateConfigSchema;
   const shaped = schema.safeParse(document);
   const name = shaped.success ? shaped.data.cluster.name : undefined;
   // A wrong `--cluster` must not be ignored: the command would run against another cluster than the one meant.
@@ -98,8 +98,8 @@ function theOnlyCluster(document: object, wanted: string | undefined, file: stri
 /** Whether a text would be accepted as a configuration; throws as `parseConfig` does. */
 export function parseConfigText(text: string, file: string): AnyConfig {
   const asIs = (path: string) => path;
-  const around = { file, resolveFromFile: asIs, resolveFromHere: asIs, defaultStateDir: asIs };
-  return parseConfig({ text, around, overrides: {} });
+  const context = { file, resolveFromFile: asIs, resolveFromHere: asIs, defaultStateDir: asIs };
+  return parseConfig({ text, context, overrides: {} });
 }
 
 /** For what is only of native clusters. Throws `E_USAGE`. */

@@ -21,7 +21,7 @@ export function configError(file: string, problems: readonly ConfigProblem[]): D
 const TYPED = /^(--|VLOG_DR_)/;
 
 /** zod's issues, told the same way as the named rules. */
-export function problemsOf(error: z.ZodError, input: unknown): ConfigProblem[] {
+export function toProblems(error: z.ZodError, input: unknown): ConfigProblem[] {
   return error.issues.flatMap((issue): ConfigProblem[] => {
     if (issue.code === 'unrecognized_keys') {
       return issue.keys.map((key) => ({
@@ -31,7 +31,7 @@ export function problemsOf(error: z.ZodError, input: unknown): ConfigProblem[] {
       }));
     }
     const received = describeValue(valueAt(input, issue.path));
-    return [{ path: dotted(issue.path), expected: expectationOf(issue), received }];
+    return [{ path: dotted(issue.path), expected: describeExpected(issue), received }];
   });
 }
 
@@ -39,7 +39,7 @@ function article(word: string): string {
   return /^[aeio]/.test(word) ? 'an' : 'a';
 }
 
-function expectationOf(issue: z.core.$ZodIssue): string {
+function describeExpected(issue: z.core.$ZodIssue): string {
   switch (issue.code) {
     case 'invalid_type':
       return issue.expected === 'object' ? 'a mapping' : `${article(issue.expected)} ${issue.expected}`;

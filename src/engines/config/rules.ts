@@ -8,8 +8,8 @@ import {
 import { storeId } from '../../core/ids.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
-import { isOverheard, socketPathOf } from '../../system/network.ts';
-import type { MemberPlace } from '../MetaStoreAdmin.ts';
+import { isOverheard, parseSocketPath } from '../../system/network.ts';
+import type { MemberConfig } from '../MetaStoreAdmin.ts';
 import type { AnyConfig, Config, ConfigProblem, EtcdConfig } from './config.ts';
 import { describeValue } from './problems.ts';
 
@@ -26,7 +26,7 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
         : problem(`logServers[${index}].location`, 'region/zone/rack', location),
     ),
   urlsCarryNoSecrets: (config) =>
-    urlsOf(config).flatMap(([path, text]) => {
+    listUrls(config).flatMap(([path, text]) => {
       const url = new URL(text);
       if (url.username === '' && url.password === '') return [];
       return [{ path, expected: 'a URL without user and password', received: 'one with them' }];
@@ -34,7 +34,7 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
   tokensAreNotOverheard: (config) =>
     config.credentials.tokenFile === undefined
       ? []
-      : urlsOf(config).flatMap(([path, text]) => {
+      : listUrls(config).flatMap(([path, text]) => {
           const isForEtcd = config.metaStore.kind === 'etcd' && path.startsWith('metaStore');
           return isForEtcd || !isOverheard(text)
             ? []
@@ -42,7 +42,7 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
         }),
   serversSpeakHttp: (config) =>
     config.logServers.flatMap(({ url }, index) =>
-      /^https?:\/\//.test(url) || socketPathOf(url) !== undefined
+      /^https?:\/\//.test(url) || parseSocketPath(url) !== undefined
         ? []
         : problem(`logServers[${index}].url`, 'an http or https URL, or unix:/path/of/a.sock', url),
     ),
@@ -156,7 +156,7 @@ function etcdProblems(etcd: Omit<EtcdConfig, 'prefix'>): ConfigProblem[] {
 /** A member that this tool starts with an https address and no certificate would not start. */
 function memberTlsProblems(
   { localRunDir }: Pick<EtcdConfig, 'localRunDir'>,
-  { clientUrl, peerUrl, tls }: MemberPlace,
+  { clientUrl, peerUrl, tls }: MemberConfig,
   index: number,
 ): ConfigProblem[] {
   const isSecure = [clientUrl, peerUrl].some((url) => url.startsWith('https:'));
@@ -165,7 +165,7 @@ function memberTlsProblems(
   return [{ path: `metaStore.members[${index}].tls`, expected, received: 'nothing' }];
 }
 
-function urlsOf(config: Config): [path: string, url: string][] {
+function listUrls(config: Config): [path: string, url: string][] {
   const urls: [string, string][] = config.logServers.map(({ url }, i) => [`logServers[${i}].url`, url]);
   const { metaStore } = config;
   const endpoints =

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import { z } from 'zod';
 import { messageOf, PortError } from '../../core/errors.ts';
 import type { Call } from '../../log/metastore/etcd/gateway.ts';
-import type { MemberLook, MemberPlace } from '../MetaStoreAdmin.ts';
+import type { MemberConfig, MemberStatus } from '../MetaStoreAdmin.ts';
 import type { Gateway } from './options.ts';
 
 /** Calls of etcd's own management, one member at a time. 64-bit numbers are strings, and absent when zero. */
@@ -59,64 +59,64 @@ export class EtcdCalls {
   }
 
   /** Never throws for a member that does not answer. One that refuses us lives, and must not be taken for dead. */
-  async look(place: MemberPlace): Promise<MemberLook> {
+  async observe(member: MemberConfig): Promise<MemberStatus> {
     try {
-      const { header, version, leader } = await this.#ask(place, STATUS, {});
-      const members = (await this.list(place)).filter(({ isLearner }) => !isLearner);
+      const { header, version, leader } = await this.#ask(member, STATUS, {});
+      const members = (await this.list(member)).filter(({ isLearner }) => !isLearner);
       const peers = members.flatMap(({ peerURLs }) => peerURLs);
-      const problem = await this.#problemWith(place, leader);
+      const problem = await this.#problemWith(member, leader);
       const { cluster_id: clusterId, member_id: memberId, revision } = header;
       const state = problem === undefined ? 'serves' : 'alone';
       const detail = `etcd ${version}${problem === undefined ? '' : `, ${problem}`}`;
-      return { ...place, state, clusterId, memberId, revision, peers, detail };
+      return { ...member, state, clusterId, memberId, revision, peers, detail };
     } catch (error) {
-      mustNotBeDenied(error, place.clientUrl);
-      return { ...place, state: 'silent', peers: [], detail: messageOf(error) };
+      throwIfDenied(error, member.clientUrl);
+      return { ...member, state: 'silent', peers: [], detail: messageOf(error) };
     }
   }
 
   /** A known leader may be one that is gone: only a linearizable read shows a majority. */
-  async #problemWith(place: MemberPlace, leader: string): Promise<string | undefined> {
+  async #problemWith(member: MemberConfig, leader: string): Promise<string | undefined> {
     if (leader === '0') return 'without a leader';
-    return await this.countAll(place).then(
+    return await this.countAll(member).then(
       () => undefined,
       (error: unknown) => `no linearizable read goes through: ${messageOf(error)}`,
     );
   }
 
-  async list(place: MemberPlace): Promise<readonly ListedMember[]> {
-    return (await this.#ask(place, MEMBERS, {})).members;
+  async list(member: MemberConfig): Promise<readonly ListedMember[]> {
+    return (await this.#ask(member, MEMBERS, {})).members;
   }
 
-  async addLearner(through: MemberPlace, peerUrl: string): Promise<void> {
+  async addLearner(through: MemberConfig, peerUrl: string): Promise<void> {
     await this.#ask(through, ADD, { peerURLs: [peerUrl], isLearner: true });
   }
 
-  async promote(through: MemberPlace, memberId: string): Promise<void> {
+  async promote(through: MemberConfig, memberId: string): Promise<void> {
     await this.#ask(through, PROMOTE, { ID: memberId });
   }
 
   /** All keys of this etcd, linearizable. */
-  async countAll(place: Pick<MemberPlace, 'clientUrl'>): Promise<number> {
-    return await this.#count(place, '\0', '\0');
+  async countAll(member: Pick<MemberConfig, 'clientUrl'>): Promise<number> {
+    return await this.#count(member, '\0', '\0');
   }
 
-  async countUnder(place: Pick<MemberPlace, 'clientUrl'>, prefix: string): Promise<number> {
-    return await this.#count(place, `${prefix}/`, `${prefix}0`);
+  async countUnder(member: Pick<MemberConfig, 'clientUrl'>, prefix: string): Promise<number> {
+    return await this.#count(member, `${prefix}/`, `${prefix}0`);
   }
 
-  async #count(place: Pick<MemberPlace, 'clientUrl'>, from: string, to: string): Promise<number> {
+  async #count(member: Pick<MemberConfig, 'clientUrl'>, from: string, to: string): Promise<number> {
     const [key, range_end] = [base64(from), base64(to)];
-    return Number((await this.#ask(place, COUNT, { key, range_end, count_only: true })).count);
+    return Number((await this.#ask(member, COUNT, { key, range_end, count_only: true })).count);
   }
 
-  async status(place: Pick<MemberPlace, 'clientUrl'>) {
-    const { header } = await this.#ask(place, STATUS, {});
+  async status(member: Pick<MemberConfig, 'clientUrl'>) {
+    const { header } = await this.#ask(member, STATUS, {});
     return { clusterId: header.cluster_id, memberId: header.member_id, revision: header.revision };
   }
 
   #ask<Request, Reply>(
-    { clientUrl }: Pick<MemberPlace, 'clientUrl'>,
+    { clientUrl }: Pick<MemberConfig, 'clientUrl'>,
     call: Call<Request, Reply>,
     request: NoInfer<Request>,
   ): Promise<Reply> {
@@ -127,9 +127,9 @@ export class EtcdCalls {
 }
 
 /** Whether those who answer are a majority, and none leads yet. */
-export function isElecting(looks: readonly MemberLook[]): boolean {
-  if (looks.some(({ state }) => state === 'serves')) return false;
-  const alone = looks.filter(({ state }) => state === 'alone');
+export function isElecting(observed: readonly MemberStatus[]): boolean {
+  if (observed.some(({ state }) => state === 'serves')) return false;
+  const alone = observed.filter(({ state }) => state === 'alone');
   return alone.some(({ clusterId, peers }) => {
     const together = alone.filter((one) => one.clusterId === clusterId);
     return together.length * 2 > peers.length;
@@ -137,7 +137,7 @@ export function isElecting(looks: readonly MemberLook[]): boolean {
 }
 
 /** Throws `PortError` `denied`. */
-export function mustNotBeDenied(error: unknown, endpoint: string): void {
+export function throwIfDenied(error: unknown, endpoint: string): void {
   if (!(error instanceof Error) || !('reason' in error) || error.reason !== 'denied') return;
   throw new PortError('denied', { subject: `etcd at ${endpoint}`, message: error.message, cause: error });
 }

@@ -4,18 +4,18 @@ import { messageOf, PortError } from '../../core/errors.ts';
 import { makeDirectory } from '../../system/durableFile.ts';
 import { pollUntil, retry } from '../../system/retry.ts';
 import type {
-  MemberLook,
-  MemberPlace,
+  MemberConfig,
+  MemberStatus,
   MetaStoreAdmin,
   NewCluster,
   StartedMember,
   SurvivorCopy,
-  SurvivorPlace,
+  SurvivorSource,
 } from '../MetaStoreAdmin.ts';
 import { EtcdCalls, isElecting } from './cluster.ts';
 import { type NewMember, startIsolated, sweep } from './isolated.ts';
-import type { Closable, Engine, EtcdAdminOptions, Hands, HandsRun } from './options.ts';
-import { LocalHands, OperatorHands } from './processControl.ts';
+import type { Closable, Engine, EtcdAdminOptions, MemberControl, RunPaths } from './options.ts';
+import { LocalControl, OperatorControl } from './processControl.ts';
 import { copySurvivor, kindOfCopy, readCopy, restore, saveFrom } from './survivors.ts';
 
 const ASK_AGAIN_MS = 100;
@@ -37,7 +37,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   readonly #options: EtcdAdminOptions;
   readonly #engine: Engine<Registers, Held>;
   readonly #calls: EtcdCalls;
-  readonly #hands: Hands;
+  readonly #control: MemberControl;
   #swept: Promise<void> | undefined;
 
   /** `file`: a MetaStore without members; only what survived of it is copied and read. */
@@ -46,69 +46,69 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     this.#options = options;
     this.#engine = engine;
     this.#calls = new EtcdCalls((endpoint) => options.openGateway(endpoint));
-    this.#hands =
+    this.#control =
       options.localRunDir === undefined
-        ? new OperatorHands(options.reporter)
-        : new LocalHands(options, options.localRunDir);
+        ? new OperatorControl(options.reporter)
+        : new LocalControl(options, options.localRunDir);
   }
 
-  get hands(): 'tool' | 'operator' {
-    return this.#hands.whose;
+  get controlledBy(): 'tool' | 'operator' {
+    return this.#control.whose;
   }
 
-  get members(): readonly MemberPlace[] {
+  get members(): readonly MemberConfig[] {
     return this.#options.members;
   }
 
   /** A majority that answers is electing its leader, and not lost: it is given the time. */
-  async look(): Promise<readonly MemberLook[]> {
+  async observe(): Promise<readonly MemberStatus[]> {
     const { clock } = this.#options;
     const schedule = { forMs: ELECTION_MS, everyMs: ASK_AGAIN_MS };
     return await pollUntil(
       clock,
       schedule,
-      () => this.#lookOnce(),
-      (looks) => !isElecting(looks),
+      () => this.#observeOnce(),
+      (observed) => !isElecting(observed),
     );
   }
 
-  #lookOnce(): Promise<readonly MemberLook[]> {
+  #observeOnce(): Promise<readonly MemberStatus[]> {
     return Promise.all(
       this.members.map(async (member) => {
-        const look = await this.#calls.look(member);
-        const hasEnded = look.state === 'silent' && (await this.#hands.hasEnded(member));
-        return hasEnded ? { ...look, ended: true as const } : look;
+        const observed = await this.#calls.observe(member);
+        const hasEnded = observed.state === 'silent' && (await this.#control.hasEnded(member));
+        return hasEnded ? { ...observed, ended: true as const } : observed;
       }),
     );
   }
 
-  async read(place: SurvivorPlace, keep?: { readonly runId: string }): Promise<SurvivorCopy & Held> {
+  async read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<SurvivorCopy & Held> {
     await this.#sweepOnce();
     const dir =
       keep === undefined
-        ? join(this.#options.workDir, `look-${process.pid}-${directoryName(place)}`)
-        : this.#copyDir(keep.runId, place);
+        ? join(this.#options.workDir, `look-${process.pid}-${directoryName(source)}`)
+        : this.#copyDir(keep.runId, source);
     // A tool that was killed may have left one there, and in a container each has the same pid.
     if (keep === undefined) await rm(dir, { recursive: true, force: true });
     try {
       const mayBeFile = this.#engine.openFile !== undefined;
-      await copySurvivor(this.#options, this.#calls, { ...place, mayBeFile }, dir);
+      await copySurvivor(this.#options, this.#calls, { ...source, mayBeFile }, dir);
       return await readCopy(this.#options, this.#calls, this.#engine, dir);
     } finally {
       if (keep === undefined) await rm(dir, { recursive: true, force: true });
     }
   }
 
-  async leftHere(silent: readonly MemberPlace[]): Promise<readonly SurvivorPlace[]> {
-    const dirs = this.#hands.whose === 'tool' ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
+  async leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
+    const dirs = this.#control.whose === 'tool' ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
     const stopped = await Promise.all(
       dirs.map(async (dir) => ((await isFile(join(dir, 'member', 'snap', 'db'))) ? [dir] : [])),
     );
-    const found = stopped.flat().map((name): SurvivorPlace => ({ origin: 'data directory', name }));
+    const found = stopped.flat().map((name): SurvivorSource => ({ origin: 'data directory', name }));
     return [...found, ...(await this.#unfinished())];
   }
 
-  async #unfinished(): Promise<readonly SurvivorPlace[]> {
+  async #unfinished(): Promise<readonly SurvivorSource[]> {
     const runs = (await namesIn(this.#options.workDir)).filter((name) => !name.startsWith('look-'));
     for (const runId of runs.sort().reverse()) {
       const { dir } = this.#run(runId);
@@ -121,7 +121,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
       const whole = await Promise.all(
         [...saved, ...copies].map(async (path) => ((await isFile(path)) ? [path] : [])),
       );
-      const found = whole.flat().map((name): SurvivorPlace => ({ origin: 'snapshot', name }));
+      const found = whole.flat().map((name): SurvivorSource => ({ origin: 'snapshot', name }));
       if (found.length > 0) return found;
     }
     return [];
@@ -150,15 +150,15 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   }
 
   /** What the run wrote into it already must not be restored away; what was half restored must. */
-  async #prepare({ runId, from }: NewCluster, place: NewMember, made: string): Promise<void> {
+  async #prepare({ runId, from }: NewCluster, member: NewMember, made: string): Promise<void> {
     if (await isFile(made)) return;
-    await rm(place.dataDir, { recursive: true, force: true });
+    await rm(member.dataDir, { recursive: true, force: true });
     await makeDirectory(join(made, '..'));
     if (from !== undefined) {
       const copy = this.#copyDir(runId, from);
       if ((await kindOfCopy(copy)) !== 'etcd')
         throw new PortError('notFound', { subject: `copy of ${from.name}`, message: `it is not in ${copy}` });
-      await restore(join(copy, 'survivor.db'), place);
+      await restore(join(copy, 'survivor.db'), member);
     }
     await writeFile(made, '');
   }
@@ -167,8 +167,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     const { first: member, clusterId, token } = cluster;
     const run = this.#run(cluster.runId);
     const isOpen = await this.#serves(member, clusterId);
-    const movedTo = isOpen ? undefined : await this.#hands.clear(member, run);
-    if (!isOpen) await this.#hands.startFirst(member, run, { file: join(run.dir, SAVED), token });
+    const movedTo = isOpen ? undefined : await this.#control.clear(member, run);
+    if (!isOpen) await this.#control.startFirst(member, run, { file: join(run.dir, SAVED), token });
     await this.#untilServing(member, clusterId);
     await writeFile(join(run.dir, OPENED), '');
     // What it was is in the saved file; etcd reserves much room for its log.
@@ -177,8 +177,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   }
 
   async add(
-    member: MemberPlace,
-    to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberPlace[] },
+    member: MemberConfig,
+    to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberConfig[] },
   ): Promise<StartedMember> {
     // Done by an earlier try: nobody is to be told again to start it empty.
     if (await this.#serves(member, to.clusterId)) return { name: member.name };
@@ -187,17 +187,17 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     if (through === undefined) throw new Error('nobody to add a member through');
     const listed = await this.#listed(through, member);
     // One that is listed was cleared before it was listed: its data is already that of the new cluster.
-    const movedTo = listed === undefined ? await this.#hands.clear(member, run) : undefined;
+    const movedTo = listed === undefined ? await this.#control.clear(member, run) : undefined;
     // Refused for some seconds after every change ("unhealthy cluster"): until all members know each other again.
     if (listed === undefined)
       await this.#until(`add ${member.name}`, async () => {
         if ((await this.#listed(through, member)) === undefined)
           await this.#calls.addLearner(through, member.peerUrl);
       });
-    await this.#hands.startJoining(member, run, [...to.through, member]);
+    await this.#control.startJoining(member, run, [...to.through, member]);
     await this.#until(`start ${member.name}`, async () => {
       const { clusterId } = await this.#calls.status(member);
-      mustBe(to.clusterId, clusterId);
+      assertSameId(to.clusterId, clusterId);
     });
     // Refused until it holds what the leader holds.
     await this.#until(`give ${member.name} a vote`, async () => {
@@ -208,7 +208,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     return { name: member.name, ...(movedTo !== undefined && { movedTo }) };
   }
 
-  registers(members: readonly MemberPlace[]): Registers {
+  registers(members: readonly MemberConfig[]): Registers {
     return this.#engine.openRegisters(members.map(({ clientUrl }) => clientUrl));
   }
 
@@ -216,36 +216,36 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     await this.#calls.close();
   }
 
-  async #listed(through: MemberPlace, { peerUrl }: MemberPlace) {
+  async #listed(through: MemberConfig, { peerUrl }: MemberConfig) {
     return (await this.#calls.list(through)).find(({ peerURLs }) => peerURLs.includes(peerUrl));
   }
 
-  async #serves(member: MemberPlace, clusterId: string): Promise<boolean> {
-    const look = await this.#calls.look(member);
-    return look.state === 'serves' && look.clusterId === clusterId;
+  async #serves(member: MemberConfig, clusterId: string): Promise<boolean> {
+    const observed = await this.#calls.observe(member);
+    return observed.state === 'serves' && observed.clusterId === clusterId;
   }
 
-  #untilServing(member: MemberPlace, clusterId: string): Promise<void> {
+  #untilServing(member: MemberConfig, clusterId: string): Promise<void> {
     return this.#until(`serve at ${member.clientUrl}`, async () => {
-      mustBe(clusterId, (await this.#calls.status(member)).clusterId);
+      assertSameId(clusterId, (await this.#calls.status(member)).clusterId);
       await this.#calls.countAll(member);
     });
   }
 
   /** Until it succeeds, or the patience ends: then with what was said last. */
   async #until(what: string, act: () => Promise<void>): Promise<void> {
-    const schedule = { forMs: this.#hands.patienceMs, everyMs: ASK_AGAIN_MS };
+    const schedule = { forMs: this.#control.patienceMs, everyMs: ASK_AGAIN_MS };
     await retry(this.#options.clock, schedule, act, () => true).catch((cause: unknown) => {
       throw new PortError('unavailable', { subject: `etcd ${what}`, message: messageOf(cause), cause });
     });
   }
 
-  #run(runId: string): HandsRun {
+  #run(runId: string): RunPaths {
     return { runId, dir: join(this.#options.workDir, runId) };
   }
 
-  #copyDir(runId: string, place: SurvivorPlace): string {
-    return join(this.#run(runId).dir, 'copies', directoryName(place));
+  #copyDir(runId: string, source: SurvivorSource): string {
+    return join(this.#run(runId).dir, 'copies', directoryName(source));
   }
 
   #sweepOnce(): Promise<void> {
@@ -255,12 +255,12 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
 }
 
 /** An old member that came back to its address is not the one that was started. */
-function mustBe(expected: string, found: string): void {
+function assertSameId(expected: string, found: string): void {
   if (found === expected) return;
   throw new Error(`a member of another cluster answers there (${found}, not ${expected}): stop it`);
 }
 
-function directoryName({ origin, name }: SurvivorPlace): string {
+function directoryName({ origin, name }: SurvivorSource): string {
   return `${origin.replace(' ', '-')}-${name.replace(/[^A-Za-z0-9.-]+/g, '_')}`.slice(0, 200);
 }
 

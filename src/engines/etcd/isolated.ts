@@ -15,7 +15,7 @@ import {
   processIdentitySchema,
   processState,
 } from '../../system/processes.ts';
-import { type EtcdCalls, mustNotBeDenied } from './cluster.ts';
+import { type EtcdCalls, throwIfDenied } from './cluster.ts';
 import type { EtcdAdminOptions } from './options.ts';
 
 /** The first member of a new cluster. */
@@ -32,7 +32,7 @@ interface IsolatedStart extends NewMember {
 }
 
 const START_MS = 60_000;
-const LOOK_AGAIN_MS = 20;
+const POLL_MS = 20;
 const MARK = '.running.json';
 
 /**
@@ -42,7 +42,7 @@ const MARK = '.running.json';
 export async function startIsolated(options: EtcdAdminOptions, calls: EtcdCalls, start: IsolatedStart) {
   const [clientPort, peerPort] = await freePorts(2);
   const clientUrl = `http://127.0.0.1:${clientPort}`;
-  const child = spawn('etcd', flagsOf(start, clientUrl, `http://127.0.0.1:${peerPort}`), {
+  const child = spawn('etcd', buildFlags(start, clientUrl, `http://127.0.0.1:${peerPort}`), {
     env: cleanEnvironment(),
     stdio: ['ignore', 'ignore', 'pipe'],
   });
@@ -68,7 +68,7 @@ export async function startIsolated(options: EtcdAdminOptions, calls: EtcdCalls,
   return { clientUrl, stop };
 }
 
-function flagsOf({ dataDir, name, peerUrl, token, forced }: IsolatedStart, client: string, peer: string) {
+function buildFlags({ dataDir, name, peerUrl, token, forced }: IsolatedStart, client: string, peer: string) {
   return [
     ...['--name', name, '--data-dir', dataDir],
     ...['--listen-client-urls', client, '--advertise-client-urls', client, '--listen-peer-urls', peer],
@@ -102,12 +102,12 @@ async function untilServing(
     const serves = await calls.countAll({ clientUrl }).then(
       () => true,
       (error: unknown) => {
-        mustNotBeDenied(error, `a copy of ${name}`);
+        throwIfDenied(error, `a copy of ${name}`);
         return false;
       },
     );
     if (serves) return;
-    await clock.sleep(LOOK_AGAIN_MS);
+    await clock.sleep(POLL_MS);
   }
 }
 
@@ -172,10 +172,10 @@ export function programFailed(program: keyof typeof PACKAGES, error: unknown): D
       hint: `Install it (Debian, Ubuntu: \`apt-get install ${PACKAGES[program]}\`; macOS: \`brew install etcd\`), and run the command again.`,
       context: { program },
     });
-  const said = (stderr ?? '').trim().split('\n').at(-1) ?? '';
+  const text = (stderr ?? '').trim().split('\n').at(-1) ?? '';
   return new PortError('unavailable', {
     subject: program,
-    message: said === '' ? (message ?? 'it failed') : said,
+    message: text === '' ? (message ?? 'it failed') : text,
     cause: error,
     isTransient: false,
   });

@@ -5,7 +5,7 @@ import type { MetaStore } from '../../log/MetaStore.ts';
 import type { EtcdGateway } from '../../log/metastore/etcd/gateway.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
-import type { MemberPlace } from '../MetaStoreAdmin.ts';
+import type { MemberConfig } from '../MetaStoreAdmin.ts';
 
 /**
  * What another driver knows how to do: ask one very member. Rejects with an error whose message says why, and whose
@@ -36,7 +36,7 @@ export interface Found<Held extends object> {
 }
 
 export interface EtcdAdminOptions {
-  readonly members: readonly MemberPlace[];
+  readonly members: readonly MemberConfig[];
   /** For `etcdctl`, as `ETCDCTL_…`. Holds a password perhaps; given to no other process. */
   readonly credentials: Readonly<Record<string, string>>;
   /** Copies, the isolated member and saved clusters of all runs. */
@@ -50,36 +50,36 @@ export interface EtcdAdminOptions {
 }
 
 /** A run's own directory, and where a member's old data is put. */
-export interface HandsRun {
+export interface RunPaths {
   readonly runId: string;
   readonly dir: string;
 }
 
 /** Who does what on the hosts: this tool, where all members are processes of this machine; else people. */
-export interface Hands {
+export interface MemberControl {
   readonly whose: 'tool' | 'operator';
   /** How long the effect is waited for. */
   readonly patienceMs: number;
   /** Whether it is seen here that the member's process has ended. People's hosts are not seen. */
-  hasEnded(member: MemberPlace): Promise<boolean>;
+  hasEnded(member: MemberConfig): Promise<boolean>;
   /** Nothing of an older cluster runs on the member's addresses, and its data is out of the way. Answers where. */
-  clear(member: MemberPlace, run: HandsRun): Promise<string | undefined>;
+  clear(member: MemberConfig, run: RunPaths): Promise<string | undefined>;
   /** The saved cluster, restored into the member's data directory. */
   startFirst(
-    member: MemberPlace,
-    run: HandsRun,
+    member: MemberConfig,
+    run: RunPaths,
     saved: { readonly file: string; readonly token: string },
   ): Promise<void>;
   /** An empty member that joins those who are there. */
-  startJoining(member: MemberPlace, run: HandsRun, all: readonly MemberPlace[]): Promise<void>;
+  startJoining(member: MemberConfig, run: RunPaths, all: readonly MemberConfig[]): Promise<void>;
 }
 
-export function initialCluster(members: readonly MemberPlace[]): string {
+export function initialCluster(members: readonly MemberConfig[]): string {
   return members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
 }
 
 /** As every member is started, whatever it starts from. */
-export function memberFlags(member: MemberPlace, dataDir: string): string[] {
+export function memberFlags(member: MemberConfig, dataDir: string): string[] {
   const { name, clientUrl, peerUrl } = member;
   return [
     ...['--name', name, '--data-dir', dataDir],
@@ -89,7 +89,7 @@ export function memberFlags(member: MemberPlace, dataDir: string): string[] {
   ];
 }
 
-function tlsFlags({ tls, clientUrl, peerUrl }: MemberPlace): string[] {
+function tlsFlags({ tls, clientUrl, peerUrl }: MemberConfig): string[] {
   if (tls === undefined) return [];
   const { certFile, keyFile, caFile, peerCertFile, peerKeyFile, peerCaFile } = tls;
   const authority = (prefix: string, file: string | undefined) =>

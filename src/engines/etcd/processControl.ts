@@ -6,14 +6,20 @@ import { exists, makeDirectory, syncDirectory } from '../../system/durableFile.t
 import type { Reporter } from '../../system/ports.ts';
 import { endProcess, processIn, processState, startInBackground } from '../../system/processes.ts';
 import { pollUntil } from '../../system/retry.ts';
-import type { MemberPlace } from '../MetaStoreAdmin.ts';
+import type { MemberConfig } from '../MetaStoreAdmin.ts';
 import { cleanEnvironment, programFailed } from './isolated.ts';
-import { type EtcdAdminOptions, type Hands, type HandsRun, initialCluster, memberFlags } from './options.ts';
+import {
+  type EtcdAdminOptions,
+  initialCluster,
+  type MemberControl,
+  memberFlags,
+  type RunPaths,
+} from './options.ts';
 import { restore, restoreFlags } from './survivors.ts';
 
 /** Less than etcd itself would wait. */
 const SNAPSHOT_MS = 5_000;
-const LOOK_AGAIN_MS = 20;
+const POLL_MS = 20;
 
 /**
  * Members are processes of this machine. A member's place changes hands in this order, and every step leaves a name
@@ -25,7 +31,7 @@ const LOOK_AGAIN_MS = 20;
  *   3. restore   into `<data>.<run>.new`, then the mark `<name>.restored`: a half restored directory is never started.
  *   4. place     the new directory, and start.
  */
-export class LocalHands implements Hands {
+export class LocalControl implements MemberControl {
   readonly whose = 'tool';
   readonly patienceMs = 60_000;
   readonly #options: EtcdAdminOptions;
@@ -36,11 +42,11 @@ export class LocalHands implements Hands {
     this.#runDir = runDir;
   }
 
-  async hasEnded(member: MemberPlace): Promise<boolean> {
+  async hasEnded(member: MemberConfig): Promise<boolean> {
     return (await this.#state(member)) === 'gone';
   }
 
-  async clear(member: MemberPlace, run: HandsRun): Promise<string | undefined> {
+  async clear(member: MemberConfig, run: RunPaths): Promise<string | undefined> {
     const mark = join(run.dir, `${member.name}.cleared`);
     const dataDir = dataDirOf(member);
     const old = `${dataDir}.${run.runId}.old`;
@@ -55,8 +61,8 @@ export class LocalHands implements Hands {
   }
 
   async startFirst(
-    member: MemberPlace,
-    run: HandsRun,
+    member: MemberConfig,
+    run: RunPaths,
     { file, token }: { readonly file: string; readonly token: string },
   ): Promise<void> {
     if ((await this.#state(member)) === 'running') return;
@@ -78,7 +84,7 @@ export class LocalHands implements Hands {
     ]);
   }
 
-  async startJoining(member: MemberPlace, _: HandsRun, all: readonly MemberPlace[]): Promise<void> {
+  async startJoining(member: MemberConfig, _: RunPaths, all: readonly MemberConfig[]): Promise<void> {
     if ((await this.#state(member)) === 'running') return;
     await makeDirectory(dirname(dataDirOf(member)));
     const flags = ['--initial-cluster', initialCluster(all), '--initial-cluster-state', 'existing'];
@@ -89,29 +95,29 @@ export class LocalHands implements Hands {
     await this.#start(member, flags);
   }
 
-  async #hasSnapshot(member: MemberPlace): Promise<boolean> {
+  async #hasSnapshot(member: MemberConfig): Promise<boolean> {
     const { clock } = this.#options;
     const dir = join(dataDirOf(member), 'member', 'snap');
-    return await pollUntil(clock, { forMs: SNAPSHOT_MS, everyMs: LOOK_AGAIN_MS }, async () =>
+    return await pollUntil(clock, { forMs: SNAPSHOT_MS, everyMs: POLL_MS }, async () =>
       (await readdir(dir).catch(() => [])).some((name) => name.endsWith('.snap')),
     );
   }
 
-  #file({ name }: MemberPlace): string {
+  #file({ name }: MemberConfig): string {
     return join(this.#runDir, `${name}.json`);
   }
 
-  async #state(member: MemberPlace) {
+  async #state(member: MemberConfig) {
     return await processState(await processIn(this.#file(member)));
   }
 
-  async #stop(member: MemberPlace, graceMs = 0): Promise<void> {
+  async #stop(member: MemberConfig, graceMs = 0): Promise<void> {
     const identity = await processIn(this.#file(member));
     if (identity !== undefined) await endProcess(identity, this.#options.clock, graceMs);
     await rm(this.#file(member), { force: true });
   }
 
-  async #start(member: MemberPlace, flags: readonly string[]): Promise<void> {
+  async #start(member: MemberConfig, flags: readonly string[]): Promise<void> {
     await makeDirectory(this.#runDir);
     const all = [...memberFlags(member, dataDirOf(member)), ...flags, ...LOGGING];
     const place = { file: this.#file(member), output: join(this.#runDir, `${member.name}.output.txt`) };
@@ -127,7 +133,7 @@ export class LocalHands implements Hands {
 
 const LOGGING = ['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'warn'];
 
-function dataDirOf({ name, dataDir }: MemberPlace): string {
+function dataDirOf({ name, dataDir }: MemberConfig): string {
   if (dataDir !== undefined) return dataDir;
   throw new DrError('E_CONFIG', {
     message: `Where the data of etcd member ${name} belongs is not configured. Nothing of it was changed.`,
@@ -146,7 +152,7 @@ async function writeMark(path: string): Promise<void> {
  * Members are on hosts that this tool cannot reach. It says exactly what to type on each, and goes on when it sees the
  * effect: the new cluster's id at the member's address, and a read that goes through.
  */
-export class OperatorHands implements Hands {
+export class OperatorControl implements MemberControl {
   readonly whose = 'operator';
   /** People walk to hosts, copy files and read what they are told. */
   readonly patienceMs = 60 * 60_000;
@@ -160,9 +166,9 @@ export class OperatorHands implements Hands {
     return false;
   }
 
-  async clear(member: MemberPlace, { runId }: HandsRun): Promise<undefined> {
+  async clear(member: MemberConfig, { runId }: RunPaths): Promise<undefined> {
     const dataDir = usualDataDir(member);
-    this.#say(member, [
+    this.#report(member, [
       '# stop the old etcd there, so that it is not started again, and keep its data:',
       'systemctl disable --now etcd',
       `[ ! -e ${dataDir} ] || mv ${dataDir} ${dataDir}.${runId}.old`,
@@ -170,12 +176,12 @@ export class OperatorHands implements Hands {
   }
 
   async startFirst(
-    member: MemberPlace,
-    _: HandsRun,
+    member: MemberConfig,
+    _: RunPaths,
     { file, token }: { readonly file: string; readonly token: string },
   ): Promise<void> {
     const dataDir = usualDataDir(member);
-    this.#say(member, [
+    this.#report(member, [
       `# copy ${file} of this machine there, as recovered.db, then:`,
       `ETCDCTL_API=3 etcdctl snapshot restore recovered.db ${shellText(restoreFlags({ ...member, dataDir, token }))}`,
       '# start etcd with the settings it had (certificates, users of the system) and these:',
@@ -183,21 +189,21 @@ export class OperatorHands implements Hands {
     ]);
   }
 
-  async startJoining(member: MemberPlace, _: HandsRun, all: readonly MemberPlace[]): Promise<void> {
+  async startJoining(member: MemberConfig, _: RunPaths, all: readonly MemberConfig[]): Promise<void> {
     const flags = ['--initial-cluster', initialCluster(all), '--initial-cluster-state', 'existing'];
-    this.#say(member, [
+    this.#report(member, [
       '# start etcd with an empty data directory, the settings it had, and these:',
       `etcd ${shellText([...memberFlags(member, usualDataDir(member)), ...flags])}`,
     ]);
   }
 
-  #say({ name, clientUrl, location }: MemberPlace, lines: readonly string[]): void {
+  #report({ name, clientUrl, location }: MemberConfig, lines: readonly string[]): void {
     const place = location === undefined ? '' : `, ${location}`;
     this.#reporter.note([`On the host of ${name} (${clientUrl}${place}):`, ...lines].join('\n    '));
   }
 }
 
 /** Where a Debian package keeps it, unless the configuration says. */
-function usualDataDir({ dataDir }: MemberPlace): string {
+function usualDataDir({ dataDir }: MemberConfig): string {
   return dataDir ?? '/var/lib/etcd/default';
 }

@@ -3,7 +3,7 @@ import { cp, open, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DrError } from '../../core/errors.ts';
 import { exists, makeDirectory } from '../../system/durableFile.ts';
-import type { SurvivorCopy, SurvivorPlace } from '../MetaStoreAdmin.ts';
+import type { SurvivorCopy, SurvivorSource } from '../MetaStoreAdmin.ts';
 import type { EtcdCalls } from './cluster.ts';
 import { etcdctl, type NewMember, startIsolated } from './isolated.ts';
 import type { Closable, Engine, EtcdAdminOptions } from './options.ts';
@@ -18,17 +18,17 @@ const COPY = { name: 'copy', peerUrl: 'http://127.0.0.1:1', token: 'a-copy-to-lo
 export async function copySurvivor(
   options: EtcdAdminOptions,
   calls: EtcdCalls,
-  { origin, name, mayBeFile }: SurvivorPlace & { readonly mayBeFile: boolean },
+  { origin, name, mayBeFile }: SurvivorSource & { readonly mayBeFile: boolean },
   dir: string,
 ): Promise<void> {
   if ((await kindOfCopy(dir)) !== undefined) return;
   await makeDirectory(dir);
   if (origin === 'member') return await saveFrom(memberUrl(options, name), dir, options.credentials);
   if (origin === 'snapshot') return await copyFile(name, dir);
-  await mustBeReadable(name);
+  await assertReadable(name);
   if (mayBeFile && (await isFileMetaStore(name))) return await copyDirectory(name, join(dir, 'survivor'));
-  await mustBeEtcdData(name);
-  await mustNotBeOpen(name);
+  await assertEtcdData(name);
+  await assertNotOpen(name);
   const dataDir = join(dir, 'member');
   await rm(dataDir, { recursive: true, force: true });
   await copyDirectory(name, dataDir);
@@ -127,7 +127,7 @@ export async function kindOfCopy(dir: string): Promise<'etcd' | 'file' | undefin
 }
 
 async function copyFile(from: string, dir: string): Promise<void> {
-  await mustBeReadable(from);
+  await assertReadable(from);
   await checkSnapshotFile(from);
   await copyDirectory(from, join(dir, 'survivor.db'));
 }
@@ -150,7 +150,7 @@ async function isFileMetaStore(path: string): Promise<boolean> {
   return (await exists(join(path, 'metastore.json'))) || (await exists(join(path, 'logs')));
 }
 
-async function mustBeReadable(path: string): Promise<void> {
+async function assertReadable(path: string): Promise<void> {
   if (await exists(path)) return;
   throw new DrError('E_USAGE', {
     message: `${path} cannot be read. Nothing was done.`,
@@ -158,7 +158,7 @@ async function mustBeReadable(path: string): Promise<void> {
   });
 }
 
-async function mustBeEtcdData(path: string): Promise<void> {
+async function assertEtcdData(path: string): Promise<void> {
   if ((await exists(join(path, 'member', 'snap', 'db'))) && (await exists(join(path, 'member', 'wal'))))
     return;
   throw new DrError('E_USAGE', {
@@ -168,7 +168,7 @@ async function mustBeEtcdData(path: string): Promise<void> {
 }
 
 /** A directory that is written to meanwhile is copied in pieces of different moments. */
-async function mustNotBeOpen(path: string): Promise<void> {
+async function assertNotOpen(path: string): Promise<void> {
   const [{ ino }, locks] = await Promise.all([
     stat(join(path, 'member', 'snap', 'db')),
     readFile('/proc/locks', 'utf8').catch(() => ''),
@@ -208,9 +208,9 @@ async function checkSnapshotFile(path: string): Promise<'sound' | 'none'> {
       hash.update(buffer.subarray(0, bytesRead));
       at += bytesRead;
     }
-    const kept = Buffer.alloc(DIGEST_BYTES);
-    await handle.read(kept, 0, DIGEST_BYTES, size - DIGEST_BYTES);
-    if (!hash.digest().equals(kept)) throw damaged(path, 'it does not match its own digest');
+    const saved = Buffer.alloc(DIGEST_BYTES);
+    await handle.read(saved, 0, DIGEST_BYTES, size - DIGEST_BYTES);
+    if (!hash.digest().equals(saved)) throw damaged(path, 'it does not match its own digest');
     return 'sound';
   } finally {
     await handle.close();

@@ -8,12 +8,12 @@ import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { joined } from '../../core/reconstruct/segments.ts';
 import { describeReplies, type Reply } from '../../log/client/askAll.ts';
 import type { LogContext } from '../../log/client/context.ts';
-import { boundOf, endIsFinal, isKnownActive } from '../../log/client/finality.ts';
+import { commitBound, endIsFinal, isKnownActive } from '../../log/client/finality.ts';
 import type { Loglet } from '../../log/client/loglets/loglet.ts';
-import { logletOf } from '../../log/client/loglets/loglets.ts';
+import { openLoglet } from '../../log/client/loglets/loglets.ts';
 import { entryBytes, type SegmentRef } from '../../repository/data/format.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
-import { Lanes } from '../../system/lanes.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import { type Cluster, logContext } from './cluster.ts';
 
 export interface DataBackupDeps {
@@ -72,8 +72,8 @@ async function backupLog(
   const chain = await ctx.view.fromRegister();
   const held = byLoglet(await archive.segments(logId));
   const segments = await wantedSegments(ctx, chain);
-  const uploads = new Lanes(UPLOADS);
-  const lanes = new Lanes(SEGMENTS);
+  const uploads = new TaskPool(UPLOADS);
+  const pool = new TaskPool(SEGMENTS);
   const done: SegmentDone[] = [];
   let sentBytes = 0;
   let sentObjects = 0;
@@ -82,14 +82,14 @@ async function backupLog(
       done.push({ ...segment, wanted, gaps: [], unread: [], whole: true });
       continue;
     }
-    await lanes.begin(async () => {
+    await pool.begin(async () => {
       const work = {
         archive,
         logId,
         wanted,
         final,
         uploads,
-        loglet: logletOf(segment, cluster.logServers),
+        loglet: openLoglet(segment, cluster.logServers),
         progress: ({ sizeBytes }: { sizeBytes: number }) => {
           sentObjects += 1;
           sentBytes += sizeBytes;
@@ -99,8 +99,8 @@ async function backupLog(
       done.push(await backupSegment(work));
     });
   }
-  await lanes.end();
-  return resultOf(chain, done, { sentObjects, sentBytes });
+  await pool.end();
+  return toResult(chain, done, { sentObjects, sentBytes });
 }
 
 interface Wanted {
@@ -125,17 +125,17 @@ async function wantedSegments(ctx: LogContext, chain: Chain): Promise<Wanted[]> 
 
 /** What was acknowledged, a commit quorum holds, or a store was told: never what might be acknowledged, and might not. */
 async function determined(ctx: LogContext, segment: Segment): Promise<Position> {
-  const loglet = logletOf(segment, ctx.logServers);
+  const loglet = openLoglet(segment, ctx.logServers);
   const end = endOfSegment(segment);
-  const [survey, acknowledged] = await Promise.all([
+  const [answers, acknowledged] = await Promise.all([
     loglet.states(),
     end === undefined ? acknowledgedBy(loglet) : undefined,
   ]);
   // With one member down, the others may not have been told yet.
-  const told = acknowledged !== undefined && acknowledged > segment.start ? acknowledged : segment.start;
-  if (!(await isKnownActive(ctx, segment, survey))) return told;
-  const known = survey.copies.map(({ state }) => state.knownCommitted);
-  const bound = known.reduce(largest, largest(told, boundOf(segment, survey.copies)));
+  const reported = acknowledged !== undefined && acknowledged > segment.start ? acknowledged : segment.start;
+  if (!(await isKnownActive(ctx, segment, answers))) return reported;
+  const known = answers.copies.map(({ state }) => state.knownCommitted);
+  const bound = known.reduce(largest, largest(reported, commitBound(segment, answers.copies)));
   return end !== undefined && bound > end ? end : bound;
 }
 
@@ -154,7 +154,7 @@ function isHeld(held: Map<LogletId, SegmentRef[]>, { logletId, end }: Segment, {
   return (held.get(logletId) ?? []).some((ref) => ref.from <= from && ref.end === end);
 }
 
-function resultOf(
+function toResult(
   chain: Chain,
   done: readonly SegmentDone[],
   sent: { readonly sentObjects: number; readonly sentBytes: number },
@@ -190,7 +190,7 @@ interface SegmentWork {
   /** Its end cannot move any more, so that a manifest may say that it is whole. */
   readonly final: boolean;
   /** Uploads of all segments share them. */
-  readonly uploads: Lanes;
+  readonly uploads: TaskPool;
   readonly progress: (object: DataObject) => void;
 }
 

@@ -5,12 +5,12 @@ import type { ClusterId, LogId, ServerId } from '../../core/ids.ts';
 import { askAll } from '../../log/client/askAll.ts';
 import { ChainView, metaStoreFailed } from '../../log/client/chainView.ts';
 import { DEFAULT_PATIENCE, type LogContext, type LogletPolicy } from '../../log/client/context.ts';
-import { type CreateLogRequest, mustBeOurs } from '../../log/client/createLog.ts';
+import { assertOurs, type CreateLogRequest } from '../../log/client/createLog.ts';
 import type { LogServer } from '../../log/LogServer.ts';
 import type { ChainCache, MetaStore } from '../../log/MetaStore.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
 import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';
-import { Lanes } from '../../system/lanes.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import type { Clock, Random, Reporter } from '../../system/ports.ts';
 
 /** A cluster as the operations see it. */
@@ -65,7 +65,7 @@ export async function readRegisters(
   only?: LogId,
 ): Promise<Chain[]> {
   const logs = only === undefined ? await metaStore.list() : [only];
-  const chains = await Lanes.each(logs, REGISTERS_AT_A_TIME, (logId) => metaStore.get(logId));
+  const chains = await TaskPool.each(logs, REGISTERS_AT_A_TIME, (logId) => metaStore.get(logId));
   return chains.filter((chain) => chain !== undefined);
 }
 
@@ -85,10 +85,10 @@ export async function newLogIn({ clusterId, metaStore }: Cluster): Promise<Creat
  * The register's chain, or an error that tells an unknown log from a lost register: servers that hold loglets of a log
  * prove that it had one.
  */
-export async function registerOf(cluster: Cluster, logId: LogId): Promise<Chain> {
+export async function requireRegister(cluster: Cluster, logId: LogId): Promise<Chain> {
   const chain = await readRegister(cluster, logId);
   if (chain !== undefined) return chain;
-  const holders = await holdersOf(cluster, logId);
+  const holders = await findHolders(cluster, logId);
   if (holders.length === 0)
     throw new DrError('E_UNKNOWN_LOG', {
       message: `There is no log ${logId}: neither the MetaStore nor any server that answers knows it. Nothing was changed.`,
@@ -105,14 +105,14 @@ async function readRegister(cluster: Cluster, logId: LogId): Promise<Chain | und
   return chain;
 }
 
-async function holdersOf(cluster: Cluster, logId: LogId): Promise<string[]> {
+async function findHolders(cluster: Cluster, logId: LogId): Promise<string[]> {
   const replies = await askAll(cluster.logServers, cluster.logServers.keys(), async (server) => {
     let loglets = 0;
     for await (const item of server.inventory({ logId })) {
-      if (item.item === 'server') mustBeOurs(cluster, item.status);
+      if (item.item === 'server') assertOurs(cluster, item.status);
       if (item.item === 'loglet') loglets += 1;
     }
     return { ok: true, value: loglets };
   });
-  return replies.flatMap((reply) => (reply.said === 'yes' && reply.value > 0 ? [reply.serverId] : []));
+  return replies.flatMap((reply) => (reply.kind === 'yes' && reply.value > 0 ? [reply.serverId] : []));
 }

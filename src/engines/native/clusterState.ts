@@ -1,11 +1,11 @@
 import { lastSegment } from '../../core/chain.ts';
 import { isPortError, PortError } from '../../core/errors.ts';
 import type { AccessFailure, Observation } from '../../core/evidence.ts';
+import type { ClusterObservation, MetaStoreStatus } from '../../core/findings/clusterState.ts';
+import { type ClusterState, deriveState, withRefused } from '../../core/findings/clusterState.ts';
 import type { Finding } from '../../core/findings/finding.ts';
-import { findingsOf } from '../../core/findings/findings.ts';
+import { runChecks } from '../../core/findings/findings.ts';
 import type { LastLoglet } from '../../core/findings/lastLoglet.ts';
-import type { Look, MetaStoreLook } from '../../core/findings/situation.ts';
-import { type Situation, situationOf, withRefused } from '../../core/findings/situation.ts';
 import type { LogId, LogletId, Position, StoreId } from '../../core/ids.ts';
 import { askAll } from '../../log/client/askAll.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
@@ -18,11 +18,11 @@ import { observe } from './observe.ts';
  * One look at everything, which fails for nothing: a MetaStore that denies, or holds bytes that fail their check, is
  * part of what is wrong with the cluster.
  */
-export async function lookAt(cluster: Cluster): Promise<Look> {
+export async function observeCluster(cluster: Cluster): Promise<ClusterObservation> {
   const reading = new TolerantReading(cluster.metaStore);
   const [observation, health] = await Promise.all([
     observeSteadily(cluster, reading.metaStore).then((seen) => withSightings(cluster, seen)),
-    healthOf(cluster.metaStore),
+    checkHealth(cluster.metaStore),
   ]);
   const problem = reading.problem ?? health.problem;
   return {
@@ -66,7 +66,7 @@ function isAheadOfServers({ servers, chains }: Observation): boolean {
   });
 }
 
-async function healthOf(metaStore: MetaStore): Promise<MetaStoreLook> {
+async function checkHealth(metaStore: MetaStore): Promise<MetaStoreStatus> {
   const { kind } = metaStore.description;
   try {
     return { kind, ...(await metaStore.health()) };
@@ -134,15 +134,15 @@ export interface Sequencers {
 }
 
 /** Asked only where they will answer: a dead server has cost its time-out already. */
-export async function askSequencers({ logServers }: Cluster, { logs }: Situation): Promise<Sequencers> {
+export async function askSequencers({ logServers }: Cluster, { logs }: ClusterState): Promise<Sequencers> {
   const refused = new Set<LogletId>();
   const acknowledged = new Map<LogletId, Position>();
-  const ask = async ({ taking, facts: { logletId, descriptor } }: LastLoglet): Promise<void> => {
+  const ask = async ({ taking, info: { logletId, descriptor } }: LastLoglet): Promise<void> => {
     if (taking !== 'appends' || descriptor === undefined) return;
     const { serverId } = descriptor.sequencer;
     const [reply] = await askAll(logServers, [serverId], (server) => server.acknowledgedTail(logletId));
-    if (reply?.said === 'no') refused.add(logletId);
-    if (reply?.said === 'yes') acknowledged.set(logletId, reply.value.tail);
+    if (reply?.kind === 'no') refused.add(logletId);
+    if (reply?.kind === 'yes') acknowledged.set(logletId, reply.value.tail);
   };
   await Promise.all(logs.map(({ last }) => last && ask(last)));
   return { refused, acknowledged };
@@ -150,15 +150,15 @@ export async function askSequencers({ logServers }: Cluster, { logs }: Situation
 
 export interface Judged {
   readonly sequencers: Sequencers;
-  readonly situation: Situation;
+  readonly state: ClusterState;
   readonly findings: readonly Finding[];
 }
 
 /** One look, and what sequencers say: one whose loglet was sealed elsewhere takes nothing, and no copy tells. */
 export async function judge(cluster: Cluster): Promise<Judged> {
-  const seen = situationOf(await lookAt(cluster));
+  const seen = deriveState(await observeCluster(cluster));
   const sequencers = await askSequencers(cluster, seen);
   const { refused } = sequencers;
-  const situation = refused.size === 0 ? seen : withRefused(seen, refused);
-  return { situation, findings: findingsOf(situation), sequencers };
+  const state = refused.size === 0 ? seen : withRefused(seen, refused);
+  return { state, findings: runChecks(state), sequencers };
 }

@@ -113,7 +113,7 @@ async function sameTo(
   if (!areWhole) return undefined;
   const ids = asked.map((copy) => copy.serverId);
   const replies = await askAll(servers, ids, (server) => server.digest({ logletId, from, to }));
-  const digests = replies.flatMap((reply) => (reply.said === 'yes' ? [reply.value] : []));
+  const digests = replies.flatMap((reply) => (reply.kind === 'yes' ? [reply.value] : []));
   const [first] = digests;
   const areSame = digests.every((one) => one.sha256 === first?.sha256 && one.to === first.to);
   if (first === undefined || first.to <= from || digests.length < asked.length || !areSame) return undefined;
@@ -201,8 +201,8 @@ async function readWindow(
     const [reply] = await askAll(servers, [copy.serverId], (server) =>
       server.read({ logletId: copy.logletId, from: next, to, maxBytes: CHUNK_BYTES, uncommitted: true }),
     );
-    if (reply?.said === 'no' && reply.refusal.code === 'corrupt') isDamaged();
-    else if (reply?.said !== 'yes' || reply.value.entries.length === 0)
+    if (reply?.kind === 'no' && reply.refusal.code === 'corrupt') isDamaged();
+    else if (reply?.kind !== 'yes' || reply.value.entries.length === 0)
       return { digests, damaged, entries, bytes, stopped: reply ? reason([reply]) : 'it was not asked' };
     else {
       const before = next;
@@ -224,6 +224,6 @@ async function readWindow(
 }
 
 function reason(replies: Parameters<typeof describeReplies>[0]): string {
-  const said = describeReplies(replies);
-  return said === '' ? 'it answers without entries' : said;
+  const message = describeReplies(replies);
+  return message === '' ? 'it answers without entries' : message;
 }

@@ -22,9 +22,9 @@ import type { Connection } from '../connection.ts';
 import { credentialsNow } from '../credentials.ts';
 import { from, openedFrom } from '../origin.ts';
 import type { Cluster } from './cluster.ts';
-import { requirementsOf } from './ownRepository.ts';
+import { readRequirements } from './ownRepository.ts';
 
-export interface Surroundings {
+export interface Context {
   readonly clock: Clock;
   readonly random: Random;
   readonly reporter: Reporter;
@@ -37,18 +37,20 @@ export interface Surroundings {
 /** A driver for each part of the cluster. Only those that the configuration names are loaded. */
 export async function connect(
   config: Config,
-  around: Surroundings,
+  context: Context,
 ): Promise<{ connection: Connection; disconnect: () => Promise<void> }> {
-  const credentials = credentialsNow(config.credentials, (failure) => around.reporter.warn(causeOf(failure)));
+  const credentials = credentialsNow(config.credentials, (failure) =>
+    context.reporter.warn(causeOf(failure)),
+  );
   const [logServers, metaStore, found] = await Promise.all([
     openLogServers(config, credentials),
     openMetaStore(config, credentials),
-    openConfiguredRepository(config, false, around.reporter),
+    openConfiguredRepository(config, false, context.reporter),
   ]);
-  const { clock, random, reporter, prompter } = around;
-  const writtenBy = `vlog-dr ${around.version}`;
+  const { clock, random, reporter, prompter } = context;
+  const writtenBy = `vlog-dr ${context.version}`;
   const clusterId = config.cluster.id;
-  const isNew = around.create && found && (await mayBeMade(found, { clusterId, logServers, metaStore }));
+  const isNew = context.create && found && (await mayBeMade(found, { clusterId, logServers, metaStore }));
   if (isNew) await found.close();
   const repository = isNew ? await openConfiguredRepository(config, true, reporter) : found;
   const snapshots = repository && new Snapshots({ repository, clusterId, clock, random, writtenBy });
@@ -208,7 +210,7 @@ async function mayBeMade(
   } catch (error) {
     if (!isPortError(error, 'unavailable')) return false;
   }
-  return (await requirementsOf(cluster)).length === 0;
+  return (await readRequirements(cluster)).length === 0;
 }
 
 /**

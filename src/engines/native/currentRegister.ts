@@ -7,7 +7,7 @@ import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { chainsOf } from '../../core/reconstruct/order.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
 import { replaceChain } from '../../log/client/reconfigure/install.ts';
-import { type Cluster, logContext, registerOf } from './cluster.ts';
+import { type Cluster, logContext, requireRegister } from './cluster.ts';
 import { snapshotChain } from './finish.ts';
 import { observe } from './observe.ts';
 
@@ -16,12 +16,12 @@ import { observe } from './observe.ts';
  * the repository and this machine know of the log. Built on an older one, a segment hides acknowledged entries.
  */
 export async function currentRegister(cluster: Cluster, logId: LogId): Promise<Chain> {
-  const chain = await registerOf(cluster, logId);
+  const chain = await requireRegister(cluster, logId);
   const seen = await observe(cluster, { only: logId });
-  if (problemOf(chain, seen) === undefined) return chain;
+  if (findProblem(chain, seen) === undefined) return chain;
   // Somebody may have gone on between the two questions. Read after the evidence, an older register went backwards.
-  const again = await registerOf(cluster, logId);
-  const problem = problemOf(again, seen);
+  const again = await requireRegister(cluster, logId);
+  const problem = findProblem(again, seen);
   if (problem !== undefined) throw problem;
   return again;
 }
@@ -30,19 +30,19 @@ export async function currentRegister(cluster: Cluster, logId: LogId): Promise<C
  * The same of many logs, by one look: all that have a register, or those named. Two sides of a fork are left to the caller,
  * who may go on with the other logs.
  */
-export async function mustBeCurrent(
+export async function assertCurrent(
   cluster: Cluster,
   { logs, seen }: { readonly logs?: readonly LogId[]; readonly seen?: Observation } = {},
 ): Promise<void> {
   const observation = seen ?? (await observe(cluster, { useRepository: false }));
   for (const { logId, chain } of observation.registers) {
     if (logs?.includes(logId) === false) continue;
-    const problem = problemOf(chain, observation);
+    const problem = findProblem(chain, observation);
     if (problem !== undefined && problem.code !== 'E_FORK') await currentRegister(cluster, logId);
   }
 }
 
-function problemOf(chain: Chain, seen: Observation): DrError | undefined {
+function findProblem(chain: Chain, seen: Observation): DrError | undefined {
   const { logId } = chain;
   // Of this log alone: to put all chains in order again for each log takes minutes for a thousand.
   const others = chainsOf(seen, logId).filter(({ source }) => source !== 'register');
@@ -72,11 +72,11 @@ const MAX_ROUNDS = 16;
 export async function changeChain(
   cluster: Cluster,
   logId: LogId,
-  { truth, next }: { readonly truth: string; readonly next: (chain: Chain) => Chain | undefined },
+  { effect, next }: { readonly effect: string; readonly next: (chain: Chain) => Chain | undefined },
 ): Promise<Chain> {
   const ctx = logContext(cluster, logId);
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
-    const chain = await registerOf(cluster, logId);
+    const chain = await requireRegister(cluster, logId);
     const changed = next(chain);
     // Again: a run that was killed may not have come to it.
     if (changed === undefined) {
@@ -84,14 +84,14 @@ export async function changeChain(
       return chain;
     }
     const to = { ...changed, version: chain.version + 1 };
-    const { installed, current } = await replaceChain(ctx, { from: chain, to, truth });
+    const { installed, current } = await replaceChain(ctx, { from: chain, to, effect });
     await ctx.view.learn(current);
     if (!installed) continue;
     await snapshotChain(cluster, current, { before: chain });
     return current;
   }
   throw new DrError('E_OUTCOME_UNKNOWN', {
-    message: `The chain of log ${logId} kept changing. ${truth}`,
+    message: `The chain of log ${logId} kept changing. ${effect}`,
     hint: 'Resume the run.',
   });
 }

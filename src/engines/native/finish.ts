@@ -1,7 +1,7 @@
 import { type Chain, chainProblems, lastSegment } from '../../core/chain.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import { showsUnsealed } from '../../log/client/finality.ts';
-import { logletOf } from '../../log/client/loglets/loglets.ts';
+import { openLoglet } from '../../log/client/loglets/loglets.ts';
 import { replaceChain } from '../../log/client/reconfigure/install.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
@@ -46,12 +46,12 @@ const PLACE_MISSING: ReadonlySet<string> = new Set([
 export async function releaseLog(cluster: Cluster, into: MetaStore, expected: Chain): Promise<Chain> {
   const ctx = logContext(cluster, expected.logId, into);
   for (let round = 0; round < RELEASE_ROUNDS; round += 1) {
-    const held = mustHold(expected, await into.get(expected.logId));
+    const held = assertHolds(expected, await into.get(expected.logId));
     if (held.frozen !== true) return held;
     const { frozen: _, ...rest } = held;
     const thawed: Chain = { ...rest, version: held.version + 1 };
-    const truth = 'Trim and collection stay frozen.';
-    const { current } = await replaceChain(ctx, { from: held, to: thawed, truth });
+    const effect = 'Trim and collection stay frozen.';
+    const { current } = await replaceChain(ctx, { from: held, to: thawed, effect });
     await ctx.view.learn(current);
     if (current.frozen === true) continue;
     await snapshotChain(cluster, current, { before: held });
@@ -65,9 +65,9 @@ export async function releaseLog(cluster: Cluster, into: MetaStore, expected: Ch
 /** Lost races against clients that extend the log already. */
 const RELEASE_ROUNDS = 8;
 
-function mustHold(expected: Chain, held: Chain | undefined): Chain {
+function assertHolds(expected: Chain, held: Chain | undefined): Chain {
   const isThere = expected.segments.every(
-    (segment, place) => held?.segments[place]?.logletId === segment.logletId,
+    (segment, index) => held?.segments[index]?.logletId === segment.logletId,
   );
   const problems = held === undefined ? ['The register is empty.'] : chainProblems(held);
   if (held !== undefined && isThere && held.version >= expected.version && problems.length === 0) return held;
@@ -110,7 +110,7 @@ export async function awaitsSnapshot(cluster: Cluster, chain: Chain): Promise<bo
 /** Whether the last loglet takes appends from those who answer. */
 export async function isWritable(cluster: Cluster, chain: Chain): Promise<boolean> {
   const last = lastSegment(chain);
-  const { copies } = await logletOf(last, cluster.logServers).states();
+  const { copies } = await openLoglet(last, cluster.logServers).states();
   return showsUnsealed(
     last,
     copies.filter((copy) => copy.state.activatedAt !== undefined),

@@ -3,7 +3,7 @@ import { exportedLine } from '../../core/codec/exportedEntry.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
-import { givenUpIn, type Holding, holdingsOf } from '../../core/reconstruct/holdings.ts';
+import { givenUpIn, type Holding, listHoldings } from '../../core/reconstruct/holdings.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
 import type { Reply } from '../../log/client/askAll.ts';
 import { readCopy } from '../../log/client/loglets/readCopy.ts';
@@ -31,7 +31,7 @@ export async function* heldLines(
   written: Written,
 ): AsyncGenerator<string> {
   for (const holding of holdings) {
-    for await (const entry of entriesOf(readers, holding, written)) {
+    for await (const entry of readEntries(readers, holding, written)) {
       const acknowledged = entry.position < holding.acknowledged ? 'yes' : 'perhaps';
       written.entries += 1;
       yield exportedLine(entry, { logletId: holding.logletId, acknowledged });
@@ -39,7 +39,7 @@ export async function* heldLines(
   }
 }
 
-async function* entriesOf(
+async function* readEntries(
   servers: Readers,
   { logletId, servers: serverIds, from, to }: Holding,
   { missing }: Written,
@@ -70,7 +70,7 @@ async function* entriesOf(
 /** Where the next copy begins, of those that were trimmed beyond here; `to` where there is none. */
 function firstHeldAbove(replies: readonly Reply<unknown>[], next: Position, to: Position): Position {
   return replies.reduce((least, reply) => {
-    if (reply.said !== 'no' || reply.refusal.code !== 'trimmed') return least;
+    if (reply.kind !== 'no' || reply.refusal.code !== 'trimmed') return least;
     const { firstHeld } = reply.refusal;
     return firstHeld > next && firstHeld < least ? firstHeld : least;
   }, to);
@@ -98,11 +98,11 @@ export async function findHeld(
     NO_CONSENT,
   );
   const { path, otherSides, abandoned, candidates, orphans } = branching;
-  const installed = holdingsOf([...path, ...otherSides, ...abandoned]);
+  const installed = listHoldings([...path, ...otherSides, ...abandoned]);
   const held = [
-    ...path.flatMap((facts) => givenUpIn(facts) ?? []),
+    ...path.flatMap((info) => givenUpIn(info) ?? []),
     ...installed,
-    ...holdingsOf([...candidates, ...orphans]),
+    ...listHoldings([...candidates, ...orphans]),
   ].find((one) => one.logletId === logletId);
   if (held !== undefined && held.servers.length > 0) return { held, readers };
   const where = stopped.length === 0 ? 'No server that answers' : 'None of these directories';

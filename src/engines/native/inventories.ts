@@ -14,8 +14,8 @@ import type { RepositoryGuarantees } from '../../repository/Repository.ts';
 import type { SnapshotDocument } from '../../repository/snapshots/format.ts';
 import { describeRef } from '../../repository/snapshots/read.ts';
 import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';
-import { Lanes } from '../../system/lanes.ts';
-import { codesOf, tlsFailure } from '../../system/network.ts';
+import { TaskPool } from '../../system/concurrency.ts';
+import { errorCodes, tlsFailure } from '../../system/network.ts';
 import type { Cluster } from './cluster.ts';
 
 /**
@@ -39,7 +39,7 @@ export async function readInventory(
 /** Tells a server that refuses us from one that does not answer. */
 export function classifyAccessFailure(error: unknown): AccessFailure | undefined {
   if (!isPortError(error, 'denied')) return undefined;
-  return tlsFailure(codesOf(error)) === undefined ? 'credentials' : 'tls';
+  return tlsFailure(errorCodes(error)) === undefined ? 'credentials' : 'tls';
 }
 
 async function collect(
@@ -124,15 +124,15 @@ export async function readRepository({ snapshots }: Cluster, only?: LogId): Prom
     const { readOnly, ...guarantees } = await probed(snapshots);
     // Before all that may be damaged, and also where no repository was made yet: a recovery may have begun there.
     numbersTaken = await snapshots.claimedNumbers();
-    const lanes = new Lanes(LOGS_AT_A_TIME);
+    const pool = new TaskPool(LOGS_AT_A_TIME);
     let count = 0;
     for await (const logId of snapshots.listLogs()) {
       const place = count++;
-      await lanes.begin(async () => {
+      await pool.begin(async () => {
         found[place] = await newestSound(snapshots, logId);
       });
     }
-    await lanes.end();
+    await pool.end();
     const { chains, rejected } = read();
     const repositoryId = await snapshots.repositoryId();
     const greatestClaim = await snapshots.greatestClaim(numbersTaken);
@@ -186,14 +186,14 @@ function fenceable(
 async function newestSound(snapshots: Snapshots, logId: LogId) {
   const rejected: RejectedEvidence[] = [];
   for await (const item of snapshots.newestFirst(logId)) {
-    if ('document' in item) return { chains: [evidenceOf(item.document)], rejected };
+    if ('document' in item) return { chains: [toEvidence(item.document)], rejected };
     if (rejected.length === 0)
       rejected.push({ source: 'snapshot', name: describeRef(item.ref), problem: item.problem });
   }
   return { chains: [], rejected };
 }
 
-function evidenceOf({ version, chain, takenAt }: SnapshotDocument): ChainEvidence {
+function toEvidence({ version, chain, takenAt }: SnapshotDocument): ChainEvidence {
   return { source: 'snapshot', name: `snapshot ${version} of log ${chain.logId}`, chain, takenAt };
 }
 

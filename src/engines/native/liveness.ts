@@ -37,7 +37,7 @@ async function findSightings(
     value: await server.reachPeers(unreachable),
   }));
   for (const reply of replies) {
-    for (const peer of reply.said === 'yes' ? reply.value : []) {
+    for (const peer of reply.kind === 'yes' ? reply.value : []) {
       if (peer.clusterId !== clusterId) continue;
       const seenBy = [...(sightings.get(peer.serverId)?.seenBy ?? []), reply.serverId];
       sightings.set(peer.serverId, { storeId: peer.storeId, seenBy });
@@ -57,7 +57,7 @@ export async function assertNotAlive(
   if (stores.length === 0) return;
   const replies = await askStatus(cluster.logServers);
   const witnesses = replies.flatMap((reply) =>
-    reply.said === 'yes' && reply.value.serverId === reply.serverId ? reply.serverId : [],
+    reply.kind === 'yes' && reply.value.serverId === reply.serverId ? reply.serverId : [],
   );
   const unreachable = [...new Set(stores.map(({ serverId }) => serverId))].filter(
     (id) => !witnesses.includes(id),
@@ -65,7 +65,7 @@ export async function assertNotAlive(
   const sightings = await findSightings(cluster, { unreachable, witnesses });
   const alive = unreachable.flatMap((serverId) => {
     const reply = replies.find((one) => one.serverId === serverId);
-    if (reply?.said === 'nothing' && isPortError(reply.error, 'denied'))
+    if (reply?.kind === 'nothing' && isPortError(reply.error, 'denied'))
       return { serverId, proof: `${serverId} is running, but access to it failed (${reply.error.message}).` };
     const sighting = sightings.get(serverId);
     if (sighting === undefined || !stores.some(({ storeId }) => storeId === sighting.storeId)) return [];
@@ -88,7 +88,7 @@ export async function assertOneCluster({
 }: Pick<Cluster, 'logServers' | 'clusterId'>): Promise<void> {
   const replies = await askStatus(logServers);
   const foreign = replies.flatMap((reply) =>
-    reply.said === 'yes' && reply.value.clusterId !== clusterId
+    reply.kind === 'yes' && reply.value.clusterId !== clusterId
       ? { serverId: reply.serverId, found: reply.value.clusterId }
       : [],
   );

@@ -10,20 +10,20 @@ import type { Config, EtcdConfig, RestateConfig } from '../config/config.ts';
 import { etcdOptions, readCredential } from '../credentials.ts';
 import { chainsIn, type Engine, type EtcdAdminOptions, registersIn } from '../etcd/options.ts';
 import type {
-  MemberPlace,
+  MemberConfig,
   MetaStoreAdmin,
   RegisterStoreAdmin,
   SurvivorContents,
   SurvivorSet,
 } from '../MetaStoreAdmin.ts';
 
-interface Around {
+interface Context {
   readonly clock: Clock;
   readonly reporter: Reporter;
 }
 
 /** The members of the configured MetaStore, as processes with data directories. */
-export async function openMetaStoreAdmin(config: Config, around: Around): Promise<MetaStoreAdmin> {
+export async function openMetaStoreAdmin(config: Config, context: Context): Promise<MetaStoreAdmin> {
   const { metaStore, cluster, timeouts } = config;
   const isEtcd = metaStore.kind === 'etcd';
   const etcd: EtcdConfig = isEtcd
@@ -43,7 +43,7 @@ export async function openMetaStoreAdmin(config: Config, around: Around): Promis
     },
   };
   const members = isEtcd ? membersOf(config, metaStore) : [];
-  const options = await optionsOf(config, { etcd, reach, members }, around);
+  const options = await optionsOf(config, { etcd, reach, members }, context);
   const { EtcdAdmin } = await import('../etcd/etcdAdmin.ts');
   return new EtcdAdmin(options, engine, isEtcd ? 'etcd' : 'file');
 }
@@ -52,7 +52,7 @@ export async function openMetaStoreAdmin(config: Config, around: Around): Promis
 export async function openRegisterStoreAdmin(
   config: RestateConfig,
   etcd: Omit<EtcdConfig, 'prefix'>,
-  around: Around,
+  context: Context,
 ): Promise<RegisterStoreAdmin> {
   const { requestMs } = config.timeouts;
   const reach = etcdOptions({ ...etcd, prefix: '' }, { requestTimeoutMs: requestMs });
@@ -63,7 +63,7 @@ export async function openRegisterStoreAdmin(
       return { held: { registers }, problems, keys: await store.countOf(registers) };
     },
   };
-  const options = await optionsOf(config, { etcd, reach, members: membersOf(config, etcd) }, around);
+  const options = await optionsOf(config, { etcd, reach, members: membersOf(config, etcd) }, context);
   const { EtcdAdmin } = await import('../etcd/etcdAdmin.ts');
   return new EtcdAdmin(options, engine, 'etcd');
 }
@@ -74,13 +74,13 @@ async function optionsOf(
   store: {
     readonly etcd: Omit<EtcdConfig, 'prefix'>;
     readonly reach: GatewayOptions;
-    readonly members: readonly MemberPlace[];
+    readonly members: readonly MemberConfig[];
   },
-  around: Around,
+  context: Context,
 ): Promise<EtcdAdminOptions> {
   const { etcd, reach, members } = store;
   return {
-    ...around,
+    ...context,
     members,
     workDir: join(stateDir, 'force-new-cluster'),
     openGateway: (endpoint: string) => new EtcdGateway({ ...reach, endpoints: [endpoint] }),
@@ -103,7 +103,7 @@ function credentialsOf(etcd: Omit<EtcdConfig, 'prefix'>): Record<string, string>
 function membersOf(
   { file }: Pick<Config, 'file'>,
   { members, endpoints }: Omit<EtcdConfig, 'prefix'>,
-): readonly MemberPlace[] {
+): readonly MemberConfig[] {
   if (members !== undefined && members.length > 0) return members;
   throw new DrError('E_CONFIG', {
     message: `${file} does not name the members of this etcd, only addresses for clients. Nothing was done.`,

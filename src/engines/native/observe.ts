@@ -11,7 +11,7 @@ import type {
   ServerAnswer,
 } from '../../core/evidence.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
-import { mustBeOurs } from '../../log/client/createLog.ts';
+import { assertOurs } from '../../log/client/createLog.ts';
 import type { InventoryItem } from '../../log/LogServer.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import { type Cluster, readRegisters } from './cluster.ts';
@@ -70,7 +70,7 @@ export async function observe(
     readIfThere(into, only),
     Promise.all((extra.metaStores ?? []).map(readSurvivor)),
   ]);
-  mustBeTheCluster(cluster, [...answers.map(([, answer]) => answer), ...offline]);
+  assertSameCluster(cluster, [...answers.map(([, answer]) => answer), ...offline]);
   const found = [
     ...repository.chains,
     ...cache.chains,
@@ -107,10 +107,10 @@ function answerFrom(serverId: ServerId, answer: ServerAnswer): ServerAnswer {
 }
 
 /** One server of another cluster is a finding. Where all that answer are of another cluster, the configuration is wrong. */
-function mustBeTheCluster(cluster: Cluster, answers: readonly ServerAnswer[]): void {
+function assertSameCluster(cluster: Cluster, answers: readonly ServerAnswer[]): void {
   const heard = answers.filter(({ kind }) => kind !== 'silent');
   if (heard.some(({ kind }) => kind !== 'other cluster')) return;
-  for (const answer of heard) if (answer.kind === 'other cluster') mustBeOurs(cluster, answer.status);
+  for (const answer of heard) if (answer.kind === 'other cluster') assertOurs(cluster, answer.status);
 }
 
 /** Configured servers, and all that any descriptor names: the universe that every proof rests on. */

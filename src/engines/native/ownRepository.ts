@@ -28,20 +28,20 @@ export async function ownRepository(snapshots: Snapshots, required: readonly Req
  * What the registers require; where no register can be read, what the newest loglet of each log does. For whoever is about
  * to make a repository, before anything else of the cluster was looked at.
  */
-export async function requirementsOf(
+export async function readRequirements(
   cluster: Pick<Cluster, 'metaStore' | 'logServers' | 'clusterId'>,
 ): Promise<Requirement[]> {
   const registers = await readRegisters(cluster.metaStore).catch((error: unknown) => {
     if (isPortError(error) || error instanceof DrError) return [];
     throw error;
   });
-  if (registers.length > 0) return registers.flatMap(requirementOf);
+  if (registers.length > 0) return registers.flatMap(toRequirement);
   const newest = await newestDescriptors(cluster);
-  return newest.flatMap(requirementOf);
+  return newest.flatMap(toRequirement);
 }
 
 /** Of a register, or of a loglet that binds its successor. */
-export function requirementOf({
+export function toRequirement({
   logId,
   snapshots,
 }: {

@@ -6,7 +6,7 @@ import type { LogId, Position } from '../../core/ids.ts';
 import type { DataManifest, NamedData } from '../../repository/data/format.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
 import type { LogDocument, SnapshotDocument } from '../../repository/snapshots/format.ts';
-import { type BackupDeps, idOf } from '../backups.ts';
+import { type BackupDeps, formatId } from '../backups.ts';
 import { neededByPoints } from '../restorePoints.ts';
 
 const historyProblemSchema = z.object({
@@ -83,12 +83,12 @@ async function verifyLog(
 ): Promise<LogVerdict> {
   const check = new HistoryCheck();
   for await (const found of deps.snapshots.documents(logId)) {
-    if ('problem' in found) check.damaged(idOf(found.ref), found.ref, found.problem);
-    else check.sound(idOf(found.ref), found.document);
+    if ('problem' in found) check.damaged(formatId(found.ref), found.ref, found.problem);
+    else check.sound(formatId(found.ref), found.document);
   }
   const { newest, snapshots, gaps, problems } = check;
-  const id = newest === undefined ? null : idOf(newest);
-  const register = await registerOf(deps, logId);
+  const id = newest === undefined ? null : formatId(newest);
+  const register = await readRegister(deps, logId);
   const chain = register === 'unknown' ? newest?.chain : register.chain;
   const trimPoint = chain?.trimPoint ?? 0n;
   const ofPoints = data?.points === undefined ? 0n : (data.points.get(logId) ?? trimPoint);
@@ -107,7 +107,7 @@ async function verifyLog(
   };
 }
 
-async function registerOf(
+async function readRegister(
   { metaStore }: BackupDeps,
   logId: LogId,
 ): Promise<'unknown' | { chain: Chain | undefined }> {
@@ -146,7 +146,7 @@ class HistoryCheck {
 
   damaged(id: string, at: { generation: Generation; version: number }, problem: string): void {
     this.#enter(at.generation);
-    this.#say('damaged', id, problem);
+    this.#report('damaged', id, problem);
     this.#isBlind = true;
     this.#last = at.version;
   }
@@ -174,14 +174,14 @@ class HistoryCheck {
 
   #checkPlace(id: string, document: LogDocument): void {
     const { version } = document;
-    if (this.#isFenced) this.#say('pastFence', id, 'A recovery had closed this generation before it.');
+    if (this.#isFenced) this.#report('pastFence', id, 'A recovery had closed this generation before it.');
     if (this.#opening === undefined && this.#last === undefined)
-      this.#say('openingMissing', id, 'Nothing says at which version its generation begins.');
+      this.#report('openingMissing', id, 'Nothing says at which version its generation begins.');
     const isFirst = this.#last === undefined;
     const isOldest = isFirst && this.newest === undefined;
     const expected = isFirst ? (this.#opening ?? version) : (this.#last ?? 0) + 1;
     if (version !== expected && !isOldest)
-      this.#say('hole', id, `Version ${expected} should be before it, and is not there.`);
+      this.#report('hole', id, `Version ${expected} should be before it, and is not there.`);
   }
 
   #addSnapshot(id: string, document: SnapshotDocument): void {
@@ -189,15 +189,15 @@ class HistoryCheck {
     const before = this.newest;
     const { previous } = document;
     if (!this.#isBlind && before !== undefined && previous?.digest !== before.digest)
-      this.#say('linkBroken', id, 'It does not follow the snapshot that stands before it.');
+      this.#report('linkBroken', id, 'It does not follow the snapshot that stands before it.');
     if (before !== undefined && sameGeneration(before.generation, document.generation))
       for (const index of rewrittenSegments(before.chain, document.chain))
-        this.#say('rewritten', id, `Segment ${index} is another one than in the version before.`);
+        this.#report('rewritten', id, `Segment ${index} is another one than in the version before.`);
     this.newest = document;
     this.#isBlind = false;
   }
 
-  #say(kind: Kind, id: string, message: string): void {
+  #report(kind: Kind, id: string, message: string): void {
     this.problems.push({ kind, id, message });
   }
 }

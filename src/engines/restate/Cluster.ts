@@ -5,10 +5,10 @@ import type {
   NodeSettings,
   OfflineMarker,
   PartitionAnswer,
-  PartitionLook,
-  ReplicaLook,
+  PartitionStatus,
+  ReplicaStatus,
   ScatteredCopy,
-  SequencerLook,
+  SequencerStatus,
 } from '../../core/restate/evidence.ts';
 import type { NewRecord, StoredRecord } from '../../core/restate/records.ts';
 import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
@@ -64,13 +64,13 @@ export interface RestateCluster {
   readonly records: RecordAccess;
 
   /** Asks every address of the configuration, and those that the nodes' own caches name. Never throws for a silent one. */
-  look(): Promise<readonly NodeEvidence[]>;
+  observe(): Promise<readonly NodeEvidence[]>;
 
   /** Asks one address that `look` does not know. The node is not used for anything else. */
-  lookAt(address: string): Promise<NodeEvidence>;
+  observeNode(address: string): Promise<NodeEvidence>;
 
   /** Evidence that nodes which are silent in `looks` are running. Takes a few seconds if a node has only just stopped. */
-  signsOfLife(looks: readonly NodeEvidence[]): Promise<readonly SignOfLife[]>;
+  signsOfLife(observed: readonly NodeEvidence[]): Promise<readonly SignOfLife[]>;
 
   /** What one log-server stored of these loglets. Answered also before it has joined a cluster. */
   copies(address: string, logletIds: readonly bigint[]): Promise<readonly ScatteredCopy[]>;
@@ -82,9 +82,9 @@ export interface RestateCluster {
   ): Promise<readonly DigestRange[]>;
 
   /** As the first node that can answer shows them; `undefined` when none can: none has joined. */
-  partitions(): Promise<readonly PartitionLook[] | undefined>;
+  partitions(): Promise<readonly PartitionStatus[] | undefined>;
   /** Of the nodes that answer; one that applied nothing yet is no help to a partition whose log was trimmed. */
-  replicas(): Promise<readonly ReplicaLook[] | undefined>;
+  replicas(): Promise<readonly ReplicaStatus[] | undefined>;
   /**
    * Whether a partition serves its clients, found out by a call that makes its leader write a record and apply it. The record has
    * no effect.
@@ -97,7 +97,7 @@ export interface RestateCluster {
   /** The features that the nodes would give a new cluster; `undefined` if no node reports them. Provisions nothing. */
   defaultFeatures(): Promise<readonly string[] | undefined>;
   /** Of the loglets that nodes have in memory. */
-  sequencers(): Promise<readonly SequencerLook[] | undefined>;
+  sequencers(): Promise<readonly SequencerStatus[] | undefined>;
 
   /** Runs a SQL query on the application's tables, such as `sys_invocation_status`, through the admin API. */
   queryApplication(query: string): Promise<readonly Readonly<Record<string, Value>>[]>;
@@ -140,7 +140,7 @@ export interface RestateCluster {
 }
 
 /** A node as a process with a data directory. */
-export interface NodePlace {
+export interface NodeLocation {
   readonly name: string;
   readonly address: string;
   /** Where it is known. A path of this machine only where the tool has hands. */
@@ -153,21 +153,21 @@ export interface NodePlace {
  * Who stops and starts nodes. With `operator`, each call says what is to be done and waits until its effect is seen.
  * Every call is idempotent.
  */
-export interface NodeHands {
-  readonly hands: 'tool' | 'operator';
-  readonly places: readonly NodePlace[];
+export interface NodeControl {
+  readonly controlledBy: 'tool' | 'operator';
+  readonly locations: readonly NodeLocation[];
   /**
    * `in order`: it may take a while, and what the node knows is on its disk afterwards. Its log-server writes down every ten
    * seconds only up to where records were acknowledged; killed before, it serves none of those behind that.
    */
-  stop(place: NodePlace, how: 'in order' | 'at once'): Promise<void>;
+  stop(node: NodeLocation, how: 'in order' | 'at once'): Promise<void>;
   /** Copies the stopped node's part of the built-in store, then takes it out of its place. Answers where it lies now. */
-  setMetadataAside(place: NodePlace, runId: string): Promise<string>;
+  setMetadataAside(node: NodeLocation, runId: string): Promise<string>;
   /** Takes the state of the stopped node's partitions out of its place: it is made again from their logs. Deletes nothing. */
-  setPartitionsAside(place: NodePlace, runId: string): Promise<void>;
+  setPartitionsAside(node: NodeLocation, runId: string): Promise<void>;
   /** Moves everything in the stopped node's directory into a subdirectory, so that it starts as a new node. Deletes nothing. */
-  setDataAside(place: NodePlace, runId: string): Promise<void>;
-  start(place: NodePlace): Promise<void>;
+  setDataAside(node: NodeLocation, runId: string): Promise<void>;
+  start(node: NodeLocation): Promise<void>;
   /** Reads what a stopped node's directory says of whose it is. Never opens a database. */
   marker(dataDir: string, nodeName?: string): Promise<OfflineMarker>;
 }
@@ -177,5 +177,5 @@ export interface RegisterKeep {
   /** Durable when it resolves, readable by its owner only; an earlier one of the run stays beside it. Answers where. */
   save(runId: string, set: RegisterSet): Promise<string>;
   /** By where `save` put them. Throws `PortError` `corrupt` or `notFound`. */
-  load(place: string): Promise<RegisterSet>;
+  load(node: string): Promise<RegisterSet>;
 }

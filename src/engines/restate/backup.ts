@@ -1,11 +1,11 @@
 import { z } from 'zod';
 import { DrError, isPortError } from '../../core/errors.ts';
-import { type RegisterSet, versionsOf } from '../../core/registerSet.ts';
+import { listVersions, type RegisterSet } from '../../core/registerSet.ts';
 import { CHAINS, NODES } from '../../core/restate/values.ts';
 import { idOf, type SetBackups } from '../../repository/registerSets.ts';
 import type { RestateCluster } from './Cluster.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from './format/decode.ts';
-import { newestOf, outdatedStore } from './look.ts';
+import { mergeNewest, outdatedStore } from './observeLogs.ts';
 
 export interface SetBackupDeps {
   readonly cluster: RestateCluster;
@@ -21,7 +21,7 @@ export function logsIn(set: RegisterSet): { readonly logId: string; readonly ver
   return [...chains.logs.keys()].map((id) => ({ logId: String(id), version: register.version }));
 }
 
-export async function keepSet(
+export async function saveSet(
   { backups }: SetBackupDeps,
   { owner, set, source, because }: TakenSet,
 ): Promise<RegistersBackup> {
@@ -31,7 +31,7 @@ export async function keepSet(
     outcome,
     source,
     takenAt: ref.takenAt,
-    versions: versionsOf(set),
+    versions: listVersions(set),
     cluster: { name: owner.name, fingerprint: String(owner.fingerprint) },
     ...(because === undefined ? {} : { because }),
   };
@@ -80,19 +80,19 @@ export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner):
  * that any of them has. What no node keeps (leader epochs, rules) is then missing, and the set says so by its source.
  */
 export async function readRegisters(cluster: RestateCluster): Promise<Omit<TakenSet, 'owner'>> {
-  const looks = await cluster.look();
+  const observed = await cluster.observe();
   let because = 'it is empty';
   try {
     const set = await cluster.registers.readAll();
-    const outdated = outdatedStore(new Map(Object.entries(versionsOf(set))), looks);
+    const outdated = outdatedStore(new Map(Object.entries(listVersions(set))), observed);
     if (set.has(NODES) && outdated === undefined) return { set, source: 'store' };
     because = outdated ?? because;
   } catch (error) {
     if (!isPortError(error)) throw error;
     because = error.message;
   }
-  const caches = looks.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.caches] : []));
-  return { set: newestOf(caches), source: 'caches', because };
+  const caches = observed.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.caches] : []));
+  return { set: mergeNewest(caches), source: 'caches', because };
 }
 
 function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner' | 'set'> {

@@ -9,13 +9,13 @@ import type { RestateCluster } from './Cluster.ts';
 import { decodeChains } from './format/decode.ts';
 import { patchLogReplication } from './format/encode.ts';
 
-interface Parts {
+interface Deps {
   readonly cluster: RestateCluster;
   readonly clock: Clock;
   readonly reporter: Reporter;
 }
 
-export interface BarrierDeps extends Parts {
+export interface BarrierDeps extends Deps {
   /** Starts who puts the settings back if this process dies; answers what ends it. */
   readonly watch: () => Promise<(() => void) | undefined>;
 }
@@ -48,9 +48,9 @@ const GOES_ON = { forMs: 60_000, everyMs: 10 };
  *                effect makes them.
  *
  * Killed between 1 and 4, logs would stand still until the settings are put back. Another process watches over this one, and does it. If
- * the machine died with both, the settings tell what they were: `letGoOn` puts them back, and so does the next call of this.
+ * the machine died with both, the settings tell what they were: `resumeLogs` puts them back, and so does the next call of this.
  */
-export async function standStill(deps: BarrierDeps): Promise<Standstill> {
+export async function pauseLogs(deps: BarrierDeps): Promise<Standstill> {
   const endWatch = await deps.watch();
   if (endWatch === undefined)
     deps.reporter.warn(
@@ -64,11 +64,11 @@ export async function standStill(deps: BarrierDeps): Promise<Standstill> {
 }
 
 /** Puts back what a restore point that was broken off has withheld. Answers whether there was anything. */
-export async function letGoOn(deps: Parts): Promise<boolean> {
+export async function resumeLogs(deps: Deps): Promise<boolean> {
   const { logs, defaultReplication: usual, isWithheld } = await readChains(deps.cluster);
   if (usual === undefined || !isWithheld) return false;
   await release(deps, usual);
-  await goOn(deps, [...logs.keys()]);
+  await resume(deps, [...logs.keys()]);
   return true;
 }
 
@@ -110,7 +110,7 @@ async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | {
   } finally {
     await release(deps, usual);
   }
-  const pauseMs = (await goOn(deps, [...logs.keys()])) - sealedFrom;
+  const pauseMs = (await resume(deps, [...logs.keys()])) - sealedFrom;
   const ends = standstill(found.chains);
   if (ends === undefined) return { problem: 'a log went on before the last one was sealed' };
   const changed = changedSince(before, await cluster.registers.versions());
@@ -141,7 +141,7 @@ async function releaseLeftBehind(deps: BarrierDeps): Promise<void> {
 }
 
 /** Logs stand still until this is done: it is tried for as long as a person would. */
-async function release({ cluster, clock }: Parts, log: Replication): Promise<void> {
+async function release({ cluster, clock }: Deps, log: Replication): Promise<void> {
   const outcome = await attempt(() => retry(clock, GOES_ON, () => cluster.setReplication({ log })));
   if (isPortError(outcome)) throw notReleased(log, outcome);
 }
@@ -160,14 +160,14 @@ async function everyNodeHeard({ cluster, clock }: BarrierDeps): Promise<void> {
   const { version } = await readChains(cluster);
   const hasHeard = ({ answer }: NodeEvidence) =>
     answer.kind !== 'answered' || (answer.ident.versions.get(CHAINS) ?? 0) >= version;
-  await pollUntil(clock, HEARD, async () => (await cluster.look()).every(hasHeard));
+  await pollUntil(clock, HEARD, async () => (await cluster.observe()).every(hasHeard));
 }
 
 /**
  * Until no chain ends with a seal; answers when that was. An idle log would stay sealed until its next record: a call without effect
  * makes one.
  */
-async function goOn({ cluster, clock, reporter }: Parts, logIds: readonly number[]): Promise<number> {
+async function resume({ cluster, clock, reporter }: Deps, logIds: readonly number[]): Promise<number> {
   const calls = Promise.all(logIds.map((id) => cluster.answers(id)));
   const listSealed = async () => {
     const { logs } = await readChains(cluster);

@@ -1,6 +1,6 @@
 import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../core/registerSet.ts';
-import { type ClusterNode, NODES, type NodesConfiguration, serverIdOf } from '../../core/restate/values.ts';
+import { type ClusterNode, NODES, type NodesConfiguration, toServerId } from '../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../log/MetaStore.ts';
 import { systemClock } from '../../system/machine.ts';
 import { retry } from '../../system/retry.ts';
@@ -155,7 +155,7 @@ function listMembers(
   const [newest] = asked
     .flatMap(({ reply }) => (reply?.status === MEMBER && reply.configuration ? reply.configuration : []))
     .sort((a, b) => (b.version?.value ?? 0) - (a.version?.value ?? 0));
-  if (newest === undefined || nodes === undefined) return asked.filter(isVoting).map(memberOf);
+  if (newest === undefined || nodes === undefined) return asked.filter(isVoting).map(toMember);
   const members = newest.members.map(({ key }) => ({ key, node: nodes.find(({ id }) => id === key) }));
   const addresses = members.flatMap(({ node }) => (node === undefined ? [] : normalAddress(node.address)));
   const counted = asked.filter(
@@ -164,13 +164,13 @@ function listMembers(
   const removed = members
     .filter(({ node }) => node === undefined)
     .map(({ key }) => ({
-      address: serverIdOf(key),
+      address: toServerId(key),
       failure: 'it was removed from the cluster, but not from the store',
     }));
-  return [...counted, ...removed].map(memberOf);
+  return [...counted, ...removed].map(toMember);
 }
 
-function memberOf({ address, reply, failure }: Asked): MetaStoreHealth['members'][number] {
+function toMember({ address, reply, failure }: Asked): MetaStoreHealth['members'][number] {
   const its = { id: address, endpoint: address };
   if (reply === undefined)
     return { ...its, state: 'unreachable', ...(failure !== undefined && { detail: failure }) };

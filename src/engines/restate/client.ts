@@ -45,7 +45,7 @@ export class RestateClient {
   }
 
   async #ask<Reply extends object>(address: string, call: Call): Promise<Reply> {
-    const { path, requestSerialize, responseDeserialize } = await this.#methodOf(address, call.method);
+    const { path, requestSerialize, responseDeserialize } = await this.#findMethod(address, call.method);
     return await new Promise<Reply>((resolve, reject) => {
       this.channel(address).makeUnaryRequest(
         path,
@@ -67,7 +67,7 @@ export class RestateClient {
   }
 
   async #askAll<Reply extends object>(address: string, call: Call): Promise<Reply[]> {
-    const { path, requestSerialize, responseDeserialize } = await this.#methodOf(address, call.method);
+    const { path, requestSerialize, responseDeserialize } = await this.#findMethod(address, call.method);
     const stream = this.channel(address).makeServerStreamRequest(
       path,
       requestSerialize,
@@ -89,9 +89,11 @@ export class RestateClient {
     this.#clients.clear();
   }
 
-  async #methodOf(address: string, name: string): Promise<Method> {
+  async #findMethod(address: string, name: string): Promise<Method> {
     const [service = '', method = ''] = name.split('/');
-    const offered = (await this.#offersOf(address))[`${PACKAGE}.${service}`] as ServiceDefinition | undefined;
+    const offered = (await this.#loadDefinitions(address))[`${PACKAGE}.${service}`] as
+      | ServiceDefinition
+      | undefined;
     const found = offered?.[method];
     if (found !== undefined) return found;
     throw new NotOffered({
@@ -102,7 +104,7 @@ export class RestateClient {
   }
 
   /** Nodes are of one version but during an upgrade, so each is asked for itself. A failure is not remembered. */
-  #offersOf(address: string): Promise<PackageDefinition> {
+  #loadDefinitions(address: string): Promise<PackageDefinition> {
     const known = this.#offers.get(address);
     if (known !== undefined) return known;
     const asked = reflect(this.channel(address), this.#deadline()).catch((error: unknown) => {

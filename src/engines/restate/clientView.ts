@@ -98,18 +98,18 @@ export async function adminAddresses(client: RestateClient, addresses: readonly 
     addresses,
     "SELECT * FROM config WHERE key = 'admin.advertised-address'",
   );
-  const told = (rows ?? []).flatMap(({ value }) =>
+  const reported = (rows ?? []).flatMap(({ value }) =>
     typeof value === 'string' && URL.canParse(value) ? [value] : [],
   );
-  if (told.length > 0) return told;
-  return await Promise.all(addresses.map((address) => adminOf(client, address)));
+  if (reported.length > 0) return reported;
+  return await Promise.all(addresses.map((address) => findAdminUrl(client, address)));
 }
 
 interface Served {
   readonly advertised_addresses?: readonly { readonly name: string; readonly address: string }[];
 }
 
-async function adminOf(client: RestateClient, address: string): Promise<string> {
+async function findAdminUrl(client: RestateClient, address: string): Promise<string> {
   const url = new URL(address);
   url.port = String(ADMIN_PORT);
   const call = { method: 'node_ctl_svc.NodeCtlSvc/GetIdent' };

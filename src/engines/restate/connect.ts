@@ -5,31 +5,31 @@ import { SetBackups } from '../../repository/registerSets.ts';
 import type { RestateConfig } from '../config/config.ts';
 import type { RestateConnection } from '../connection.ts';
 import { credentialsIn, etcdOptions } from '../credentials.ts';
-import { openConfiguredRepository, openRepositoryAt, type Surroundings } from '../native/connect.ts';
+import { type Context, openConfiguredRepository, openRepositoryAt } from '../native/connect.ts';
 import { from } from '../origin.ts';
-import type { NodeHands, RestateCluster } from './Cluster.ts';
+import type { NodeControl, RestateCluster } from './Cluster.ts';
 import { decodeChains, decodedOrUndefined } from './format/decode.ts';
-import { LocalRestateHands } from './local.ts';
-import { OperatorRestateHands } from './processControl.ts';
+import { LocalNodeControl } from './local.ts';
+import { OperatorNodeControl } from './processControl.ts';
 import { GrpcRestateCluster } from './restateCluster.ts';
 
 /** Drivers for a Restate cluster. Loaded only where a configuration names one. */
 export async function connectRestate(
   config: RestateConfig,
-  around: Surroundings,
+  context: Context,
 ): Promise<{ connection: RestateConnection; disconnect: () => Promise<void> }> {
   const cluster = openCluster(config);
-  const repository = await openConfiguredRepository(config, around.create, around.reporter);
-  const { partitionSnapshots: place } = config;
-  const partitionSnapshots = place && (await openRepositoryAt(place, false));
-  const { clock, random, reporter, prompter } = around;
-  const writtenBy = `vlog-dr ${around.version}`;
+  const repository = await openConfiguredRepository(config, context.create, context.reporter);
+  const { partitionSnapshots: node } = config;
+  const partitionSnapshots = node && (await openRepositoryAt(node, false));
+  const { clock, random, reporter, prompter } = context;
+  const writtenBy = `vlog-dr ${context.version}`;
   const backups = repository && new SetBackups({ repository, clock, writtenBy });
   const connection: RestateConnection = {
     engine: 'restate',
     config,
     cluster,
-    hands: handsFor(config, around),
+    processControl: openNodeControl(config, context),
     prompter,
     clock,
     random,
@@ -67,16 +67,16 @@ function openCluster(config: RestateConfig): GrpcRestateCluster {
 /** `undefined`: they are reached through the nodes. */
 function openRegisters({ metaStore, timeouts }: RestateConfig): RegisterStore | undefined {
   if (metaStore.kind !== 'etcd') return undefined;
-  const around = { requestTimeoutMs: timeouts.requestMs };
-  return from('metaStore', new EtcdRegisterStore(etcdOptions({ ...metaStore, prefix: '' }, around)));
+  const context = { requestTimeoutMs: timeouts.requestMs };
+  return from('metaStore', new EtcdRegisterStore(etcdOptions({ ...metaStore, prefix: '' }, context)));
 }
 
-function handsFor(
+function openNodeControl(
   { nodes, localRunDir, addresses, processControl }: RestateConfig,
-  around: Surroundings,
-): NodeHands {
-  const places = nodes.length > 0 ? nodes : addresses.map((address) => ({ name: address, address }));
+  context: Context,
+): NodeControl {
+  const locations = nodes.length > 0 ? nodes : addresses.map((address) => ({ name: address, address }));
   return localRunDir === undefined
-    ? new OperatorRestateHands(places, { ...around, processControl })
-    : new LocalRestateHands(nodes, { clock: around.clock, runDir: localRunDir });
+    ? new OperatorNodeControl(locations, { ...context, processControl })
+    : new LocalNodeControl(nodes, { clock: context.clock, runDir: localRunDir });
 }

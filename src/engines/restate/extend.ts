@@ -3,14 +3,14 @@ import { CHAINS, type ClusterNode, type Loglet, lastReplicated, NODES } from '..
 import type { ExtendRequest, RestateCluster } from './Cluster.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from './format/decode.ts';
 import { formatReplication } from './format/flexbuffers.ts';
-import { outdatedStore } from './look.ts';
+import { outdatedStore } from './observeLogs.ts';
 
 /**
  * Restate seals first and writes the chain second: a log that was sealed without a store that takes this write is down until there is one.
  * A store that was emptied, or put back from an old copy, takes others and not this. Throws `PortError`.
  */
-export async function mustTakeChains(cluster: RestateCluster): Promise<void> {
-  const nodes = await cluster.look();
+export async function assertTakesChains(cluster: RestateCluster): Promise<void> {
+  const nodes = await cluster.observe();
   await cluster.registers.proveWritable();
   const message = outdatedStore(await cluster.registers.versions(), nodes);
   if (message !== undefined)
@@ -30,7 +30,7 @@ export async function extendLike(
   const sequencer = nodeset.includes(last.sequencer.id)
     ? last.sequencer.id
     : (nodeset[0] ?? last.sequencer.id);
-  await mustTakeChains(cluster);
+  await assertTakesChains(cluster);
   await cluster.sealAndExtend({ logId, replication: last.replication, nodeset, sequencer });
 }
 
@@ -39,10 +39,10 @@ export async function extendLike(
  * so, or says it and not for good, as with Restate's own moves of a log. A permanent seal stays. Throws `PortError`.
  */
 export async function extendHalfSealed(cluster: RestateCluster, logId: number): Promise<void> {
-  const [chains, nodes, looks] = await Promise.all([
+  const [chains, nodes, observed] = await Promise.all([
     cluster.registers.get(CHAINS),
     cluster.registers.get(NODES),
-    cluster.look(),
+    cluster.observe(),
   ]);
   const segments = decodedOrUndefined(chains, decodeChains);
   const known = decodedOrUndefined(nodes, decodeNodes);
@@ -52,7 +52,7 @@ export async function extendHalfSealed(cluster: RestateCluster, logId: number): 
   const last = lastReplicated(chain);
   if (last === undefined || end?.kind === 'other' || (end?.kind === 'sealed' && end.permanent)) return;
   const answering = new Set(
-    looks.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.ident.node?.id] : [])),
+    observed.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.ident.node?.id] : [])),
   );
   await extendLike(cluster, { logId, last, nodes: known.nodes.filter(({ id }) => answering.has(id)) });
 }
@@ -72,7 +72,7 @@ export async function extendBehind(
   for (let tries = 1; ; tries += 1) {
     const error = await attempt(() => cluster.sealAndExtend(request));
     if (!isPortError(error)) return;
-    const now = await lastOf(cluster, request.logId);
+    const now = await readLastLoglet(cluster, request.logId);
     if (now === undefined || now.index <= last) throw error;
     if (isAsAsked(now, request)) return;
     if (tries === TRIES) throw error;
@@ -81,7 +81,7 @@ export async function extendBehind(
 }
 
 /** `undefined` also where the store does not tell. */
-async function lastOf({ registers }: RestateCluster, logId: number): Promise<Loglet | undefined> {
+async function readLastLoglet({ registers }: RestateCluster, logId: number): Promise<Loglet | undefined> {
   const chains = decodedOrUndefined(await ignorePortError(() => registers.get(CHAINS)), decodeChains);
   return lastReplicated(chains?.logs.get(logId) ?? []);
 }

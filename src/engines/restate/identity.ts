@@ -11,11 +11,11 @@ export function cachedNodes({ answer }: NodeEvidence): NodesConfiguration | unde
 }
 
 /** Refuses to continue if the addresses lead to several clusters: a read could then go to one of them, and a write to another. */
-export function assertOneRestateCluster(looks: readonly NodeEvidence[]): void {
+export function assertOneRestateCluster(observed: readonly NodeEvidence[]): void {
   const addresses = new Map<bigint, string[]>();
-  for (const look of looks) {
-    const fingerprint = cachedNodes(look)?.fingerprint;
-    if (fingerprint) addresses.set(fingerprint, [...(addresses.get(fingerprint) ?? []), look.address]);
+  for (const seen of observed) {
+    const fingerprint = cachedNodes(seen)?.fingerprint;
+    if (fingerprint) addresses.set(fingerprint, [...(addresses.get(fingerprint) ?? []), seen.address]);
   }
   if (addresses.size < 2) return;
   const sides = [...addresses].map(([fingerprint, own]) => `fingerprint ${fingerprint} at ${own.join(', ')}`);
@@ -29,10 +29,10 @@ export function assertOneRestateCluster(looks: readonly NodeEvidence[]): void {
  * Asks the addresses at which the nodes look for their metadata store, apart from those in `looks`. If one of them belongs to another
  * cluster, a node that restarts may join that cluster.
  */
-export async function lookAtMetadataAddresses(
+export async function checkMetadataAddresses(
   cluster: RestateCluster,
   known: {
-    readonly looks: readonly NodeEvidence[];
+    readonly observed: readonly NodeEvidence[];
     readonly nodes: readonly ClusterNode[];
     readonly settings: readonly NodeSettings[];
   },
@@ -44,12 +44,12 @@ export async function lookAtMetadataAddresses(
       (address) => /^https?:/.test(address) && (!isLoopback(address) || isLoopback(own)),
     );
   });
-  const asked = [...known.looks, ...known.nodes];
+  const asked = [...known.observed, ...known.nodes];
   const others = [...new Set(addresses)].filter(
     (address) => !asked.some((one) => sameAddress(one.address, address)),
   );
   return await Promise.all(
-    others.filter((address) => URL.canParse(address)).map((address) => cluster.lookAt(address)),
+    others.filter((address) => URL.canParse(address)).map((address) => cluster.observeNode(address)),
   );
 }
 

@@ -8,7 +8,7 @@ import { type Chains, type ClusterNode, type Loglet, lastReplicated } from '../.
 import type { Clock } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
 import type { RestateCluster } from './Cluster.ts';
-import { decodeSet, newestOf } from './look.ts';
+import { decodeSet, mergeNewest } from './observeLogs.ts';
 
 export interface LivenessDeps extends Pick<RestateCluster, 'copies' | 'settings'> {
   /** The ids that the failure detector of one node reports alive; `undefined` if that node cannot say. */
@@ -29,18 +29,18 @@ const TAIL_INTERVAL_MS = 1_000;
 /** Asks the reachable nodes what they see of the unreachable ones. A node without a sign may still be running. */
 export async function findSignsOfLife(
   deps: LivenessDeps,
-  looks: readonly NodeEvidence[],
+  observed: readonly NodeEvidence[],
 ): Promise<SignOfLife[]> {
-  const caches = looks.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.caches] : []));
-  const { nodes: configuration, chains } = decodeSet('cache', 'the nodes', newestOf(caches)).set;
+  const caches = observed.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.caches] : []));
+  const { nodes: configuration, chains } = decodeSet('cache', 'the nodes', mergeNewest(caches)).set;
   const nodes = configuration?.nodes ?? [];
-  const witnesses = looks.flatMap(({ address, answer }) =>
+  const witnesses = observed.flatMap(({ address, answer }) =>
     answer.kind === 'answered' && answer.ident.node !== undefined
       ? { id: answer.ident.node.id, address }
       : [],
   );
   const answerOf = (node: ClusterNode) =>
-    looks.find(({ address }) => sameAddress(address, node.address))?.answer;
+    observed.find(({ address }) => sameAddress(address, node.address))?.answer;
   const unreachable = nodes.filter(
     (node) => witnesses.every(({ id }) => id !== node.id) && answerOf(node)?.kind !== 'answered',
   );

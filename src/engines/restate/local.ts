@@ -13,7 +13,7 @@ import {
   startInBackground,
 } from '../../system/processes.ts';
 import { pollUntil } from '../../system/retry.ts';
-import type { NodeHands, NodePlace } from './Cluster.ts';
+import type { NodeControl, NodeLocation } from './Cluster.ts';
 import { probeAddress } from './client.ts';
 import { listOrEmpty, listPartitionStores, nodeDirectory, ownDirectory } from './dataLayout.ts';
 import { readMarker } from './marker.ts';
@@ -23,41 +23,41 @@ export const METADATA_DIRECTORY = 'replicated-metadata-server';
 const STARTING = { forMs: 60_000, everyMs: 20 };
 const GRACE_MS = 15_000;
 
-interface LocalPlace extends NodePlace {
+interface LocalNode extends NodeLocation {
   readonly configFile?: string;
 }
 
-interface LocalHandsOptions {
+interface LocalControlOptions {
   /** `<name>.json` for each node: the process that was started last. */
   readonly runDir: string;
   readonly clock: Clock;
 }
 
 /** All nodes are processes of this machine, each started with a configuration file of Restate's own. */
-export class LocalRestateHands implements NodeHands {
-  readonly hands = 'tool';
-  readonly places: readonly LocalPlace[];
-  readonly #options: LocalHandsOptions;
+export class LocalNodeControl implements NodeControl {
+  readonly controlledBy = 'tool';
+  readonly locations: readonly LocalNode[];
+  readonly #options: LocalControlOptions;
 
-  constructor(places: readonly LocalPlace[], options: LocalHandsOptions) {
-    this.places = places;
+  constructor(locations: readonly LocalNode[], options: LocalControlOptions) {
+    this.locations = locations;
     this.#options = options;
   }
 
-  async stop(place: NodePlace, how: 'in order' | 'at once'): Promise<void> {
-    const identity = await processIn(this.#file(place));
+  async stop(node: NodeLocation, how: 'in order' | 'at once'): Promise<void> {
+    const identity = await processIn(this.#file(node));
     // A node that lost its metadata store waits for it before it ends.
     const graceMs = how === 'in order' ? GRACE_MS : 0;
     if (identity !== undefined) await endProcess(identity, this.#options.clock, graceMs);
-    await rm(this.#file(place), { force: true });
+    await rm(this.#file(node), { force: true });
   }
 
   /**
    * 1. Copy the directory, and give the copy its name only when it is whole.
    * 2. Delete the original. A crash in between leaves a whole copy, and the next run goes on here.
    */
-  async setMetadataAside(place: NodePlace, runId: string): Promise<string> {
-    const metadata = join(await nodeDirectory(dataDirOf(place), place.name), METADATA_DIRECTORY);
+  async setMetadataAside(node: NodeLocation, runId: string): Promise<string> {
+    const metadata = join(await nodeDirectory(dataDirOf(node), node.name), METADATA_DIRECTORY);
     const aside = `${metadata}.${runId}.old`;
     if (!(await exists(metadata))) return aside;
     if (!(await exists(aside))) {
@@ -71,8 +71,8 @@ export class LocalRestateHands implements NodeHands {
     return aside;
   }
 
-  async setPartitionsAside(place: NodePlace, runId: string): Promise<void> {
-    const nodeDir = await nodeDirectory(dataDirOf(place), place.name);
+  async setPartitionsAside(node: NodeLocation, runId: string): Promise<void> {
+    const nodeDir = await nodeDirectory(dataDirOf(node), node.name);
     for (const store of await listPartitionStores(nodeDir)) {
       const aside = `${store}.${runId}.old`;
       if (!(await exists(aside))) await rename(store, aside);
@@ -80,8 +80,8 @@ export class LocalRestateHands implements NodeHands {
     await syncDirectory(nodeDir);
   }
 
-  async setDataAside(place: NodePlace, runId: string): Promise<void> {
-    const nodeDir = ownDirectory(dataDirOf(place), place.name);
+  async setDataAside(node: NodeLocation, runId: string): Promise<void> {
+    const nodeDir = ownDirectory(dataDirOf(node), node.name);
     const names = (await listOrEmpty(nodeDir)).filter(
       (name) => !name.endsWith('.old') && name !== 'lost+found',
     );
@@ -93,41 +93,41 @@ export class LocalRestateHands implements NodeHands {
     await syncDirectory(nodeDir);
   }
 
-  async start(place: NodePlace): Promise<void> {
-    if ((await processState(await processIn(this.#file(place)))) === 'gone') await this.#spawn(place);
-    if (await pollUntil(this.#options.clock, STARTING, () => probeAddress(place.address))) return;
+  async start(node: NodeLocation): Promise<void> {
+    if ((await processState(await processIn(this.#file(node)))) === 'gone') await this.#spawn(node);
+    if (await pollUntil(this.#options.clock, STARTING, () => probeAddress(node.address))) return;
     throw new PortError('unavailable', {
-      subject: `restate ${place.name}`,
-      message: `it was started and does not listen; what it said is in ${this.#output(place)}`,
+      subject: `restate ${node.name}`,
+      message: `it was started and does not listen; what it said is in ${this.#output(node)}`,
     });
   }
 
-  marker(dataDir: string, nodeName?: string): ReturnType<NodeHands['marker']> {
+  marker(dataDir: string, nodeName?: string): ReturnType<NodeControl['marker']> {
     return readMarker(dataDir, nodeName);
   }
 
-  async #spawn(place: NodePlace): Promise<void> {
-    const configFile = this.places.find(({ name }) => name === place.name)?.configFile;
+  async #spawn(node: NodeLocation): Promise<void> {
+    const configFile = this.locations.find(({ name }) => name === node.name)?.configFile;
     if (configFile === undefined)
       throw new DrError('E_CONFIG', {
-        message: `What Restate node ${place.name} is started with is not configured. It was not started.`,
+        message: `What Restate node ${node.name} is started with is not configured. It was not started.`,
         hint: 'Add `configFile` to it in `nodes`.',
       });
     await mkdir(this.#options.runDir, { recursive: true });
-    const files = { file: this.#file(place), output: this.#output(place) };
+    const files = { file: this.#file(node), output: this.#output(node) };
     await startInBackground(await serverProgram(), ['-c', configFile, '--no-logo'], files);
   }
 
-  #file({ name }: NodePlace): string {
+  #file({ name }: NodeLocation): string {
     return join(this.#options.runDir, `${name}.json`);
   }
 
-  #output({ name }: NodePlace): string {
+  #output({ name }: NodeLocation): string {
     return join(this.#options.runDir, `${name}.output.txt`);
   }
 }
 
-function dataDirOf({ name, dataDir }: NodePlace): string {
+function dataDirOf({ name, dataDir }: NodeLocation): string {
   if (dataDir !== undefined) return dataDir;
   throw new DrError('E_CONFIG', {
     message: `Where the data of Restate node ${name} lies is not configured. Nothing of it was changed.`,

@@ -84,14 +84,14 @@ const MARK_TABLE_BYTES = 64 * 1024 * 1024;
 const MARK_LOG_BYTES = 4_096;
 
 async function compressedMarksIn(file: string): Promise<number[]> {
-  const bytes = file.endsWith('.log') ? await beginningOf(file) : await markTable(file);
+  const bytes = file.endsWith('.log') ? await readHead(file) : await markTable(file);
   const found: number[] = [];
   for (let at = bytes.indexOf(ZSTD_FRAME); at >= 0; at = bytes.indexOf(ZSTD_FRAME, at + 1))
     for (const match of decompressed(bytes.subarray(at)).matchAll(NODE_MARK)) found.push(Number(match[1]));
   return found;
 }
 
-async function beginningOf(file: string): Promise<Buffer> {
+async function readHead(file: string): Promise<Buffer> {
   const log = await open(file);
   try {
     const { buffer, bytesRead } = await log.read(Buffer.alloc(MARK_LOG_BYTES), { position: 0 });

@@ -3,23 +3,23 @@ import { DrError } from '../../core/errors.ts';
 import type { NodeEvidence, NodeIdent } from '../../core/restate/evidence.ts';
 import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { pollUntil } from '../../system/retry.ts';
-import type { NodeHands, NodePlace } from './Cluster.ts';
+import type { NodeControl, NodeLocation } from './Cluster.ts';
 import type { RestateContext } from './observe.ts';
 
 /** Where a node is that must be stopped and started. */
-export function placeOf(places: readonly NodePlace[], name: string): NodePlace {
-  const place = places.find((one) => one.name === name);
-  if (place !== undefined) return place;
+export function locateNode(locations: readonly NodeLocation[], name: string): NodeLocation {
+  const node = locations.find((one) => one.name === name);
+  if (node !== undefined) return node;
   throw new DrError('E_CONFIG', {
     message: `Node ${name} must be stopped and started, and the configuration does not say where it is. It was left alone.`,
     hint: 'Add it to `nodes`, with its name, address and dataDir, and plan again.',
   });
 }
 
-export async function restartNode(hands: NodeHands, name: string): Promise<void> {
-  const place = placeOf(hands.places, name);
-  await hands.stop(place, 'in order');
-  await hands.start(place);
+export async function restartNode(processControl: NodeControl, name: string): Promise<void> {
+  const node = locateNode(processControl.locations, name);
+  await processControl.stop(node, 'in order');
+  await processControl.start(node);
 }
 
 /** Nodes poll for metadata every ten seconds, and open their stores before they answer. */
@@ -27,10 +27,10 @@ const JOINING = { forMs: 120_000, everyMs: 100 };
 
 /** Polls the nodes until `isDone` accepts their answers or the time is up, and returns the last answers. */
 export function pollNodes(
-  { parts, clock }: RestateContext,
+  { deps, clock }: RestateContext,
   isDone: (nodes: readonly NodeEvidence[]) => boolean,
 ): Promise<readonly NodeEvidence[]> {
-  return pollUntil(clock, JOINING, () => parts.cluster.look(), isDone);
+  return pollUntil(clock, JOINING, () => deps.cluster.observe(), isDone);
 }
 
 /** The identity reported by the node at `address`; `undefined` if it did not answer. */
@@ -42,7 +42,7 @@ export function identAt(nodes: readonly NodeEvidence[], address: string): NodeId
 /** Waits until each expected node has joined and `isCurrent` accepts its register versions. Returns the names of those that did not. */
 export async function awaitNodesJoined(
   context: RestateContext,
-  expected: readonly NodePlace[],
+  expected: readonly NodeLocation[],
   isCurrent: (versions: NodeIdent['versions']) => boolean,
 ): Promise<string[]> {
   const findMissing = (nodes: readonly NodeEvidence[]) =>

@@ -10,7 +10,7 @@ import {
   SCHEMA,
 } from '../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../log/MetaStore.ts';
-import { type PutOutcome, type RegisterStore, readUntilStill } from '../../log/RegisterStore.ts';
+import { type PutOutcome, type RegisterStore, readUntilStable } from '../../log/RegisterStore.ts';
 import type { RestateClient } from './client.ts';
 import { decodePartitionTable } from './format/decode.ts';
 import { askFirstAble } from './nodes.ts';
@@ -50,7 +50,7 @@ export class NodeRegisters implements RegisterStore {
   }
 
   readAll(): Promise<RegisterSet> {
-    return readUntilStill(this, () => this.#names());
+    return readUntilStable(this, () => this.#names());
   }
 
   async versions(): Promise<ReadonlyMap<string, number>> {

@@ -28,7 +28,7 @@ const CACHED: readonly (readonly [kind: string, key: string])[] = [
   ['SCHEMA', SCHEMA],
 ];
 
-async function identOf(client: RestateClient, address: string): Promise<NodeIdent> {
+async function readIdent(client: RestateClient, address: string): Promise<NodeIdent> {
   const reply = await client.ask<IdentReply>(address, { method: 'node_ctl_svc.NodeCtlSvc/GetIdent' });
   return {
     status: reply.status,
@@ -49,7 +49,7 @@ async function identOf(client: RestateClient, address: string): Promise<NodeIden
 }
 
 /** A node's own copies. An engine that never had a register keeps an empty one of version 0: that is none. */
-export async function cachesOf(client: RestateClient, address: string): Promise<RegisterSet> {
+export async function readCaches(client: RestateClient, address: string): Promise<RegisterSet> {
   const read = await Promise.all(
     CACHED.map(async ([kind, key]) => {
       const request = { method: 'node_ctl_svc.NodeCtlSvc/GetMetadata', request: { kind } };
@@ -60,8 +60,8 @@ export async function cachesOf(client: RestateClient, address: string): Promise<
   return new Map(read.flatMap(([key, value]) => (value === undefined ? [] : [[key, value] as const])));
 }
 
-export async function evidenceOf(client: RestateClient, address: string): Promise<NodeEvidence> {
-  const ident = await attempt(() => identOf(client, address));
+export async function observeNode(client: RestateClient, address: string): Promise<NodeEvidence> {
+  const ident = await attempt(() => readIdent(client, address));
   if (isPortError(ident)) {
     const accessFailure = classifyAccessFailure(ident);
     return {
@@ -70,7 +70,7 @@ export async function evidenceOf(client: RestateClient, address: string): Promis
     };
   }
   // A node without a cluster has nothing to show.
-  const caches = (await ignorePortError(() => cachesOf(client, address))) ?? new Map();
+  const caches = (await ignorePortError(() => readCaches(client, address))) ?? new Map();
   return { address, answer: { kind: 'answered', ident, caches } };
 }
 
@@ -97,10 +97,10 @@ export function addressesIn(caches: RegisterSet): string[] {
  * Each node once: people reach it at other addresses than it advertises. One that answers anywhere is not silent, though nobody reaches it
  * from here at its own address.
  */
-export function onceEach(looks: readonly NodeEvidence[]): NodeEvidence[] {
+export function onceEach(observed: readonly NodeEvidence[]): NodeEvidence[] {
   const advertised = new Map<string, string>();
   const answering = new Map<string, string>();
-  for (const { address, answer } of looks) {
+  for (const { address, answer } of observed) {
     if (answer.kind === 'silent') continue;
     const decoded = decodedOrUndefined(answer.caches.get(NODES), decodeNodes);
     if (decoded === undefined) continue;
@@ -108,12 +108,12 @@ export function onceEach(looks: readonly NodeEvidence[]): NodeEvidence[] {
     for (const node of nodes) advertised.set(normalAddress(node.address), `${fingerprint} ${node.id}`);
     if (answer.ident.node !== undefined) answering.set(address, `${fingerprint} ${answer.ident.node.id}`);
   }
-  const kept = new Map<string, string>();
+  const retained = new Map<string, string>();
   // The first one, so that it stays the same: configured addresses come first.
-  for (const [address, node] of answering) if (!kept.has(node)) kept.set(node, address);
-  return looks.filter(({ address }) => {
+  for (const [address, node] of answering) if (!retained.has(node)) retained.set(node, address);
+  return observed.filter(({ address }) => {
     const node = answering.get(address) ?? advertised.get(address);
-    return node === undefined || (kept.get(node) ?? address) === address;
+    return node === undefined || (retained.get(node) ?? address) === address;
   });
 }
 
@@ -195,7 +195,7 @@ function askedAt(client: RestateClient, address: string): Promise<Asked> {
   underWay.set(client, own);
   const asked =
     own.get(address) ??
-    identOf(client, address)
+    readIdent(client, address)
       .then(
         () => ({ address }),
         (failure: unknown) => ({ address, failure }),

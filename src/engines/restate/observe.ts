@@ -3,7 +3,7 @@ import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import type { AccessFailure } from '../../core/evidence.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
 import type { NodeEvidence, OfflineMarker, PartitionAnswer, StoreKind } from '../../core/restate/evidence.ts';
-import { identify, type NodeLook } from '../../core/restate/nodeTable.ts';
+import { identify, type ObservedNode } from '../../core/restate/nodeTable.ts';
 import { rebuildSet } from '../../core/restate/rebuildSet.ts';
 import { type SetEvidence, sameAddress } from '../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../core/restate/sets.ts';
@@ -13,19 +13,19 @@ import type { MetaStoreHealth } from '../../log/MetaStore.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 import type { Repository } from '../../repository/Repository.ts';
 import type { SetBackups } from '../../repository/registerSets.ts';
-import { codesOf, tlsFailure } from '../../system/network.ts';
+import { errorCodes, tlsFailure } from '../../system/network.ts';
 import type { Clock } from '../../system/ports.ts';
 import type { EtcdRemains } from '../survivors.ts';
-import type { NodeHands, NodePlace, RestateCluster } from './Cluster.ts';
-import { decodeSet, observeLoglets } from './look.ts';
-import { observeLoss } from './surveyLoss.ts';
+import type { NodeControl, NodeLocation, RestateCluster } from './Cluster.ts';
+import { observeLoss } from './measureLoss.ts';
+import { decodeSet, observeLoglets } from './observeLogs.ts';
 
 /** A Restate cluster, and who can lay hands on its nodes. */
-export interface RestateParts {
+export interface RestateDeps {
   readonly name: string;
   readonly fingerprint?: bigint;
   readonly cluster: RestateCluster;
-  readonly hands: NodeHands;
+  readonly processControl: NodeControl;
   readonly backups?: SetBackups;
   /** Restate's own snapshot repository, if the configuration names it. */
   readonly partitionSnapshots?: Repository;
@@ -55,8 +55,8 @@ export interface RestateExtra {
 export interface RestateObservation {
   readonly evidence: SetEvidence;
   readonly nodes: readonly NodeEvidence[];
-  readonly places: readonly NodePlace[];
-  readonly hands: NodeHands['hands'];
+  readonly locations: readonly NodeLocation[];
+  readonly controlledBy: NodeControl['controlledBy'];
   readonly store: {
     readonly kind: StoreKind;
     readonly state: 'serves' | 'empty' | 'lost';
@@ -74,12 +74,12 @@ export interface RestateObservation {
 
 /** Everything that is left of a cluster, wherever it is. Changes nothing. */
 export async function observeRestate(
-  parts: RestateParts,
+  deps: RestateDeps,
   extra: RestateExtra,
   remains?: EtcdRemains,
 ): Promise<RestateObservation> {
-  const { cluster, hands } = parts;
-  const [nodes, ownStore] = await Promise.all([cluster.look(), observeStore(cluster)]);
+  const { cluster, processControl } = deps;
+  const [nodes, ownStore] = await Promise.all([cluster.observe(), observeStore(cluster)]);
   const store = remains?.chosen?.contents
     ? { ...ownStore, registers: remains.chosen.contents.registers }
     : ownStore;
@@ -87,19 +87,24 @@ export async function observeRestate(
     cluster.partitions(),
     cluster.replicas(),
     cluster.sequencers(),
-    observeMarkers(hands, extra.dataDirs),
+    observeMarkers(processControl, extra.dataDirs),
     cluster.signsOfLife(nodes),
   ]);
-  const looks = looksOf({ nodes, places: hands.places, markers, stated: extra.stated.nodes });
-  const live = [...storesOf(ownStore, remains, nodes), ...cachesOf(nodes, looks)];
+  const observed = describeNodes({
+    nodes,
+    locations: processControl.locations,
+    markers,
+    stated: extra.stated.nodes,
+  });
+  const live = [...storesOf(ownStore, remains, nodes), ...cachesOf(nodes, observed)];
   const configured = {
-    name: parts.name,
-    ...(parts.fingerprint !== undefined && { fingerprint: parts.fingerprint }),
+    name: deps.name,
+    ...(deps.fingerprint !== undefined && { fingerprint: deps.fingerprint }),
   };
   const marked = markers.map(({ place, marker }) => ({ place, marker }));
   const liveSets = live.map(({ set }) => set);
   const { identity } = identify({ configured, sets: liveSets, markers: marked });
-  const backups = await observeBackups(parts, extra, identity?.fingerprint);
+  const backups = await observeBackups(deps, extra, identity?.fingerprint);
   const all = [...live, ...backups.found.map(({ name, set }) => decodeSet('backup', name, set))];
   const sets = all.map(({ set }) => set);
   const stored = await observeLoglets(cluster, logServersIn(nodes), {
@@ -111,7 +116,7 @@ export async function observeRestate(
     configured,
     sets,
     markers: marked,
-    looks,
+    observed,
     stored,
     signsOfLife,
     ...omitUndefined({ partitions, replicas, sequencers, defaultFeatures }),
@@ -119,23 +124,21 @@ export async function observeRestate(
   };
   // Where nodes are given up, every partition gets a new leader anyway.
   const isAsked = store.state === 'serves' && extra.stated.lost === undefined;
-  const survey = extra.isInspection ? undefined : await observeLoss(cluster, found);
+  const loss = extra.isInspection ? undefined : await observeLoss(cluster, found);
   const evidence = {
     ...found,
     ...(isAsked && { answers: await observeAnswers(cluster, found) }),
-    ...(survey !== undefined && { losses: survey.losses }),
+    ...(loss !== undefined && { losses: loss.losses }),
   };
-  const unread = (survey?.failures ?? []).map(
-    (failure) => `Surviving records could not be read: ${failure}.`,
-  );
+  const unread = (loss?.failures ?? []).map((failure) => `Surviving records could not be read: ${failure}.`);
   return {
     evidence,
     nodes,
     store,
-    places: hands.places,
-    hands: hands.hands,
+    locations: processControl.locations,
+    controlledBy: processControl.controlledBy,
     damaged: [...backups.problems, ...all.flatMap(({ damaged }) => damaged), ...unread],
-    usesUnsigned: backups.found.length > 0 && parts.backups?.repository.signed === undefined,
+    usesUnsigned: backups.found.length > 0 && deps.backups?.repository.signed === undefined,
   };
 }
 
@@ -167,17 +170,17 @@ async function observeAnswers(
   return new Map(await Promise.all(asked));
 }
 
-export function storeKindOf({ description: { kind } }: RegisterStore): StoreKind {
+export function detectStoreKind({ description: { kind } }: RegisterStore): StoreKind {
   return kind === 'etcd' || kind === 'object-store' ? kind : 'builtin';
 }
 
 async function observeStore({ registers }: RestateCluster): Promise<RestateObservation['store']> {
-  const kind = storeKindOf(registers);
+  const kind = detectStoreKind(registers);
   const health = await registers.health();
   const set = await attempt(() => registers.readAll());
   if (isPortError(set)) {
     const isRefused = kind === 'etcd' && set.failure === 'denied';
-    const accessFailure = tlsFailure(codesOf(set)) === undefined ? 'credentials' : 'tls';
+    const accessFailure = tlsFailure(errorCodes(set)) === undefined ? 'credentials' : 'tls';
     return {
       kind,
       state: 'lost',
@@ -222,18 +225,20 @@ interface FoundMarker {
 export function isOfAnother(
   { nodeName }: OfflineMarker,
   name: string,
-  places: readonly Pick<NodePlace, 'name'>[],
+  locations: readonly Pick<NodeLocation, 'name'>[],
 ): boolean {
-  return nodeName !== name && places.some((other) => other.name === nodeName);
+  return nodeName !== name && locations.some((other) => other.name === nodeName);
 }
 
 /** Of nodes whose directory is within reach, running or not: plain files are read, no database is opened. */
-async function observeMarkers(hands: NodeHands, given: readonly string[]): Promise<FoundMarker[]> {
-  const own = hands.places.flatMap(({ name, dataDir }) => (dataDir === undefined ? [] : [{ name, dataDir }]));
+async function observeMarkers(processControl: NodeControl, given: readonly string[]): Promise<FoundMarker[]> {
+  const own = processControl.locations.flatMap(({ name, dataDir }) =>
+    dataDir === undefined ? [] : [{ name, dataDir }],
+  );
   const found = await Promise.all(
     own.map(async ({ name, dataDir }): Promise<FoundMarker[]> => {
       try {
-        const marker = await hands.marker(dataDir, name);
+        const marker = await processControl.marker(dataDir, name);
         return isOfAnother(marker, name, own) ? [] : [{ place: dataDir, marker, nodeName: name }];
       } catch {
         // On another host: the configuration says where it lies there.
@@ -241,43 +246,45 @@ async function observeMarkers(hands: NodeHands, given: readonly string[]): Promi
       }
     }),
   );
-  const named = await Promise.all(given.map(async (place) => ({ place, marker: await hands.marker(place) })));
+  const named = await Promise.all(
+    given.map(async (place) => ({ place, marker: await processControl.marker(place) })),
+  );
   return [...found.flat(), ...named];
 }
 
-function looksOf(found: {
+function describeNodes(found: {
   readonly nodes: readonly NodeEvidence[];
-  readonly places: readonly NodePlace[];
+  readonly locations: readonly NodeLocation[];
   readonly markers: readonly FoundMarker[];
   readonly stated: RestateExtra['stated']['nodes'];
-}): NodeLook[] {
-  const { nodes, places, markers, stated } = found;
-  const looks = nodes.map(({ address, answer }): NodeLook => {
-    const place = places.find((one) => sameAddress(one.address, address));
+}): ObservedNode[] {
+  const { nodes, locations, markers, stated } = found;
+  const observed = nodes.map(({ address, answer }): ObservedNode => {
+    const node = locations.find((one) => sameAddress(one.address, address));
     const marker = markers.find(
-      ({ nodeName, marker: { nodeName: own } }) => (nodeName ?? own) === place?.name,
+      ({ nodeName, marker: { nodeName: own } }) => (nodeName ?? own) === node?.name,
     );
-    const given = stated.find(({ name }) => name === place?.name);
+    const given = stated.find(({ name }) => name === node?.name);
     return {
       address,
-      ...(place !== undefined && { name: place.name }),
+      ...(node !== undefined && { name: node.name }),
       ...(answer.kind === 'answered' && { ident: answer.ident }),
       ...(marker !== undefined && { marker: marker.marker }),
       ...(given !== undefined && { givenId: given.id }),
     };
   });
   // Nodes that no address is known of: their ids must not be given to others.
-  const unplaced = stated.filter(({ name }) => !places.some((place) => place.name === name));
+  const unplaced = stated.filter(({ name }) => !locations.some((node) => node.name === name));
   return [
-    ...looks,
+    ...observed,
     ...unplaced.map(({ name, id }) => ({ address: `http://${name}.invalid:5122`, name, givenId: id })),
   ];
 }
 
-function cachesOf(nodes: readonly NodeEvidence[], looks: readonly NodeLook[]) {
+function cachesOf(nodes: readonly NodeEvidence[], observed: readonly ObservedNode[]) {
   return nodes.flatMap(({ address, answer }) => {
     if (answer.kind !== 'answered' || answer.caches.size === 0) return [];
-    const name = looks.find((look) => look.address === address)?.name ?? address;
+    const name = observed.find((observed) => observed.address === address)?.name ?? address;
     return [decodeSet('cache', `the cache of ${name}`, answer.caches)];
   });
 }
@@ -289,13 +296,13 @@ interface FoundBackups {
 
 /** A repository that does not answer costs what it would have told, not the recovery; unless a backup was named. */
 async function observeBackups(
-  parts: RestateParts,
+  deps: RestateDeps,
   extra: RestateExtra,
   known: bigint | undefined,
 ): Promise<FoundBackups> {
-  if (parts.backups === undefined || !extra.useRepository) return { found: [], problems: [] };
+  if (deps.backups === undefined || !extra.useRepository) return { found: [], problems: [] };
   try {
-    return await readBackups(parts.backups, extra.backups, known);
+    return await readBackups(deps.backups, extra.backups, known);
   } catch (error) {
     if (!isPortError(error, 'unavailable', 'denied') || extra.backups.length > 0) throw error;
     return { found: [], problems: [`No backup was looked at: ${error.message}.`] };
@@ -360,6 +367,6 @@ function logletsIn(sets: readonly FoundSet[]): bigint[] {
 
 /** What an operation that waits for the cluster works on. */
 export interface RestateContext {
-  readonly parts: RestateParts;
+  readonly deps: RestateDeps;
   readonly clock: Clock;
 }

@@ -5,7 +5,7 @@ import { decodeNewest, encodeAsNewest, type PartitionSnapshot } from './format/p
 const latestOf = (partitionId: number) => `${partitionId}/latest.json`;
 
 /** What Restate would begin a partition with now. It was whole before this was asked. */
-export async function newestOf(
+export async function readNewest(
   repository: Repository,
   partitionId: number,
 ): Promise<PartitionSnapshot | undefined> {

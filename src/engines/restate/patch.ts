@@ -10,12 +10,12 @@ import type { RestateContext } from './observe.ts';
 const RETRYING = { forMs: 60_000, everyMs: 250 };
 
 export async function patchRegister(
-  { parts, clock }: RestateContext,
+  { deps, clock }: RestateContext,
   key: string,
   change: (bytes: Uint8Array, version: number) => Uint8Array,
   lowestVersion = 0,
 ): Promise<void> {
-  const { registers } = parts.cluster;
+  const { registers } = deps.cluster;
   await retry(clock, RETRYING, async () => {
     const current = await registers.get(key);
     if (current !== undefined) {
@@ -51,7 +51,7 @@ export async function freezeElections(
     await patchRegister(cluster, `${EPOCH_PREFIX}${partitionId}`, (bytes, version) =>
       patchFreeze(bytes, version, reason),
     );
-  await rereadEpochs(cluster.parts.cluster);
+  await rereadEpochs(cluster.deps.cluster);
 }
 
 /** A failure only costs time, because the controller also reads the epochs by itself. */

@@ -4,7 +4,7 @@ import { PortError } from '../../core/errors.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
 import type { ProcessControl } from '../config/config.ts';
-import type { NodeHands, NodePlace } from './Cluster.ts';
+import type { NodeControl, NodeLocation } from './Cluster.ts';
 import { type Probe, probeAddress } from './client.ts';
 import { CLUSTER_MARK, ownDirectory, PARTITION_STORE_PATTERNS } from './dataLayout.ts';
 import { METADATA_DIRECTORY } from './local.ts';
@@ -22,20 +22,20 @@ interface NodeCommands {
   offline(script: string): string;
 }
 
-function commandsFor(control: ProcessControl, place: NodePlace): NodeCommands {
+function commandsFor(control: ProcessControl, node: NodeLocation): NodeCommands {
   switch (control.kind) {
     case 'systemd':
-      return withSystemd(control, place);
+      return withSystemd(control, node);
     case 'docker':
-      return withDocker(place);
+      return withDocker(node);
     case 'kubernetes':
-      return withKubernetes(control, place);
+      return withKubernetes(control, node);
   }
 }
 
 function withSystemd(
   { unit }: Extract<ProcessControl, { kind: 'systemd' }>,
-  { name }: NodePlace,
+  { name }: NodeLocation,
 ): NodeCommands {
   return {
     where: `On the host of ${name}`,
@@ -49,7 +49,7 @@ function withSystemd(
 /** Seconds: a node writes down what it knows before it ends. */
 const GRACE = '60';
 
-function withDocker({ name, container = name }: NodePlace): NodeCommands {
+function withDocker({ name, container = name }: NodeLocation): NodeCommands {
   const image = `"$(docker inspect --format '{{.Config.Image}}' ${shellText([container])})"`;
   return {
     where: `On the host of ${name}`,
@@ -73,7 +73,7 @@ const USER = { runAsUser: 1_000, runAsGroup: 3_000, fsGroup: 2_000 };
  */
 function withKubernetes(
   { namespace, operatorNamespace }: Extract<ProcessControl, { kind: 'kubernetes' }>,
-  { name: pod }: NodePlace,
+  { name: pod }: NodeLocation,
 ): NodeCommands {
   const scaleOperator = (replicas: number) =>
     `kubectl -n ${operatorNamespace} scale deployment --all --replicas=${replicas}`;
@@ -111,68 +111,68 @@ const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };
  * Nodes are where this tool cannot reach them. It says exactly what to type for each, and goes on when it sees the effect at the
  * node's address.
  */
-export class OperatorRestateHands implements NodeHands {
-  readonly hands = 'operator';
-  readonly places: readonly NodePlace[];
+export class OperatorNodeControl implements NodeControl {
+  readonly controlledBy = 'operator';
+  readonly locations: readonly NodeLocation[];
   readonly #control: ProcessControl;
   readonly #clock: Clock;
   readonly #reporter: Reporter;
   readonly #probe: Probe;
 
   constructor(
-    places: readonly NodePlace[],
-    around: {
+    locations: readonly NodeLocation[],
+    context: {
       readonly processControl: ProcessControl;
       readonly clock: Clock;
       readonly reporter: Reporter;
       readonly probe?: Probe;
     },
   ) {
-    this.places = places;
-    this.#control = around.processControl;
-    this.#clock = around.clock;
-    this.#reporter = around.reporter;
-    this.#probe = around.probe ?? probeAddress;
+    this.locations = locations;
+    this.#control = context.processControl;
+    this.#clock = context.clock;
+    this.#reporter = context.reporter;
+    this.#probe = context.probe ?? probeAddress;
   }
 
-  async stop(place: NodePlace): Promise<void> {
-    if (!(await this.#probe(place.address))) return;
-    this.#say(place, ({ stop }) => ['# stop the node, so that it is not started again:', ...stop]);
-    await this.#await(place, false);
+  async stop(node: NodeLocation): Promise<void> {
+    if (!(await this.#probe(node.address))) return;
+    this.#report(node, ({ stop }) => ['# stop the node, so that it is not started again:', ...stop]);
+    await this.#await(node, false);
   }
 
-  async setMetadataAside(place: NodePlace, runId: string): Promise<string> {
+  async setMetadataAside(node: NodeLocation, runId: string): Promise<string> {
     const aside = `${METADATA_DIRECTORY}.${runId}.old`;
     const script = `{ [ ! -e ${METADATA_DIRECTORY} ] || [ -e ${aside} ] || mv ${METADATA_DIRECTORY} ${aside}; }`;
-    return join(this.#setAside(place, script, 'its part of the metadata store'), aside);
+    return join(this.#setAside(node, script, 'its part of the metadata store'), aside);
   }
 
-  async setPartitionsAside(place: NodePlace, runId: string): Promise<void> {
+  async setPartitionsAside(node: NodeLocation, runId: string): Promise<void> {
     const move = `[ ! -e "$d" ] || [ -e "$d.${runId}.old" ] || mv "$d" "$d.${runId}.old" || exit`;
     // `sh` keeps a pattern that matches nothing, where zsh would stop.
     const loop = `for d in ${PARTITION_STORE_PATTERNS}; do case "$d" in *.old) ;; *) ${move};; esac; done`;
-    this.#setAside(place, shellText(['sh', '-c', loop]), 'the state of its partitions');
+    this.#setAside(node, shellText(['sh', '-c', loop]), 'the state of its partitions');
   }
 
-  async setDataAside(place: NodePlace, runId: string): Promise<void> {
+  async setDataAside(node: NodeLocation, runId: string): Promise<void> {
     const aside = `data.${runId}.old`;
     const move = `[ ! -e "$d" ] || mv "$d" ${aside}/ || exit`;
     const loop = `for d in * ${CLUSTER_MARK}; do case "$d" in *.old|lost+found) ;; *) ${move};; esac; done`;
     // Typed a second time, it must not move the data of the new node.
     this.#setAside(
-      place,
+      node,
       shellText(['sh', '-c', `[ ! -e ${aside} ] || exit 0; mkdir ${aside} && ${loop}`]),
       'all its old data',
     );
   }
 
-  async start(place: NodePlace): Promise<void> {
-    if (await this.#probe(place.address)) return;
-    this.#say(place, ({ start }) => ['# start it again, as it was:', ...start]);
-    await this.#await(place, true);
+  async start(node: NodeLocation): Promise<void> {
+    if (await this.#probe(node.address)) return;
+    this.#report(node, ({ start }) => ['# start it again, as it was:', ...start]);
+    await this.#await(node, true);
   }
 
-  marker(dataDir: string, nodeName?: string): ReturnType<NodeHands['marker']> {
+  marker(dataDir: string, nodeName?: string): ReturnType<NodeControl['marker']> {
     return readMarker(dataDir, nodeName);
   }
 
@@ -180,28 +180,28 @@ export class OperatorRestateHands implements NodeHands {
    * Typed twice it changes nothing more; where the node's directory is not there it fails aloud. A node that holds no such part, as one
    * beside an etcd, has nothing to move. Returns the node's own directory.
    */
-  #setAside(place: NodePlace, script: string, what: string): string {
-    const dataDir = place.dataDir ?? commandsFor(this.#control, place).dataDir;
-    const own = ownDirectory(dataDir, place.name);
-    this.#say(place, ({ offline }) => [
+  #setAside(node: NodeLocation, script: string, what: string): string {
+    const dataDir = node.dataDir ?? commandsFor(this.#control, node).dataDir;
+    const own = ownDirectory(dataDir, node.name);
+    this.#report(node, ({ offline }) => [
       `# while it is stopped: keep ${what}, and take it out of its place`,
       offline(`(cd ${shellText([own])} && ${script})`),
     ]);
     return own;
   }
 
-  async #await(place: NodePlace, isUp: boolean): Promise<void> {
-    if (await pollUntil(this.#clock, PATIENCE, async () => (await this.#probe(place.address)) === isUp))
+  async #await(node: NodeLocation, isUp: boolean): Promise<void> {
+    if (await pollUntil(this.#clock, PATIENCE, async () => (await this.#probe(node.address)) === isUp))
       return;
     // What follows would be done to a node that is not as it must be for it.
     throw new PortError('unavailable', {
-      subject: `restate ${place.name}`,
-      message: `it was to be ${isUp ? 'started' : 'stopped'}, and ${isUp ? 'does not listen' : 'still listens'} at ${place.address} after an hour`,
+      subject: `restate ${node.name}`,
+      message: `it was to be ${isUp ? 'started' : 'stopped'}, and ${isUp ? 'does not listen' : 'still listens'} at ${node.address} after an hour`,
     });
   }
 
-  #say(place: NodePlace, lines: (commands: NodeCommands) => readonly string[]): void {
-    const commands = commandsFor(this.#control, place);
-    this.#reporter.note([`${commands.where} (${place.address}):`, ...lines(commands)].join('\n    '));
+  #report(node: NodeLocation, lines: (commands: NodeCommands) => readonly string[]): void {
+    const commands = commandsFor(this.#control, node);
+    this.#reporter.note([`${commands.where} (${node.address}):`, ...lines(commands)].join('\n    '));
   }
 }

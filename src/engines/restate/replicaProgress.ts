@@ -1,4 +1,4 @@
-import type { ReplicaLook } from '../../core/restate/evidence.ts';
+import type { ReplicaStatus } from '../../core/restate/evidence.ts';
 import { findStalledReplicas, type StalledReplica } from '../../core/restate/workingCopies.ts';
 import { pollUntil } from '../../system/retry.ts';
 import type { RestateContext } from './observe.ts';
@@ -16,11 +16,11 @@ interface ReplicaWatch {
 
 /** Watches replicas until each has shown that it works, and returns those that have not by the end. */
 export async function watchReplicas(
-  { parts: { cluster }, clock }: RestateContext,
+  { deps: { cluster }, clock }: RestateContext,
   { partitionIds, running, forMs = PATIENCE_MS }: ReplicaWatch,
 ): Promise<StalledReplica[]> {
   if (partitionIds.length === 0) return [];
-  const samples: (readonly ReplicaLook[])[] = [];
+  const samples: (readonly ReplicaStatus[])[] = [];
   let stalled: StalledReplica[] = [];
   await pollUntil(clock, { forMs, everyMs: SAMPLE_EVERY_MS }, async () => {
     const [partitions, replicas] = await Promise.all([cluster.partitions(), cluster.replicas()]);

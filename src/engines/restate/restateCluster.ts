@@ -5,15 +5,15 @@ import type {
   NodeEvidence,
   NodeSettings,
   PartitionAnswer,
-  PartitionLook,
-  ReplicaLook,
+  PartitionStatus,
+  ReplicaStatus,
   ScatteredCopy,
-  SequencerLook,
+  SequencerStatus,
 } from '../../core/restate/evidence.ts';
 import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
 import { CHAINS } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
-import { Lanes } from '../../system/lanes.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import { systemClock } from '../../system/machine.ts';
 import { withMethods } from '../../system/ports.ts';
 import { queryAdmin } from './adminApi.ts';
@@ -29,18 +29,18 @@ import {
   addressesIn,
   askDefaultFeatures,
   askFirstAble,
-  evidenceOf,
   normalAddress,
+  observeNode,
   onceEach,
 } from './nodes.ts';
 import {
   askTables,
   listAliveNodes,
   nodeSettings,
-  partitionLooks,
   type Query,
-  replicaLooks,
-  sequencerLooks,
+  readPartitions,
+  readReplicas,
+  readSequencers,
   snapshotRepository,
 } from './sql.ts';
 
@@ -107,12 +107,12 @@ export class GrpcRestateCluster implements RestateCluster {
     });
   }
 
-  async look(): Promise<readonly NodeEvidence[]> {
+  async observe(): Promise<readonly NodeEvidence[]> {
     const seen = new Map<string, NodeEvidence>();
     const found = new Set(this.#known());
     let asked = [...found];
     while (asked.length > 0) {
-      for (const one of await Promise.all(asked.map((address) => evidenceOf(this.#client, address)))) {
+      for (const one of await Promise.all(asked.map((address) => observeNode(this.#client, address)))) {
         seen.set(one.address, one);
         if (one.answer.kind === 'answered')
           for (const address of addressesIn(one.answer.caches)) found.add(address);
@@ -126,22 +126,22 @@ export class GrpcRestateCluster implements RestateCluster {
     return nodes;
   }
 
-  lookAt(address: string): Promise<NodeEvidence> {
-    return evidenceOf(this.#client, normalAddress(address));
+  observeNode(address: string): Promise<NodeEvidence> {
+    return observeNode(this.#client, normalAddress(address));
   }
 
-  signsOfLife(looks: readonly NodeEvidence[]): Promise<readonly SignOfLife[]> {
+  signsOfLife(observed: readonly NodeEvidence[]): Promise<readonly SignOfLife[]> {
     const deps: LivenessDeps = {
       aliveAccordingTo: (address) => listAliveNodes(this.#client, address),
       copies: (address, logletIds) => this.copies(address, logletIds),
       settings: () => this.settings(),
       clock: systemClock,
     };
-    return findSignsOfLife(deps, looks);
+    return findSignsOfLife(deps, observed);
   }
 
   async copies(address: string, logletIds: readonly bigint[]): Promise<readonly ScatteredCopy[]> {
-    return await Lanes.each(logletIds, CALLS_AT_A_TIME, (logletId) => this.#copy(address, logletId));
+    return await TaskPool.each(logletIds, CALLS_AT_A_TIME, (logletId) => this.#copy(address, logletId));
   }
 
   async #copy(address: string, logletId: bigint): Promise<ScatteredCopy> {
@@ -176,12 +176,12 @@ export class GrpcRestateCluster implements RestateCluster {
     }));
   }
 
-  partitions(): Promise<readonly PartitionLook[] | undefined> {
-    return partitionLooks(this.#query);
+  partitions(): Promise<readonly PartitionStatus[] | undefined> {
+    return readPartitions(this.#query);
   }
 
-  replicas(): Promise<readonly ReplicaLook[] | undefined> {
-    return replicaLooks(this.#query);
+  replicas(): Promise<readonly ReplicaStatus[] | undefined> {
+    return readReplicas(this.#query);
   }
 
   async answers(partitionId: number): Promise<PartitionAnswer> {
@@ -204,8 +204,8 @@ export class GrpcRestateCluster implements RestateCluster {
     return askDefaultFeatures(this.#client, this.#addresses());
   }
 
-  sequencers(): Promise<readonly SequencerLook[] | undefined> {
-    return sequencerLooks(this.#query);
+  sequencers(): Promise<readonly SequencerStatus[] | undefined> {
+    return readSequencers(this.#query);
   }
 
   async queryApplication(query: string): ReturnType<RestateCluster['queryApplication']> {

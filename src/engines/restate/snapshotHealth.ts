@@ -1,9 +1,9 @@
 import { z } from 'zod';
 import { DrError } from '../../core/errors.ts';
 import { listed, type Repository } from '../../repository/Repository.ts';
-import { Lanes } from '../../system/lanes.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import type { PartitionSnapshot } from './format/partitionSnapshots.ts';
-import { newestOf } from './partitionSnapshots.ts';
+import { readNewest } from './partitionSnapshots.ts';
 
 /** Why a new replica of a partition could not start from the snapshot repository. */
 export interface SnapshotDefect {
@@ -24,7 +24,7 @@ export async function findSnapshotDefects(
   repository: Repository,
   trimmed: ReadonlyMap<number, bigint>,
 ): Promise<SnapshotDefect[]> {
-  const found = await Lanes.each([...trimmed], PARTITIONS_AT_A_TIME, async ([partitionId, lsn]) => {
+  const found = await TaskPool.each([...trimmed], PARTITIONS_AT_A_TIME, async ([partitionId, lsn]) => {
     const check = () => checkPartition(repository, partitionId, lsn);
     // Restate deletes a snapshot when it has written the next one, which may happen during the first check.
     const reason = (await check()) && (await check());
@@ -40,7 +40,7 @@ async function checkPartition(
 ): Promise<string | undefined> {
   let snapshot: PartitionSnapshot | undefined;
   try {
-    snapshot = await newestOf(repository, partitionId);
+    snapshot = await readNewest(repository, partitionId);
   } catch (error) {
     if (error instanceof DrError && error.code === 'E_BAD_SNAPSHOT') return 'its latest.json is damaged';
     throw error;

@@ -3,12 +3,12 @@ import { omitUndefined } from '../../core/compare.ts';
 import { ignorePortError, isPortError } from '../../core/errors.ts';
 import type {
   NodeSettings,
-  PartitionLook,
-  ReplicaLook,
-  SequencerLook,
+  PartitionStatus,
+  ReplicaStatus,
+  SequencerStatus,
   StoreKind,
 } from '../../core/restate/evidence.ts';
-import { logletIdOf } from '../../core/restate/loglets.ts';
+import { makeLogletId } from '../../core/restate/loglets.ts';
 import type { Replication } from '../../core/restate/values.ts';
 import type { RestateClient } from './client.ts';
 import { parseIncarnation, parseReplication } from './format/flexbuffers.ts';
@@ -57,55 +57,55 @@ async function queryAt(
 export async function listAliveNodes(client: RestateClient, address: string): Promise<number[] | undefined> {
   const rows = await queryAt(client, address, 'SELECT * FROM nodes');
   return rows?.flatMap(({ state, plain_node_id: id }) =>
-    ['alive', 'failing-over'].includes(textOf(state).toLowerCase()) ? nodeNumber(textOf(id)) : [],
+    ['alive', 'failing-over'].includes(toText(state).toLowerCase()) ? nodeNumber(toText(id)) : [],
   );
 }
 
-export async function partitionLooks(query: Query): Promise<readonly PartitionLook[] | undefined> {
+export async function readPartitions(query: Query): Promise<readonly PartitionStatus[] | undefined> {
   const rows = await query('SELECT * FROM partitions ORDER BY partition_id');
   return rows?.map((row) => {
-    const leader = parseIncarnation(textOf(row.leader_gen_node_id));
+    const leader = parseIncarnation(toText(row.leader_gen_node_id));
     return {
       partitionId: Number(row.partition_id),
       ...(leader === undefined ? {} : { leader }),
-      leaderEpoch: BigInt(textOf(row.leader_epoch).replace(/^e/, '') || '0'),
+      leaderEpoch: BigInt(toText(row.leader_epoch).replace(/^e/, '') || '0'),
       currentVersion: Number(row.v_current ?? 0),
-      currentReplicaSet: textOf(row.current_replica_set).split(',').flatMap(nodeNumber),
+      currentReplicaSet: toText(row.current_replica_set).split(',').flatMap(nodeNumber),
     };
   });
 }
 
-export async function replicaLooks(query: Query): Promise<readonly ReplicaLook[] | undefined> {
+export async function readReplicas(query: Query): Promise<readonly ReplicaStatus[] | undefined> {
   const rows = await query('SELECT * FROM partition_state ORDER BY partition_id');
   return rows?.flatMap((row) => {
-    const node = parseIncarnation(textOf(row.gen_node_id));
+    const node = parseIncarnation(toText(row.gen_node_id));
     if (node === undefined) return [];
     return [
       {
         partitionId: Number(row.partition_id),
         node,
-        leads: textOf(row.effective_mode).toLowerCase() === 'leader',
-        replay: textOf(row.replay_status),
-        appliedLsn: lsnOf(row.applied_log_lsn) ?? 0n,
+        leads: toText(row.effective_mode).toLowerCase() === 'leader',
+        replay: toText(row.replay_status),
+        appliedLsn: toLsn(row.applied_log_lsn) ?? 0n,
         ...omitUndefined({
-          durableLsn: lsnOf(row.durable_log_lsn),
-          archivedLsn: lsnOf(row.archived_log_lsn),
-          leaderEpoch: lsnOf(row.leader_epoch),
-          schemaVersion: versionOf(row.applied_schema_version),
-          broken: textOf(row.broken_reason) || undefined,
+          durableLsn: toLsn(row.durable_log_lsn),
+          archivedLsn: toLsn(row.archived_log_lsn),
+          leaderEpoch: toLsn(row.leader_epoch),
+          schemaVersion: toVersion(row.applied_schema_version),
+          broken: toText(row.broken_reason) || undefined,
         }),
       },
     ];
   });
 }
 
-export async function sequencerLooks(query: Query): Promise<readonly SequencerLook[] | undefined> {
+export async function readSequencers(query: Query): Promise<readonly SequencerStatus[] | undefined> {
   const rows = await query('SELECT * FROM loglet_workers ORDER BY log_id, segment_index');
   return rows?.flatMap((row) =>
-    nodeNumber(textOf(row.plain_node_id)).map((nodeId) => ({
-      logletId: logletIdOf(Number(row.log_id), Number(row.segment_index)),
+    nodeNumber(toText(row.plain_node_id)).map((nodeId) => ({
+      logletId: makeLogletId(Number(row.log_id), Number(row.segment_index)),
       nodeId,
-      ...omitUndefined({ sequencer: parseIncarnation(textOf(row.sequencer)) }),
+      ...omitUndefined({ sequencer: parseIncarnation(toText(row.sequencer)) }),
     })),
   );
 }
@@ -133,8 +133,8 @@ export async function nodeSettings(query: Query): Promise<readonly NodeSettings[
   const rows = (await query(`SELECT * FROM config WHERE key IN (${keys})`)) ?? [];
   const nodes = new Map<number, Map<string, string>>();
   for (const row of rows)
-    for (const id of row.value === 'null' ? [] : nodeNumber(textOf(row.plain_node_id)))
-      nodes.set(id, (nodes.get(id) ?? new Map()).set(textOf(row.key), textOf(row.value)));
+    for (const id of row.value === 'null' ? [] : nodeNumber(toText(row.plain_node_id)))
+      nodes.set(id, (nodes.get(id) ?? new Map()).set(toText(row.key), toText(row.value)));
   return [...nodes].map(([nodeId, settings]) => {
     const store = STORES[settings.get('metadata-client.type') ?? ''];
     const addresses = listed(settings.get('metadata-client.addresses'));
@@ -147,7 +147,7 @@ export async function nodeSettings(query: Query): Promise<readonly NodeSettings[
         logWalDir: settings.get('log-server.rocksdb-wal-dir'),
       }),
       ...(settings.get('log-server.in-memory') === 'true' && { isLogInMemory: true as const }),
-      ...omitUndefined({ defaultReplication: replicationOf(settings.get('default-replication')) }),
+      ...omitUndefined({ defaultReplication: toReplication(settings.get('default-replication')) }),
       ...(store === 'builtin' && { metadataAddresses: addresses }),
       etcd: store === 'etcd' ? addresses : [],
     };
@@ -155,7 +155,7 @@ export async function nodeSettings(query: Query): Promise<readonly NodeSettings[
 }
 
 /** The setting is either a number of nodes, or has the form `{zone: 2}`. */
-function replicationOf(text = ''): Replication | undefined {
+function toReplication(text = ''): Replication | undefined {
   return /^\d+$/.test(text) ? { node: Number(text) } : parseReplication(text);
 }
 
@@ -176,15 +176,15 @@ export async function snapshotRepository(query: Query): Promise<'configured' | '
   return row.missing === true ? 'none' : 'configured';
 }
 
-function textOf(cell: unknown): string {
+function toText(cell: unknown): string {
   return typeof cell === 'string' ? cell : '';
 }
 
-function lsnOf(cell: unknown): bigint | undefined {
+function toLsn(cell: unknown): bigint | undefined {
   return typeof cell === 'bigint' || typeof cell === 'number' ? BigInt(cell) : undefined;
 }
 
-function versionOf(cell: unknown): number | undefined {
+function toVersion(cell: unknown): number | undefined {
   return typeof cell === 'number' ? cell : undefined;
 }
 

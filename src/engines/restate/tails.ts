@@ -6,7 +6,7 @@ import type { PartitionAnswer } from '../../core/restate/evidence.ts';
 import { isLeaderKnown } from '../../core/restate/rebuildPartitions.ts';
 import { pollUntil } from '../../system/retry.ts';
 import { extendHalfSealed } from './extend.ts';
-import type { RestateContext, RestateParts } from './observe.ts';
+import type { RestateContext, RestateDeps } from './observe.ts';
 
 /** A log whose end was sealed is extended by its own leader; a node reads its log before it leads. */
 export const TAIL_MS = 120_000;
@@ -19,7 +19,7 @@ const GOSSIP = { forMs: 10_000, everyMs: 250 };
 
 /** Until nodes have heard of the leader of each of these partitions. Answers of which they have not. */
 export async function awaitHeard(
-  { parts: { cluster }, clock }: RestateContext,
+  { deps: { cluster }, clock }: RestateContext,
   partitionIds: readonly number[],
 ): Promise<readonly number[]> {
   let unheard = partitionIds;
@@ -33,7 +33,7 @@ export async function awaitHeard(
 
 /** One log's, waited for. */
 export async function findTail(
-  { parts, clock }: RestateContext,
+  { deps, clock }: RestateContext,
   { logId }: { readonly logId: LogId },
   patienceMs = TAIL_MS,
 ): Promise<LogTail> {
@@ -44,8 +44,8 @@ export async function findTail(
   for (;;) {
     let detail: string | undefined;
     try {
-      const { state, lsn } = await parts.cluster.findTail(Number(logId));
-      const answer = state === 'open' ? await answerOf(parts, Number(logId)) : undefined;
+      const { state, lsn } = await deps.cluster.findTail(Number(logId));
+      const answer = state === 'open' ? await askPartition(deps, Number(logId)) : undefined;
       if (answer?.state === 'yes') return { ...base, tail: lsn, writable: true };
       detail =
         answer === undefined
@@ -56,7 +56,7 @@ export async function findTail(
         return { ...base, tail: lsn, writable: false, detail };
       if (state === 'sealed' && clock.now() > ourTurn) {
         ourTurn = clock.now() + LEADERS_TURN_MS;
-        refused = await extensionRefused(parts, Number(logId));
+        refused = await extensionRefused(deps, Number(logId));
       }
     } catch (error) {
       if (!isPortError(error)) throw error;
@@ -68,13 +68,13 @@ export async function findTail(
 }
 
 /** Why a new segment could not be had; nothing when it could. */
-async function extensionRefused({ cluster }: RestateParts, logId: number): Promise<string> {
+async function extensionRefused({ cluster }: RestateDeps, logId: number): Promise<string> {
   const error = await attempt(() => extendHalfSealed(cluster, logId));
   return isPortError(error) ? `, and no new segment could be had (${error.message})` : '';
 }
 
 /** A partition's log has its number. One that nobody leads yet is not called: calls would wait for a leader. */
-async function answerOf({ cluster }: RestateParts, partitionId: number): Promise<PartitionAnswer> {
+async function askPartition({ cluster }: RestateDeps, partitionId: number): Promise<PartitionAnswer> {
   const replicas = (await cluster.replicas()) ?? [];
   if (!replicas.some((one) => one.partitionId === partitionId && one.leads && one.replay === 'active'))
     return { state: 'no', detail: 'it has no active leader' };

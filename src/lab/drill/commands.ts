@@ -8,7 +8,7 @@ import { toJson } from '../../core/codec/common.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, messageOf } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
-import { toldIn } from '../../guide/progress.ts';
+import { listEvents } from '../../guide/progress.ts';
 import { fenced, list, playbookSections, report } from '../../guide/report.ts';
 import { createNewFile, orDiskError } from '../../system/files.ts';
 import type { App } from '../../verbs/app.ts';
@@ -33,7 +33,7 @@ import { PROVEN, type Told } from './truth.ts';
 export const drillRunCommand: Command<App> = async (app, [name = ''], options) => {
   const scenario = findScenario(name);
   const seed = options.count('seed') ?? app.random.below(1_000_000);
-  const request = { seed, keep: options.flag('keep'), ...requestOf(scenario, options) };
+  const request = { seed, keep: options.flag('keep'), ...parseRequest(scenario, options) };
   // Said at once, and not as a drill that failed.
   if (isRestate(scenario)) await restateProgram();
   if (request.metaStore === 'etcd') await etcdProgram();
@@ -41,14 +41,14 @@ export const drillRunCommand: Command<App> = async (app, [name = ''], options) =
   const { result, story } = await runDrill(app, scenario, request);
   const told = storyText(app, result);
   const record =
-    directory === undefined ? undefined : await keepRecord(app.absolute(directory), { result, story, told });
+    directory === undefined ? undefined : await saveRecord(app.absolute(directory), { result, story, told });
   app.out.result({ ...result, ...(record !== undefined && { record }) }, () =>
     record === undefined ? told : `${told}\nThe record of it is in ${record}`,
   );
   return result.ok ? EXIT.done : EXIT.refused;
 };
 
-function requestOf({ name, cluster }: AnyScenario, options: Options) {
+function parseRequest({ name, cluster }: AnyScenario, options: Options) {
   const repository = options.text('repo');
   const playedOn: readonly DrillStore[] = cluster.metaStores;
   const metaStore = options.oneOf('metastore', ['file', 'etcd', 'builtin']) ?? cluster.metaStores[0];
@@ -58,7 +58,7 @@ function requestOf({ name, cluster }: AnyScenario, options: Options) {
 }
 
 /** What a drill left to read, in a directory named by its time: `20261125T225613123Z-lost-metastore-42`. */
-async function keepRecord(
+async function saveRecord(
   directory: string,
   { result, story, told }: Drilled & { readonly told: string },
 ): Promise<string> {
@@ -70,7 +70,7 @@ async function keepRecord(
     `Drill: ${title}`,
     list([`Run: ${momentText(startedAt)}`, `Version: ${software}`, `To repeat it: \`${again}\``]),
     fenced(told),
-    ...(story === undefined ? [] : playbookSections(story.playbook, toldIn(story.records))),
+    ...(story === undefined ? [] : playbookSections(story.playbook, listEvents(story.records))),
   );
   await orDiskError(path, () => mkdir(path, { recursive: true }));
   await createNewFile(join(path, 'result.json'), `${toJson(result, 2)}\n`);
@@ -184,7 +184,7 @@ async function runDrill(
   // Also when the user interrupts while a step is under way.
   app.defer(() => stopEverything(app, dir, request.keep));
   try {
-    const stage = stageOf(app, { ...request, dir }, result.steps);
+    const stage = createStage(app, { ...request, dir }, result.steps);
     const tell = (told: Told) => Object.assign(result, told);
     if (isRestate(scenario)) {
       // Its drivers are of no use to other drills.
@@ -246,7 +246,7 @@ async function stopEverything(app: App, dir: string, keep: boolean): Promise<voi
 }
 
 /** Tells and times the parts of a drill; each is added to `steps` as it ends. */
-function stageOf(app: App, request: DrillRequest, steps: DrillResult['steps']): DrillStage {
+function createStage(app: App, request: DrillRequest, steps: DrillResult['steps']): DrillStage {
   return {
     app,
     request,

@@ -128,7 +128,7 @@ async function readBack(scene: Scene): Promise<ReadBack> {
   });
 }
 
-const LOOK_AGAIN_MS = 20;
+const POLL_MS = 20;
 
 /** Looks at what the client wrote down until it is as wanted; `undefined` when the client ended before. */
 async function acknowledgement<T>(
@@ -141,7 +141,7 @@ async function acknowledgement<T>(
     const found = wanted(await acknowledged(scene));
     if (found !== undefined && found !== false) return found;
     if (isLast) return undefined;
-    await scene.app.clock.sleep(LOOK_AGAIN_MS, scene.app.signal);
+    await scene.app.clock.sleep(POLL_MS, scene.app.signal);
   }
 }
 

@@ -5,7 +5,7 @@ import type { AnyPlan } from '../../verbs/runs/savedPlans.ts';
 import { detect, findOperator, recover } from './recovery.ts';
 import type { DrillResult } from './result.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';
-import { longestSilence, PROVEN, statedLoss, type Told, type Truth, verdictOf, worst } from './truth.ts';
+import { longestSilence, type Oracle, PROVEN, statedLoss, type Told, toVerdict, worst } from './truth.ts';
 
 /** A cluster on the stage, with all that differs between engines. */
 export interface Setting<S extends DrillStage> {
@@ -25,7 +25,7 @@ export interface Clients {
   /** When one of them was first acknowledged from that moment on. */
   answeredSince(at: number): Promise<number>;
   /** Ends their work, and looks what is left of it. `isBack`: then the control plane has to work, too. */
-  end(operator: Operator, isBack: boolean, recovery: Recovery): Promise<Truth>;
+  end(operator: Operator, isBack: boolean, recovery: Recovery): Promise<Oracle>;
 }
 
 export interface Recovery {
@@ -80,20 +80,20 @@ export async function play<S extends DrillStage>(
   await clients.followUp?.(operator.results);
   const appendedAt = isBack ? await clients.answeredSince(times.recoveredAt ?? detectedAt) : undefined;
   tell({ ...timesOf({ ...times, appendedAt }), ended, runId });
-  const truth = await clients.end(operator, isBack, { applied, detectedAt });
-  const { findings } = await operator.hands.look();
+  const oracle = await clients.end(operator, isBack, { applied, detectedAt });
+  const { findings } = await operator.runner.observe();
   const outage = { from: disasterAt, to: appendedAt ?? clock.now() };
-  tell({ unknownEntries: truth.unknown, outageMs: isBack ? longestSilence(truth.ackedAt, outage) : null });
+  tell({ unknownEntries: oracle.unknown, outageMs: isBack ? longestSilence(oracle.ackedAt, outage) : null });
   // No plan says so: nothing may be applied then.
   const isContradiction = findings.some(({ code }) => code === 'FORK' || code === 'CONTRADICTION');
-  const verdicts = [...applied.map(verdictOf), ...(isContradiction ? ['contradiction' as const] : [])];
+  const verdicts = [...applied.map(toVerdict), ...(isContradiction ? ['contradiction' as const] : [])];
   const verdict = worst(verdicts) ?? 'proven';
-  const stated = truth.logs.flatMap((log) => applied.flatMap((plan) => statedLoss(plan, log)));
+  const stated = oracle.logs.flatMap((log) => applied.flatMap((plan) => statedLoss(plan, log)));
   tell({
     verdict,
     expected: expect.verdict,
     statedLoss: stated.map(({ from, to }) => ({ from, ...(to !== undefined && { to }) })),
-    ...truth.judge({ expect, verdict, ended, stated, disasterAt }),
+    ...oracle.judge({ expect, verdict, ended, stated, disasterAt }),
   });
   await act('afterwards', scenario.afterwards);
   return { playbook: operator.playbook, records };

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { Options } from '../../cli/options.ts';
 import { unattendedPrompter } from '../../cli/terminal/prompter.ts';
-import { createHands } from '../../guide/commandRunner.ts';
+import { createRunner } from '../../guide/commandRunner.ts';
 import { unmet } from '../../guide/conditions.ts';
-import type { Hands } from '../../guide/context.ts';
+import type { Runner } from '../../guide/context.ts';
 import { findPlaybook, loadPlaybooks } from '../../guide/library.ts';
 import type { AnswersFile } from '../../guide/progress.ts';
 import { beginPlaybook } from '../../guide/session.ts';
@@ -27,30 +27,30 @@ export async function findOperator(stage: DrillStage, id: string): Promise<Opera
   const known = await loadPlaybooks(app, options);
   const { playbook } = findPlaybook(known, id);
   const results: object[] = [];
-  const hands = createHands(app, options, (document) => results.push(document));
-  return { app, hands, results, playbook, playbooks: known.map((one) => one.playbook) };
+  const runner = createRunner(app, options, (document) => results.push(document));
+  return { app, runner, results, playbook, playbooks: known.map((one) => one.playbook) };
 }
 
 /** One command of the tool, planned and applied as an operator would; part of what went before a disaster. */
-export async function operate({ hands }: Operator, ...command: string[]): Promise<void> {
-  const { file } = await hands.plan(command);
-  await hands.apply(file, async () => true);
+export async function operate({ runner }: Operator, ...command: string[]): Promise<void> {
+  const { file } = await runner.plan(command);
+  await runner.apply(file, async () => true);
 }
 
-const LOOK_AGAIN_MS = 200;
+const POLL_MS = 200;
 const DETECT_MS = 120_000;
 
 /** Looks until the disaster shows, and the playbook says that it is for it. */
-export async function detect({ app }: DrillStage, { hands, playbook }: Operator): Promise<Assessment> {
+export async function detect({ app }: DrillStage, { runner, playbook }: Operator): Promise<Assessment> {
   const deadline = app.clock.now() + DETECT_MS;
   for (;;) {
-    const assessment = await hands.look();
-    const facts = { assessment, answers: new Map<string, string>(), files: new Map() };
-    const unfit = unmet(playbook.appliesWhen, facts);
+    const assessment = await runner.observe();
+    const info = { assessment, answers: new Map<string, string>(), files: new Map() };
+    const unfit = unmet(playbook.appliesWhen, info);
     if (unfit.length === 0) return assessment;
     if (app.clock.now() > deadline)
       throw new Error(`\`assess\` does not show what playbook ${playbook.id} is for: ${unfit.join(' ')}`);
-    await hands.anew(() => app.clock.sleep(LOOK_AGAIN_MS, app.signal));
+    await runner.anew(() => app.clock.sleep(POLL_MS, app.signal));
   }
 }
 
@@ -69,22 +69,22 @@ export async function recover<S extends DrillStage>(
   operator: Operator,
 ): Promise<Recovered> {
   const { app, playbook, playbooks } = operator;
-  const hands: Hands = {
-    ...operator.hands,
+  const runner: Runner = {
+    ...operator.runner,
     say: () => {},
     // Files that a playbook asks for lie with the cluster, not where the drill was started.
-    findFile: (name) => operator.hands.findFile(join(scene.request.dir, name)),
+    findFile: (name) => operator.runner.findFile(join(scene.request.dir, name)),
     pause: () =>
-      operator.hands.anew(async () => {
+      operator.runner.anew(async () => {
         await scenario.byHand?.(scene);
-        await scene.app.clock.sleep(LOOK_AGAIN_MS, scene.app.signal);
+        await scene.app.clock.sleep(POLL_MS, scene.app.signal);
       }),
   };
   const answers = await answersFor(scene, scenario);
   const { runId, outcome } = await beginPlaybook(app, {
     playbook,
     options: { answers, yes: true, dryRun: false },
-    context: { hands, playbooks },
+    context: { runner, playbooks },
   });
   if (runId === undefined) throw new Error('a run of a playbook without a journal');
   const config = await app.anyConfig();

@@ -10,7 +10,7 @@ import { checkBank, describeCheck } from '../sandbox/restate/bank/check.ts';
 import { Bank } from '../sandbox/restate/bank/client.ts';
 import { startJobs, upgradeWithJobsInFlight } from '../sandbox/restate/bank/jobs.ts';
 import { CallLoad } from '../sandbox/restate/load.ts';
-import { loseMetadata, volumesOf } from '../sandbox/restate/lostDisks.ts';
+import { loseMetadata, openVolumes } from '../sandbox/restate/lostDisks.ts';
 import { restateSandbox } from '../sandbox/restate/members.ts';
 import { awaitApplied, readChains, settle } from '../sandbox/restate/settle.ts';
 import { upRestateSandbox } from '../sandbox/restate/up.ts';
@@ -46,7 +46,7 @@ export async function setRestate(
         callers.start();
         await callers.more(FIRST_PAYMENTS + scene.below(FIRST_PAYMENTS));
         // Older than the last segments.
-        if (scenario.cluster.backup === 'stale') await operator.hands.run(['backup']);
+        if (scenario.cluster.backup === 'stale') await operator.runner.run(['backup']);
         const version = await reconfigureAll(scene, operator);
         await callers.more(FIRST_PAYMENTS);
         await settle(cluster, app.clock, app.signal);
@@ -62,7 +62,7 @@ export async function setRestate(
         checkpoints.push(await takeCheckpoint(scene));
         await awaitApplied(cluster, app.clock, app.signal);
       }
-      return clientsOf(scene, scenario, callers, checkpoints);
+      return createClients(scene, scenario, callers, checkpoints);
     },
   };
 }
@@ -75,7 +75,7 @@ async function takeCheckpoint(scene: RestateScene): Promise<Checkpoint> {
   return { at, tails: tails.map(({ lsn }) => lsn) };
 }
 
-function clientsOf(
+function createClients(
   scene: RestateScene,
   scenario: RestateScenario,
   callers: Callers,
@@ -157,7 +157,7 @@ const PARTITIONS = 3;
 
 /** A node listens before it answers; people look later than that. */
 async function allAnswer(cluster: RestateCluster, { clock, signal }: App): Promise<void> {
-  const listSilent = async () => (await cluster.look()).filter(({ answer }) => answer.kind !== 'answered');
+  const listSilent = async () => (await cluster.observe()).filter(({ answer }) => answer.kind !== 'answered');
   const silent = await pollUntil(
     clock,
     { forMs: 60_000, everyMs: 100, signal },
@@ -213,7 +213,7 @@ async function startRestate(
       if (metaStore === 'builtin' && !options.stayDown) await allAnswer(cluster, app);
       return lost;
     },
-    volumes: volumesOf(sandbox, app.clock),
+    volumes: openVolumes(sandbox, app.clock),
   };
 }
 

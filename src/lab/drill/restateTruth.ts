@@ -1,7 +1,7 @@
 import { logId } from '../../core/ids.ts';
 import type { AnyPlan } from '../../verbs/runs/savedPlans.ts';
 import type { Allowance, Judgement } from '../sandbox/restate/bank/judge.ts';
-import { statedLoss, type Told, type Words, wrongWords } from './truth.ts';
+import { type Claims, findWrongClaims, statedLoss, type Told } from './truth.ts';
 
 /** Every payment acknowledged before `at` has all its records below these tails. They are listed by partition. */
 export interface Checkpoint {
@@ -35,12 +35,16 @@ export function findAllowance(
 }
 
 /** Compares what the recovery reported with the check of the bank. This function is pure. */
-export function judgeRecovery(words: Words, { faults, lost, killed }: Judgement, acknowledged: number): Told {
+export function judgeRecovery(
+  words: Claims,
+  { faults, lost, killed }: Judgement,
+  acknowledged: number,
+): Told {
   const { expect, verdict, disasterAt } = words;
   // The tails that the log-servers recorded before they died vary from run to run, and sometimes suffice for a proof.
   const isProven = expect.verdict === 'unproven' && verdict === 'proven' && lost.length === 0;
   const problems = [
-    ...wrongWords(isProven ? { ...words, verdict: 'unproven' } : words, {
+    ...findWrongClaims(isProven ? { ...words, verdict: 'unproven' } : words, {
       lost: lost.length,
       what: 'payments',
     }),

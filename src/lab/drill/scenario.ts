@@ -1,7 +1,7 @@
 import type { LogId } from '../../core/ids.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { RestateCluster } from '../../engines/restate/Cluster.ts';
-import type { CliHands } from '../../guide/commandRunner.ts';
+import type { CliRunner } from '../../guide/commandRunner.ts';
 import type { Playbook } from '../../guide/format.ts';
 import type { App } from '../../verbs/app.ts';
 import type { SandboxAccess } from '../sandbox/members.ts';
@@ -52,7 +52,7 @@ export interface ClusterShape {
 /** An operator who is not there: the same commands, the same engine, and answers given beforehand. */
 export interface Operator {
   readonly app: App;
-  readonly hands: CliHands;
+  readonly runner: CliRunner;
   /** The JSON results of the commands that this operator has run. */
   readonly results: readonly object[];
   readonly playbook: Playbook;

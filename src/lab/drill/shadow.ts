@@ -17,17 +17,17 @@ import type { LogPlan, RebuildPlan } from '../../verbs/rebuild-metastore/native/
  * claim, no seal. So a chain may move while it is looked at; then it is looked at once more.
  */
 export async function shadow(cluster: Cluster, throwAway: () => Promise<MetaStore>): Promise<ShadowResult> {
-  const first = await look(cluster, await throwAway());
-  return first.verdict === 'moved' ? await look(cluster, await throwAway()) : first;
+  const first = await compareWithLive(cluster, await throwAway());
+  return first.verdict === 'moved' ? await compareWithLive(cluster, await throwAway()) : first;
 }
 
 const WORST_FIRST = ['differs', 'not proven', 'moved'] as const;
 
-async function look(cluster: Cluster, into: MetaStore): Promise<ShadowResult> {
+async function compareWithLive(cluster: Cluster, into: MetaStore): Promise<ShadowResult> {
   const { chainCache: _, ...withoutCache } = cluster;
   const { clock } = cluster;
   const begunAt = clock.now();
-  const before = await registersOf(cluster.metaStore);
+  const before = await readAllRegisters(cluster.metaStore);
   const observeAt = clock.now();
   const observation = await observe(withoutCache, { useRepository: false }, into);
   const planAt = clock.now();
@@ -41,7 +41,7 @@ async function look(cluster: Cluster, into: MetaStore): Promise<ShadowResult> {
   const restoreAt = clock.now();
   const rebuilt = await restore(plan, into);
   const compareAt = clock.now();
-  const after = await registersOf(cluster.metaStore);
+  const after = await readAllRegisters(cluster.metaStore);
   const logIds = new Set([...before.keys(), ...after.keys(), ...plan.logs.map((log) => log.logId)]);
   const logs = [...logIds].sort().map((logId) =>
     compareLog({
@@ -85,7 +85,7 @@ async function restore(plan: RebuildPlan, into: MetaStore): Promise<Map<LogId, C
   return restored;
 }
 
-async function registersOf(metaStore: MetaStore): Promise<Map<LogId, Chain>> {
+async function readAllRegisters(metaStore: MetaStore): Promise<Map<LogId, Chain>> {
   return new Map((await readRegisters(metaStore)).map((chain) => [chain.logId, chain]));
 }
 
@@ -102,7 +102,7 @@ interface Compared {
 /** One log as it would be rebuilt, held against the register. */
 function compareLog({ logId, before, after, plan, rebuilt }: Compared): ShadowLog {
   const register = after ?? before;
-  const { same, differences } = differencesOf(register, rebuilt);
+  const { same, differences } = findDifferences(register, rebuilt);
   const rebuild = plan?.verdict ?? 'not found';
   let verdict: ShadowLog['verdict'] = differences.length === 0 ? 'same' : 'differs';
   if (verdict === 'differs' && before?.version !== after?.version) verdict = 'moved';
@@ -119,7 +119,7 @@ function compareLog({ logId, before, after, plan, rebuilt }: Compared): ShadowLo
   };
 }
 
-function differencesOf(register: Chain | undefined, rebuilt: Chain | undefined) {
+function findDifferences(register: Chain | undefined, rebuilt: Chain | undefined) {
   if (register === undefined)
     return { same: 0, differences: ['The register is empty, and servers hold loglets of this log.'] };
   if (rebuilt === undefined) return { same: 0, differences: ['Its chain could not be rebuilt.'] };

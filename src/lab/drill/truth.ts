@@ -17,14 +17,14 @@ export function worst(verdicts: readonly Verdict[]): Verdict | undefined {
 }
 
 /** What an applied plan claimed. */
-export function verdictOf(plan: AnyPlan): Verdict {
+export function toVerdict(plan: AnyPlan): Verdict {
   switch (plan.kind) {
     case 'rebuild-metastore':
       return worst(plan.logs.map((log) => log.verdict)) ?? 'proven';
     case 'force-new-cluster':
-      return verdictOf(plan.rebuild);
+      return toVerdict(plan.rebuild);
     case 'several-logs':
-      return worst(plan.logs.map(verdictOf)) ?? 'proven';
+      return worst(plan.logs.map(toVerdict)) ?? 'proven';
     case 'rebuild-registers':
       return plan.verdict;
     case 'seal':
@@ -58,7 +58,7 @@ export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
     case 'several-logs':
       return plan.logs.flatMap((part) => statedLoss(part, logId));
     case 'seal':
-      return plan.logId === logId && verdictOf(plan) === 'unproven' ? [{ from: plan.committed }] : [];
+      return plan.logId === logId && toVerdict(plan) === 'unproven' ? [{ from: plan.committed }] : [];
     case 'retire':
       return plan.logs.filter((log) => log.logId === logId).flatMap((log) => log.onlyHere);
     case 'restore':
@@ -87,7 +87,7 @@ export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
 }
 
 /** Neighbours together. */
-export function rangesOf(positions: readonly Position[]): Span[] {
+export function toRanges(positions: readonly Position[]): Span[] {
   return union(positions.map(spanAt));
 }
 
@@ -98,8 +98,8 @@ export function longestSilence(
 ): number {
   const times = [...[...ackedAt].sort((a, b) => a - b), to];
   let longest = 0;
-  times.forEach((time, place) => {
-    const before = times[place - 1] ?? time;
+  times.forEach((time, index) => {
+    const before = times[index - 1] ?? time;
     if (time > from) longest = Math.max(longest, Math.min(time, to) - before);
   });
   return longest;
@@ -118,7 +118,7 @@ export interface Expected {
 export const PROVEN: Expected = { verdict: 'proven', loss: 'none' };
 
 /** What the recovery said, and what it had to say. */
-export interface Words {
+export interface Claims {
   readonly expect: Expected;
   readonly verdict: Verdict;
   readonly ended: string;
@@ -128,17 +128,17 @@ export interface Words {
 }
 
 /** What clients were told, and what was then found of it. */
-export interface Truth {
+export interface Oracle {
   readonly logs: readonly LogId[];
   readonly ackedAt: readonly number[];
   /** Appends whose outcome their client never learnt. */
   readonly unknown: number;
-  judge(words: Words): Told;
+  judge(words: Claims): Told;
 }
 
 /** Whole sentences: what was wrong of these words, whatever the clients did. */
-export function wrongWords(
-  { expect, verdict, ended }: Words,
+export function findWrongClaims(
+  { expect, verdict, ended }: Claims,
   { lost, what }: { readonly lost: number; readonly what: string },
 ): string[] {
   return [
@@ -157,13 +157,13 @@ export interface ReadBack {
 }
 
 /** The recovery's words held against the entries that then were read back. Pure. */
-export function judge(words: Words, { lost, acked }: ReadBack): Told {
+export function judge(words: Claims, { lost, acked }: ReadBack): Told {
   const { stated, disasterAt } = words;
   const unstated = lost.filter((position) => !isWithin(stated, position));
   const gone = new Set(lost);
   const oldest = acked.find(({ position }) => gone.has(position))?.at ?? disasterAt;
   const problems = [
-    ...wrongWords(words, { lost: lost.length, what: 'entries' }),
+    ...findWrongClaims(words, { lost: lost.length, what: 'entries' }),
     ...(unstated.length === 0
       ? []
       : [
@@ -176,7 +176,7 @@ export function judge(words: Words, { lost, acked }: ReadBack): Told {
     ackedEntries: acked.length,
     rpoEntries: lost.length,
     lostEntries: lost.length,
-    lost: rangesOf(lost),
+    lost: toRanges(lost),
     rpoSeconds: Math.max(0, Math.round((disasterAt - oldest) / 100) / 10),
   };
 }

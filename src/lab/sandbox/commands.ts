@@ -1,6 +1,6 @@
 import { relative } from 'node:path';
 import type { Command, Output } from '../../cli/app.ts';
-import { flagOf, logIdOf, type Options, usageError } from '../../cli/options.ts';
+import { type Options, parseLogId, toFlag, usageError } from '../../cli/options.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
@@ -100,7 +100,7 @@ function sandboxText(out: Output, found: SandboxStatus): string {
 export const corrupt: Command<App> = async (app, [server = ''], options) => {
   const access = await accessSandbox(app, options.required('dir'));
   if (requireMember(access.sandbox, server) !== 'logServer') throw usageError(`${server} is no LogServer.`);
-  const logId = logIdOf(options.text('log') ?? '1');
+  const logId = parseLogId(options.text('log') ?? '1');
   const entries = options.count('entries', 1) ?? 1;
   const result = await corruptEntries(access, { server, logId, entries });
   const { positions } = result;
@@ -114,7 +114,7 @@ export const corrupt: Command<App> = async (app, [server = ''], options) => {
 
 export const strand: Command<App> = async (app, _, options) => {
   const { connection, sandbox } = await accessSandbox(app, options.required('dir'));
-  const logId = logIdOf(options.text('log') ?? '1');
+  const logId = parseLogId(options.text('log') ?? '1');
   const result = await strandLog(connection, logId);
   app.out.result(
     { dir: sandbox.dir, ...result },
@@ -147,8 +147,8 @@ export const lose: Command<App> = async (app, _, options) => {
   app.out.result(result, () => {
     const fresh =
       result.startedEmpty.length > 0 ? ' Empty ones answer on the same addresses.' : ' None answers.';
-    const kept = result.kept.length > 0 ? ` ${result.kept.join(', ')} went on.` : fresh;
-    return `${result.lost.join(', ') || 'Nothing'} lost, data deleted.${kept}`;
+    const retained = result.kept.length > 0 ? ` ${result.kept.join(', ')} went on.` : fresh;
+    return `${result.lost.join(', ') || 'Nothing'} lost, data deleted.${retained}`;
   });
   return EXIT.done;
 };
@@ -172,7 +172,7 @@ async function restored(app: App, access: SandboxAccess): Promise<ExitCode> {
 /** `sandbox up --dir DIR` */
 export const sandboxUpCommand: Command<App> = async (app, _, options) => {
   const isRestate = options.oneOf('driver', ['native', 'restate']) === 'restate';
-  const status = await (isRestate ? upRestate(app, options) : upSandbox(app, requestOf(options)));
+  const status = await (isRestate ? upRestate(app, options) : upSandbox(app, parseRequest(options)));
   app.out.result(status, () => sandboxText(app.out, status));
   return EXIT.done;
 };
@@ -184,7 +184,7 @@ const SHAPE = [
 ];
 
 function madeWith(options: Options): MadeWith {
-  const typed = SHAPE.map((name) => [flagOf(name), options.text(name)] as const);
+  const typed = SHAPE.map((name) => [toFlag(name), options.text(name)] as const);
   return Object.fromEntries(typed.flatMap(([flag, value]) => (value === undefined ? [] : [[flag, value]])));
 }
 
@@ -198,7 +198,7 @@ async function upRestate(app: App, options: Options): Promise<SandboxStatus> {
   if (metadataNodes > 0 && metaStore === 'etcd')
     throw usageError('--metadata-nodes hold Restate’s built-in store: leave it out with an etcd.');
   for (const name of ['zones', 'durability', 'nodesetSize', 'minNodesetSize', 'repoMode'])
-    if (options.text(name) !== undefined) throw usageError(`${flagOf(name)} is of native clusters.`);
+    if (options.text(name) !== undefined) throw usageError(`${toFlag(name)} is of native clusters.`);
   return await upRestateSandbox(app, {
     dir: options.required('dir'),
     madeWith: madeWith(options),
@@ -210,7 +210,7 @@ async function upRestate(app: App, options: Options): Promise<SandboxStatus> {
   });
 }
 
-function requestOf(options: Options): UpRequest {
+function parseRequest(options: Options): UpRequest {
   const servers = options.count('servers', 1) ?? 5;
   const zones = options.count('zones', 1) ?? 1;
   if (zones > servers) throw usageError(`${zones} zones need at least as many servers, not ${servers}.`);
@@ -253,7 +253,7 @@ export const sandboxLoadCommand: Command<App> = async (app, _, options) => {
   }
   if (options.flag('bank')) throw usageError('--bank applies only to Restate sandboxes.');
   const { sandbox, connection } = await accessSandbox(app, options.required('dir'));
-  const name = logIdOf(options.text('log') ?? '1');
+  const name = parseLogId(options.text('log') ?? '1');
   if (!sandbox.state.logs.includes(name)) {
     throw new DrError('E_UNKNOWN_LOG', {
       message: `The sandbox has no log ${name}; it has ${sandbox.state.logs.join(', ')}. Nothing was done.`,

@@ -6,7 +6,7 @@ import { shellText } from '../../core/commandLine.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import type { Connection } from '../../engines/connection.ts';
-import { logContext, registerOf } from '../../engines/native/cluster.ts';
+import { logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { openStoreReadOnly, owner, type StoreReader } from '../../log/server/lmdb/open.ts';
 import { exists } from '../../system/durableFile.ts';
@@ -97,7 +97,7 @@ const COPY_ID = 'other';
 
 /** The registers as they are now, aside: what an old backup of the MetaStore's own disk is. */
 export async function copyMetaStore({ sandbox }: SandboxAccess): Promise<CopiedMetaStore> {
-  mustBeFile(sandbox);
+  assertFileStore(sandbox);
   const copy = paths.metaStoreCopy(sandbox.dir);
   await rm(copy, { recursive: true, force: true });
   await cp(paths.metaStore(sandbox.dir), copy, { recursive: true });
@@ -107,7 +107,7 @@ export async function copyMetaStore({ sandbox }: SandboxAccess): Promise<CopiedM
 /** Serves the copy on an address of its own: a second control plane over the same servers. */
 export async function serveCopy(access: SandboxAccess): Promise<CopiedMetaStore> {
   const { sandbox, clock } = access;
-  const copy = await mustHaveCopy(sandbox);
+  const copy = await requireCopy(sandbox);
   const [port = 0] = await freePorts(1);
   const url = urlOf(port);
   await killProcess(sandbox, COPY_ID, clock);
@@ -132,7 +132,7 @@ export async function stopCopy({ sandbox, clock }: SandboxAccess): Promise<void>
 /** Somebody restores the MetaStore from the copy: it comes back as old as the copy is. */
 export async function restoreCopy(access: SandboxAccess): Promise<void> {
   const { sandbox, clock } = access;
-  const copy = await mustHaveCopy(sandbox);
+  const copy = await requireCopy(sandbox);
   const [member] = sandbox.state.metaStore.members;
   if (member === undefined) throw new Error('a sandbox without a MetaStore');
   await killProcess(sandbox, member.id, clock);
@@ -141,7 +141,7 @@ export async function restoreCopy(access: SandboxAccess): Promise<void> {
   await startMetaStoreMember(access, member.id);
 }
 
-function mustBeFile({ state }: Sandbox): void {
+function assertFileStore({ state }: Sandbox): void {
   if (state.metaStore.kind === 'file') return;
   throw new DrError('E_USAGE', {
     message: 'Only a `file` MetaStore can be copied this way. Nothing was done.',
@@ -149,8 +149,8 @@ function mustBeFile({ state }: Sandbox): void {
   });
 }
 
-async function mustHaveCopy(sandbox: Sandbox): Promise<string> {
-  mustBeFile(sandbox);
+async function requireCopy(sandbox: Sandbox): Promise<string> {
+  assertFileStore(sandbox);
   const copy = paths.metaStoreCopy(sandbox.dir);
   if (await exists(copy)) return copy;
   throw new DrError('E_USAGE', {
@@ -174,7 +174,7 @@ export async function strandLog({ cluster }: Connection, logId: LogId): Promise<
       return Promise.reject(new Died());
     },
   });
-  const { logletId: sealed } = lastSegment(await registerOf(cluster, logId));
+  const { logletId: sealed } = lastSegment(await requireRegister(cluster, logId));
   try {
     await reconfigure(logContext(cluster, logId, dying), {});
   } catch (error) {

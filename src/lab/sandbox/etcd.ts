@@ -7,7 +7,7 @@ import { exists } from '../../system/durableFile.ts';
 import type { Clock } from '../../system/ports.ts';
 import { programInPath } from '../../system/processes.ts';
 import { metaStoreDataOf, type Sandbox, urlOf } from './layout.ts';
-import { answers, startProcess, stateOf } from './processes.ts';
+import { answers, readState, startProcess } from './processes.ts';
 import type { SandboxState } from './results.ts';
 
 /** A member answers nothing before it has found a majority: without one there is nothing to wait for. */
@@ -39,16 +39,16 @@ export async function startEtcdMember(
   const joined = hasData ? undefined : await joinAnew(member, members, clock);
   const startedAt = clock.now();
   const isAlone = async () =>
-    clock.now() - startedAt > ALONE_MS && (await runningOf(sandbox, members)) * 2 <= members.length;
+    clock.now() - startedAt > ALONE_MS && (await countRunning(sandbox, members)) * 2 <= members.length;
   await startProcess({ sandbox, clock }, id, {
-    args: flagsOf(sandbox, members, member, joined),
+    args: buildFlags(sandbox, members, member, joined),
     program: { path, env: cleanEnvironment() },
     ready: async () => (await answers(`${urlOf(member.port)}/version`)) || (await isAlone()),
   });
 }
 
 /** What is said of the cluster has no meaning for a member that has data. */
-function flagsOf(sandbox: Sandbox, members: readonly EtcdMember[], member: EtcdMember, joined?: string) {
+function buildFlags(sandbox: Sandbox, members: readonly EtcdMember[], member: EtcdMember, joined?: string) {
   return [
     ...memberFlags(describeEtcdMember(member), metaStoreDataOf(sandbox, member.id)),
     ...['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'warn'],
@@ -63,14 +63,14 @@ export function describeEtcdMember({ id, port, peerPort }: EtcdMember) {
   return { name: id, clientUrl: urlOf(port), peerUrl: urlOf(peerPort), dataDir: `metastore/${id}` };
 }
 
-async function runningOf(sandbox: Sandbox, members: readonly EtcdMember[]): Promise<number> {
-  const states = await Promise.all(members.map(({ id }) => stateOf(sandbox, id)));
+async function countRunning(sandbox: Sandbox, members: readonly EtcdMember[]): Promise<number> {
+  const states = await Promise.all(members.map(({ id }) => readState(sandbox, id)));
   return states.filter(({ state }) => state === 'running').length;
 }
 
 /** A change of members that meets an election is dropped, and never answered. */
 const REJOIN_ASK_MS = 2_000;
-const LOOK_AGAIN_MS = 250;
+const POLL_MS = 250;
 /** etcd lets nobody join until it has seen for some seconds that all members are well. */
 const PATIENCE_MS = 30_000;
 
@@ -101,7 +101,7 @@ async function joinAnew(
   const [listed] = answers.filter((answer) => answer !== undefined);
   if (listed === undefined) return undefined;
   if (isAwaited(listed, member)) return clusterOf(listed, members);
-  const living = others.filter((_, place) => answers[place] !== undefined);
+  const living = others.filter((_, index) => answers[index] !== undefined);
   if (living.length * 2 <= members.length)
     throw notTaken(member, `${living.length} of ${members.length} run`);
   return clusterOf(await replace(member, living, clock), members);
@@ -120,7 +120,7 @@ async function replace(member: EtcdMember, living: readonly EtcdMember[], clock:
       else await call(asked, 'remove', { ID: old.ID });
     } catch (error) {
       if (clock.now() > deadline) throw notTaken(member, error instanceof Error ? error.message : '', error);
-      await clock.sleep(LOOK_AGAIN_MS);
+      await clock.sleep(POLL_MS);
     }
   }
 }

@@ -3,11 +3,11 @@ import { sha256 } from '../../core/canonical.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
-import type { AppendResult } from '../../log/client/appendLane.ts';
+import type { AppendResult } from '../../log/client/appendQueue.ts';
 import type { VirtualLog } from '../../log/client/VirtualLog.ts';
 import { orDiskError } from '../../system/files.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
-import { acknowledgedOf } from '../../verbs/log/appendLines.ts';
+import { countAcknowledged } from '../../verbs/log/appendLines.ts';
 import type { LoadSummary } from './results.ts';
 
 interface LoadOptions {
@@ -84,7 +84,7 @@ class Load {
 
   /** Answers whether to go on. */
   async #appendBatch(size: number): Promise<boolean> {
-    const payloads = Array.from({ length: size }, (_, place) => this.#payload(this.#counts.entries + place));
+    const payloads = Array.from({ length: size }, (_, index) => this.#payload(this.#counts.entries + index));
     this.#counts.entries += size;
     try {
       const result = await this.#options.log.append(payloads);
@@ -101,11 +101,11 @@ class Load {
   }
 
   async #record(result: AppendResult, payloads: readonly Uint8Array[]): Promise<void> {
-    const acked = result.positions.slice(0, acknowledgedOf(result));
+    const acked = result.positions.slice(0, countAcknowledged(result));
     const log = this.#options.logId === '1' ? {} : { log: this.#options.logId };
     const at = this.#options.clock.now();
-    const lines = acked.map((position, place) => {
-      const digest = sha256(payloads[place] ?? new Uint8Array());
+    const lines = acked.map((position, index) => {
+      const digest = sha256(payloads[index] ?? new Uint8Array());
       return `${JSON.stringify({ position: String(position), sha256: digest, at, ...log })}\n`;
     });
     await orDiskError(this.#options.ackedFile, async () => {

@@ -33,13 +33,13 @@ export async function startProcess(
   if (!(await startInBackground(path, all, options))) throw await ended();
   const isReady = await pollUntil(clock, STARTING, async () => {
     if (await ready()) return true;
-    if ((await stateOf(sandbox, id)).state === 'stopped') throw await ended();
+    if ((await readState(sandbox, id)).state === 'stopped') throw await ended();
     return false;
   });
   if (!isReady) throw await failedStart(dir, id, 'does not answer');
 }
 
-export async function stateOf({ dir }: Sandbox, id: string): Promise<{ state: MemberState; pid?: number }> {
+export async function readState({ dir }: Sandbox, id: string): Promise<{ state: MemberState; pid?: number }> {
   const identity = await processIn(paths.process(dir, id));
   const state = await processState(identity);
   return identity === undefined || state === 'gone' ? { state: 'stopped' } : { state, pid: identity.pid };
@@ -66,9 +66,9 @@ export async function answers(url: string): Promise<boolean> {
 
 async function failedStart(dir: string, id: string, what: string): Promise<DrError> {
   const file = paths.output(dir, id);
-  const said = (await readFile(file, 'utf8').catch(() => '')).trim().split('\n').slice(-6).join('\n');
+  const message = (await readFile(file, 'utf8').catch(() => '')).trim().split('\n').slice(-6).join('\n');
   return new DrError('E_UNREACHABLE', {
-    message: `${id} ${what}. Its data directory is as it was.${said === '' ? '' : `\n${said}`}`,
+    message: `${id} ${what}. Its data directory is as it was.${message === '' ? '' : `\n${message}`}`,
     hint: `What it said is in ${file}.`,
     context: { id, output: file },
   });

@@ -7,9 +7,9 @@ import { DrError } from '../../core/errors.ts';
 import { FIRST_GENERATION } from '../../core/generation.ts';
 import { logId } from '../../core/ids.ts';
 import { openLog } from '../../engines/connection.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import { exists, makeDirectory } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';
-import { Lanes } from '../../system/lanes.ts';
 import { freePorts } from '../../system/network.ts';
 import type { App } from '../../verbs/app.ts';
 import { describeEtcdMember, etcdProgram } from './etcd.ts';
@@ -57,7 +57,7 @@ export async function makeSandbox(
   const dir = resolve(request.dir);
   if (await exists(paths.state(dir))) return await restartSandbox(app, dir, request.madeWith);
   if (request.metaStore === 'etcd') await etcdProgram();
-  await mustBeEmpty(dir);
+  await assertEmpty(dir);
   const sandbox: Sandbox = { dir, state: await engine.design() };
   await saveSandbox(sandbox);
   let complete = false;
@@ -82,7 +82,7 @@ async function startAll(app: App, dir: string): Promise<void> {
   await admitAll(found);
   stage.update('creating the logs');
   const { connection } = found;
-  await Lanes.each(state.logs, LOGS_AT_A_TIME, (name) =>
+  await TaskPool.each(state.logs, LOGS_AT_A_TIME, (name) =>
     openLog(connection, logId(name)).create({ clusterId: connection.cluster.clusterId }),
   );
   const members = state.metaStore.members.length;
@@ -121,7 +121,7 @@ async function admitAll({ logServers }: SandboxAccess): Promise<void> {
 }
 
 async function restartSandbox(app: App, dir: string, asked: MadeWith = {}): Promise<SandboxStatus> {
-  mustBeSame(dir, asked, (await openSandbox(dir)).state.madeWith);
+  assertSame(dir, asked, (await openSandbox(dir)).state.madeWith);
   const found = await startableSandbox(app, dir);
   const { logServers, metaStore, restate } = found.sandbox.state;
   const ids = (members: readonly { readonly id: string }[]) => members.map(({ id }) => id);
@@ -132,7 +132,7 @@ async function restartSandbox(app: App, dir: string, asked: MadeWith = {}): Prom
 }
 
 /** Whoever asks for 60 logs must not be given the old sandbox with one. */
-function mustBeSame(dir: string, asked: MadeWith, made: MadeWith | undefined): void {
+function assertSame(dir: string, asked: MadeWith, made: MadeWith | undefined): void {
   const typed = (options: MadeWith) => Object.entries(options).map(([name, value]) => `${name} ${value}`);
   const known = typed(made ?? {});
   const other = typed(asked).filter((option) => !known.includes(option));
@@ -151,14 +151,14 @@ async function designSandbox(app: App, request: UpRequest): Promise<SandboxState
     schemaVersion: 1,
     name: 'sandbox',
     clusterId: app.random.uuid(),
-    logServers: ports.map((port, place) => ({
-      id: `s${place + 1}`,
+    logServers: ports.map((port, index) => ({
+      id: `s${index + 1}`,
       port,
-      location: `local/z${(place % request.zones) + 1}/r${place + 1}`,
+      location: `local/z${(index % request.zones) + 1}/r${index + 1}`,
     })),
     metaStore: designMetaStore(request.metaStore, free.slice(request.servers)),
     ...(request.repository === undefined ? {} : { repository: request.repository }),
-    logs: Array.from({ length: request.logs }, (_, place) => String(place + 1)),
+    logs: Array.from({ length: request.logs }, (_, index) => String(index + 1)),
     ...(request.madeWith && { madeWith: { ...request.madeWith } }),
   };
 }
@@ -169,15 +169,15 @@ export function designMetaStore(
 ): SandboxState['metaStore'] {
   const [port = 0] = ports;
   if (kind === 'file') return { kind, members: [{ id: 'm1', port }] };
-  const members = Array.from({ length: ETCD_MEMBERS }, (_, place) => ({
-    id: `m${place + 1}`,
-    port: ports[place * 2] ?? 0,
-    peerPort: ports[place * 2 + 1] ?? 0,
+  const members = Array.from({ length: ETCD_MEMBERS }, (_, index) => ({
+    id: `m${index + 1}`,
+    port: ports[index * 2] ?? 0,
+    peerPort: ports[index * 2 + 1] ?? 0,
   }));
   return { kind, members };
 }
 
-async function mustBeEmpty(dir: string): Promise<void> {
+async function assertEmpty(dir: string): Promise<void> {
   await makeDirectory(dir);
   if ((await readdir(dir)).length === 0) return;
   throw new DrError('E_EXISTS', {
@@ -227,9 +227,9 @@ function localMembers({ metaStore, logServers }: SandboxState) {
   if (metaStore.kind !== 'etcd') return {};
   const zones = [...new Set(logServers.map(({ location }) => zoneOf(location)))];
   return {
-    members: metaStore.members.map((member, place) => ({
+    members: metaStore.members.map((member, index) => ({
       ...describeEtcdMember(member),
-      location: zones[place % zones.length],
+      location: zones[index % zones.length],
     })),
     localRunDir: 'run',
   };

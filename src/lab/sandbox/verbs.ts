@@ -11,7 +11,7 @@ import {
   type Startable,
   urlOf,
 } from './layout.ts';
-import { killProcess, stateOf } from './processes.ts';
+import { killProcess, readState } from './processes.ts';
 import type { LostMetaStore, MemberStatus, SandboxStatus, VerbResult } from './results.ts';
 
 export async function sandboxStatus(sandbox: Sandbox): Promise<SandboxStatus> {
@@ -20,7 +20,7 @@ export async function sandboxStatus(sandbox: Sandbox): Promise<SandboxStatus> {
     { id, port }: { id: string; port: number },
     dataDir: string,
   ): Promise<MemberStatus> => {
-    const found = await stateOf(sandbox, id);
+    const found = await readState(sandbox, id);
     return { id, url: urlOf(port), state: found.state, pid: found.pid ?? null, dataDir };
   };
   const members = await Promise.all(
@@ -59,9 +59,9 @@ async function changeEach(sandbox: Sandbox, ids: readonly string[], change: Chan
   const kinds = ids.map((id) => requireMember(sandbox, id));
   const members = await Promise.all(
     ids.map(async (id, index) => {
-      const was = (await stateOf(sandbox, id)).state;
+      const was = (await readState(sandbox, id)).state;
       await change(id, kinds[index] ?? 'logServer');
-      return { id, was, state: (await stateOf(sandbox, id)).state };
+      return { id, was, state: (await readState(sandbox, id)).state };
     }),
   );
   return { dir: sandbox.dir, members };
@@ -80,7 +80,7 @@ async function signalUntil(
 ): Promise<void> {
   const identity = await processIn(paths.process(sandbox.dir, id));
   if (identity !== undefined) await signalProcess(identity, signal);
-  while ((await stateOf(sandbox, id)).state === before) await clock.sleep(5);
+  while ((await readState(sandbox, id)).state === before) await clock.sleep(5);
 }
 
 /** SIGSTOP: it keeps its connections and answers nothing, as on a hung machine. */
@@ -110,7 +110,7 @@ export function wipeMembers(sandbox: Sandbox, ids: readonly string[], clock: Clo
 /** Starts those that do not run, on the addresses they had. A wiped LogServer is formatted anew, not admitted. */
 export function startMembers(access: Startable, ids: readonly string[]): Promise<VerbResult> {
   return changeEach(access.sandbox, ids, async (id) => {
-    if ((await stateOf(access.sandbox, id)).state === 'stopped') await access.start(id);
+    if ((await readState(access.sandbox, id)).state === 'stopped') await access.start(id);
   });
 }
 
@@ -123,7 +123,7 @@ export async function stopSandbox(
 ): Promise<VerbResult> {
   const stop = async (id: string) => {
     // A paused process would get SIGTERM only after it goes on.
-    const mayEnd = !deleteData && (await stateOf(sandbox, id)).state === 'running';
+    const mayEnd = !deleteData && (await readState(sandbox, id)).state === 'running';
     await killProcess(sandbox, id, clock, mayEnd ? GRACE_MS : 0);
   };
   const result = await changeEach(sandbox, memberIds(sandbox), stop);

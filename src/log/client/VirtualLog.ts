@@ -3,7 +3,7 @@ import type { ClusterId, LogId, LogletId, Position } from '../../core/ids.ts';
 import { type Reporter, silentReporter } from '../../system/ports.ts';
 import type { ChainCache } from '../MetaStore.ts';
 import { type AppendOptions, type FinalEnd, finalEnd } from './append.ts';
-import { AppendLane, type AppendResult } from './appendLane.ts';
+import { AppendQueue, type AppendResult } from './appendQueue.ts';
 import { ChainView, followed } from './chainView.ts';
 import {
   assertTailObservable,
@@ -14,7 +14,7 @@ import {
   unreadFrom,
 } from './checkTail.ts';
 import { DEFAULT_PATIENCE, type LogContext, type Patience } from './context.ts';
-import { type CreateLogRequest, createLog, mustBeOnNoServer } from './createLog.ts';
+import { assertOnNoServer, type CreateLogRequest, createLog } from './createLog.ts';
 import { type ReadOptions, read, readToEnd, readWhole } from './read.ts';
 import {
   complete,
@@ -22,7 +22,7 @@ import {
   type ReconfigureRequest,
   reconfigure,
 } from './reconfigure/reconfigure.ts';
-import { collectOrphans, mustBeTrimmable, type Trimmed, trim } from './trim.ts';
+import { assertTrimmable, collectOrphans, type Trimmed, trim } from './trim.ts';
 
 export interface VirtualLogOptions
   extends Omit<LogContext, 'reporter' | 'patience' | 'view' | 'knownActive'> {
@@ -42,7 +42,7 @@ export interface VirtualLogOptions
 export class VirtualLog {
   readonly logId: LogId;
   readonly #ctx: LogContext;
-  readonly #lane: AppendLane;
+  readonly #queue: AppendQueue;
   #reconfiguring: Promise<unknown> = Promise.resolve();
 
   constructor(options: VirtualLogOptions) {
@@ -59,12 +59,12 @@ export class VirtualLog {
         cache,
         reporter,
         follow: (chain) => followed(logServers, chain),
-        mustBeUnknown: () =>
-          mustBeOnNoServer(logServers.values(), { logId, ...(clusterId && { clusterId }) }),
+        assertUnknown: () =>
+          assertOnNoServer(logServers.values(), { logId, ...(clusterId && { clusterId }) }),
       }),
       knownActive: new Set(),
     };
-    this.#lane = new AppendLane(this.#ctx, { retryUnknown: true, mayReconfigure: true, ...append });
+    this.#queue = new AppendQueue(this.#ctx, { retryUnknown: true, mayReconfigure: true, ...append });
   }
 
   /** The chain known; read from the register, or the cache, when none is. */
@@ -79,7 +79,7 @@ export class VirtualLog {
 
   /** Durable and in the order of the calls. Throws `E_APPEND_FAILED` when certainly nothing is in the log. */
   append(payloads: readonly Uint8Array[]): Promise<AppendResult> {
-    return this.#lane.append(payloads);
+    return this.#queue.append(payloads);
   }
 
   /** Where a loglet ended for good: what an unknown append was given below it is in the log. */
@@ -116,8 +116,8 @@ export class VirtualLog {
   }
 
   /** The chain, where `trim` would be done; throws as it would. Changes nothing. */
-  mustBeTrimmable(trimPoint: Position): Promise<Chain> {
-    return mustBeTrimmable(this.#ctx, trimPoint);
+  assertTrimmable(trimPoint: Position): Promise<Chain> {
+    return assertTrimmable(this.#ctx, trimPoint);
   }
 
   trim(trimPoint: Position): Promise<Trimmed> {

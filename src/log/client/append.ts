@@ -4,7 +4,7 @@ import type { LogletId, Position } from '../../core/ids.ts';
 import type { AppendOutcome, Refusal } from '../LogServer.ts';
 import { type LogContext, pause } from './context.ts';
 import { endIsFinal, isKnownActive } from './finality.ts';
-import { logletOf } from './loglets/loglets.ts';
+import { openLoglet } from './loglets/loglets.ts';
 import { complete, reconfigure } from './reconfigure/reconfigure.ts';
 
 /** What became of one payload. */
@@ -64,7 +64,7 @@ async function untilTaken(
     const segment = await activeSegment(ctx, options);
     const tried = await tryOnce(ctx, segment, payloads);
     if (tried.tried !== 'refused' || ctx.clock.now() >= options.deadline) return { segment, tried };
-    const cause = await makeWay(ctx, segment, tried.refusal, { ...options, tries, suspicion });
+    const cause = await unblock(ctx, segment, tried.refusal, { ...options, tries, suspicion });
     if (cause !== undefined) return { segment, tried: { ...tried, cause } };
   }
 }
@@ -87,7 +87,7 @@ async function activeSegment(ctx: LogContext, { mayReconfigure }: AppendOptions)
 
 async function tryOnce(ctx: LogContext, segment: Segment, payloads: readonly Uint8Array[]): Promise<Tried> {
   try {
-    return triedOf(await logletOf(segment, ctx.logServers).append(payloads));
+    return toTried(await openLoglet(segment, ctx.logServers).append(payloads));
   } catch (error) {
     if (!isPortError(error)) throw error;
     if (error.failure === 'unavailable' || error.failure === 'denied')
@@ -97,7 +97,7 @@ async function tryOnce(ctx: LogContext, segment: Segment, payloads: readonly Uin
   }
 }
 
-function triedOf(outcome: AppendOutcome): Tried {
+function toTried(outcome: AppendOutcome): Tried {
   switch (outcome.outcome) {
     case 'acknowledged':
       return { tried: 'acknowledged', from: outcome.from };
@@ -114,7 +114,7 @@ interface Suspicion {
 }
 
 /** Why the last loglet takes nothing, and what can be done about it. Answers with what stops this client for good. */
-async function makeWay(
+async function unblock(
   ctx: LogContext,
   { logletId }: Segment,
   refusal: Refusal | undefined,
@@ -164,17 +164,17 @@ async function settle(
     return Array.from({ length: options.count }, () => ({ placed: 'unknown', logletId }) as const);
   const found = await awaitFinalEnd(ctx, logletId, options);
   if (found === 'gone' || found === 'notYet')
-    return Array.from({ length: options.count }, (_, place) => {
-      return { placed: 'unknown', logletId, position: from + BigInt(place) } as const;
+    return Array.from({ length: options.count }, (_, index) => {
+      return { placed: 'unknown', logletId, position: from + BigInt(index) } as const;
     });
   const inLog = found.end > from ? Number(found.end - from) : 0;
   return acknowledged(from, Math.min(inLog, options.count));
 }
 
 function acknowledged(from: Position, count: number): Placed[] {
-  return Array.from({ length: count }, (_, place) => ({
+  return Array.from({ length: count }, (_, index) => ({
     placed: 'acknowledged',
-    position: from + BigInt(place),
+    position: from + BigInt(index),
   }));
 }
 

@@ -4,9 +4,9 @@ import type { Answer, LogServer, Refusal } from '../LogServer.ts';
 
 /** What one server said, or why it said nothing. */
 export type Reply<T> =
-  | { readonly serverId: ServerId; readonly said: 'yes'; readonly value: T }
-  | { readonly serverId: ServerId; readonly said: 'no'; readonly refusal: Refusal }
-  | { readonly serverId: ServerId; readonly said: 'nothing'; readonly error: PortError | undefined };
+  | { readonly serverId: ServerId; readonly kind: 'yes'; readonly value: T }
+  | { readonly serverId: ServerId; readonly kind: 'no'; readonly refusal: Refusal }
+  | { readonly serverId: ServerId; readonly kind: 'nothing'; readonly error: PortError | undefined };
 
 /**
  * Asks all at once, so that dead servers cost one time-out together. Only a port's failure is silence; anything
@@ -25,17 +25,17 @@ async function askOne<T, Server>(
   serverId: ServerId,
   ask: (server: Server) => Promise<Answer<T>>,
 ): Promise<Reply<T>> {
-  if (server === undefined) return { serverId, said: 'nothing', error: undefined };
+  if (server === undefined) return { serverId, kind: 'nothing', error: undefined };
   const answer = await attempt(() => ask(server));
-  if (isPortError(answer)) return { serverId, said: 'nothing', error: answer };
+  if (isPortError(answer)) return { serverId, kind: 'nothing', error: answer };
   return answer.ok
-    ? { serverId, said: 'yes', value: answer.value }
-    : { serverId, said: 'no', refusal: answer.refusal };
+    ? { serverId, kind: 'yes', value: answer.value }
+    : { serverId, kind: 'no', refusal: answer.refusal };
 }
 
 /** The servers that said yes. */
 export function agreed(replies: readonly Reply<unknown>[]): Set<ServerId> {
-  return new Set(replies.filter((reply) => reply.said === 'yes').map((reply) => reply.serverId));
+  return new Set(replies.filter((reply) => reply.kind === 'yes').map((reply) => reply.serverId));
 }
 
 /** `s1 does not answer, s2 has sealed the loglet`: for messages. Empty when all agreed. */
@@ -44,8 +44,8 @@ export function describeReplies(replies: readonly Reply<unknown>[]): string {
 }
 
 function describeReply(reply: Reply<unknown>): string | undefined {
-  if (reply.said === 'yes') return undefined;
-  if (reply.said === 'no') return `${reply.serverId} ${REFUSED[reply.refusal.code]}`;
+  if (reply.kind === 'yes') return undefined;
+  if (reply.kind === 'no') return `${reply.serverId} ${REFUSED[reply.refusal.code]}`;
   if (reply.error instanceof NotOffered) return `${reply.serverId} must be upgraded first`;
   if (isPortError(reply.error, 'denied'))
     return `access to ${reply.serverId} failed: ${reasonOf(reply.error).slice(0, -1)}`;

@@ -1,5 +1,5 @@
 import { type Chain, chainDigest, chainProblems, extendChain, lastSegment } from '../../core/chain.ts';
-import { descriptorDigest, segmentOf } from '../../core/descriptor.ts';
+import { descriptorDigest, toSegment } from '../../core/descriptor.ts';
 import { attempt, DrError, isPortError, type PortError } from '../../core/errors.ts';
 import { compareGenerations, compareMoments, describeGeneration } from '../../core/generation.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
@@ -8,15 +8,15 @@ import type { Reporter } from '../../system/ports.ts';
 import type { LogServer } from '../LogServer.ts';
 import type { ChainCache, MetaStore } from '../MetaStore.ts';
 import { askStates } from './loglets/loglet.ts';
-import { logletOf } from './loglets/loglets.ts';
+import { openLoglet } from './loglets/loglets.ts';
 
 /** What a look at the register gave. All but `read` leave the chain known before as it was. */
-type Look =
-  | { readonly look: 'read'; readonly chain: Chain }
-  | { readonly look: 'empty' }
-  | { readonly look: 'older'; readonly chain: Chain }
-  | { readonly look: 'different'; readonly chain: Chain }
-  | { readonly look: 'unavailable'; readonly error: PortError };
+type RegisterRead =
+  | { readonly kind: 'read'; readonly chain: Chain }
+  | { readonly kind: 'empty' }
+  | { readonly kind: 'older'; readonly chain: Chain }
+  | { readonly kind: 'different'; readonly chain: Chain }
+  | { readonly kind: 'unavailable'; readonly error: PortError };
 
 /**
  * The chain as this client knows it. It only moves forward, by generation and then by version: an empty register
@@ -28,13 +28,13 @@ export class ChainView {
   readonly #cache: ChainCache | undefined;
   readonly #reporter: Reporter;
   readonly #follow: (chain: Chain) => Promise<Chain>;
-  readonly #mustBeUnknown: () => Promise<void>;
+  readonly #assertUnknown: () => Promise<void>;
   #known: Chain | undefined;
   /** Further than the one known, by close records alone. Never cached, never compared with the register. */
   #followed: Chain | undefined;
   #cacheRead = false;
 
-  constructor(parts: {
+  constructor(deps: {
     logId: LogId;
     metaStore: MetaStore;
     cache: ChainCache | undefined;
@@ -42,14 +42,14 @@ export class ChainView {
     /** Where the log went on since a chain was read, by what its servers say. */
     follow?: (chain: Chain) => Promise<Chain>;
     /** Throws where servers have a log that has no register: that one is lost, and the log is there. */
-    mustBeUnknown?: () => Promise<void>;
+    assertUnknown?: () => Promise<void>;
   }) {
-    this.#logId = parts.logId;
-    this.#metaStore = parts.metaStore;
-    this.#cache = parts.cache;
-    this.#reporter = parts.reporter;
-    this.#follow = parts.follow ?? (async (chain) => chain);
-    this.#mustBeUnknown = parts.mustBeUnknown ?? (async () => {});
+    this.#logId = deps.logId;
+    this.#metaStore = deps.metaStore;
+    this.#cache = deps.cache;
+    this.#reporter = deps.reporter;
+    this.#follow = deps.follow ?? (async (chain) => chain);
+    this.#assertUnknown = deps.assertUnknown ?? (async () => {});
   }
 
   get known(): Chain | undefined {
@@ -63,11 +63,11 @@ export class ChainView {
 
   /** As `usable`, after a look at the register; where that does not help, at the close records of the last loglet. */
   async refreshed(): Promise<Chain> {
-    const look = await this.look();
+    const observed = await this.observe();
     const furthest = this.#furthest();
     if (furthest === undefined)
-      throw look.look === 'unavailable' ? metaStoreFailed(look.error) : await this.#unknown();
-    if (look.look === 'read') return furthest;
+      throw observed.kind === 'unavailable' ? metaStoreFailed(observed.error) : await this.#unknown();
+    if (observed.kind === 'read') return furthest;
     this.#followed = await this.#follow(furthest);
     return this.#followed;
   }
@@ -80,38 +80,38 @@ export class ChainView {
 
   /** The register's value, linearizable, or an error that says why nothing may be built on it. */
   async fromRegister(): Promise<Chain> {
-    const look = await this.look();
-    switch (look.look) {
+    const observed = await this.observe();
+    switch (observed.kind) {
       case 'read':
-        return look.chain;
+        return observed.chain;
       case 'unavailable':
-        throw metaStoreFailed(look.error);
+        throw metaStoreFailed(observed.error);
       case 'empty':
         throw this.#known === undefined ? await this.#unknown() : metaStoreLost(this.#known);
       default:
-        throw staleRegister(look, this.#known);
+        throw staleRegister(observed, this.#known);
     }
   }
 
   async #unknown(): Promise<DrError> {
-    await this.#mustBeUnknown();
+    await this.#assertUnknown();
     return new DrError('E_UNKNOWN_LOG', { message: `The MetaStore has no chain of log ${this.#logId}.` });
   }
 
-  async look(): Promise<Look> {
+  async observe(): Promise<RegisterRead> {
     await this.#readCache();
     let chain: Chain | undefined;
     try {
       chain = await this.#metaStore.get(this.#logId);
     } catch (error) {
       if (!isPortError(error)) throw error;
-      return { look: 'unavailable', error };
+      return { kind: 'unavailable', error };
     }
-    return chain === undefined ? { look: 'empty' } : this.learn(chain);
+    return chain === undefined ? { kind: 'empty' } : this.learn(chain);
   }
 
   /** Takes a value that was read from the register, or installed in it, if it is not behind the one known. */
-  async learn(chain: Chain): Promise<Look> {
+  async learn(chain: Chain): Promise<RegisterRead> {
     const problems = chainProblems(chain);
     if (problems.length > 0)
       throw new DrError('E_CONTRADICTION', {
@@ -119,14 +119,14 @@ export class ChainView {
       });
     const known = this.#known;
     const order = known === undefined ? 1 : compareMoments(chain, known);
-    if (order < 0) return { look: 'older', chain };
+    if (order < 0) return { kind: 'older', chain };
     if (order === 0 && known !== undefined)
       return chainDigest(chain) === chainDigest(known)
-        ? { look: 'read', chain: known }
-        : { look: 'different', chain };
+        ? { kind: 'read', chain: known }
+        : { kind: 'different', chain };
     this.#known = chain;
     await this.#save(chain);
-    return { look: 'read', chain };
+    return { kind: 'read', chain };
   }
 
   async #readCache(): Promise<void> {
@@ -154,23 +154,23 @@ export const REGISTER_DAMAGED = 'Run `vlog-dr rebuild-metastore --from-loglets`:
 /** `truth` says what is true of the log. */
 export function metaStoreFailed(
   error: PortError,
-  truth = 'Nothing was changed; appends go on with the chain known.',
+  effect = 'Nothing was changed; appends go on with the chain known.',
 ): DrError {
   switch (error.failure) {
     case 'denied':
       return new DrError('E_DENIED', {
-        message: `The MetaStore denied it (${error.message}). ${truth}`,
+        message: `The MetaStore denied it (${error.message}). ${effect}`,
         cause: error,
       });
     case 'corrupt':
       return new DrError('E_CORRUPT', {
-        message: `The MetaStore's own data is damaged (${error.message}). ${truth}`,
+        message: `The MetaStore's own data is damaged (${error.message}). ${effect}`,
         hint: REGISTER_DAMAGED,
         cause: error,
       });
     default:
       return new DrError('E_METASTORE_UNAVAILABLE', {
-        message: `The MetaStore did not answer (${error.message}). ${truth}`,
+        message: `The MetaStore did not answer (${error.message}). ${effect}`,
         cause: error,
       });
   }
@@ -184,7 +184,7 @@ function metaStoreLost(known: Chain): DrError {
 }
 
 function staleRegister(
-  look: { look: 'older' | 'different'; chain: Chain },
+  observed: { kind: 'older' | 'different'; chain: Chain },
   known: Chain | undefined,
 ): DrError {
   const name = (chain: Chain | undefined) =>
@@ -192,12 +192,12 @@ function staleRegister(
       ? 'none'
       : `version ${chain.version} of generation ${describeGeneration(chain.generation)}`;
   const message =
-    look.look === 'older'
-      ? `The register of log ${look.chain.logId} holds ${name(look.chain)}; this client has read ${name(known)} before.`
-      : `The register of log ${look.chain.logId} holds another ${name(look.chain)} than this client has read before.`;
+    observed.kind === 'older'
+      ? `The register of log ${observed.chain.logId} holds ${name(observed.chain)}; this client has read ${name(known)} before.`
+      : `The register of log ${observed.chain.logId} holds another ${name(observed.chain)} than this client has read before.`;
   return new DrError('E_STALE_REGISTER', {
     message: `${message} Nothing was changed.`,
-    context: { registerVersion: look.chain.version, knownVersion: known?.version },
+    context: { registerVersion: observed.chain.version, knownVersion: known?.version },
   });
 }
 
@@ -210,20 +210,20 @@ type Servers = ReadonlyMap<ServerId, LogServer>;
  */
 export async function followed(servers: Servers, chain: Chain): Promise<Chain> {
   for (let known = chain; ; ) {
-    const next = await nextOf(servers, known);
+    const next = await findNext(servers, known);
     if (next === undefined) return known;
     known = next;
   }
 }
 
-async function nextOf(servers: Servers, chain: Chain): Promise<Chain | undefined> {
+async function findNext(servers: Servers, chain: Chain): Promise<Chain | undefined> {
   const last = lastSegment(chain);
-  const { copies } = await logletOf(last, servers).states();
+  const { copies } = await openLoglet(last, servers).states();
   const records = copies.flatMap(({ state }) => state.close ?? []);
   const [record] = records;
   // Two that differ were written by two control planes: which of them was right is for a recovery to say.
   if (record === undefined || records.some((one) => !sameRecord(one, record))) return undefined;
-  const state = await stateOf(servers, record);
+  const state = await readState(servers, record);
   if (state === undefined) return undefined;
   const { descriptor } = state;
   const continues =
@@ -236,7 +236,7 @@ async function nextOf(servers: Servers, chain: Chain): Promise<Chain | undefined
     compareGenerations(descriptor.generation, chain.generation) >= 0;
   if (!continues) return undefined;
   const { generation, chainVersion: version, nextRules, snapshots, retired } = descriptor;
-  const extended = extendChain(chain, segmentOf(descriptor), { nextRules, snapshots, retired });
+  const extended = extendChain(chain, toSegment(descriptor), { nextRules, snapshots, retired });
   return { ...extended, generation, version };
 }
 
@@ -245,12 +245,12 @@ function sameRecord(a: CloseRecord, b: CloseRecord): boolean {
 }
 
 /** Any sound copy of the successor: a descriptor is the same bytes on every store. */
-async function stateOf(servers: Servers, { successor }: CloseRecord): Promise<LogletState | undefined> {
+async function readState(servers: Servers, { successor }: CloseRecord): Promise<LogletState | undefined> {
   const { logletId, nodeset } = successor;
   const members = nodeset.map(({ serverId }) => serverId);
   const replies = await askStates(servers, members, logletId);
   return replies
-    .flatMap((reply) => (reply.said === 'yes' ? [reply.value] : []))
+    .flatMap((reply) => (reply.kind === 'yes' ? [reply.value] : []))
     .find(
       ({ descriptor, descriptorDigest: claimed }) =>
         descriptor.logletId === logletId && descriptorDigest(descriptor) === claimed,

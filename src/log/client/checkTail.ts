@@ -5,7 +5,7 @@ import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
 import { describeReplies } from './askAll.ts';
 import { type LogContext, pause } from './context.ts';
 import { determinedTail, isKnownActive, showsUnsealed } from './finality.ts';
-import { logletOf } from './loglets/loglets.ts';
+import { openLoglet } from './loglets/loglets.ts';
 import { complete, reconfigure, successorStart } from './reconfigure/reconfigure.ts';
 
 export type Tail =
@@ -42,9 +42,9 @@ export async function checkTail(ctx: LogContext, { finish = false }: CheckTailOp
 export async function assertTailObservable(ctx: LogContext): Promise<void> {
   const last = lastSegment(await ctx.view.usable());
   if (last.loss !== undefined) return;
-  const { copies, replies } = await logletOf(last, ctx.logServers).states();
+  const { copies, replies } = await openLoglet(last, ctx.logServers).states();
   if (copies.length > 0) return;
-  const isDenied = replies.some((reply) => reply.said === 'nothing' && isPortError(reply.error, 'denied'));
+  const isDenied = replies.some((reply) => reply.kind === 'nothing' && isPortError(reply.error, 'denied'));
   throw new DrError(isDenied ? 'E_DENIED' : 'E_UNREACHABLE', {
     message: `The tail of log ${ctx.logId} is unknown, because no server of its last loglet answered with its copy (${describeReplies(replies)}). Nothing was changed.`,
     context: { logId: ctx.logId },
@@ -57,12 +57,12 @@ export async function assertTailObservable(ctx: LogContext): Promise<void> {
  */
 async function acknowledgedTail(ctx: LogContext, chain: Chain): Promise<Position | undefined> {
   const segment = lastSegment(chain);
-  const loglet = logletOf(segment, ctx.logServers);
+  const loglet = openLoglet(segment, ctx.logServers);
   const asked = ignorePortError(() => loglet.acknowledgedTail());
-  const [answer, survey] = await Promise.all([asked, loglet.states()]);
-  if (answer?.ok !== true || !showsUnsealed(segment, survey.copies)) return undefined;
+  const [answer, answers] = await Promise.all([asked, loglet.states()]);
+  if (answer?.ok !== true || !showsUnsealed(segment, answers.copies)) return undefined;
   // Not active, its start is not final yet: the log could still be found to end elsewhere.
-  return (await isKnownActive(ctx, segment, survey)) ? answer.value.tail : undefined;
+  return (await isKnownActive(ctx, segment, answers)) ? answer.value.tail : undefined;
 }
 
 /** A loglet that only waits for its activation is not ended for that. */
@@ -119,29 +119,29 @@ export async function unreadFrom(ctx: LogContext, from: Position): Promise<Unrea
   if (from < last.start) return unreadIn(ctx, chain, from);
   if (tail.kind === 'acknowledged') {
     if (from >= tail.tail) return undefined;
-    const silent = await silentOf(ctx, last);
+    const silent = await findUnreachable(ctx, last);
     // It was acknowledged: where nobody is silent, all of them have it.
     const servers = silent.length > 0 ? silent : last.nodeset.map(({ serverId }) => serverId);
     return { from, to: tail.tail, servers };
   }
   // Where an operator accepted a loss, the log ends.
   if (last.loss !== undefined && from >= last.loss.from) return undefined;
-  const { copies } = await logletOf(last, ctx.logServers).states();
+  const { copies } = await openLoglet(last, ctx.logServers).states();
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const end = inferTail(last, foreseenAtSeal(answers));
   if (end.kind === 'tail' && end.tail <= from) return undefined;
-  return { from, ...(end.kind === 'tail' && { to: end.tail }), servers: await silentOf(ctx, last) };
+  return { from, ...(end.kind === 'tail' && { to: end.tail }), servers: await findUnreachable(ctx, last) };
 }
 
 /** A segment that has ended: its end is known, also where none of its servers is. */
 async function unreadIn(ctx: LogContext, chain: Chain, from: Position): Promise<Unread> {
   const segment = segmentAt(chain, from) ?? lastSegment(chain);
   const to = segment.end;
-  return { from, ...(to !== undefined && { to }), servers: await silentOf(ctx, segment) };
+  return { from, ...(to !== undefined && { to }), servers: await findUnreachable(ctx, segment) };
 }
 
-async function silentOf({ logServers }: LogContext, segment: Segment): Promise<ServerId[]> {
-  const { copies } = await logletOf(segment, logServers).states();
+async function findUnreachable({ logServers }: LogContext, segment: Segment): Promise<ServerId[]> {
+  const { copies } = await openLoglet(segment, logServers).states();
   const given = new Set(copies.map(({ serverId }) => serverId));
   return segment.nodeset.map(({ serverId }) => serverId).filter((id) => !given.has(id));
 }

@@ -1,6 +1,6 @@
 import { sha256 } from '../../core/canonical.ts';
 import type { Chain } from '../../core/chain.ts';
-import { type Descriptor, segmentOf } from '../../core/descriptor.ts';
+import { type Descriptor, toSegment } from '../../core/descriptor.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import { FIRST_GENERATION, type Generation } from '../../core/generation.ts';
 import {
@@ -19,11 +19,11 @@ import { agreed, describeReplies } from './askAll.ts';
 import { metaStoreFailed } from './chainView.ts';
 import type { LogContext } from './context.ts';
 import { provision } from './loglets/loglet.ts';
-import { logletOf } from './loglets/loglets.ts';
-import { chooseNodeset, turnOf } from './nodeset.ts';
+import { openLoglet } from './loglets/loglets.ts';
+import { chooseNodeset, rotationOffset } from './nodeset.ts';
 import { completeLast } from './reconfigure/activate.ts';
 import { replaceChain } from './reconfigure/install.ts';
-import { inBrackets, type LiveServers, surveyServers } from './reconfigure/provision.ts';
+import { inBrackets, type LiveServers, probeServers } from './reconfigure/provision.ts';
 
 export interface CreateLogRequest {
   readonly clusterId: ClusterId;
@@ -43,9 +43,9 @@ export interface CreateLogRequest {
  *   3. provision, install, snapshot, activate. Killed before the install: left-overs; after it: any client completes.
  */
 export async function createLog(ctx: LogContext, request: CreateLogRequest): Promise<Chain> {
-  await mustBeUnknown(ctx);
-  const leftOvers = await leftOversOf(ctx, request);
-  const live = await surveyServers(ctx, request.clusterId);
+  await assertUnknown(ctx);
+  const leftOvers = await findLeftovers(ctx, request);
+  const live = await probeServers(ctx, request.clusterId);
   await sealLeftOvers(ctx, live.generation ?? FIRST_GENERATION, leftOvers);
   const descriptor = firstDescriptor(ctx, live, request);
   await provisionFirst(ctx, descriptor);
@@ -53,7 +53,7 @@ export async function createLog(ctx: LogContext, request: CreateLogRequest): Pro
   const { installed, current } = await replaceChain(ctx, {
     from: undefined,
     to,
-    truth: 'The log does not exist yet.',
+    effect: 'The log does not exist yet.',
   });
   const won = installed || current.segments.some((segment) => segment.logletId === descriptor.logletId);
   if (!won) throw exists(ctx);
@@ -62,10 +62,10 @@ export async function createLog(ctx: LogContext, request: CreateLogRequest): Pro
   return current;
 }
 
-async function mustBeUnknown(ctx: LogContext): Promise<void> {
-  const look = await ctx.view.look();
-  if (look.look === 'unavailable') throw metaStoreFailed(look.error, 'Nothing was changed.');
-  if (look.look !== 'empty') throw exists(ctx);
+async function assertUnknown(ctx: LogContext): Promise<void> {
+  const observed = await ctx.view.observe();
+  if (observed.kind === 'unavailable') throw metaStoreFailed(observed.error, 'Nothing was changed.');
+  if (observed.kind !== 'empty') throw exists(ctx);
   if (ctx.view.known !== undefined) throw metaStoreLost(ctx.logId, 'this client has read its chain before');
   if ((await ctx.snapshots?.knows(ctx.logId)) === true)
     throw metaStoreLost(ctx.logId, 'the repository has a snapshot of it');
@@ -90,7 +90,7 @@ export function firstDescriptor(
     firm: true,
     size: ctx.policy.nodesetSize,
     ...(request.servers && { servers: request.servers }),
-    turn: turnOf(ctx.logId, 0),
+    turn: rotationOffset(ctx.logId, 0),
   });
   if (choice.choice === 'none')
     throw new DrError('E_NO_ADMISSIBLE_NODESET', {
@@ -143,7 +143,7 @@ export function firstChain(descriptor: Descriptor): Chain {
     generationStart: 1,
     trimPoint: start,
     retired,
-    segments: [isRequired ? { ...segmentOf(descriptor), snapshotRequired: true } : segmentOf(descriptor)],
+    segments: [isRequired ? { ...toSegment(descriptor), snapshotRequired: true } : toSegment(descriptor)],
     nextRules,
     snapshots,
   };
@@ -166,7 +166,7 @@ function metaStoreLost(logId: LogId, evidence: string, hint?: string): DrError {
  * First loglets that an interrupted creation left behind: nothing was ever stored in them. Throws for anything else
  * that a server has of this log. A server that does not answer may have the log: it must be named in `without`.
  */
-async function leftOversOf(
+async function findLeftovers(
   { logServers, logId }: LogContext,
   { clusterId, without = [] }: CreateLogRequest,
 ): Promise<LogletState[]> {
@@ -176,13 +176,13 @@ async function leftOversOf(
 }
 
 /** Throws `E_METASTORE_LOST` where a server has something of a log without a register. Whoever does not answer says nothing. */
-export async function mustBeOnNoServer(servers: Iterable<LogServer>, log: OfCluster): Promise<void> {
-  const looks = [...servers].map(async (server) => {
+export async function assertOnNoServer(servers: Iterable<LogServer>, log: OfCluster): Promise<void> {
+  const observed = [...servers].map(async (server) => {
     await heldOn(server, log).catch((error: unknown) => {
       if (!(error instanceof DrError && error.code === 'E_UNREACHABLE')) throw error;
     });
   });
-  await Promise.all(looks);
+  await Promise.all(observed);
 }
 
 interface OfCluster {
@@ -195,7 +195,7 @@ async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promi
   const states: LogletState[] = [];
   try {
     for await (const item of server.inventory({ logId })) {
-      if (item.item === 'server' && clusterId !== undefined) mustBeOurs({ clusterId }, item.status);
+      if (item.item === 'server' && clusterId !== undefined) assertOurs({ clusterId }, item.status);
       if (item.item === 'damaged') throw metaStoreLost(logId, `${server.serverId} has damaged records of it`);
       if (item.item === 'log')
         throw metaStoreLost(
@@ -220,7 +220,7 @@ async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promi
 }
 
 /** A wrong id finds no register where clusters share a MetaStore: that is no lost one. */
-export function mustBeOurs(
+export function assertOurs(
   { clusterId }: { readonly clusterId: ClusterId },
   status: Pick<ServerStatus, 'serverId' | 'clusterId'>,
 ): void {
@@ -248,13 +248,13 @@ async function sealLeftOvers(
   leftOvers: readonly LogletState[],
 ): Promise<void> {
   for (const { descriptor } of leftOvers) {
-    const survey = await logletOf(segmentOf(descriptor), ctx.logServers).seal(generation);
-    if (!survey.copies.every((copy) => isUntouched(copy.state)))
+    const answers = await openLoglet(toSegment(descriptor), ctx.logServers).seal(generation);
+    if (!answers.copies.every((copy) => isUntouched(copy.state)))
       throw metaStoreLost(ctx.logId, `loglet ${descriptor.logletId} of it was activated meanwhile`);
-    const sealed = new Set(survey.copies.map((copy) => copy.serverId));
+    const sealed = new Set(answers.copies.map((copy) => copy.serverId));
     if (isSealQuorum(quorumSystem(descriptor.durability, descriptor.nodeset), sealed)) continue;
     throw new DrError('E_UNREACHABLE', {
-      message: `An earlier creation of log ${ctx.logId} left loglet ${descriptor.logletId}, which cannot be sealed: ${describeReplies(survey.replies)}. No log was created.`,
+      message: `An earlier creation of log ${ctx.logId} left loglet ${descriptor.logletId}, which cannot be sealed: ${describeReplies(answers.replies)}. No log was created.`,
       hint: 'Bring them back. If their disks are gone, take another name: it cannot be shown that this log never took an entry.',
     });
   }

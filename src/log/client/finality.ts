@@ -4,8 +4,8 @@ import type { Position } from '../../core/ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../../core/quorum.ts';
 import { committedLowerBound, tailAnswer } from '../../core/tail.ts';
 import type { LogContext } from './context.ts';
-import type { Copy, Survey } from './loglets/loglet.ts';
-import { logletOf } from './loglets/loglets.ts';
+import type { Copy, Responses } from './loglets/loglet.ts';
+import { openLoglet } from './loglets/loglets.ts';
 
 /** Whether these copies show the loglet active on a commit quorum: then every earlier end is final. */
 export function showsActive(segment: Segment, copies: readonly Copy[]): boolean {
@@ -20,7 +20,7 @@ export function showsUnsealed(segment: Segment, copies: readonly Copy[]): boolea
 }
 
 /** P of one loglet (protocol §4): everything below it is on a commit quorum of those who answered. */
-export function boundOf(segment: Segment, copies: readonly Copy[]): Position {
+export function commitBound(segment: Segment, copies: readonly Copy[]): Position {
   return committedLowerBound(
     segment,
     copies.map(({ serverId, state }) => tailAnswer(serverId, state)),
@@ -28,9 +28,9 @@ export function boundOf(segment: Segment, copies: readonly Copy[]): Position {
 }
 
 /** Only a loglet active on a commit quorum makes the ends before it final; an installed one may yet be dropped. */
-export async function isKnownActive(ctx: LogContext, segment: Segment, seen?: Survey): Promise<boolean> {
+export async function isKnownActive(ctx: LogContext, segment: Segment, seen?: Responses): Promise<boolean> {
   if (ctx.knownActive.has(segment.logletId)) return true;
-  const { copies } = seen ?? (await logletOf(segment, ctx.logServers).states());
+  const { copies } = seen ?? (await openLoglet(segment, ctx.logServers).states());
   if (!showsActive(segment, copies)) return false;
   ctx.knownActive.add(segment.logletId);
   return true;
@@ -54,12 +54,12 @@ export async function endIsFinal(ctx: LogContext, chain: Chain, segment: Segment
  */
 export async function determinedTail(ctx: LogContext, chain: Chain): Promise<Position> {
   for (const segment of [...chain.segments].reverse()) {
-    const survey = await logletOf(segment, ctx.logServers).states();
-    const acknowledged = survey.copies
+    const answers = await openLoglet(segment, ctx.logServers).states();
+    const acknowledged = answers.copies
       .map(({ state }) => state.knownCommitted)
       .reduce(largest, segment.start);
-    if (acknowledged === segment.start && !(await isKnownActive(ctx, segment, survey))) continue;
-    const bound = largest(boundOf(segment, survey.copies), acknowledged);
+    if (acknowledged === segment.start && !(await isKnownActive(ctx, segment, answers))) continue;
+    const bound = largest(commitBound(segment, answers.copies), acknowledged);
     const end = endOfSegment(segment);
     return end !== undefined && bound > end ? end : bound;
   }

@@ -34,12 +34,12 @@ interface NodesetOptions {
   readonly firm: boolean;
   readonly size: number;
   readonly servers?: readonly ServerId[];
-  /** Of `turnOf`: which of the servers that are equally good. */
+  /** Of `rotationOffset`: which of the servers that are equally good. */
   readonly turn: number;
 }
 
 /** Differs from log to log and rises with every loglet, so that no server stops all logs when it fails. */
-export function turnOf(logId: LogId, index: number): number {
+export function rotationOffset(logId: LogId, index: number): number {
   const place = /^\d{1,9}$/.test(logId) ? Number(logId) - 1 : Number.parseInt(sha256(logId).slice(0, 8), 16);
   return Math.max(0, place) + index;
 }
@@ -72,16 +72,16 @@ function sizeOf(choice: NodesetChoice): number {
 function chooseFrom(all: NodesetOptions, mayServe: (candidate: Candidate) => boolean): NodesetChoice {
   const options = { ...all, candidates: all.candidates.filter(mayServe) };
   const problems: string[] = [];
-  for (const attempt of attemptsOf(options)) {
+  for (const attempt of listAttempts(options)) {
     const { durability } = attempt;
     const members = pickMembers(options, attempt);
-    const wrong = problemsOf(options, attempt, members);
+    const wrong = findProblems(options, attempt, members);
     const sequencer = byId(members)[options.turn % Math.max(1, members.length)];
     if (wrong.length === 0 && sequencer !== undefined) {
       const { serverId, incarnation } = sequencer;
       return {
         choice: 'nodeset',
-        nodeset: members.map(memberOf),
+        nodeset: members.map(toMember),
         durability,
         sequencer: { serverId, incarnation },
       };
@@ -101,7 +101,7 @@ interface Attempt {
   readonly rule?: SuccessorRule;
 }
 
-function attemptsOf({ rules, configuredRules = [], durability, firm }: NodesetOptions): Attempt[] {
+function listAttempts({ rules, configuredRules = [], durability, firm }: NodesetOptions): Attempt[] {
   if (rules === undefined) {
     const own = configuredRules.filter((rule) => sameDurability(rule.durability, durability));
     return own.length === 0 ? [{ durability }] : own.map((rule) => ({ durability, rule }));
@@ -111,13 +111,13 @@ function attemptsOf({ rules, configuredRules = [], durability, firm }: NodesetOp
   return firm ? wanted : [...wanted, ...allowed.filter((one) => !wanted.includes(one))];
 }
 
-function problemsOf(options: NodesetOptions, attempt: Attempt, members: readonly Candidate[]): string[] {
+function findProblems(options: NodesetOptions, attempt: Attempt, members: readonly Candidate[]): string[] {
   const missing = (options.servers ?? []).filter((id) => !members.some((member) => member.serverId === id));
   if (missing.length > 0) return [`${missing.join(', ')} cannot be used: not live, or out of service.`];
   const { durability, rule } = attempt;
   const problems = durabilityProblems(durability, members);
   if (problems.length > 0 || rule === undefined) return problems;
-  if (isAdmissible([rule], { durability, nodeset: members.map(memberOf) })) return [];
+  if (isAdmissible([rule], { durability, nodeset: members.map(toMember) })) return [];
   const source = options.rules === undefined ? 'The configuration requires' : 'The last loglet allows';
   return [`${source} ${describeRule(rule)}, and ${members.length} can be used.`];
 }
@@ -151,9 +151,9 @@ function sizeFor({ size }: NodesetOptions, { durability, rule }: Attempt): numbe
 function overZones(candidates: readonly Candidate[], turn: number): Candidate[] {
   const zones = grouped(byId(candidates), (one) => zoneOf(one.location));
   const names = rotated([...zones.keys()].sort(), turn);
-  const lanes = names.map((name) => rotated(zones.get(name) ?? [], turn));
-  const longest = Math.max(0, ...lanes.map((lane) => lane.length));
-  return Array.from({ length: longest }, (_, row) => lanes.flatMap((lane) => lane[row] ?? [])).flat();
+  const pool = names.map((name) => rotated(zones.get(name) ?? [], turn));
+  const longest = Math.max(0, ...pool.map((queue) => queue.length));
+  return Array.from({ length: longest }, (_, row) => pool.flatMap((queue) => queue[row] ?? [])).flat();
 }
 
 function byId(candidates: readonly Candidate[]): Candidate[] {
@@ -165,6 +165,6 @@ function rotated<T>(all: readonly T[], turn: number): T[] {
   return [...all.slice(shift), ...all.slice(0, shift)];
 }
 
-function memberOf({ serverId, storeId, location }: Candidate): NodesetMember {
+function toMember({ serverId, storeId, location }: Candidate): NodesetMember {
   return { serverId, storeId, location };
 }

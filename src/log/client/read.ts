@@ -6,9 +6,9 @@ import type { Position } from '../../core/ids.ts';
 import { describeReplies, type Reply } from './askAll.ts';
 import { type Unread, unreadFrom, unreadText } from './checkTail.ts';
 import type { LogContext } from './context.ts';
-import { boundOf, endIsFinal } from './finality.ts';
+import { commitBound, endIsFinal } from './finality.ts';
 import type { Loglet } from './loglets/loglet.ts';
-import { type ArchiveSource, logletOf } from './loglets/loglets.ts';
+import { type ArchiveSource, openLoglet } from './loglets/loglets.ts';
 import type { LogletRead } from './loglets/readCopy.ts';
 
 export interface ReadOptions {
@@ -102,7 +102,7 @@ async function readNext(
 ): Promise<Served> {
   if (range.next < chain.trimPoint) return chain.trimPoint;
   if (segment !== undefined) return await readSegment(ctx, chain, segment, range);
-  mustNotBeBelow(chain, range.next);
+  assertNotBelow(chain, range.next);
   return [];
 }
 
@@ -112,7 +112,7 @@ async function readSegment(
   segment: Segment,
   range: { readonly next: Position; readonly to?: Position },
 ): Promise<Served> {
-  const loglet = logletOf(segment, ctx.logServers, sourceOf(ctx));
+  const loglet = openLoglet(segment, ctx.logServers, sourceOf(ctx));
   const from = range.next;
   const end = least(endOfSegment(segment), range.to) ?? MAX_POSITION;
   // A store serves what it knows committed; that costs one question, and is the common case.
@@ -132,7 +132,7 @@ async function readSegment(
 function trimPointOf({ trimPoint }: Chain, replies: readonly Reply<unknown>[]): Position {
   return replies
     .flatMap((reply) =>
-      reply.said === 'no' && reply.refusal.code === 'trimmed' ? [reply.refusal.firstHeld] : [],
+      reply.kind === 'no' && reply.refusal.code === 'trimmed' ? [reply.refusal.firstHeld] : [],
     )
     .reduce(largest, trimPoint);
 }
@@ -151,12 +151,12 @@ async function determinedEnd(
   { loglet, end }: { loglet: Loglet; end: Position },
 ): Promise<Position> {
   if (await endIsFinal(ctx, chain, segment)) return end;
-  const bound = boundOf(segment, (await loglet.states()).copies);
+  const bound = commitBound(segment, (await loglet.states()).copies);
   return bound < end ? bound : end;
 }
 
 /** A chain whose head is lost, its trim point perhaps with it: the end of the log is elsewhere. */
-function mustNotBeBelow({ logId, segments }: Chain, position: Position): void {
+function assertNotBelow({ logId, segments }: Chain, position: Position): void {
   const [first] = segments;
   if (first === undefined || position >= first.start) return;
   throw new DrError('E_POSITIONS_LOST', {
@@ -207,9 +207,9 @@ function mayReturn(
   { replies }: Extract<LogletRead, { read: 'none' }>,
 ): boolean {
   const cutOff = loss === undefined || position < loss.from ? [] : loss.fencedOutside;
-  const kept = [...nodeset.filter(({ serverId }) => !cutOff.includes(serverId)), ...copies];
+  const retained = [...nodeset.filter(({ serverId }) => !cutOff.includes(serverId)), ...copies];
   const mayReturn = new Set(
-    kept.filter(({ storeId }) => !retired.includes(storeId)).map(({ serverId }) => serverId),
+    retained.filter(({ storeId }) => !retired.includes(storeId)).map(({ serverId }) => serverId),
   );
-  return replies.some((reply) => reply.said === 'nothing' && mayReturn.has(reply.serverId));
+  return replies.some((reply) => reply.kind === 'nothing' && mayReturn.has(reply.serverId));
 }

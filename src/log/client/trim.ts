@@ -1,5 +1,5 @@
 import { type Chain, trimChain } from '../../core/chain.ts';
-import { type Descriptor, segmentOf } from '../../core/descriptor.ts';
+import { type Descriptor, toSegment } from '../../core/descriptor.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import { sameGeneration } from '../../core/generation.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
@@ -8,7 +8,7 @@ import { askAll, describeReplies } from './askAll.ts';
 import type { LogContext } from './context.ts';
 import { determinedTail, endIsFinal, isKnownActive } from './finality.ts';
 import { stopIfFenced } from './loglets/loglet.ts';
-import { logletOf } from './loglets/loglets.ts';
+import { openLoglet } from './loglets/loglets.ts';
 import { replaceChain, snapshotBestEffort } from './reconfigure/install.ts';
 
 export interface Trimmed {
@@ -28,13 +28,13 @@ const MAX_ROUNDS = 16;
  */
 export async function trim(ctx: LogContext, trimPoint: Position): Promise<Trimmed> {
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
-    const chain = await mustBeTrimmable(ctx, trimPoint);
+    const chain = await assertTrimmable(ctx, trimPoint);
     if (trimPoint <= chain.trimPoint) return again(ctx, chain);
     const to = trimChain(chain, trimPoint);
     const { installed, current } = await replaceChain(ctx, {
       from: chain,
       to,
-      truth: 'Nothing was trimmed.',
+      effect: 'Nothing was trimmed.',
     });
     await ctx.view.learn(current);
     if (!installed && current.trimPoint < trimPoint) continue;
@@ -48,10 +48,10 @@ export async function trim(ctx: LogContext, trimPoint: Position): Promise<Trimme
 }
 
 /** Throws where a trim would be refused, and changes nothing: for a plan of it. */
-export async function mustBeTrimmable(ctx: LogContext, trimPoint: Position): Promise<Chain> {
+export async function assertTrimmable(ctx: LogContext, trimPoint: Position): Promise<Chain> {
   const chain = await ctx.view.fromRegister();
   if (chain.frozen === true) throw frozen(chain);
-  if (trimPoint > chain.trimPoint) await mustBeDetermined(ctx, chain, trimPoint);
+  if (trimPoint > chain.trimPoint) await assertDetermined(ctx, chain, trimPoint);
   return chain;
 }
 
@@ -62,7 +62,7 @@ async function again(ctx: LogContext, chain: Chain): Promise<Trimmed> {
   return trimmed;
 }
 
-async function mustBeDetermined(ctx: LogContext, chain: Chain, trimPoint: Position): Promise<void> {
+async function assertDetermined(ctx: LogContext, chain: Chain, trimPoint: Position): Promise<void> {
   const bound = await determinedTail(ctx, chain);
   if (trimPoint <= bound) return;
   throw new DrError('E_USAGE', {
@@ -84,10 +84,10 @@ async function trimStores(ctx: LogContext, chain: Chain, before: Chain): Promise
 
 /** Loglets that left the chain with this trim. */
 async function dropBelow(ctx: LogContext, chain: Chain, before: Chain): Promise<void> {
-  const kept = new Set(chain.segments.map((segment) => segment.logletId));
+  const retained = new Set(chain.segments.map((segment) => segment.logletId));
   for (const segment of before.segments) {
-    if (kept.has(segment.logletId) || !(await endIsFinal(ctx, before, segment))) continue;
-    await logletOf(segment, ctx.logServers).drop(chain.generation);
+    if (retained.has(segment.logletId) || !(await endIsFinal(ctx, before, segment))) continue;
+    await openLoglet(segment, ctx.logServers).drop(chain.generation);
   }
 }
 
@@ -124,12 +124,12 @@ export async function dropOrphan(
   const members = new Set(descriptor.nodeset.map((member) => member.serverId));
   const others = holders.filter((id) => !members.has(id));
   const replies = [
-    ...(await logletOf(segmentOf(descriptor), ctx.logServers).drop(chain.generation)),
+    ...(await openLoglet(toSegment(descriptor), ctx.logServers).drop(chain.generation)),
     ...(await askAll(ctx.logServers, others, (server) => server.drop(chain.generation, descriptor.logletId))),
   ];
-  const kept = describeReplies(replies);
-  if (kept !== '')
-    ctx.reporter.note(`Orphan ${descriptor.logletId} of log ${ctx.logId} stays on some: ${kept}.`);
+  const retained = describeReplies(replies);
+  if (retained !== '')
+    ctx.reporter.note(`Orphan ${descriptor.logletId} of log ${ctx.logId} stays on some: ${retained}.`);
   return true;
 }
 
@@ -145,8 +145,8 @@ export async function collectOrphans(ctx: LogContext): Promise<LogletId[]> {
   const all = new Map(found.flat().map((descriptor) => [descriptor.logletId, descriptor]));
   const dropped: LogletId[] = [];
   for (const descriptor of all.values()) {
-    const holds = (_: LogServer, place: number) =>
-      found[place]?.some(({ logletId }) => logletId === descriptor.logletId);
+    const holds = (_: LogServer, index: number) =>
+      found[index]?.some(({ logletId }) => logletId === descriptor.logletId);
     const holders = servers.filter(holds).map(({ serverId }) => serverId);
     if (await dropOrphan(ctx, chain, { descriptor, holders })) dropped.push(descriptor.logletId);
   }

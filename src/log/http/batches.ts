@@ -87,8 +87,8 @@ export class Batcher<Item, Result> {
   async #send(batch: readonly Waiting<Item, Result>[]): Promise<void> {
     try {
       const results = await this.#sharing.send(batch.map(({ item }) => item));
-      batch.forEach(({ resolve, reject }, place) => {
-        const result = results[place];
+      batch.forEach(({ resolve, reject }, index) => {
+        const result = results[index];
         if (result === undefined) reject(new Error('a shared request has fewer answers than callers'));
         else resolve(result);
       });

@@ -1,7 +1,7 @@
 import { Agent, buildConnector, type Dispatcher } from 'undici';
 import { omitUndefined } from '../../core/compare.ts';
 import { DrError, PortError } from '../../core/errors.ts';
-import { codesOf, isOverheard, NOT_SENT, socketPathOf, tlsFailure } from '../../system/network.ts';
+import { errorCodes, isOverheard, NOT_SENT, parseSocketPath, tlsFailure } from '../../system/network.ts';
 
 /** What a client shows to a server, and what it trusts the server by. The last three are PEM texts. */
 export interface Credentials {
@@ -55,11 +55,11 @@ export class Connection {
 
   constructor(options: ConnectionOptions) {
     const { url, requestTimeoutMs, credentials = () => NONE, connections } = options;
-    this.#origin = socketPathOf(url) === undefined ? url.replace(/\/+$/, '') : 'http://localhost';
+    this.#origin = parseSocketPath(url) === undefined ? url.replace(/\/+$/, '') : 'http://localhost';
     this.#isOverheard = isOverheard(this.#origin);
     this.#credentials = credentials;
     this.#agent = new Agent({
-      connect: connectorOf(options, credentials),
+      connect: createConnector(options, credentials),
       headersTimeout: requestTimeoutMs,
       bodyTimeout: requestTimeoutMs,
       ...(connections !== undefined && { connections }),
@@ -71,7 +71,7 @@ export class Connection {
 
   /** For an answer that is read as it comes. */
   request(call: Call) {
-    return this.#agent.request(this.#optionsOf(call));
+    return this.#agent.request(this.#requestOptions(call));
   }
 
   /** A whole answer, within so long if that is given. A stream and an `AbortSignal` for each would cost more than a small call. */
@@ -88,7 +88,7 @@ export class Connection {
         sending?.abort(late);
       };
       if (withinMs !== undefined) timer = setTimeout(giveUp, withinMs).unref();
-      this.#agent.dispatch(this.#optionsOf(call), {
+      this.#agent.dispatch(this.#requestOptions(call), {
         onRequestStart(controller) {
           sending = controller;
           if (late !== undefined) controller.abort(late);
@@ -103,7 +103,7 @@ export class Connection {
     }).finally(() => clearTimeout(timer));
   }
 
-  #optionsOf({ path, body, timeoutMs, accept, contentType = 'application/json' }: Call) {
+  #requestOptions({ path, body, timeoutMs, accept, contentType = 'application/json' }: Call) {
     const { token } = this.#credentials();
     if (token !== undefined && this.#isOverheard) throw overheard(this.#origin);
     const headers = {
@@ -134,11 +134,11 @@ function overheard(url: string): DrError {
 }
 
 /** Certificates that were renewed are used from the next connection on. */
-function connectorOf(
+function createConnector(
   { url, requestTimeoutMs: timeout }: ConnectionOptions,
   credentials: () => Credentials,
 ): buildConnector.connector {
-  const socketPath = socketPathOf(url);
+  const socketPath = parseSocketPath(url);
   let made: { readonly of: Credentials; readonly connector: buildConnector.connector } | undefined;
   return (options, callback) => {
     const now = credentials();
@@ -152,14 +152,14 @@ function connectorOf(
 }
 
 /** What a failed request means for the caller. Only a connection that was never made is certainly nothing. */
-export function failureOf(call: Call, error: unknown): PortError | DrError {
+export function toFailure(call: Call, error: unknown): PortError | DrError {
   if (error instanceof PortError || error instanceof DrError) return error;
   const { subject } = call;
   const message = error instanceof Error ? error.message || error.name : String(error);
-  const tls = tlsFailure(codesOf(error));
+  const tls = tlsFailure(errorCodes(error));
   if (tls !== undefined)
     return new PortError('denied', { subject, message: `${message} (${tls})`, cause: error });
-  const wasSent = !codesOf(error).some((code) => NOT_SENT.includes(code));
+  const wasSent = !errorCodes(error).some((code) => NOT_SENT.includes(code));
   const failure = wasSent && call.changes === true ? 'outcomeUnknown' : 'unavailable';
   return new PortError(failure, { subject, message, cause: error });
 }
@@ -168,7 +168,7 @@ export function failureOf(call: Call, error: unknown): PortError | DrError {
 const LONGEST_LINE = 512 * 1024 * 1024;
 
 /** The lines of a stream. A last one without its end is not a line: it was cut. */
-export async function* linesOf(
+export async function* splitLines(
   chunks: AsyncIterable<Uint8Array>,
   longest = LONGEST_LINE,
 ): AsyncIterable<string> {

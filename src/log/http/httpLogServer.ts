@@ -31,9 +31,9 @@ import { Batcher } from './batches.ts';
 import type { Call } from './connection.ts';
 import {
   answerAlike,
-  answerOf,
   broken,
   decode,
+  decodeAnswer,
   readInventory,
   Transport,
   type TransportOptions,
@@ -71,7 +71,7 @@ export class HttpLogServer implements LogServer {
     alike: (a, b) => sameGeneration(a.generation, b.generation),
   });
   readonly #states = new Batcher<readonly LogletId[], SealedLoglet[]>({
-    send: async (asked) => parted(asked, await this.#statesOf(asked.flat())),
+    send: async (asked) => parted(asked, await this.#readStates(asked.flat())),
     weigh: (logletIds) => logletIds.length / LOGLETS_PER_CALL,
   });
   /** By loglet: each has a sequencer of its own. */
@@ -157,7 +157,7 @@ export class HttpLogServer implements LogServer {
   ): Promise<Answer<LogletState>> {
     const { number, recoveryId } = generation;
     const call = this.#framed(`repair?generation=${number}&recoveryId=${recoveryId}`, logletId, 0n, entries);
-    return answerOf(call, logletStateSchema, await this.#transport.ask(call));
+    return decodeAnswer(call, logletStateSchema, await this.#transport.ask(call));
   }
 
   trim(generation: Generation, logId: LogId, trimPoint: Position): Promise<Answer<LogTrim>> {
@@ -174,7 +174,7 @@ export class HttpLogServer implements LogServer {
 
   async store(request: Parameters<LogServer['store']>[0]): ReturnType<LogServer['store']> {
     const call = this.#framed('store', request.logletId, request.knownCommitted, request.entries);
-    return answerOf(call, localTailSchema, await this.#transport.ask(call));
+    return decodeAnswer(call, localTailSchema, await this.#transport.ask(call));
   }
 
   async read(request: Parameters<LogServer['read']>[0]): ReturnType<LogServer['read']> {
@@ -194,7 +194,7 @@ export class HttpLogServer implements LogServer {
     const asked = `from=${from}&to=${to}${limit}&uncommitted=${uncommitted === true}${behind}`;
     const call = this.#reading('read', `/v1/loglets/${logletId}/entries?${asked}`);
     const reply = await this.#transport.ask(call);
-    if (reply.status === 409) return answerOf(call, z.never(), reply);
+    if (reply.status === 409) return decodeAnswer(call, z.never(), reply);
     const { mark, entries } = decodeFrame(reply.body);
     const strange = entries.some((entry, at) => entry.position !== from + BigInt(at) || entry.position >= to);
     if (strange) throw broken(call, `it holds other entries than [${from}, ${to})`);
@@ -242,7 +242,7 @@ export class HttpLogServer implements LogServer {
 
   async acknowledgedTail(logletId: LogletId): Promise<Answer<{ readonly tail: Position }>> {
     const call = this.#reading('acknowledged tail', `/v1/loglets/${logletId}/acknowledged-tail`);
-    return answerOf(call, tailSchema, await this.#transport.ask(call));
+    return decodeAnswer(call, tailSchema, await this.#transport.ask(call));
   }
 
   pause(pauseId: string, logletIds: readonly LogletId[], forMs: number): Promise<PausedLoglet[]> {
@@ -271,7 +271,7 @@ export class HttpLogServer implements LogServer {
     return parted(asked, sealed);
   }
 
-  #statesOf(logletIds: readonly LogletId[]): Promise<SealedLoglet[]> {
+  #readStates(logletIds: readonly LogletId[]): Promise<SealedLoglet[]> {
     return this.#many(logletIds, (some) => this.#json('states', { logletIds: some }));
   }
 
@@ -285,9 +285,9 @@ export class HttpLogServer implements LogServer {
   /** However many there are: a call names so many at most. */
   async #many<Value>(
     logletIds: readonly LogletId[],
-    ask: (some: LogletId[]) => Promise<Answer<{ loglets: Of<Value>[] }>>,
-  ): Promise<Of<Value>[]> {
-    const answered: Of<Value>[] = [];
+    ask: (some: LogletId[]) => Promise<Answer<{ loglets: PerLoglet<Value>[] }>>,
+  ): Promise<PerLoglet<Value>[]> {
+    const answered: PerLoglet<Value>[] = [];
     for (let at = 0; at < logletIds.length; at += LOGLETS_PER_CALL) {
       const some = logletIds.slice(at, at + LOGLETS_PER_CALL);
       const answer = await ask(some);
@@ -313,7 +313,7 @@ export class HttpLogServer implements LogServer {
 }
 
 /** What a server says of one loglet, in a call about many. */
-interface Of<Value> {
+interface PerLoglet<Value> {
   readonly logletId: LogletId;
   readonly answer: Answer<Value>;
 }

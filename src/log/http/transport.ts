@@ -3,7 +3,7 @@ import { isUnsupportedCall, upgradeDamageLists } from '../../compat/formats/logS
 import type { Descriptors } from '../../core/codec/descriptor.ts';
 import { compiled, SameText } from '../../core/codec/remembered.ts';
 import { isPortError, messageOf, NotOffered, PortError } from '../../core/errors.ts';
-import { Turns } from '../../system/lanes.ts';
+import { Semaphore } from '../../system/concurrency.ts';
 import type { Answer, InventoryItem } from '../LogServer.ts';
 import { decodeInventory, INVENTORY_TYPE } from '../wire/frames.ts';
 import { errorBodySchema, inventoryItemSchema, refusedSchema } from '../wire/logServer.ts';
@@ -11,9 +11,9 @@ import {
   type Call,
   Connection,
   type ConnectionOptions,
-  failureOf,
-  linesOf,
   type Reply,
+  splitLines,
+  toFailure,
 } from './connection.ts';
 
 export interface TransportOptions
@@ -32,7 +32,7 @@ export class Transport {
   readonly #behind: Connection;
   readonly #silence: Silence | undefined;
   /** A call's time begins when it can be sent: a thousand logs that move at once would take a busy server for a silent one. */
-  readonly #turns = { own: new Turns(CONNECTIONS.own), behind: new Turns(CONNECTIONS.behind) };
+  readonly #turns = { own: new Semaphore(CONNECTIONS.own), behind: new Semaphore(CONNECTIONS.behind) };
 
   constructor({ probePath: path, ...options }: TransportOptions) {
     if (path !== undefined)
@@ -61,7 +61,7 @@ export class Transport {
     } catch (error) {
       // A longer wait is one for others, behind the server: it says nothing about the server itself.
       if (call.timeoutMs === undefined) this.#silence?.heard(error, answersBefore);
-      throw failureOf(call, error);
+      throw toFailure(call, error);
     }
   }
 
@@ -89,7 +89,7 @@ export class Transport {
 
   #failed(call: Call, error: unknown): Error {
     this.#silence?.heard(error);
-    return failureOf(call, error);
+    return toFailure(call, error);
   }
 
   async close(): Promise<void> {
@@ -169,12 +169,12 @@ function unsent({ subject }: Call): PortError {
 
 /** What the server said instead of an answer. */
 function refused(call: Call, status: number, text: string): PortError {
-  const said = explanation(text);
+  const reason = explanation(text);
   const { subject } = call;
-  const message = said?.message ?? `answered ${status} without an explanation: that is no LogServer`;
+  const message = reason?.message ?? `answered ${status} without an explanation: that is no LogServer`;
   if (status === 401 || status === 403) return new PortError('denied', { subject, message });
-  if (said?.code === 'corrupt') return new PortError('corrupt', { subject, message });
-  if (said !== undefined && isUnsupportedCall(status, said))
+  if (reason?.code === 'corrupt') return new PortError('corrupt', { subject, message });
+  if (reason !== undefined && isUnsupportedCall(status, reason))
     return new NotOffered({
       subject,
       message: 'the LogServer runs an older version that does not support this request',
@@ -200,7 +200,7 @@ function explanation(text: string): { code: string; message: string } | undefine
   }
 }
 
-export function answerOf<T>(call: Call, schema: z.ZodType<T>, reply: Reply): Answer<T> {
+export function decodeAnswer<T>(call: Call, schema: z.ZodType<T>, reply: Reply): Answer<T> {
   if (reply.status !== 409) return { ok: true, value: decode(call, schema, reply) };
   return { ok: false, ...decode(call, refusedSchema, reply) };
 }
@@ -210,7 +210,7 @@ const answers = new SameText<Answer<unknown>>();
 /** The same, where the stores of a nodeset answer alike: what one of them said is not decoded again for the next. */
 export function answerAlike<T>(call: Call, schema: z.ZodType<T>, reply: Reply): Answer<T> {
   const text = `${call.path} ${reply.status} ${reply.body}`;
-  return answers.take(text, () => answerOf(call, schema, reply)) as Answer<T>;
+  return answers.take(text, () => decodeAnswer(call, schema, reply)) as Answer<T>;
 }
 
 export function decode<T>(call: Call, schema: z.ZodType<T>, reply: Reply): T {
@@ -221,11 +221,11 @@ function decodeText<T>(call: Call, schema: z.ZodType<T>, text: string): T {
   try {
     return compiled(schema).parse(JSON.parse(upgradeDamageLists(text)));
   } catch (error) {
-    throw broken(call, problemOf(error));
+    throw broken(call, describeError(error));
   }
 }
 
-function problemOf(error: unknown): string {
+function describeError(error: unknown): string {
   if (error instanceof z.ZodError)
     return `the server may run a newer version of vlog-dr. ${z.prettifyError(error)}`;
   return messageOf(error);
@@ -239,7 +239,7 @@ export async function* readInventory(
 ): AsyncIterable<InventoryItem> {
   let loglets = 0;
   let last: InventoryItem['item'] | undefined;
-  for await (const item of itemsOf(call, transport, descriptors)) {
+  for await (const item of readItems(call, transport, descriptors)) {
     if (last === undefined && item.item !== 'server') throw broken(call, 'it does not open with the server');
     if (last === 'end') throw broken(call, 'it goes on after its end');
     if (item.item === 'loglet' || item.item === 'damaged') loglets += 1;
@@ -254,7 +254,7 @@ export async function* readInventory(
 const LINE_CHARS = 16 * 1024 * 1024;
 
 /** From older servers as lines of JSON. */
-async function* itemsOf(
+async function* readItems(
   call: Call,
   transport: Transport,
   descriptors: Descriptors,
@@ -263,8 +263,9 @@ async function* itemsOf(
   try {
     if (contentType === INVENTORY_TYPE) yield* decodeInventory(chunks, descriptors);
     else
-      for await (const line of linesOf(chunks, LINE_CHARS)) yield decodeText(call, inventoryItemSchema, line);
+      for await (const line of splitLines(chunks, LINE_CHARS))
+        yield decodeText(call, inventoryItemSchema, line);
   } catch (error) {
-    throw isPortError(error) && !isPortError(error, 'corrupt') ? error : broken(call, problemOf(error));
+    throw isPortError(error) && !isPortError(error, 'corrupt') ? error : broken(call, describeError(error));
   }
 }

@@ -21,7 +21,7 @@ import {
 } from '../../system/durableFile.ts';
 import { roomAt } from '../../system/files.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../MetaStore.ts';
-import { holds, orDamaged, placeAfter } from './sameCluster.ts';
+import { holds, indexAfter, orDamaged } from './sameCluster.ts';
 
 /**
  * Registers in a directory of one machine; several processes may share it, without a lock. A value is a file whose
@@ -55,7 +55,7 @@ class FileMetaStore implements MetaStore {
       const logIds = names.filter((name) => !name.startsWith('.'));
       // One after the other, a thousand took longer on a busy machine than whoever asks waits.
       const revisions = await Promise.all(logIds.map((logId) => this.#highest(logId)));
-      const marks = logIds.map((logId, place) => [logId, revisions[place] ?? 0] as const);
+      const marks = logIds.map((logId, index) => [logId, revisions[index] ?? 0] as const);
       return new Map(
         marks.filter(([, highest]) => highest > 0).map(([id, highest]) => [id, String(highest)]),
       );
@@ -73,7 +73,7 @@ class FileMetaStore implements MetaStore {
       isVisible = true;
     };
     try {
-      await this.#mustBelongTo(chain.clusterId);
+      await this.#assertBelongsTo(chain.clusterId);
       const highest = await this.#highest(logId);
       const register = highest > 0 ? registerPath(this.#dir, logId) : await this.#prepare(logId);
       const current = highest > 0 ? await this.#valueFor(expected, logId, highest) : undefined;
@@ -87,8 +87,8 @@ class FileMetaStore implements MetaStore {
       if (!isVisible || error instanceof PortError || error instanceof DrError)
         throw fileFailure(`compareAndSet ${logId}`, error);
       // The value had its name already when the disk failed.
-      const said = { subject: `compareAndSet ${logId}`, message: messageOf(error), cause: error };
-      throw new PortError('outcomeUnknown', said);
+      const fields = { subject: `compareAndSet ${logId}`, message: messageOf(error), cause: error };
+      throw new PortError('outcomeUnknown', fields);
     }
   }
 
@@ -112,7 +112,7 @@ class FileMetaStore implements MetaStore {
       return await translated(subject, () => readRevision(register, logId, revision));
     };
     const highest = await translated(subject, () => this.#highest(logId));
-    let revision = await placeAfter(after, highest, (place) => read(place + 1).catch(orDamaged));
+    let revision = await indexAfter(after, highest, (place) => read(place + 1).catch(orDamaged));
     while (revision < highest) {
       revision += 1;
       const chain = await (revision === highest ? read(revision) : read(revision).catch(orDamaged));
@@ -149,7 +149,7 @@ class FileMetaStore implements MetaStore {
     const register = registerPath(this.#dir, logId);
     const known = this.#durable.get(logId) ?? 0;
     const highest = await highestRevision(register, known);
-    if (highest === 0) mustBeThere(this.#dir);
+    if (highest === 0) assertExists(this.#dir);
     if (highest > 0 && highest !== known) {
       await syncDirectory(register);
       await syncDirectory(logsPath(this.#dir));
@@ -160,13 +160,13 @@ class FileMetaStore implements MetaStore {
 
   async #prepare(logId: LogId): Promise<string> {
     const register = registerPath(this.#dir, logId);
-    mustBeThere(this.#dir);
+    assertExists(this.#dir);
     await makeDirectory(register);
     return register;
   }
 
   /** The first value says whose registers these are; no other cluster's are ever put among them. */
-  async #mustBelongTo(clusterId: ClusterId): Promise<void> {
+  async #assertBelongsTo(clusterId: ClusterId): Promise<void> {
     this.#clusterId ??= await readIdentity(this.#dir);
     if (this.#clusterId === undefined) {
       await createFile(identityPath(this.#dir), toJson({ schemaVersion: 1, clusterId }));
@@ -261,7 +261,7 @@ async function namesIn(dir: string): Promise<string[]> {
 }
 
 /** A directory that was unmounted or deleted must not look like one whose registers are empty. */
-function mustBeThere(dir: string): void {
+function assertExists(dir: string): void {
   if (isThere(logsPath(dir))) return;
   throw new PortError('unavailable', {
     subject: `MetaStore ${dir}`,

@@ -13,7 +13,7 @@ import { toJson } from '../../core/codec/common.ts';
 import { DrError, messageOf, PORT_FAILURES, PortError, UnknownVersion } from '../../core/errors.ts';
 import { compareMoments } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
-import { type Call, Connection, type ConnectionOptions, failureOf, linesOf } from '../http/connection.ts';
+import { type Call, Connection, type ConnectionOptions, splitLines, toFailure } from '../http/connection.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../MetaStore.ts';
 import { holds } from './sameCluster.ts';
 
@@ -45,7 +45,7 @@ export class HttpMetaStore implements MetaStore {
   async marks(): Promise<ReadonlyMap<LogId, string>> {
     const call = { subject: 'list', path: '/v1/logs?marks' };
     const { logs, marks = [] } = await this.#ask(logListReplySchema, call);
-    return new Map(logs.map((logId, place) => [logId, marks[place] ?? '']));
+    return new Map(logs.map((logId, index) => [logId, marks[index] ?? '']));
   }
 
   async compareAndSet(
@@ -103,7 +103,7 @@ export class HttpMetaStore implements MetaStore {
       if (status === 200) return body.toString();
       throw refused(call, status, body.toString());
     } catch (error) {
-      throw failureOf(call, error);
+      throw toFailure(call, error);
     }
   }
 
@@ -112,7 +112,7 @@ export class HttpMetaStore implements MetaStore {
     try {
       const response = await this.#connection.request(call);
       if (response.statusCode !== 200) throw refused(call, response.statusCode, await response.body.text());
-      for await (const text of linesOf(response.body)) {
+      for await (const text of splitLines(response.body)) {
         const line = decodeJson(chainLineSchema, text);
         if (!line.ok) throw broken(call, line.problem);
         if ('end' in line.value) return;
@@ -121,7 +121,7 @@ export class HttpMetaStore implements MetaStore {
       }
       throw new PortError('unavailable', { subject: call.subject, message: 'the answer was cut short' });
     } catch (error) {
-      throw failureOf(call, error);
+      throw toFailure(call, error);
     }
   }
 }
@@ -168,8 +168,8 @@ function refused(call: Call, status: number, text: string): PortError | DrError 
 
 /** Damage that a MetaStore finds it says itself: what cannot be read comes from something else at its address. */
 function broken({ subject, changes }: Call, problem: string): PortError {
-  const said = problem.replace(/\.$/, '');
-  const message = `the answer cannot be read (${said}): that is no MetaStore server, or one of another version`;
+  const text = problem.replace(/\.$/, '');
+  const message = `the answer cannot be read (${text}): that is no MetaStore server, or one of another version`;
   if (changes === true) return new PortError('outcomeUnknown', { subject, message });
   return new PortError('unavailable', { subject, message, isTransient: false });
 }

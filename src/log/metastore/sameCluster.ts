@@ -78,10 +78,10 @@ export function holds(current: Chain | undefined, expected: ChainIdentity | unde
  * Where a history begins among a register's values: after the last one that is `after`. One that is not kept any more
  * is placed by its order, so that nothing newer is missed.
  */
-export async function placeAfter(
+export async function indexAfter(
   after: ChainIdentity | undefined,
   count: number,
-  valueAt: (place: number) => Promise<Chain | undefined> | Chain | undefined,
+  valueAt: (index: number) => Promise<Chain | undefined> | Chain | undefined,
 ): Promise<number> {
   if (after === undefined) return 0;
   let firstLater = count;

@@ -58,44 +58,44 @@ function addRoutes({ routes: server, audit }: HttpServer, store: MetaStore): voi
     return sendJson(reply, { logs: [...marks.keys()], ...(isAsked && { marks: [...marks.values()] }) });
   });
   server.get('/v1/logs/:logId', reads, async (request, reply) =>
-    sendJson(reply, { chain: (await store.get(logIdOf(request))) ?? null }),
+    sendJson(reply, { chain: (await store.get(parseLogId(request))) ?? null }),
   );
   server.post('/v1/logs/:logId/compare-and-set', changes, async (request, reply) => {
-    const logId = logIdOf(request);
+    const logId = parseLogId(request);
     const { expected, chain } = parsed(compareAndSetRequestSchema, request.body);
-    mustBeWellFormed(logId, chain);
+    assertWellFormed(logId, chain);
     const what = { logId, expected, written: { ...identityOf(chain), trimPoint: chain.trimPoint } };
     const run = () => store.compareAndSet(logId, expected ?? undefined, chain);
-    const outcome = await audit.record(request, { call: 'compare-and-set', what }, { run, outcomeOf });
+    const outcome = await audit.record(request, { call: 'compare-and-set', what }, { run, toOutcome });
     return sendJson(
       reply,
       outcome.outcome === 'conflict' ? { ...outcome, current: outcome.current ?? null } : outcome,
     );
   });
   server.post('/v1/logs/:logId/prove-writable', changes, async (request, reply) => {
-    await store.proveWritable(logIdOf(request));
+    await store.proveWritable(parseLogId(request));
     return sendJson(reply, {});
   });
   server.get('/v1/logs/:logId/history', reads, async (request, reply) => {
-    const lines = chainLines(store.history(logIdOf(request), afterOf(request)));
+    const lines = chainLines(store.history(parseLogId(request), parseAfter(request)));
     return reply.type('application/x-ndjson').send(Readable.from(lines));
   });
 }
 
-function outcomeOf({ outcome }: CompareAndSetOutcome): Outcome {
+function toOutcome({ outcome }: CompareAndSetOutcome): Outcome {
   return { outcome: outcome === 'conflict' ? 'refused' : 'done' };
 }
 
 const paramsSchema = z.object({ logId: logIdSchema });
 
-export function logIdOf(request: FastifyRequest): LogId {
+export function parseLogId(request: FastifyRequest): LogId {
   return parsed(paramsSchema, request.params).logId;
 }
 
 const historyQuerySchema = z.object({ after: z.string().max(4_096).optional() });
 
 /** `?after=<identity as JSON>`; without it from the oldest value on. */
-export function afterOf(request: FastifyRequest): ChainIdentity | undefined {
+export function parseAfter(request: FastifyRequest): ChainIdentity | undefined {
   const { after } = parsed(historyQuerySchema, request.query);
   if (after === undefined) return undefined;
   try {
@@ -111,7 +111,7 @@ function parsed<T>(schema: z.ZodType<T>, value: unknown): T {
   throw new BadRequest(firstProblem(result.error, 'The request'));
 }
 
-function mustBeWellFormed(logId: LogId, chain: Chain): void {
+function assertWellFormed(logId: LogId, chain: Chain): void {
   const problems = chainProblems(chain);
   if (chain.logId !== logId) problems.unshift(`It is the chain of log ${chain.logId}.`);
   if (problems.length > 0) throw new BadRequest(`chain: ${problems.join(' ')}`);

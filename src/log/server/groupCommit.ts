@@ -227,7 +227,7 @@ export function entryKey(copy: number, position: Position): string {
   return `${copy}/${position}`;
 }
 
-const LOGLETS_KEPT = 1_024;
+const CACHED_LOGLETS = 1_024;
 
 /**
  * The store as its commands see it, with the records that they ask for again and again kept in memory, decoded. A process
@@ -264,8 +264,8 @@ class RecentRecords implements View {
   }
 
   loglet(logletId: LogletId): LogletRecord | undefined {
-    const kept = this.#loglets.get(logletId);
-    if (kept !== undefined) return kept;
+    const cached = this.#loglets.get(logletId);
+    if (cached !== undefined) return cached;
     const stored = this.#store.loglet(logletId);
     if (stored !== undefined) this.#keep(stored);
     return stored;
@@ -292,6 +292,6 @@ class RecentRecords implements View {
     this.#loglets.delete(record.logletId);
     this.#loglets.set(record.logletId, record);
     const [oldest] = this.#loglets.keys();
-    if (this.#loglets.size > LOGLETS_KEPT && oldest !== undefined) this.#loglets.delete(oldest);
+    if (this.#loglets.size > CACHED_LOGLETS && oldest !== undefined) this.#loglets.delete(oldest);
   }
 }

@@ -9,7 +9,7 @@ import type { Clock } from '../../system/ports.ts';
 import type { InventoryItem, LogServer } from '../LogServer.ts';
 import type { StoredLoglet } from '../wire/frames.ts';
 import type { QuarantineItem } from '../wire/logServer.ts';
-import { bareStateOf, mustBeThere, stateOf } from './machine/commands.ts';
+import { assertExists, stateOf, toBareState } from './machine/commands.ts';
 import type { CheckedRecord, LogStore } from './store.ts';
 import { ignoreCorruption } from './store.ts';
 
@@ -22,29 +22,29 @@ interface Query {
 }
 
 /** Everything a store knows but entries. */
-export function inventoryOf(
+export function listInventory(
   store: LogStore,
   status: ServerStatus,
   query: Query,
 ): AsyncIterable<InventoryItem> {
-  return itemsOf(store, status, query, (record) => ({ item: 'loglet', state: stateOf(store, record) }));
+  return listItems(store, status, query, (record) => ({ item: 'loglet', state: stateOf(store, record) }));
 }
 
 /** The same, with loglets as they are stored: what is only sent on need not be understood. */
-export function storedInventoryOf(
+export function listStoredInventory(
   store: LogStore,
   status: ServerStatus,
   query: Query,
 ): AsyncIterable<InventoryItem | StoredLoglet> {
-  return itemsOf(store, status, query, (record) => ({
+  return listItems(store, status, query, (record) => ({
     logletId: record.logletId,
-    state: bareStateOf(record),
-    descriptor: mustBeThere(record, store.descriptorBytes(record.logletId)),
+    state: toBareState(record),
+    descriptor: assertExists(record, store.descriptorBytes(record.logletId)),
   }));
 }
 
 /** Page by page: memory stays bounded, whatever the number of loglets. */
-async function* itemsOf<Loglet>(
+async function* listItems<Loglet>(
   store: LogStore,
   status: ServerStatus,
   { check, ...query }: Query,
@@ -162,7 +162,7 @@ async function* checkedRecord(
 }
 
 /** The entries at or above a final end, loglet by loglet: kept and listed, never served. */
-export async function* quarantineOf(
+export async function* listQuarantine(
   server: Pick<LogServer, 'inventory'>,
   query: { readonly logId?: LogId },
 ): AsyncIterable<QuarantineItem> {

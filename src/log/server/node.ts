@@ -24,7 +24,7 @@ import type {
 import type { StoredLoglet } from '../wire/frames.ts';
 import type { QuarantineItem } from '../wire/logServer.ts';
 import { GroupCommit } from './groupCommit.ts';
-import { type EntryCheck, inventoryOf, quarantineOf, storedInventoryOf } from './inventory.ts';
+import { type EntryCheck, listInventory, listQuarantine, listStoredInventory } from './inventory.ts';
 import type { CommandKind, Commands, Replies } from './machine/commands.ts';
 import { digest, type ReadRequest, read, states } from './machine/read.ts';
 import { Sequencers } from './sequencers.ts';
@@ -122,12 +122,12 @@ export class LogServerNode implements LogServer {
   }
 
   inventory(query: InventoryQuery = {}): AsyncIterable<InventoryItem> {
-    return inventoryOf(this.#store, this.#statusOf(this.#store.server()), this.#checked(query));
+    return listInventory(this.#store, this.#statusOf(this.#store.server()), this.#checked(query));
   }
 
   /** Not of the port: the same, to be sent on as it is stored. */
   storedInventory(query: InventoryQuery = {}): AsyncIterable<InventoryItem | StoredLoglet> {
-    return storedInventoryOf(this.#store, this.#statusOf(this.#store.server()), this.#checked(query));
+    return listStoredInventory(this.#store, this.#statusOf(this.#store.server()), this.#checked(query));
   }
 
   #checked({ checkMs, ...query }: InventoryQuery): { readonly logId?: LogId; readonly check?: EntryCheck } {
@@ -139,7 +139,7 @@ export class LogServerNode implements LogServer {
 
   /** Not of the port: for people who look at what a recovery left aside. */
   quarantine(query: { readonly logId?: LogId } = {}): AsyncIterable<QuarantineItem> {
-    return quarantineOf(this, query);
+    return listQuarantine(this, query);
   }
 
   provision(generation: Generation, descriptor: Descriptor): Promise<Answer<LogletState>> {

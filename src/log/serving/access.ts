@@ -121,13 +121,13 @@ export class Audit {
   async record<T>(
     request: FastifyRequest,
     did: { readonly call: string; readonly what: object },
-    change: { readonly run: () => Promise<T>; readonly outcomeOf: (result: T) => Outcome },
+    change: { readonly run: () => Promise<T>; readonly toOutcome: (result: T) => Outcome },
   ): Promise<T> {
     const id = randomUUID();
     this.#line(request, { id, ...did, outcome: 'begun' });
     try {
       const result = await change.run();
-      this.#line(request, { id, ...did, ...change.outcomeOf(result) });
+      this.#line(request, { id, ...did, ...change.toOutcome(result) });
       return result;
     } catch (error) {
       this.#line(request, { id, ...did, outcome: 'unknown', reason: messageOf(error) });
@@ -141,10 +141,10 @@ export class Audit {
     this.#line(request, { id: randomUUID(), call, outcome: 'denied' });
   }
 
-  #line(request: FastifyRequest, said: object): void {
+  #line(request: FastifyRequest, fields: object): void {
     const { remoteAddress, remotePort } = request.socket;
     const from = remoteAddress === undefined ? 'unix socket' : `${remoteAddress} ${remotePort}`;
     const at = new Date(this.#clock.now()).toISOString();
-    this.#write(toJson({ log: 'audit', at, server: this.#server, who: request.who, from, ...said }));
+    this.#write(toJson({ log: 'audit', at, server: this.#server, who: request.who, from, ...fields }));
   }
 }

@@ -56,10 +56,10 @@ const STOP_TIMEOUT_MS = 10_000;
 
 /** Everything about serving HTTP that is not a route. Throws `E_NEEDS_TLS` rather than listen in the open without credentials. */
 export function newHttpServer(serving: Serving, kind: Kind): HttpServer {
-  mustBeSafe(serving, kind);
+  assertSafe(serving, kind);
   const server = newFastify(serving, kind);
   const audit = new Audit(kind.name, serving.clock, serving.audit ?? (() => {}));
-  keepDoor(server, serving, audit);
+  guardRequests(server, serving, audit);
   return {
     routes: server,
     audit,
@@ -74,7 +74,7 @@ export function newHttpServer(serving: Serving, kind: Kind): HttpServer {
   };
 }
 
-function mustBeSafe({ host, socket, tls, access }: Serving, { name, harm }: Kind): void {
+function assertSafe({ host, socket, tls, access }: Serving, { name, harm }: Kind): void {
   if (socket !== undefined || isLoopback(host) || (tls !== undefined && access !== undefined)) return;
   throw new DrError('E_NEEDS_TLS', {
     message: `The ${name} did not listen on ${host}: whoever reaches it there could ${harm}. Nothing was opened.`,
@@ -125,7 +125,7 @@ function overTls(tls: () => ServerTls, options: { readonly https: object }): Fas
 }
 
 /** What is asked of every call before anything is done for it. */
-function keepDoor(server: FastifyInstance, { host, socket, access }: Serving, audit: Audit): void {
+function guardRequests(server: FastifyInstance, { host, socket, access }: Serving, audit: Audit): void {
   const isLocal = socket === undefined && isLoopback(host);
   server.decorateRequest('who', 'local');
   server.addHook('onRequest', async (request) => {
@@ -137,7 +137,7 @@ function keepDoor(server: FastifyInstance, { host, socket, access }: Serving, au
     const { role } = request.routeOptions.config as { role?: Role };
     if (access === undefined || role === undefined) return;
     const { authorization } = request.headers;
-    const found = access.check({ authorization, certificate: certificateOf(request) }, role);
+    const found = access.check({ authorization, certificate: clientCommonName(request) }, role);
     request.who = found.verdict === 'unknown' ? 'unknown' : found.who;
     if (found.verdict === 'granted') return;
     if (role === 'operate') audit.denied(request);
@@ -151,7 +151,7 @@ function keepDoor(server: FastifyInstance, { host, socket, access }: Serving, au
 const commonNames = new WeakMap<object, string | undefined>();
 
 /** The common name of a client's certificate, if an authority of ours signed it. */
-function certificateOf({ raw }: FastifyRequest): string | undefined {
+function clientCommonName({ raw }: FastifyRequest): string | undefined {
   const socket = raw.socket as TLSSocket;
   if (socket.authorized !== true) return undefined;
   if (!commonNames.has(socket)) {
@@ -235,7 +235,7 @@ const SHORT_BYTES = 4_096;
 
 /** The body of a request as JSON, or a refusal before it costs more than its size. */
 function parsedJson(text: string): unknown {
-  const { values, depth } = shapeOf(text);
+  const { values, depth } = measureJson(text);
   if (depth > DEEPEST) throw new BadRequest(`The request is nested more than ${DEEPEST} times.`);
   if (text.length > SHORT_BYTES && values * SHORTEST_BYTES > text.length)
     throw new BadRequest(
@@ -249,14 +249,14 @@ function parsedJson(text: string): unknown {
 }
 
 /** Lists, objects and what stands between commas; counted no further than it may be deep. */
-function shapeOf(text: string): { readonly values: number; readonly depth: number } {
+function measureJson(text: string): { readonly values: number; readonly depth: number } {
   let values = 0;
   let depth = 0;
   let isInString = false;
-  for (let place = 0; place < text.length && depth <= DEEPEST; place += 1) {
-    const character = text.charCodeAt(place);
+  for (let index = 0; index < text.length && depth <= DEEPEST; index += 1) {
+    const character = text.charCodeAt(index);
     if (isInString) {
-      if (character === BACKSLASH) place += 1;
+      if (character === BACKSLASH) index += 1;
       else if (character === QUOTE) isInString = false;
     } else if (character === QUOTE) isInString = true;
     else if (character === COMMA) values += 1;

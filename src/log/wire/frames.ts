@@ -45,14 +45,14 @@ export function encodeFrame({ mark, entries }: Frame): Buffer {
     frame.set(payload, at + ENTRY_BYTES);
     at += ENTRY_BYTES + payload.length;
   }
-  frame.writeUInt32BE(checksumOf(frame), 16);
+  frame.writeUInt32BE(checksum(frame), 16);
   return frame;
 }
 
 /** Throws `PortError` `corrupt` for anything but a whole, sound frame with consecutive positions. */
 export function decodeFrame(frame: Buffer): Frame {
   if (frame.length < HEADER_BYTES || frame.readUInt32BE(0) !== MAGIC) throw broken('it has no frame header');
-  if (checksumOf(frame) !== frame.readUInt32BE(16)) throw broken('its checksum is wrong');
+  if (checksum(frame) !== frame.readUInt32BE(16)) throw broken('its checksum is wrong');
   const count = frame.readUInt32BE(4);
   if (count > LIMITS.batchEntries)
     throw broken(`it holds ${count} entries; the limit is ${LIMITS.batchEntries}`);
@@ -84,7 +84,7 @@ function decodeEntry(frame: Buffer, at: number): Entry {
   return { position, payload, crc };
 }
 
-function checksumOf(frame: Buffer): number {
+function checksum(frame: Buffer): number {
   return (crc32c(frame.subarray(4, 16)) ^ crc32c(frame.subarray(HEADER_BYTES))) >>> 0;
 }
 

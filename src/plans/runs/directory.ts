@@ -17,7 +17,7 @@ import {
 } from './journal.ts';
 import { decodeJournal, encodeLine, type OpenRun, type RunStore, summarize } from './store.ts';
 
-interface Place {
+interface RunsOptions {
   readonly stateDir: string;
   readonly config: AnyConfig;
   /** What `open` was given to run. */
@@ -31,14 +31,14 @@ interface Place {
  * directory: runs of another one are neither listed nor gone on with, for what was consented to there was not consented to here.
  */
 export class RunsDirectory implements RunStore {
-  readonly #place: Place;
+  readonly #place: RunsOptions;
   readonly #runs: string;
   readonly #lock: string;
 
-  constructor(place: Place) {
-    this.#place = place;
-    this.#runs = join(place.stateDir, 'runs');
-    this.#lock = join(place.stateDir, 'lock');
+  constructor(options: RunsOptions) {
+    this.#place = options;
+    this.#runs = join(options.stateDir, 'runs');
+    this.#lock = join(options.stateDir, 'lock');
   }
 
   async open(...[run, planJson]: Parameters<RunStore['open']>): Promise<OpenRun> {

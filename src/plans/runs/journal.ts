@@ -104,7 +104,7 @@ function finishedSteps(records: readonly JournalRecord[]): Map<string, { result:
   return finished;
 }
 
-interface JournalParts {
+interface JournalDeps {
   readonly runId: string;
   readonly sink: JournalSink;
   readonly clock: Clock;
@@ -113,23 +113,23 @@ interface JournalParts {
 }
 
 /** A journal over any sink. */
-export function createJournal(parts: JournalParts): Journal {
-  return new RecordedJournal(parts);
+export function createJournal(deps: JournalDeps): Journal {
+  return new RecordedJournal(deps);
 }
 
 /** Keeps the records in memory: for simulation, and to resume from in a test. */
-export function memoryJournal(parts: Omit<JournalParts, 'sink'>): {
+export function memoryJournal(deps: Omit<JournalDeps, 'sink'>): {
   readonly journal: Journal;
   readonly records: readonly JournalRecord[];
 } {
-  const records: JournalRecord[] = [...(parts.earlier ?? [])];
+  const records: JournalRecord[] = [...(deps.earlier ?? [])];
   const sink: JournalSink = {
     append: async (record) => {
       // Through JSON, so that a result which would not survive a real journal does not survive this one either.
       records.push(JSON.parse(toJson(record)) as JournalRecord);
     },
   };
-  return { journal: createJournal({ ...parts, sink }), records };
+  return { journal: createJournal({ ...deps, sink }), records };
 }
 
 class RecordedJournal implements Journal {
@@ -139,7 +139,7 @@ class RecordedJournal implements Journal {
   readonly #finished: ReadonlyMap<string, { result: unknown; at: number }>;
   readonly #reports = new Map<string, StepReport>();
 
-  constructor({ runId, sink, clock, earlier = [] }: JournalParts) {
+  constructor({ runId, sink, clock, earlier = [] }: JournalDeps) {
     this.runId = runId;
     this.#sink = sink;
     this.#clock = clock;
@@ -156,7 +156,7 @@ class RecordedJournal implements Journal {
     try {
       const value = await run();
       const finishedAt = this.#clock.now();
-      await this.#sink.append({ type: 'done', step: name, at: finishedAt, ...resultOf(value) });
+      await this.#sink.append({ type: 'done', step: name, at: finishedAt, ...toResult(value) });
       this.#reports.set(name, { step: name, outcome: 'done', startedAt, finishedAt });
       return value;
     } catch (error) {
@@ -201,6 +201,6 @@ class RecordedJournal implements Journal {
   }
 }
 
-function resultOf(value: unknown): { result?: unknown } {
+function toResult(value: unknown): { result?: unknown } {
   return value === undefined ? {} : { result: JSON.parse(toJson(value)) as unknown };
 }

@@ -45,10 +45,10 @@ const CLOSING = /^(.*),"crc":"([0-9a-f]{8})"\}$/s;
 
 export function encodeLine(records: readonly JournalRecord[]): string {
   const text = toJson(records.length === 1 ? records[0] : { records });
-  return `${text.slice(0, -1)},"crc":"${checksumOf(text)}"}\n`;
+  return `${text.slice(0, -1)},"crc":"${checksum(text)}"}\n`;
 }
 
-function checksumOf(text: string): string {
+function checksum(text: string): string {
   return crc32c(Buffer.from(text)).toString(16).padStart(8, '0');
 }
 
@@ -83,7 +83,7 @@ function decodeLine(line: string, runId: string): JournalRecord[] | undefined {
   const [, opening = '', crc] = CLOSING.exec(line) ?? [];
   const text = `${opening}}`;
   // A result is acted on: one flipped digit of a position must not come back as another position.
-  if (checksumOf(text) !== crc) return undefined;
+  if (checksum(text) !== crc) return undefined;
   const decoded = decodeJson(journalLineSchema, text);
   if (decoded.ok) return decoded.value;
   // The line is intact, so it must not be dropped as a torn write: resuming would then cut it off.
@@ -122,7 +122,7 @@ export function summarize(records: readonly JournalRecord[], head: RunHead, isAl
 }
 
 /** The steps of a journal in the order in which they were first begun, with what last became of each. */
-export function stepsOf(records: readonly JournalRecord[]): StepReport[] {
+export function listSteps(records: readonly JournalRecord[]): StepReport[] {
   const steps = new Map<string, StepReport>();
   for (const record of records) {
     if (record.type === 'begin') {

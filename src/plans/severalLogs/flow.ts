@@ -1,4 +1,4 @@
-import { logIdOf, type Options, usageError } from '../../cli/options.ts';
+import { type Options, parseLogId, usageError } from '../../cli/options.ts';
 import { lastSegment, type Segment } from '../../core/chain.ts';
 import { commandOn, consentFlags } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
@@ -11,7 +11,7 @@ import type { Connection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { judge } from '../../engines/native/clusterState.ts';
 import type { LogServer } from '../../log/LogServer.ts';
-import { Lanes } from '../../system/lanes.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import { type Applying, finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../flow.ts';
 import { type Draft, hasWork } from '../plan.ts';
 import { forLog, type Procedure, runProcedure } from '../steps.ts';
@@ -24,7 +24,7 @@ import {
   severalLogsText,
 } from './plan.ts';
 
-export function mustNameLogs(names: readonly string[], options: Options): void {
+export function requireLogNames(names: readonly string[], options: Options): void {
   const isAll = options.flag('all');
   if (isAll && names.length > 0) throw usageError('Name the logs, or give --all, not both.');
   if (!isAll && names.length === 0) throw usageError('Name a log, several, or give --all.');
@@ -56,7 +56,7 @@ export async function planForLogs<P extends LogPlan>(
   const { names, kind, isAsRequested } = request;
   const { command } = kind;
   const { cluster } = connection;
-  const named = [...new Set(names)].map(logIdOf);
+  const named = [...new Set(names)].map(parseLogId);
   const [only] = named;
   if (only !== undefined && named.length === 1)
     return finishPlan(app, connection, { plan: await planOne(cluster, only, named), kind }, options);
@@ -73,7 +73,7 @@ export async function planEach<P extends LogPlan>(
   planOne: (log: LogId) => Promise<P>,
 ): Promise<{ readonly logs: P[]; readonly unplanned: SeveralLogsPlan['unplanned'] }> {
   const refused = new Map<LogId, DrError>();
-  const plans = await Lanes.each(logs, PLANNED_AT_ONCE, (log) =>
+  const plans = await TaskPool.each(logs, PLANNED_AT_ONCE, (log) =>
     planOne(log).catch((error: unknown) => {
       if (!(error instanceof DrError)) throw error;
       refused.set(log, error);
@@ -128,14 +128,14 @@ export async function logsThatNeed(
   verb: 'reconfigure' | 'seal',
   isAsRequested: (last: Segment) => boolean = () => true,
 ): Promise<LogId[]> {
-  const { situation, findings } = await judge(cluster);
+  const { state, findings } = await judge(cluster);
   const asked = new Set(
     findings
       .filter((finding) => severityOf(finding) !== 'info')
       .filter((finding) => verbFor({ ...finding, next: commandFor(finding) }) === verb)
       .map((finding) => finding.logId),
   );
-  return situation.logs
+  return state.logs
     .filter(({ logId, register }) => asked.has(logId) || (register && !isAsRequested(lastSegment(register))))
     .map(({ logId }) => logId);
 }
@@ -155,7 +155,7 @@ export async function applySeveral<P extends LogPlan>(
   const quiet = { ...cluster.reporter, warn: (message: string) => void warnings.push(message) };
   const toDo = plan.logs.filter((part) => part.decision === 'apply');
   const stage = cluster.reporter.stage(`${plan.command}, ${toDo.length} logs`);
-  const results = await Lanes.each(
+  const results = await TaskPool.each(
     toDo,
     APPLIED_AT_ONCE,
     (part) => applyPart(verb, { cluster: { ...cluster, reporter: quiet }, plan: part, journal }),
@@ -197,7 +197,7 @@ export function severalLogsKind<P extends LogPlan>(verb: LogVerb<P>): PlanKind<S
         (part) => (out.isVerbose ? verb.text(part, out) : verb.summary(part)),
         out.isVerbose,
       ),
-    exitOf: ({ logs, unplanned }) =>
+    exitCode: ({ logs, unplanned }) =>
       unplanned.length > 0 || logs.some((part) => part.decision === 'refuse') ? EXIT.attention : EXIT.done,
     refuseUnlessApplicable: (plan) =>
       refuseByDecision(

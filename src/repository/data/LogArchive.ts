@@ -1,4 +1,4 @@
-import { type ArchivePlace, type DataObject, OBJECT_BYTES, type Span } from '../../core/archive.ts';
+import { type ArchiveRef, type DataObject, OBJECT_BYTES, type Span } from '../../core/archive.ts';
 import { sha256 } from '../../core/canonical.ts';
 import type { Entry, Segment } from '../../core/chain.ts';
 import { attempt, isPortError, PortError } from '../../core/errors.ts';
@@ -26,8 +26,8 @@ import {
 /** How often a write whose outcome stays unknown is tried before that is said. */
 const TRIES = 3;
 /** Objects kept decoded: those that a reader is in, and the next. */
-const OBJECTS_KEPT = 3;
-const MANIFESTS_KEPT = 8;
+const CACHED_OBJECTS = 3;
+const CACHED_MANIFESTS = 8;
 
 type EndedSegment = Pick<Segment, 'index' | 'logletId' | 'start'> & { readonly end: Position };
 type Contents = { readonly spans: readonly Span[]; readonly objects: readonly DataObject[] };
@@ -42,17 +42,17 @@ export class LogArchive {
   readonly clusterId: ClusterId;
   /** An object is cut after the entry that reaches this. */
   readonly objectBytes: number;
-  readonly #objects = new Recent<string, readonly Entry[]>(OBJECTS_KEPT);
-  readonly #manifests = new Recent<string, DataManifest>(MANIFESTS_KEPT);
+  readonly #objects = new Recent<string, readonly Entry[]>(CACHED_OBJECTS);
+  readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
 
-  constructor(parts: {
+  constructor(deps: {
     readonly repository: Repository;
     readonly clusterId: ClusterId;
     readonly objectBytes?: number;
   }) {
-    this.repository = parts.repository;
-    this.clusterId = parts.clusterId;
-    this.objectBytes = parts.objectBytes ?? OBJECT_BYTES;
+    this.repository = deps.repository;
+    this.clusterId = deps.clusterId;
+    this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
   }
 
   /** What is there of a loglet; an object that is listed is whole. */
@@ -135,10 +135,10 @@ export class LogArchive {
   }
 
   /** The manifest that a chain names. */
-  async manifestAt(logId: LogId, segment: Segment, place: ArchivePlace): Promise<DataManifest> {
+  async manifestAt(logId: LogId, segment: Segment, ref: ArchiveRef): Promise<DataManifest> {
     const { index, logletId, start, end = start } = segment;
-    const shape = { logId, logletId, index, end, spans: place.spans, digest: place.manifest };
-    return await this.manifest(manifestKey(this.clusterId, shape), place.manifest);
+    const shape = { logId, logletId, index, end, spans: ref.spans, digest: ref.manifest };
+    return await this.manifest(manifestKey(this.clusterId, shape), ref.manifest);
   }
 
   async manifest(key: string, digest: string): Promise<DataManifest> {

@@ -14,7 +14,7 @@ export class EncryptedRepository implements Repository {
   readonly url: string;
   readonly #inner: Repository;
   readonly #age: AgeKeys | undefined;
-  readonly #tell: (problem: string) => void;
+  readonly #notify: (problem: string) => void;
   #hasOpened = false;
   #hasFailed = false;
   #hasLooked = false;
@@ -24,7 +24,7 @@ export class EncryptedRepository implements Repository {
     this.url = inner.url;
     this.#inner = inner;
     this.#age = age;
-    this.#tell = tell;
+    this.#notify = tell;
   }
 
   async putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
@@ -44,7 +44,7 @@ export class EncryptedRepository implements Repository {
       this.#hasOpened = true;
       return opened;
     }
-    if (!this.#hasFailed) this.#tell(opened);
+    if (!this.#hasFailed) this.#notify(opened);
     this.#hasFailed = true;
     throw new PortError('corrupt', { subject: `read ${key}`, message: opened });
   }

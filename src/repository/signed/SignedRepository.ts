@@ -11,12 +11,12 @@ import {
   closed,
   type Held,
   hasNamed,
-  KEPT_PREFIX,
-  keptIn,
   keyOf,
   opened,
-  partsOf,
+  parseRetained,
+  RETAINED_PREFIX,
   signedName,
+  splitName,
 } from './names.ts';
 
 /** Whose objects are believed, and what this machine signs with. */
@@ -46,11 +46,11 @@ export class SignedRepository implements Repository {
   readonly #inner: Repository;
   readonly #trusted: readonly PublicKey[];
   readonly #own: PrivateKey | undefined;
-  readonly #tell: (one: PassedOver) => void;
+  readonly #notify: (one: PassedOver) => void;
   /** Objects may be there under names that this machine cannot make. */
   readonly #hasOthers: boolean;
   readonly #places = new Map<string, Held>();
-  #kept: Promise<ReadonlyMap<string, Held>> | undefined;
+  #retained: Promise<ReadonlyMap<string, Held>> | undefined;
 
   constructor(
     inner: Repository,
@@ -62,28 +62,28 @@ export class SignedRepository implements Repository {
     // The private half of a key checks faster.
     this.#trusted = trusted.map((one) => (own?.text === one.text ? own : one));
     this.#own = own;
-    this.#tell = tell;
+    this.#notify = tell;
     this.#hasOthers = this.#trusted.some((one) => one !== own);
   }
 
   async putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
     if (isProbe(key)) return await this.#inner.putIfAbsent(key, bytes);
-    const own = this.#mustSign(key);
+    const own = this.#requireSigningKey(key);
     if (await this.#isThereOtherwise(key)) return 'exists';
     return await this.#inner.putIfAbsent(this.#ownPlace(own, key).name, closed(own, key, bytes));
   }
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
     if (isProbe(key)) return await this.#inner.put(key, bytes);
-    const own = this.#mustSign(key);
+    const own = this.#requireSigningKey(key);
     await this.#inner.put(this.#ownPlace(own, key).name, closed(own, key, bytes));
   }
 
   /** Throws `corrupt` where a trusted key wrote, and what lies there now is not what it signed. */
   async get(key: string): Promise<Uint8Array | undefined> {
     if (isProbe(key)) return await this.#inner.get(key);
-    for (const place of await this.#likelyPlaces(key)) {
-      const bytes = await this.#read(key, place);
+    for (const location of await this.#likelyLocations(key)) {
+      const bytes = await this.#read(key, location);
       if (bytes !== undefined) return bytes;
     }
     const found = this.#hasOthers ? await this.#find(key) : undefined;
@@ -91,10 +91,10 @@ export class SignedRepository implements Repository {
   }
 
   async *list(prefix: string): AsyncIterable<string> {
-    const kept = await this.#keptObjects();
+    const retained = await this.#retainedObjects();
     let last = { key: '', name: '' };
     for await (const name of this.#inner.list(prefix)) {
-      const key = isProbe(name) ? name : this.#keyOf(name, kept, prefix);
+      const key = isProbe(name) ? name : this.#keyOf(name, retained, prefix);
       if (key === undefined || !key.startsWith(prefix)) continue;
       // Two trusted keys may each have written it, or somebody else gave it a name that is nearly right.
       if (key === last.key) for (const one of [last.name, name]) this.#isExact(one);
@@ -105,9 +105,9 @@ export class SignedRepository implements Repository {
 
   async delete(key: string): Promise<void> {
     if (isProbe(key)) return await this.#inner.delete(key);
-    const kept = await this.#keptObjects();
+    const retained = await this.#retainedObjects();
     const names: string[] = [];
-    for await (const name of this.#inner.list(key)) if (this.#keyOf(name, kept) === key) names.push(name);
+    for await (const name of this.#inner.list(key)) if (this.#keyOf(name, retained) === key) names.push(name);
     for (const name of names) await this.#inner.delete(name);
     this.#places.delete(key);
   }
@@ -124,16 +124,16 @@ export class SignedRepository implements Repository {
   }
 
   async timesWritten(key: string): Promise<number | undefined> {
-    const [place] = await this.#likelyPlaces(key);
-    return place && (await this.#inner.timesWritten?.(place.name));
+    const [location] = await this.#likelyLocations(key);
+    return location && (await this.#inner.timesWritten?.(location.name));
   }
 
   /** Every object below a prefix as it lies there; `held` where it is believed. */
   async *everything(prefix: string): AsyncIterable<{ readonly name: string; readonly held?: Held }> {
-    const kept = await this.#keptObjects();
+    const retained = await this.#retainedObjects();
     for await (const name of this.#inner.list(prefix)) {
-      const known = kept.get(keyOf(name));
-      const signer = this.#signerOf(name);
+      const known = retained.get(keyOf(name));
+      const signer = this.#findSigner(name);
       if (known?.name === name) yield { name, held: known };
       else yield { name, ...(signer && this.#isExact(name) && { held: { name, signer } }) };
     }
@@ -143,7 +143,7 @@ export class SignedRepository implements Repository {
     return this.#inner.close();
   }
 
-  #mustSign(key: string): PrivateKey {
+  #requireSigningKey(key: string): PrivateKey {
     if (!isRepositoryKey(key)) throw new Error(`not a repository key: ${key}`);
     if (this.#own !== undefined) return this.#own;
     const message =
@@ -152,9 +152,9 @@ export class SignedRepository implements Repository {
   }
 
   /** Where it may be, as far as that is known without a request. What was kept may have been pruned, and written again since. */
-  async #likelyPlaces(key: string): Promise<Held[]> {
+  async #likelyLocations(key: string): Promise<Held[]> {
     const own = this.#places.get(key) ?? (this.#own && this.#ownPlace(this.#own, key));
-    return [(await this.#keptObjects()).get(key), own].filter((place) => place !== undefined);
+    return [(await this.#retainedObjects()).get(key), own].filter((location) => location !== undefined);
   }
 
   #ownPlace(own: PrivateKey, key: string): Held {
@@ -162,33 +162,33 @@ export class SignedRepository implements Repository {
     return known?.signer === own ? known : this.#remember(key, { name: signedName(own, key), signer: own });
   }
 
-  #remember(key: string, place: Held): Held {
+  #remember(key: string, location: Held): Held {
     if (this.#places.size >= PLACES) this.#places.clear();
-    this.#places.set(key, place);
-    return place;
+    this.#places.set(key, location);
+    return location;
   }
 
   /** Under another name than this machine gives it. Where one key writes, and always has, that takes no request. */
   async #isThereOtherwise(key: string): Promise<boolean> {
-    const kept = (await this.#keptObjects()).get(key);
-    if (kept !== undefined)
-      for await (const name of this.#inner.list(kept.name)) if (name === kept.name) return true;
+    const retained = (await this.#retainedObjects()).get(key);
+    if (retained !== undefined)
+      for await (const name of this.#inner.list(retained.name)) if (name === retained.name) return true;
     return this.#hasOthers && (await this.#find(key)) !== undefined;
   }
 
   async #find(key: string): Promise<Held | undefined> {
     for await (const name of this.#inner.list(`${key}.`)) {
-      const signer = partsOf(name)?.key === key ? this.#signerOf(name) : undefined;
+      const signer = splitName(name)?.key === key ? this.#findSigner(name) : undefined;
       if (signer !== undefined) return this.#remember(key, { name, signer });
     }
     return undefined;
   }
 
   /** The key of an object whose name is believed. One that is not is told of, once, when a place of this cluster was asked for. */
-  #keyOf(name: string, kept: ReadonlyMap<string, Held>, asked = ''): string | undefined {
+  #keyOf(name: string, retained: ReadonlyMap<string, Held>, asked = ''): string | undefined {
     const key = keyOf(name);
-    if (kept.get(key)?.name === name || this.#places.get(key)?.name === name) return key;
-    const signer = this.#signerOf(name);
+    if (retained.get(key)?.name === name || this.#places.get(key)?.name === name) return key;
+    const signer = this.#findSigner(name);
     if (signer !== undefined) {
       if (signer !== this.#own) this.#remember(key, { name, signer });
       return key;
@@ -210,7 +210,7 @@ export class SignedRepository implements Repository {
     return false;
   }
 
-  #signerOf(name: string): PublicKey | undefined {
+  #findSigner(name: string): PublicKey | undefined {
     return this.#trusted.find((one) => hasNamed(one, name));
   }
 
@@ -219,36 +219,36 @@ export class SignedRepository implements Repository {
     if (passedOver.length >= NAMED || passedOver.some((one) => one.name === name)) return;
     const one = { name, problem };
     passedOver.push(one);
-    this.#tell(one);
+    this.#notify(one);
   }
 
-  async #read(key: string, place: Held): Promise<Uint8Array | undefined> {
-    const bytes = await this.#inner.get(place.name);
-    return bytes && opened(key, place, bytes);
+  async #read(key: string, location: Held): Promise<Uint8Array | undefined> {
+    const bytes = await this.#inner.get(location.name);
+    return bytes && opened(key, location, bytes);
   }
 
   /** Read once; again after a failure. */
-  async #keptObjects(): Promise<ReadonlyMap<string, Held>> {
-    this.#kept ??= this.#loadKept();
+  async #retainedObjects(): Promise<ReadonlyMap<string, Held>> {
+    this.#retained ??= this.#loadRetained();
     try {
-      return await this.#kept;
+      return await this.#retained;
     } catch (error) {
-      this.#kept = undefined;
+      this.#retained = undefined;
       throw error;
     }
   }
 
-  async #loadKept(): Promise<ReadonlyMap<string, Held>> {
+  async #loadRetained(): Promise<ReadonlyMap<string, Held>> {
     const objects = new Map<string, Held>();
-    for await (const name of this.#inner.list(KEPT_PREFIX)) {
-      const key = partsOf(name)?.key;
-      const signer = this.#signerOf(name);
+    for await (const name of this.#inner.list(RETAINED_PREFIX)) {
+      const key = splitName(name)?.key;
+      const signer = this.#findSigner(name);
       if (key === undefined || signer === undefined) continue;
       const list = { get: () => this.#read(key, { name, signer }) };
-      const kept = await readObject(list, key, (bytes) => ({ ok: true, value: keptIn(bytes) }));
+      const retained = await readObject(list, key, (bytes) => ({ ok: true, value: parseRetained(bytes) }));
       // A damaged list vouches for nothing: the objects that it named are passed over, and that is told.
-      if (kept?.ok === false) this.#passOver(name, kept.problem);
-      else for (const [one, sha256] of kept?.value ?? []) objects.set(keyOf(one), { name: one, sha256 });
+      if (retained?.ok === false) this.#passOver(name, retained.problem);
+      else for (const [one, sha256] of retained?.value ?? []) objects.set(keyOf(one), { name: one, sha256 });
     }
     return objects;
   }

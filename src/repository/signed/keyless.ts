@@ -1,7 +1,7 @@
 import { DrError } from '../../core/errors.ts';
 import { withMethods } from '../../system/ports.ts';
 import type { Repository } from '../Repository.ts';
-import { partsOf } from './names.ts';
+import { splitName } from './names.ts';
 
 /**
  * A repository for whoever has no key. To him, what was written since it is signed does not exist: it would look like one that ends
@@ -18,7 +18,7 @@ async function* unsignedNames(repository: Repository, prefix: string): AsyncIter
   let hasSigned = false;
   for await (const name of repository.list(prefix)) {
     const cluster = clusterIn(name);
-    if (partsOf(name) === undefined) {
+    if (splitName(name) === undefined) {
       unsigned.add(cluster);
       yield name;
     } else if (isOfOne || unsigned.has(cluster)) throw isSigned(repository);

@@ -24,28 +24,28 @@ export function signedName(own: PrivateKey, key: string): string {
 }
 
 /** A name taken apart; `undefined` where it has no signature. */
-export function partsOf(name: string): { readonly key: string; readonly signature: string } | undefined {
+export function splitName(name: string): { readonly key: string; readonly signature: string } | undefined {
   const [, key, signature] = SIGNED_NAME.exec(name) ?? [];
   return key === undefined || signature === undefined ? undefined : { key, signature };
 }
 
 export function keyOf(name: string): string {
-  return partsOf(name)?.key ?? name;
+  return splitName(name)?.key ?? name;
 }
 
 export function hasNamed(signer: PublicKey, name: string): boolean {
-  const parts = partsOf(name);
+  const parts = splitName(name);
   return parts !== undefined && signer.hasSigned(nameStatement(parts.key), parts.signature);
 }
 
 export function closed(own: PrivateKey, key: string, bytes: Uint8Array): Uint8Array {
-  if (saysItsDigest(key)) return bytes;
+  if (hasDigestInKey(key)) return bytes;
   return Buffer.concat([bytes, Buffer.from(`${LINE}${own.sign(contentStatement(key, bytes))}\n`)]);
 }
 
 /** The bytes that were signed. Throws `corrupt` where these are not they. */
 export function opened(key: string, { name, signer, sha256: digest }: Held, bytes: Uint8Array): Uint8Array {
-  if (saysItsDigest(key)) return bytes;
+  if (hasDigestInKey(key)) return bytes;
   if (digest !== undefined && sha256(bytes) !== digest) throw changed(key);
   if (name === key) return bytes;
   const end = bytes.length - CLOSING_LENGTH;
@@ -58,7 +58,7 @@ export function opened(key: string, { name, signer, sha256: digest }: Held, byte
 }
 
 /** Entries are named by their SHA-256, and whoever reads them checks it: the name vouches for the content. */
-function saysItsDigest(key: string): boolean {
+function hasDigestInKey(key: string): boolean {
   return digestInKey(key) !== undefined;
 }
 
@@ -84,9 +84,9 @@ function changed(key: string): PortError {
  * the SHA-256 of each object as it lies there, signed by a key that is trusted now. A date could not say it: whoever has an old
  * key can write any date.
  */
-export const KEPT_PREFIX = 'kept/';
+export const RETAINED_PREFIX = 'kept/';
 
-const keptSchema = z.strictObject({
+const retainedSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('kept'),
   /** The key that is not trusted any more; `unsigned` for objects that had none. */
@@ -98,10 +98,10 @@ const keptSchema = z.strictObject({
   digest: digestSchema,
 });
 
-export type KeptDocument = z.infer<typeof keptSchema>;
+export type RetainedDocument = z.infer<typeof retainedSchema>;
 
 /** Name and SHA-256 of each. Nothing of a list that cannot be read. */
-export function keptIn(bytes: Uint8Array): (readonly [name: string, sha256: string])[] {
-  const decoded = decodeSigned(keptSchema, bytes);
+export function parseRetained(bytes: Uint8Array): (readonly [name: string, sha256: string])[] {
+  const decoded = decodeSigned(retainedSchema, bytes);
   return decoded.ok ? Object.entries(decoded.value.objects) : [];
 }

@@ -49,7 +49,7 @@ export class Snapshots {
   readonly #writer: SnapshotWriter;
   readonly #random: Random;
 
-  constructor(parts: {
+  constructor(deps: {
     readonly repository: Repository;
     readonly clusterId: ClusterId;
     readonly clock: Clock;
@@ -57,8 +57,8 @@ export class Snapshots {
     /** Who writes, for people: `vlog-dr backup on host-1`. */
     readonly writtenBy: string;
   }) {
-    const { random, ...writer } = parts;
-    this.repository = parts.repository;
+    const { random, ...writer } = deps;
+    this.repository = deps.repository;
     this.#writer = writer;
     this.#random = random;
   }

@@ -13,9 +13,9 @@ import {
   type SnapshotRef,
   withDigest,
 } from './format.ts';
-import { badSnapshot, examine, type SnapshotPlace } from './read.ts';
+import { badSnapshot, examine, type SnapshotStore } from './read.ts';
 
-export interface SnapshotWriter extends SnapshotPlace {
+export interface SnapshotWriter extends SnapshotStore {
   readonly clock: Clock;
   readonly writtenBy: string;
 }

@@ -13,12 +13,12 @@ import { createObject, fenceDocument, putDocument, type SnapshotWriter } from '.
 import {
   type ClaimDocument,
   claimKey,
-  claimNumberOf,
   claimSchema,
   decodeSigned,
   encodeDocument,
   type FenceDocument,
   generationsPrefix,
+  parseClaimNumber,
   type SnapshotRef,
   withDigest,
 } from './format.ts';
@@ -28,7 +28,7 @@ import {
   findDocument,
   newestSnapshot,
   type SnapshotItem,
-  type SnapshotPlace,
+  type SnapshotStore,
 } from './read.ts';
 import { sound } from './write.ts';
 
@@ -57,12 +57,12 @@ export async function fenceLog(
   const known = [...generations, ...refs.map((ref) => ref.generation)].filter(
     (generation) => !sameGeneration(generation, recovery),
   );
-  mustBeLatest(writer, recovery, known);
+  assertLatest(writer, recovery, known);
   const fences: { ref: SnapshotRef; recovery: Generation }[] = [];
   for (const generation of distinct(known)) {
     const own = refs.filter((ref) => sameGeneration(ref.generation, generation));
     const fence = await fenceGeneration(writer, own.at(-1) ?? { logId, generation, version: 0 }, recovery);
-    mustBeLatest(writer, recovery, [fence.recovery]);
+    assertLatest(writer, recovery, [fence.recovery]);
     fences.push(fence);
   }
   return { logId, fences, newest: await newestSnapshot(writer, logId) };
@@ -100,7 +100,7 @@ async function occupy(
   }
 }
 
-function mustBeLatest(writer: SnapshotWriter, recovery: Generation, known: readonly Generation[]): void {
+function assertLatest(writer: SnapshotWriter, recovery: Generation, known: readonly Generation[]): void {
   const greatest = greatestGeneration(known);
   if (greatest === undefined || compareGenerations(greatest, recovery) <= 0) return;
   throw new DrError('E_STALE_GENERATION', {
@@ -138,18 +138,18 @@ export async function claimGeneration(writer: SnapshotWriter, generation: Genera
 }
 
 /** Every number that a recovery took here, ascending, whether or not its claim can be read. */
-export async function claimedNumbers({ repository, clusterId }: SnapshotPlace): Promise<number[]> {
-  return await listed(repository, generationsPrefix(clusterId), claimNumberOf);
+export async function claimedNumbers({ repository, clusterId }: SnapshotStore): Promise<number[]> {
+  return await listed(repository, generationsPrefix(clusterId), parseClaimNumber);
 }
 
 /** The generations that these numbers were taken for. A claim that cannot be read stops the caller: its number is taken. */
-export async function claims(place: SnapshotPlace, numbers: readonly number[]): Promise<Generation[]> {
+export async function claims(store: SnapshotStore, numbers: readonly number[]): Promise<Generation[]> {
   const found: Generation[] = [];
   for (const one of numbers) {
-    const key = claimKey(place.clusterId, one);
-    const claim = await readObject(place.repository, key, decodeClaim);
+    const key = claimKey(store.clusterId, one);
+    const claim = await readObject(store.repository, key, decodeClaim);
     if (claim === undefined) continue;
-    const { number, recoveryId } = claimIn(place, key, claim);
+    const { number, recoveryId } = claimIn(store, key, claim);
     found.push({ number, recoveryId });
   }
   return found;
@@ -159,16 +159,16 @@ function decodeClaim(bytes: Uint8Array): Decoded<ClaimDocument> {
   return decodeSigned(claimSchema, bytes);
 }
 
-function claimIn(place: SnapshotPlace, key: string, decoded: Decoded<ClaimDocument>): ClaimDocument {
-  if (!decoded.ok) throw badClaim(place, key, decoded.problem);
+function claimIn(store: SnapshotStore, key: string, decoded: Decoded<ClaimDocument>): ClaimDocument {
+  if (!decoded.ok) throw badClaim(store, key, decoded.problem);
   const { clusterId, number } = decoded.value;
-  if (clusterId === place.clusterId && number === claimNumberOf(key)) return decoded.value;
-  throw badClaim(place, key, 'It is the claim of another key.');
+  if (clusterId === store.clusterId && number === parseClaimNumber(key)) return decoded.value;
+  throw badClaim(store, key, 'It is the claim of another key.');
 }
 
-function badClaim(place: SnapshotPlace, key: string, problem: string): DrError {
+function badClaim(store: SnapshotStore, key: string, problem: string): DrError {
   return new DrError('E_BAD_SNAPSHOT', {
-    message: `The claim ${key} in ${place.repository.url} cannot be read. ${problem} Its number counts as taken.`,
+    message: `The claim ${key} in ${store.repository.url} cannot be read. ${problem} Its number counts as taken.`,
     hint: 'Look at that object: whoever damaged it may have damaged more. `vlog-dr backups verify` reads the rest.',
     context: { key },
   });

@@ -41,7 +41,7 @@ export function claimKey(cluster: ClusterId, number: number): string {
   return `${generationsPrefix(cluster)}${padded(number, GENERATION_DIGITS)}.json`;
 }
 
-export function claimNumberOf(key: string): number | undefined {
+export function parseClaimNumber(key: string): number | undefined {
   const match = /\/generations\/(\d{10,16})\.json$/.exec(key);
   return match ? Number(match[1]) : undefined;
 }

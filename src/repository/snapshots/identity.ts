@@ -14,12 +14,12 @@ import {
   savedConfigSchema,
   withDigest,
 } from './format.ts';
-import type { SnapshotPlace } from './read.ts';
+import type { SnapshotStore } from './read.ts';
 
 /** The identity that chains name the repository by; `undefined` when it was never given one. */
 export async function repositoryIdentity(repository: Repository): Promise<string | undefined> {
   const found = await readObject(repository, REPOSITORY_KEY, decodeIdentity);
-  return found === undefined ? await mustBeUnsigned(repository) : identityIn(repository, found);
+  return found === undefined ? await assertUnsigned(repository) : identityIn(repository, found);
 }
 
 /** Gives the repository an identity unless it has one. Of several who try, one wins and all get its answer. */
@@ -46,7 +46,7 @@ function identityIn({ url }: Repository, found: ReturnType<typeof decodeIdentity
 }
 
 /** To whoever has no key a signed repository looks unused, and a second history would begin in it. */
-async function mustBeUnsigned(repository: Repository): Promise<undefined> {
+async function assertUnsigned(repository: Repository): Promise<undefined> {
   if (repository.signed !== undefined) return undefined;
   for await (const _ of repository.list(`${REPOSITORY_KEY}.`)) throw isSigned(repository);
   return undefined;
@@ -81,10 +81,10 @@ export async function clustersIn(repository: Repository): Promise<ClusterId[]> {
 }
 
 /** The configuration saved last, by the clocks of those who saved. Damaged ones are passed over. */
-export async function loadConfig(place: SnapshotPlace): Promise<SavedConfig | undefined> {
+export async function loadConfig(store: SnapshotStore): Promise<SavedConfig | undefined> {
   let newest: SavedConfig | undefined;
-  for await (const key of place.repository.list(configPrefix(place.clusterId))) {
-    const found = await readObject(place.repository, key, (bytes) => decodeSigned(savedConfigSchema, bytes));
+  for await (const key of store.repository.list(configPrefix(store.clusterId))) {
+    const found = await readObject(store.repository, key, (bytes) => decodeSigned(savedConfigSchema, bytes));
     if (found?.ok && found.value.savedAt >= (newest?.savedAt ?? 0))
       newest = { text: found.value.text, savedAt: found.value.savedAt };
   }

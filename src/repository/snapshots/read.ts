@@ -18,7 +18,7 @@ import {
   type SnapshotRef,
 } from './format.ts';
 
-export interface SnapshotPlace {
+export interface SnapshotStore {
   readonly repository: Repository;
   readonly clusterId: ClusterId;
 }
@@ -31,21 +31,21 @@ export type Found<Document = LogDocument> =
 export type SnapshotItem = Found<SnapshotDocument>;
 
 /** `undefined` when nothing has the key. */
-export async function findDocument(place: SnapshotPlace, ref: SnapshotRef): Promise<Found | undefined> {
-  const key = documentKey(place.clusterId, ref);
-  const found = await readObject(place.repository, key, (bytes) => {
-    return { ok: true, value: examine(place, ref, bytes) };
+export async function findDocument(store: SnapshotStore, ref: SnapshotRef): Promise<Found | undefined> {
+  const key = documentKey(store.clusterId, ref);
+  const found = await readObject(store.repository, key, (bytes) => {
+    return { ok: true, value: examine(store, ref, bytes) };
   });
   return found && (found.ok ? found.value : { ref, problem: found.problem });
 }
 
 /** Checks digests, and that the document says itself what its key says of it. */
-export function examine(place: SnapshotPlace, ref: SnapshotRef, bytes: Uint8Array): Found {
+export function examine(store: SnapshotStore, ref: SnapshotRef, bytes: Uint8Array): Found {
   const decoded = decodeLogDocument(bytes);
   if (!decoded.ok) return { ref, problem: decoded.problem };
   const document = decoded.value;
   const isOurs =
-    document.clusterId === place.clusterId &&
+    document.clusterId === store.clusterId &&
     document.logId === ref.logId &&
     document.version === ref.version &&
     sameGeneration(document.generation, ref.generation);
@@ -55,8 +55,8 @@ export function examine(place: SnapshotPlace, ref: SnapshotRef, bytes: Uint8Arra
 }
 
 /** Every document of a log, by generation and version. Only the keys are held in memory. */
-export async function documentRefs(place: SnapshotPlace, logId: LogId): Promise<SnapshotRef[]> {
-  const { repository, clusterId } = place;
+export async function documentRefs(store: SnapshotStore, logId: LogId): Promise<SnapshotRef[]> {
+  const { repository, clusterId } = store;
   const refs = await listed(repository, logPrefix(clusterId, logId), (key) => refOfKey(clusterId, key));
   return refs.sort(compareMoments);
 }
@@ -70,36 +70,36 @@ export function asSnapshot(found: Found): SnapshotItem | undefined {
 
 /** The snapshots among these, newest first, broken or not. Each is read when it is asked for. */
 export async function* newestFirst(
-  place: SnapshotPlace,
+  store: SnapshotStore,
   refs: readonly SnapshotRef[],
 ): AsyncIterable<SnapshotItem> {
   for (const ref of refs.toReversed()) {
-    const found = ref.version === 0 ? undefined : await findDocument(place, ref);
+    const found = ref.version === 0 ? undefined : await findDocument(store, ref);
     const item = found && asSnapshot(found);
     if (item !== undefined) yield item;
   }
 }
 
 /** The newest snapshot of the highest generation, broken or not. */
-export async function newestSnapshot(place: SnapshotPlace, logId: LogId): Promise<SnapshotItem | undefined> {
-  for await (const item of newestFirst(place, await documentRefs(place, logId))) return item;
+export async function newestSnapshot(store: SnapshotStore, logId: LogId): Promise<SnapshotItem | undefined> {
+  for await (const item of newestFirst(store, await documentRefs(store, logId))) return item;
   return undefined;
 }
 
 /** The last sound snapshot among these; broken ones are passed over. */
-export async function lastSnapshotOf(
-  place: SnapshotPlace,
+export async function findLastSnapshot(
+  store: SnapshotStore,
   refs: readonly SnapshotRef[],
 ): Promise<SnapshotDocument | undefined> {
-  for await (const item of newestFirst(place, refs)) if ('document' in item) return item.document;
+  for await (const item of newestFirst(store, refs)) if ('document' in item) return item.document;
   return undefined;
 }
 
 /** The logs that the repository knows something of. */
-export async function* loggedIds(place: SnapshotPlace): AsyncIterable<LogId> {
+export async function* loggedIds(store: SnapshotStore): AsyncIterable<LogId> {
   let last: LogId | undefined;
-  for await (const key of place.repository.list(logsPrefix(place.clusterId))) {
-    const ref = refOfKey(place.clusterId, key);
+  for await (const key of store.repository.list(logsPrefix(store.clusterId))) {
+    const ref = refOfKey(store.clusterId, key);
     if (ref === undefined || ref.logId === last) continue;
     last = ref.logId;
     yield last;
@@ -110,27 +110,27 @@ export function describeRef(ref: SnapshotRef): string {
   return `log ${ref.logId}, generation ${describeGeneration(ref.generation)}, version ${ref.version}`;
 }
 
-export function badSnapshot(place: SnapshotPlace, ref: SnapshotRef, problem: string): DrError {
+export function badSnapshot(store: SnapshotStore, ref: SnapshotRef, problem: string): DrError {
   return new DrError('E_BAD_SNAPSHOT', {
-    message: `The snapshot of ${describeRef(ref)} in ${place.repository.url} cannot be used. ${problem}`,
-    context: { key: documentKey(place.clusterId, ref) },
+    message: `The snapshot of ${describeRef(ref)} in ${store.repository.url} cannot be used. ${problem}`,
+    context: { key: documentKey(store.clusterId, ref) },
   });
 }
 
-export function fenced(place: SnapshotPlace, ref: SnapshotRef, recovery: Generation): DrError {
+export function fenced(store: SnapshotStore, ref: SnapshotRef, recovery: Generation): DrError {
   return new DrError('E_FENCED', {
-    message: `Recovery ${describeGeneration(recovery)} closed ${describeRef(ref)} in ${place.repository.url}. The chain there is not extended any more, and nothing was written.`,
+    message: `Recovery ${describeGeneration(recovery)} closed ${describeRef(ref)} in ${store.repository.url}. The chain there is not extended any more, and nothing was written.`,
     context: { logId: ref.logId, version: ref.version, recovery },
   });
 }
 
 export function contradiction(
-  place: SnapshotPlace,
+  store: SnapshotStore,
   ref: SnapshotRef,
   digests: { ours: string; theirs: string },
 ): DrError {
   return new DrError('E_CONTRADICTION', {
-    message: `Another chain stands in ${place.repository.url} for ${describeRef(ref)}: ${digests.theirs}; ours is ${digests.ours}. Nothing was written.`,
+    message: `Another chain stands in ${store.repository.url} for ${describeRef(ref)}: ${digests.theirs}; ours is ${digests.ours}. Nothing was written.`,
     context: { logId: ref.logId, version: ref.version, ...digests },
   });
 }
@@ -146,11 +146,11 @@ export function givenUp(ref: SnapshotRef, by: string): DrError {
 export function wrongRepository(
   { url }: Pick<Repository, 'url'>,
   { logId, repositoryId, found }: { logId: LogId; repositoryId: string; found: string | undefined },
-  truth: string,
+  effect: string,
 ): DrError {
   const there = found === undefined ? 'no repository yet' : `repository ${found}`;
   return new DrError('E_WRONG_REPOSITORY', {
-    message: `Log ${logId} requires snapshots in repository ${repositoryId}, and at ${url} is ${there}. ${truth}`,
+    message: `Log ${logId} requires snapshots in repository ${repositoryId}, and at ${url} is ${there}. ${effect}`,
     context: { logId, required: repositoryId, found: found ?? null },
   });
 }

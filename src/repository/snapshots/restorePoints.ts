@@ -57,7 +57,7 @@ export class RestorePoints {
     const name = point.name === undefined ? '' : `-${point.name}`;
     const key = `${PREFIX}${clusterKey(point.cluster)}/${String(point.at).padStart(TIME_DIGITS, '0')}-${point.id}${name}.json`;
     await createObject(this.repository, key, encodeDocument(document));
-    const ref = refOf(key);
+    const ref = parseRef(key);
     if (ref === undefined) throw new Error(`${key} is no name of a restore point`);
     const written = await this.read(ref);
     if ('point' in written && written.point.digest === document.digest) return point;
@@ -67,7 +67,7 @@ export class RestorePoints {
   /** Oldest first; of one cluster (by `clusterKey`), or of all. */
   async list(cluster?: string): Promise<PointRef[]> {
     const prefix = cluster === undefined ? PREFIX : `${PREFIX}${cluster}/`;
-    return (await listed(this.repository, prefix, refOf)).sort((a, b) => a.at - b.at);
+    return (await listed(this.repository, prefix, parseRef)).sort((a, b) => a.at - b.at);
   }
 
   async read(ref: PointRef): Promise<PointItem> {
@@ -112,7 +112,7 @@ export function pickPoint(refs: readonly PointRef[], wanted: string): PointRef |
 }
 
 /** `undefined` for a key of something else. */
-export function refOf(key: string): PointRef | undefined {
+export function parseRef(key: string): PointRef | undefined {
   const [, cluster, at, id, name] = NAMED.exec(key) ?? [];
   if (cluster === undefined || at === undefined || id === undefined) return undefined;
   return { key, cluster, id, at: Number(at), ...(name !== undefined && { name }) };

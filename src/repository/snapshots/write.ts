@@ -24,8 +24,8 @@ import {
   type Found,
   fenced,
   findDocument,
+  findLastSnapshot,
   givenUp,
-  lastSnapshotOf,
 } from './read.ts';
 
 /**
@@ -74,7 +74,7 @@ export async function ensureSnapshot(
   chain: Chain,
   options: EnsureOptions = {},
 ): Promise<Ensured> {
-  mustBeOurs(writer, chain);
+  assertOurs(writer, chain);
   const ref = refOf(chain, chain.version);
   const { after } = options;
   if (after?.version === chain.version - 1 && sameGeneration(after.generation, chain.generation))
@@ -85,10 +85,10 @@ export async function ensureSnapshot(
     options.guard?.(),
   ]);
   if (there !== undefined) {
-    const document = mustHold(writer, chain, sound(writer, there));
+    const document = assertHolds(writer, chain, sound(writer, there));
     return { ref, outcome: 'there', added: [], gaps: [], document };
   }
-  const base = await baseOf(writer, chain, before);
+  const base = await findBase(writer, chain, before);
   if (base === 'superseded') return { ref, outcome: 'superseded', added: [], gaps: [] };
   const lower = await addLower(writer, chain, { ...base, options });
   const snapshot = await addSnapshot(writer, chain, { previous: lower.previous, options });
@@ -108,7 +108,7 @@ async function findBefore(writer: SnapshotWriter, chain: Chain): Promise<Found |
   return await findDocument(writer, refOf(chain, chain.version - 1));
 }
 
-async function baseOf(
+async function findBase(
   writer: SnapshotWriter,
   chain: Chain,
   before: Found | undefined,
@@ -121,12 +121,12 @@ async function baseOf(
   if (newest !== undefined && newest.version >= chain.version) return 'superseded';
   const next = newest === undefined ? chain.generationStart : newest.version + 1;
   if (newest === undefined) await openGeneration(writer, chain);
-  else await mustPass(writer, newest);
+  else await assertNotFenced(writer, newest);
   const earlier = all.filter((ref) => compareMoments(ref, refOf(chain, next)) < 0);
-  return { next, previous: await lastSnapshotOf(writer, earlier) };
+  return { next, previous: await findLastSnapshot(writer, earlier) };
 }
 
-async function mustPass(writer: SnapshotWriter, ref: SnapshotRef): Promise<void> {
+async function assertNotFenced(writer: SnapshotWriter, ref: SnapshotRef): Promise<void> {
   const found = await findDocument(writer, ref);
   const document = found && sound(writer, found);
   if (document?.kind === 'fence') throw fenced(writer, ref, document.recovery);
@@ -189,18 +189,18 @@ async function addSnapshot(
   const document = snapshotDocument(writer, chain, previous);
   const bytes = encodeDocument(document);
   const there = await putDocument(writer, document, bytes);
-  if (there !== undefined) return { outcome: 'there', document: mustHold(writer, chain, there) };
+  if (there !== undefined) return { outcome: 'there', document: assertHolds(writer, chain, there) };
   const written = { outcome: 'written', document, sizeBytes: bytes.length } as const;
   if (options.readBack === false) return written;
   const back = await writer.repository.get(documentKey(writer.clusterId, ref));
   if (back === undefined) throw badSnapshot(writer, ref, 'It was written, and is not there when it is read.');
   // The very bytes that were sent decode to what is in hand.
   if (sameBytes(back, bytes)) return written;
-  return { ...written, document: mustHold(writer, chain, sound(writer, examine(writer, ref, back))) };
+  return { ...written, document: assertHolds(writer, chain, sound(writer, examine(writer, ref, back))) };
 }
 
 /** What stands at a chain's place must be that very chain. */
-function mustHold(writer: SnapshotWriter, chain: Chain, there: LogDocument): SnapshotDocument {
+function assertHolds(writer: SnapshotWriter, chain: Chain, there: LogDocument): SnapshotDocument {
   const ref = refOf(chain, chain.version);
   if (there.kind === 'fence') throw fenced(writer, ref, there.recovery);
   if (there.kind === 'gap') throw givenUp(ref, there.writtenBy);
@@ -217,7 +217,7 @@ export function sound(writer: SnapshotWriter, found: Found): LogDocument {
   return found.document;
 }
 
-function mustBeOurs(writer: SnapshotWriter, chain: Chain): void {
+function assertOurs(writer: SnapshotWriter, chain: Chain): void {
   if (chain.clusterId === writer.clusterId) return;
   throw new DrError('E_WRONG_CLUSTER', {
     message: `The chain of log ${chain.logId} belongs to cluster ${chain.clusterId}, not to ${writer.clusterId}. Nothing was written.`,

@@ -8,7 +8,7 @@ import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow
 import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
 import { endingText, listOf, titleOf } from '../../plans/text.ts';
-import { lookAtAdmit } from './observe.ts';
+import { observeAdmit } from './observe.ts';
 import { type AdmitPlan, draftAdmit } from './plan.ts';
 
 /** Gives the store its first generation. The store's identity is part of the plan, so another disk is refused. */
@@ -18,7 +18,7 @@ function admitSteps({ server, storeId, generation }: Draft<AdmitPlan>): Procedur
       {
         name: 'check the plan',
         describe: 'Check that nothing has changed since this was planned.',
-        run: mustHold,
+        run: assertHolds,
       },
       {
         name: 'admit',
@@ -34,8 +34,8 @@ export function applyAdmit(input: Applying<AdmitPlan>): Promise<void> {
   return runProcedure(admitSteps(input.plan), input);
 }
 
-async function mustHold({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
-  const now = draftAdmit(await lookAtAdmit(cluster, plan.server));
+async function assertHolds({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
+  const now = draftAdmit(await observeAdmit(cluster, plan.server));
   const isSame =
     now.storeId === plan.storeId &&
     canonicalJson([now.generation ?? null, now.toldBy]) ===
@@ -51,10 +51,10 @@ async function admit({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
   if (generation === undefined || storeId === undefined)
     throw new Error(`a plan to admit ${id} names no store`);
   const [reply] = await askAll(cluster.logServers, [id], (server) => server.admit(generation, storeId));
-  if (reply?.said === 'yes') return;
+  if (reply?.kind === 'yes') return;
   // Somebody else may have admitted it, or a recovery fenced it since.
-  if (reply?.said === 'no' && reply.refusal.code === 'alreadyAdmitted') return;
-  throw new DrError(reply?.said === 'no' ? 'E_PLAN_OUT_OF_DATE' : 'E_UNREACHABLE', {
+  if (reply?.kind === 'no' && reply.refusal.code === 'alreadyAdmitted') return;
+  throw new DrError(reply?.kind === 'no' ? 'E_PLAN_OUT_OF_DATE' : 'E_UNREACHABLE', {
     message: `${id} was not admitted: ${describeReplies(reply === undefined ? [] : [reply])}. Nothing was changed.`,
   });
 }

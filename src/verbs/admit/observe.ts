@@ -5,7 +5,7 @@ import { observe } from '../../engines/native/observe.ts';
 import { isNotMade } from '../../repository/file.ts';
 import type { AdmitPlanInput } from './plan.ts';
 
-export async function lookAtAdmit(cluster: Cluster, server: ServerId): Promise<AdmitPlanInput> {
+export async function observeAdmit(cluster: Cluster, server: ServerId): Promise<AdmitPlanInput> {
   if (!cluster.logServers.has(server))
     throw new DrError('E_UNKNOWN_SERVER', {
       message: `${server} is not in the configuration. Nothing was changed.`,

@@ -44,11 +44,11 @@ const METASTORE_STATES: Readonly<Record<string, string>> = {
 
 function serversText({ logServers }: Assessment): string[] {
   const states = [...new Set(logServers.map((server) => server.state))];
-  return states.map((state, place) => {
+  return states.map((state, index) => {
     const ids = logServers.filter((server) => server.state === state).map(serverName);
     const word = state === 'ok' ? 'OK' : state === 'retired' ? 'INFO' : 'WARN';
     const shown = ids.length > 12 ? `${names(ids.slice(0, 12))} and ${ids.length - 12} more` : names(ids);
-    return `${place === 0 ? 'LogServers' : '          '}  ${word.padEnd(4)}  ${state === 'ok' ? '' : `${state}: `}${shown}`;
+    return `${index === 0 ? 'LogServers' : '          '}  ${word.padEnd(4)}  ${state === 'ok' ? '' : `${state}: `}${shown}`;
   });
 }
 
@@ -100,11 +100,11 @@ function partitionsText({ partitions = [] }: Assessment): string[] {
     ({ working }) => working !== undefined && working.replicas < working.wanted,
   );
   const well = partitions.length - leaderless.length - stuck.length;
-  const said = listOf(
+  const sentences = listOf(
     `${well} of ${partitions.length} ${isAsked ? 'answer calls' : 'have a leader'}`,
     leaderless.length > 0 && `nobody leads ${names(leaderless)}`,
     short.length > 0 && `too few working replicas of ${names(short.map(({ id }) => `${id}`))}`,
     stuck.length > 0 && `no answer from ${names(stuck.map(({ id }) => `${id}`))}`,
   );
-  return folded(said.join('; '), `Partitions  ${said.length === 1 ? 'OK  ' : 'WARN'}  `);
+  return folded(sentences.join('; '), `Partitions  ${sentences.length === 1 ? 'OK  ' : 'WARN'}  `);
 }

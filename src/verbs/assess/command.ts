@@ -2,7 +2,7 @@ import type { Cli, Clusters, Command, Endpoints, Files } from '../../cli/app.ts'
 import { type Options, usageError } from '../../cli/options.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
-import { restateParts } from '../../engines/connection.ts';
+import { restateDeps } from '../../engines/connection.ts';
 import { assess } from './native/assess.ts';
 import { assessRestate } from './restate/assess.ts';
 import type { Assessment } from './result.ts';
@@ -33,12 +33,12 @@ export const assessCommand: Command<Cli & Files & Clusters & Endpoints> = async 
   }
   const detail = { isVerbose: options.flag('verbose'), ...(log !== undefined && { log }) };
   app.out.result(assessment, () => assessTexts(assessment, detail), nextAfterAssess(assessment));
-  return exitOf(assessment);
+  return chooseExit(assessment);
 };
 
 export function assessAny(connection: AnyConnection): Promise<Assessment> {
   return connection.engine === 'restate'
-    ? assessRestate(restateParts(connection), connection.clock)
+    ? assessRestate(restateDeps(connection), connection.clock)
     : assess(connection.cluster);
 }
 
@@ -59,12 +59,12 @@ async function watch(
     const assessment = await assessAny(connection);
     seen = seenSince(seen, assessment, troubles.splice(0));
     const screen = watchTexts(seen, intervalMs / 1_000);
-    app.out.look(assessment, { line: assessLine(assessment), screen }, nextAfterAssess(assessment));
+    app.out.update(assessment, { line: assessLine(assessment), screen }, nextAfterAssess(assessment));
     seen.news.forEach(webhook);
     await app.clock.sleep(intervalMs, app.signal);
   }
 }
 
-export function exitOf({ verdict }: Assessment): ExitCode {
+export function chooseExit({ verdict }: Assessment): ExitCode {
   return { ok: EXIT.done, attention: EXIT.attention, unreachable: EXIT.unreachable }[verdict];
 }

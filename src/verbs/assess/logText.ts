@@ -56,9 +56,9 @@ function segmentsText(segments: readonly Segment[]): string[] {
     if (hidden > 0) lines.push(`  …  ${hidden} sealed segments, whole`);
     hidden = 0;
   };
-  segments.forEach((segment, place) => {
-    const isEnd = place === 0 || place === segments.length - 1;
-    if (!isEnd && segments.length > 5 && wordOf(segment) === 'OK') {
+  segments.forEach((segment, index) => {
+    const isEnd = index === 0 || index === segments.length - 1;
+    if (!isEnd && segments.length > 5 && statusLabel(segment) === 'OK') {
       hidden += 1;
       return;
     }
@@ -80,10 +80,10 @@ function segmentText(segment: Segment): string {
         : `without ${names(silent)}`;
   const range = `${start} ${end === null ? 'on' : `to ${end}`}`;
   const gaps = segment.missing.length > 0 ? `; on nobody who answers: ${intervals(segment.missing)}` : '';
-  return `  ${String(index).padEnd(3)}  ${wordOf(segment).padEnd(4)}  ${state}, ${range}, ${durability ?? 'policy unknown'}; ${copies}${gaps}`;
+  return `  ${String(index).padEnd(3)}  ${statusLabel(segment).padEnd(4)}  ${state}, ${range}, ${durability ?? 'policy unknown'}; ${copies}${gaps}`;
 }
 
-function wordOf({ state, missing, underReplicated, sealable }: Segment): 'OK' | 'WARN' | 'LOST' {
+function statusLabel({ state, missing, underReplicated, sealable }: Segment): 'OK' | 'WARN' | 'LOST' {
   if (state === 'lost' || missing.length > 0) return 'LOST';
   if (state === 'trimmed') return 'OK';
   return underReplicated || (state === 'active' && !sealable) ? 'WARN' : 'OK';

@@ -1,5 +1,5 @@
 import { folded } from '../../cli/text.ts';
-import { serviceOf } from '../../core/findings/service.ts';
+import { describeService } from '../../core/findings/service.ts';
 import { capital, logsText } from '../../core/logNames.ts';
 import { listOf, MOST_IN_FULL, SEVERITY_WORD } from '../../plans/text.ts';
 import { clusterText } from './clusterText.ts';
@@ -20,7 +20,7 @@ const GIVES_WAY = ['segments', 'notes', 'warnings', 'cluster'] as const;
 /** The same assessment, shorter each time, for screens on which its first sentence would scroll off. */
 export function assessTexts(assessment: Assessment, detail: Detail = {}): string[] {
   const isAsked = detail.isVerbose === true || detail.log !== undefined;
-  const shorter = isAsked ? [] : GIVES_WAY.map((_, place) => ({ ...detail, without: place + 1 }));
+  const shorter = isAsked ? [] : GIVES_WAY.map((_, index) => ({ ...detail, without: index + 1 }));
   return [detail, ...shorter].map((one) => assessText(assessment, one));
 }
 
@@ -31,13 +31,13 @@ export function assessText(assessment: Assessment, detail: Detail = {}): string 
   const isInFull = (logs.length <= MOST_IN_FULL && !isLeftOut('segments')) || detail.isVerbose === true;
   const shown =
     detail.log === undefined ? (isInFull ? logs : []) : logs.filter((one) => one.logId === detail.log);
-  const told = toldOf(assessment, detail);
+  const told = selectFindings(assessment, detail);
   const wrong = told.filter(({ severity }) => severity !== 'info');
   const worst = isLeftOut('warnings')
     ? wrong.filter(({ severity }) => severity === wrong[0]?.severity)
     : wrong;
   return listOf(
-    ...folded(`${WORD[toneOf(assessment)]}. ${serviceOf(assessment)}`, `${cluster.name}: `, ''),
+    ...folded(`${WORD[toneOf(assessment)]}. ${describeService(assessment)}`, `${cluster.name}: `, ''),
     ...worst.flatMap(findingText),
     ...(isLeftOut('cluster') ? [] : clusterText(assessment, detail.isVerbose)),
     ...(shown.length > 0 ? shown.flatMap((log) => logText(log, cluster.engine)) : logsSummary(assessment)),
@@ -53,10 +53,10 @@ function moreText({ logs }: Assessment, { without = 0 }: Detail): string {
     : `One log in full: \`vlog-dr assess --log ${logs[0]?.logId}\``;
 }
 
-type Told = Pick<Assessment['findings'][number], 'severity' | 'code' | 'message'>;
+type Shown = Pick<Assessment['findings'][number], 'severity' | 'code' | 'message'>;
 
 /** By cause, or one by one where that was asked for. */
-function toldOf({ causes, findings }: Assessment, { log, isVerbose }: Detail): readonly Told[] {
+function selectFindings({ causes, findings }: Assessment, { log, isVerbose }: Detail): readonly Shown[] {
   if (log !== undefined) return findings.filter(({ logId }) => logId === undefined || logId === log);
   return isVerbose === true ? findings : causes;
 }
@@ -90,7 +90,7 @@ function toneOf({ verdict, findings }: Assessment): Tone {
   return findings.some((one) => one.severity === 'critical') ? 'critical' : 'warning';
 }
 
-function findingText(finding: Told): string[] {
+function findingText(finding: Shown): string[] {
   return folded(`${finding.code}: ${finding.message}`, `  ${SEVERITY_WORD[finding.severity].padEnd(9)}`);
 }
 
@@ -111,7 +111,7 @@ function logsSummary({ logs }: Assessment): string[] {
   ];
 }
 
-function noted(told: readonly Told[]): string[] {
+function noted(told: readonly Shown[]): string[] {
   const info = told.filter((one) => one.severity === 'info');
   return info.length === 0 ? [] : ['', ...info.flatMap(findingText)];
 }

@@ -20,7 +20,7 @@ export function seenSince(
   now: Assessment,
   troubles: readonly string[] = [],
 ): Watched {
-  const [old, current] = [problemsOf(before?.last), problemsOf(now)];
+  const [old, current] = [findProblems(before?.last), findProblems(now)];
   const news = [
     ...missingIn(old, current).map((one) => ({ ...one, event: 'alarm' as const })),
     ...missingIn(current, old).map((one) => ({ ...one, event: 'cleared' as const })),
@@ -32,7 +32,7 @@ export function seenSince(
   ].map((change) => `${timeOf(now)}  ${change}`);
   return {
     last: now,
-    ...rateOf(before.last, now),
+    ...computeRate(before.last, now),
     changes: [...changes, ...before.changes].slice(0, MOST_CHANGES),
     news,
   };
@@ -47,8 +47,8 @@ export function watchTexts({ last, entriesPerSecond, changes }: Watched, interva
 
 type Problems = ReadonlyMap<string, Omit<AlarmMessage, 'event'>>;
 
-function problemsOf(look: Assessment | undefined): Problems {
-  const problems = look?.causes.filter(({ severity }) => severity !== 'info') ?? [];
+function findProblems(observed: Assessment | undefined): Problems {
+  const problems = observed?.causes.filter(({ severity }) => severity !== 'info') ?? [];
   return new Map(problems.map(({ code, message }) => [code, { code, message, logId: null }]));
 }
 
@@ -57,7 +57,7 @@ function missingIn(some: Problems, others: Problems) {
 }
 
 /** Of logs whose tail was told by a sequencer both times: a lower bound jumps. */
-function rateOf(before: Assessment, now: Assessment): Pick<Watched, 'entriesPerSecond'> {
+function computeRate(before: Assessment, now: Assessment): Pick<Watched, 'entriesPerSecond'> {
   const seconds = (now.takenAt - before.takenAt) / 1_000;
   const tails = new Map(before.logs.map((log) => [log.logId, log]));
   const grown = now.logs.flatMap((log) => {

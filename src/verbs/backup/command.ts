@@ -8,15 +8,15 @@ import { type BackupDeps, backupDeps, dataDeps, setBackupDeps } from '../../engi
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
 import type { LogDataBackup } from '../../engines/native/backupData.ts';
 import { backupData } from '../../engines/native/backupData.ts';
-import { mustBeCurrent } from '../../engines/native/currentRegister.ts';
-import { ownRepository, requirementOf } from '../../engines/native/ownRepository.ts';
-import { byLogs, listOf, ranges, someOf } from '../../plans/text.ts';
+import { assertCurrent } from '../../engines/native/currentRegister.ts';
+import { ownRepository, toRequirement } from '../../engines/native/ownRepository.ts';
+import { byLogs, listOf, ranges, truncateLines } from '../../plans/text.ts';
 import { describeRef } from '../../repository/snapshots/read.ts';
-import { Lanes } from '../../system/lanes.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import { type BackupApp, follow } from './follow/command.ts';
 import { backupSet } from './restate.ts';
 import type { BackupResult } from './results.ts';
-import { keepBeside, PastVersions, versionsInHistory } from './versions.ts';
+import { PastVersions, saveBeside, versionsInHistory } from './versions.ts';
 
 /** A bucket answers each question late, and many at once. */
 const LOGS_AT_A_TIME = 16;
@@ -73,7 +73,7 @@ async function backupChains(app: BackupApp, connection: Connection, options: Opt
   const logs = options.texts('log').map(logId);
   const stage = app.reporter.stage('backing up the chains');
   // An old register that is backed up as the newest one hides what came after it from the next recovery.
-  await mustBeCurrent(connection.cluster, logs.length === 0 ? {} : { logs });
+  await assertCurrent(connection.cluster, logs.length === 0 ? {} : { logs });
   const result = await backupNow(backupDeps(connection), {
     ...(logs.length === 0 ? {} : { logs }),
     config: await app.readText(connection.config.file),
@@ -85,15 +85,15 @@ async function backupChains(app: BackupApp, connection: Connection, options: Opt
 /** Logs of which the same is true share a line: in a table of a thousand nobody finds the one that was refused. */
 function chainText({ logs, repository }: BackupResult): string {
   const refused = logs.filter(({ problem }) => problem !== undefined);
-  const kept = logs.filter(({ problem }) => problem === undefined);
+  const retained = logs.filter(({ problem }) => problem === undefined);
   return [
-    ...someOf(refused.map(({ logId, problem }) => `Log ${logId}: NOT BACKED UP. ${problem?.message}`)),
-    ...byLogs(kept.map((log) => ({ logId: log.logId, text: keptText(log) }))),
+    ...truncateLines(refused.map(({ logId, problem }) => `Log ${logId}: NOT BACKED UP. ${problem?.message}`)),
+    ...byLogs(retained.map((log) => ({ logId: log.logId, text: savedText(log) }))),
     `in ${repository}`,
   ].join('\n');
 }
 
-function keptText({ outcome, added, gaps }: BackupResult['logs'][number]): string {
+function savedText({ outcome, added, gaps }: BackupResult['logs'][number]): string {
   return listOf(
     outcome === 'there' ? 'was backed up already' : 'backed up',
     added.length > 0 && `${added.length} older versions added`,
@@ -129,8 +129,8 @@ export async function backupNow(deps: BackupDeps, options: BackupOptions = {}): 
   const { snapshots } = deps;
   const asked = options.logs;
   const chains = await readRegisters(deps, asked ?? (await knownLogs(deps)), asked !== undefined);
-  const repositoryId = await ownRepository(snapshots, chains.flatMap(requirementOf));
-  const logs = await Lanes.each(chains, LOGS_AT_A_TIME, (chain) => backupLog(deps, chain));
+  const repositoryId = await ownRepository(snapshots, chains.flatMap(toRequirement));
+  const logs = await TaskPool.each(chains, LOGS_AT_A_TIME, (chain) => backupLog(deps, chain));
   return {
     ok: logs.every(({ outcome }) => outcome !== 'refused'),
     repository: snapshots.repository.url,
@@ -149,7 +149,7 @@ async function knownLogs({ metaStore, snapshots }: BackupDeps): Promise<LogId[]>
 async function readRegisters(deps: BackupDeps, logs: readonly LogId[], isAsked: boolean): Promise<Chain[]> {
   const chains: Chain[] = [];
   const lost: string[] = [];
-  const found = await Lanes.each(logs, LOGS_AT_A_TIME, async (logId) => {
+  const found = await TaskPool.each(logs, LOGS_AT_A_TIME, async (logId) => {
     const chain = await deps.metaStore.get(logId);
     return { logId, chain, newest: await deps.snapshots.newest(logId) };
   });
@@ -162,8 +162,8 @@ async function readRegisters(deps: BackupDeps, logs: readonly LogId[], isAsked: 
     if (newest !== undefined && 'problem' in newest && chain === undefined)
       lost.push(`Log ${logId}: the register is empty, and the repository has a damaged snapshot of it.`);
     if (newest === undefined || 'problem' in newest) continue;
-    const said = lossOf(registerState(chain, newest.document.chain), describeRef(newest.ref), chain);
-    if (said !== undefined) lost.push(said);
+    const message = describeLoss(registerState(chain, newest.document.chain), describeRef(newest.ref), chain);
+    if (message !== undefined) lost.push(message);
   }
   if (lost.length > 0)
     throw new DrError('E_METASTORE_LOST', {
@@ -173,7 +173,7 @@ async function readRegisters(deps: BackupDeps, logs: readonly LogId[], isAsked: 
   return chains;
 }
 
-function lossOf(state: RegisterState, newest: string, chain: Chain | undefined): string | undefined {
+function describeLoss(state: RegisterState, newest: string, chain: Chain | undefined): string | undefined {
   if (state === 'lost') return `The register is empty, and the repository has ${newest}.`;
   if (state === 'older')
     return `The register is at version ${chain?.version}, and the repository has ${newest}.`;
@@ -186,7 +186,7 @@ async function backupLog(deps: BackupDeps, chain: Chain): Promise<BackupResult['
   try {
     const newest = await newestChain(deps, logId);
     if (registerState(chain, newest) === 'diverged')
-      throw new DrError('E_CONTRADICTION', { message: await keepBeside(deps.snapshots, chain) });
+      throw new DrError('E_CONTRADICTION', { message: await saveBeside(deps.snapshots, chain) });
     const past = new PastVersions({
       above: chain,
       below: async () => newest,

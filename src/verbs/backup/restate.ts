@@ -1,8 +1,8 @@
-import { versionsOf } from '../../core/registerSet.ts';
+import { listVersions } from '../../core/registerSet.ts';
 import {
-  keepSet,
   logsIn,
   type SetBackupDeps,
+  saveSet,
   takeSet,
   theOnlyCluster,
 } from '../../engines/restate/backup.ts';
@@ -12,7 +12,7 @@ import type { BackupResult, BackupsListResult } from './results.ts';
 /** One backup of everything that the cluster's registers hold, now. Idempotent: an equal set is there once. */
 export async function backupSet(deps: SetBackupDeps): Promise<BackupResult> {
   const taken = await takeSet(deps.cluster, deps.expected);
-  const registers = await keepSet(deps, taken);
+  const registers = await saveSet(deps, taken);
   const { outcome, source } = registers;
   return {
     ok: source === 'store',
@@ -34,7 +34,7 @@ export async function listSets({ backups, expected }: SetBackupDeps): Promise<Ba
     snapshots.push(
       'problem' in item
         ? { ...head, state: 'damaged', problem: item.problem }
-        : { ...head, state: 'sound', registers: versionsOf(item.document.set) },
+        : { ...head, state: 'sound', registers: listVersions(item.document.set) },
     );
   }
   return {

@@ -1,5 +1,5 @@
 import { type Chain, chainDigest, extendChain, type Segment } from '../../core/chain.ts';
-import { type Descriptor, descriptorDigest, segmentOf } from '../../core/descriptor.ts';
+import { type Descriptor, descriptorDigest, toSegment } from '../../core/descriptor.ts';
 import { isPortError } from '../../core/errors.ts';
 import { sameGeneration } from '../../core/generation.ts';
 import type { LogletId, ServerId } from '../../core/ids.ts';
@@ -21,21 +21,21 @@ export class PastVersions {
   readonly #history: PastVersion;
   readonly #above: Chain;
   readonly #logServers: ReadonlyMap<ServerId, LogServer>;
-  readonly #newestKept: () => Promise<Chain | undefined>;
+  readonly #newestSaved: () => Promise<Chain | undefined>;
   #below: Chain | undefined;
   #descriptors: Descriptor[] | undefined;
 
-  constructor(parts: {
+  constructor(deps: {
     readonly above: Chain;
     /** The newest version that the repository has; asked once, when it is needed. */
     readonly below: () => Promise<Chain | undefined>;
     readonly history: PastVersion;
     readonly logServers: ReadonlyMap<ServerId, LogServer>;
   }) {
-    this.#history = parts.history;
-    this.#above = parts.above;
-    this.#newestKept = parts.below;
-    this.#logServers = parts.logServers;
+    this.#history = deps.history;
+    this.#above = deps.above;
+    this.#newestSaved = deps.below;
+    this.#logServers = deps.logServers;
   }
 
   readonly at: PastVersion = async (version) => {
@@ -45,8 +45,8 @@ export class PastVersions {
   };
 
   async #reconstruct(version: number): Promise<Chain | undefined> {
-    this.#descriptors ??= await descriptorsOf(this.#above, this.#logServers);
-    this.#below ??= await this.#newestKept();
+    this.#descriptors ??= await readDescriptors(this.#above, this.#logServers);
+    this.#below ??= await this.#newestSaved();
     const forgotten = { version, below: this.#below, above: this.#above, descriptors: this.#descriptors };
     const found = extendedBelow(forgotten) ?? witnessed(forgotten);
     if (found !== undefined) this.reconstructed.push(version);
@@ -55,7 +55,7 @@ export class PastVersions {
 }
 
 /** What the members of the chain's segments hold of its loglets. Those whose digest is wrong are left out. */
-async function descriptorsOf(
+async function readDescriptors(
   chain: Chain,
   logServers: ReadonlyMap<ServerId, LogServer>,
 ): Promise<Descriptor[]> {
@@ -68,7 +68,7 @@ async function descriptorsOf(
     value: await heldBy(server, byServer.get(server.serverId) ?? []),
   }));
   for (const reply of replies)
-    for (const descriptor of reply.said === 'yes' ? reply.value : [])
+    for (const descriptor of reply.kind === 'yes' ? reply.value : [])
       found.set(descriptor.logletId, descriptor);
   return [...found.values()];
 }
@@ -117,7 +117,7 @@ export function versionsInHistory(
  * Keeps a value of the register that does not continue what the repository, or `who`, has. Both histories stay, and only the one that
  * was there first is a backup. Answers with what to tell.
  */
-export async function keepBeside(
+export async function saveBeside(
   snapshots: Snapshots,
   chain: Chain,
   who = snapshots.repository.url,
@@ -145,17 +145,17 @@ interface Forgotten {
 }
 
 function extendedBelow({ version, below, above, descriptors }: Forgotten): Chain | undefined {
-  const installed = descriptors.find((one) => isOf(one, above, version) && isIn(above, one));
+  const installed = descriptors.find((one) => belongsTo(one, above, version) && isIn(above, one));
   if (installed === undefined || below === undefined || !sameAs(below, above)) return undefined;
   return chainDigest(below) === installed.chainDigest
-    ? extendChain(below, segmentOf(installed), installed)
+    ? extendChain(below, toSegment(installed), installed)
     : undefined;
 }
 
 function witnessed(forgotten: Forgotten): Chain | undefined {
   const { version, above, descriptors } = forgotten;
   const witnesses = new Set(
-    descriptors.filter((one) => isOf(one, above, version + 1)).map((one) => one.chainDigest),
+    descriptors.filter((one) => belongsTo(one, above, version + 1)).map((one) => one.chainDigest),
   );
   if (witnesses.size === 0) return undefined;
   for (const candidate of candidates(forgotten)) if (witnesses.has(chainDigest(candidate))) return candidate;
@@ -169,7 +169,7 @@ function isIn(chain: Chain, { logletId }: Descriptor): boolean {
 /** All that the version can have been, given which segments were installed by then. Only one has the digest. */
 function* candidates(forgotten: Forgotten): Generator<Chain> {
   const { version, below, above, descriptors } = forgotten;
-  const installed = descriptors.find((one) => isOf(one, above, version) && isIn(above, one));
+  const installed = descriptors.find((one) => belongsTo(one, above, version) && isIn(above, one));
   const older = sameAs(below, above) ? below : undefined;
   const rules = installed ?? older ?? above;
   for (const last of lastIndexes(forgotten, installed))
@@ -193,7 +193,7 @@ function* candidates(forgotten: Forgotten): Generator<Chain> {
 function lastIndexes({ version, below, above, descriptors }: Forgotten, installed?: Descriptor): number[] {
   if (installed !== undefined) return [installed.index];
   // It installed nothing: a trim, say. Its last segment is the one before the next that was installed.
-  const later = descriptors.filter((one) => isOf(one, above, version + 1)).map((one) => one.index - 1);
+  const later = descriptors.filter((one) => belongsTo(one, above, version + 1)).map((one) => one.index - 1);
   const held = sameAs(below, above) ? below?.segments.at(-1)?.index : undefined;
   return [...new Set([...later, ...(held === undefined ? [] : [held])])];
 }
@@ -210,16 +210,16 @@ function segmentsUpTo(
     if (segment.index <= last) known.set(segment.index, segment);
   const ascending = [...known.values()].sort((a, b) => a.index - b.index);
   return ascending
-    .map((segment, place): Segment => {
+    .map((segment, index): Segment => {
       const { end: _, loss: __, ...open } = segment;
-      const next = ascending[place + 1];
+      const next = ascending[index + 1];
       if (segment.index === last) return open;
       return next === undefined ? segment : { ...segment, end: next.start };
     })
     .filter(({ start, end }) => end === undefined || end > trimPoint || start >= trimPoint);
 }
 
-function isOf(descriptor: Descriptor, chain: Chain, version: number): boolean {
+function belongsTo(descriptor: Descriptor, chain: Chain, version: number): boolean {
   return (
     descriptor.logId === chain.logId &&
     descriptor.chainVersion === version &&

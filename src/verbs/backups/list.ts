@@ -7,7 +7,7 @@ import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { describeGeneration, sameGeneration } from '../../core/generation.ts';
 import { type LogId, logId } from '../../core/ids.ts';
-import { type BackupDeps, backupDeps, findSnapshot, idOf, setBackupDeps } from '../../engines/backups.ts';
+import { type BackupDeps, backupDeps, findSnapshot, formatId, setBackupDeps } from '../../engines/backups.ts';
 import { versionsText } from '../../plans/text.ts';
 import type { Found } from '../../repository/snapshots/read.ts';
 import { listSets } from '../backup/restate.ts';
@@ -82,7 +82,7 @@ export async function listBackups(
 
 function add(result: BackupsListResult, found: Found): void {
   const { logId, generation, version } = found.ref;
-  const named = { id: idOf(found.ref), logId, generation, version };
+  const named = { id: formatId(found.ref), logId, generation, version };
   if ('problem' in found) {
     result.snapshots.push({ ...named, state: 'damaged', problem: found.problem });
     return;
@@ -106,7 +106,7 @@ export async function showBackup(deps: BackupDeps, id: string): Promise<BackupsS
   const ref = await findSnapshot(deps, id);
   const document = await deps.snapshots.read(ref);
   return {
-    id: idOf(ref),
+    id: formatId(ref),
     ...ref,
     repository: deps.snapshots.repository.url,
     document: JSON.parse(toJson(document)) as Record<string, unknown>,
@@ -122,8 +122,8 @@ export async function diffBackups(
   const [older, newer] = [await deps.snapshots.read(before), await deps.snapshots.read(after)];
   return {
     repository: deps.snapshots.repository.url,
-    from: idOf(before),
-    to: idOf(after),
+    from: formatId(before),
+    to: formatId(after),
     changes: diffChains(older.chain, newer.chain),
   };
 }
@@ -186,10 +186,10 @@ function describe({ logletId, start, end, nodeset, durability, loss, archive, co
   const servers = nodeset.map(({ serverId }) => serverId).join(', ');
   const range = `[${start}, ${end ?? '…'})`;
   const lost = loss === undefined ? '' : `, loss accepted from ${loss.from}`;
-  const kept = archive === undefined ? '' : ', read from the repository';
+  const retained = archive === undefined ? '' : ', read from the repository';
   const later =
     copies === undefined ? '' : `, later copies on ${copies.map((one) => one.serverId).join(', ')}`;
-  return `loglet ${logletId} ${range} on ${servers}, ${describeDurability(durability)}${lost}${kept}${later}`;
+  return `loglet ${logletId} ${range} on ${servers}, ${describeDurability(durability)}${lost}${retained}${later}`;
 }
 
 function same(a: unknown, b: unknown): boolean {

@@ -5,7 +5,7 @@ import { smallest, sumBy } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
-import { type BackupDeps, backupDeps, dataDeps, idOf } from '../../engines/backups.ts';
+import { type BackupDeps, backupDeps, dataDeps, formatId } from '../../engines/backups.ts';
 import { neededByPoints } from '../../engines/restorePoints.ts';
 import type { NamedData } from '../../repository/data/format.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
@@ -47,8 +47,8 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
         String(log.deleted.length + (log.data?.length ?? 0)),
         log.skipped ?? '',
       ]);
-      const said = count === 0 ? 'There is nothing to delete.' : 'Nothing was deleted.';
-      const ending = result.applied ? '' : `\n${said}`;
+      const message = count === 0 ? 'There is nothing to delete.' : 'Nothing was deleted.';
+      const ending = result.applied ? '' : `\n${message}`;
       return `${app.out.table(['log', 'kept', result.applied ? 'deleted' : 'to delete', ''], rows)}${ending}`;
     },
     result.applied || count === 0 ? undefined : sameCommand(app.typed, '--confirm'),
@@ -56,7 +56,7 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
   return EXIT.done;
 };
 
-type Place = Prunable & { readonly ref: SnapshotRef; readonly chain?: Chain };
+type HistoryEntry = Prunable & { readonly ref: SnapshotRef; readonly chain?: Chain };
 
 /** What a prune would delete, and of whom. */
 interface PrunePlan {
@@ -99,27 +99,27 @@ export async function planPruneBackups(
 }
 
 async function planLog(snapshots: BackupDeps['snapshots'], logId: LogId, retention: Retention) {
-  const places: Place[] = [];
+  const entries: HistoryEntry[] = [];
   for await (const found of snapshots.documents(logId)) {
     if ('problem' in found)
       return {
         logId,
-        kept: places.length,
+        kept: entries.length,
         chains: [],
         delete: [],
         newest: undefined,
-        skipped: `${idOf(found.ref)} is damaged.`,
+        skipped: `${formatId(found.ref)} is damaged.`,
       };
     const { kind, version, takenAt } = found.document;
     const chain = found.document.kind === 'snapshot' ? found.document.chain : undefined;
     if (kind === 'snapshot' || kind === 'gap')
-      places.push({ ref: found.ref, version, kind, takenAt, ...(chain && { chain }) });
+      entries.push({ ref: found.ref, version, kind, takenAt, ...(chain && { chain }) });
   }
-  const superfluous = planPrune(places, retention);
-  const kept = places.slice(superfluous.length).filter(({ kind }) => kind === 'snapshot');
-  const chains = kept.flatMap(({ chain }) => chain ?? []);
+  const superfluous = planPrune(entries, retention);
+  const retained = entries.slice(superfluous.length).filter(({ kind }) => kind === 'snapshot');
+  const chains = retained.flatMap(({ chain }) => chain ?? []);
   const refs = superfluous.map(({ ref }) => ref);
-  return { logId, kept: kept.length, chains, delete: refs, newest: kept.at(-1)?.ref };
+  return { logId, kept: retained.length, chains, delete: refs, newest: retained.at(-1)?.ref };
 }
 
 /**
@@ -152,7 +152,7 @@ export function describePrune(
     logs: plan.logs.map(({ logId, kept, delete: refs, skipped, data }) => ({
       logId,
       kept,
-      deleted: refs.map(idOf),
+      deleted: refs.map(formatId),
       ...(skipped !== undefined && { skipped }),
       ...(data && { data: [...data] }),
     })),
@@ -207,26 +207,26 @@ interface NamedObject {
  */
 function prunableData(
   all: readonly NamedObject[],
-  kept: readonly Chain[],
+  retained: readonly Chain[],
   pointsFrom: Position = NEVER,
 ): string[] {
   // Nobody tells what is needed.
-  if (kept.length === 0) return [];
-  const trimmed = kept.map(({ trimPoint }) => trimPoint).reduce(smallest, pointsFrom);
+  if (retained.length === 0) return [];
+  const trimmed = retained.map(({ trimPoint }) => trimPoint).reduce(smallest, pointsFrom);
   return all
-    .filter(({ named, superfluous }) => superfluous || endOf(named, kept) <= trimmed)
+    .filter(({ named, superfluous }) => superfluous || endOf(named, retained) <= trimmed)
     .map(({ named }) => named.key);
 }
 
 /** A manifest of a part ends where its segment does. Where no chain lists that segment, the manifest stays. */
-function endOf(named: NamedData, kept: readonly Chain[]): Position {
+function endOf(named: NamedData, retained: readonly Chain[]): Position {
   switch (named.kind) {
     case 'object':
       return named.object.to;
     case 'segment':
       return named.ref.end;
     case 'part': {
-      const segment = kept
+      const segment = retained
         .flatMap(({ segments }) => segments)
         .find(({ logletId }) => logletId === named.logletId);
       return segment?.end ?? NEVER;

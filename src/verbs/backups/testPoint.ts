@@ -12,7 +12,7 @@ import { pointTitle } from '../../plans/text.ts';
 import { type NativePoint, pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
 import type { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
 import { applyRestorePoint, planRestorePoint } from '../restore/native/apply.ts';
-import { lookAtPoint } from '../restore/native/observe.ts';
+import { observePoint } from '../restore/native/observe.ts';
 import { verify } from '../verify/command.ts';
 
 /** `backups test-restore --point`: the proof that a point can be restored, and how long it took. */
@@ -38,7 +38,7 @@ export async function testRestorePoint(
 ): Promise<PointTested> {
   const { clock, random } = into;
   const startedAt = clock.now();
-  const plan = planRestorePoint(await lookAtPoint(into, repository, point));
+  const plan = planRestorePoint(await observePoint(into, repository, point));
   const problems = [...plan.problems];
   if (plan.decision === 'apply') {
     const { journal } = memoryJournal({ runId: random.ulid(), clock });

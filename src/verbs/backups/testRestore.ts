@@ -8,9 +8,9 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
-import { type BackupDeps, backupDeps, findSnapshot, idOf } from '../../engines/backups.ts';
+import { type BackupDeps, backupDeps, findSnapshot, formatId } from '../../engines/backups.ts';
 import { REPORTED } from '../../engines/native/verifyBackups.ts';
-import { mustBeNative, pointsOf } from '../../engines/restorePoints.ts';
+import { openPoints, requireNative } from '../../engines/restorePoints.ts';
 import { askStates } from '../../log/client/loglets/loglet.ts';
 import type { LogServer } from '../../log/LogServer.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
@@ -28,8 +28,8 @@ export const backupsTestRestoreCommand: Command<Cli & Clusters & Servers> = asyn
   const point = options.text('point');
   if (point !== undefined) {
     if (ids.length > 0) throw usageError('Name snapshots or a restore point, not both.');
-    const points = pointsOf(connection);
-    const found = mustBeNative(await points.find(point, connection.cluster.clusterId));
+    const points = openPoints(connection);
+    const found = requireNative(await points.find(point, connection.cluster.clusterId));
     const tested = await testRestorePoint(points, found, await throwAwayCluster(app, connection));
     app.out.result(tested, () => pointTestedText(tested));
     return tested.ok ? EXIT.done : EXIT.refused;
@@ -38,7 +38,7 @@ export const backupsTestRestoreCommand: Command<Cli & Clusters & Servers> = asyn
   const deps = { ...backupDeps(connection), logServers };
   const into = await app.openThrowAwayMetaStore(connection.config);
   const result = await testRestore({ deps, into, clock: app.clock }, ids);
-  app.out.result(result, () => textOf(app, result));
+  app.out.result(result, () => toText(app, result));
   return EXITS[result.verdict];
 };
 
@@ -48,7 +48,7 @@ const EXITS: Readonly<Record<TestRestoreResult['verdict'], ExitCode>> = {
   mismatch: EXIT.refused,
 };
 
-function textOf(app: Cli & Clusters & Servers, { logs, durationMs, repository }: TestRestoreResult): string {
+function toText(app: Cli & Clusters & Servers, { logs, durationMs, repository }: TestRestoreResult): string {
   if (logs.length === 0)
     return `${repository} holds no snapshot of this cluster: there is nothing to restore.`;
   const rows = logs.map((log) => [
@@ -87,7 +87,7 @@ export async function testRestore(run: TestRestore, ids: readonly string[] = [])
     const ref = await findSnapshot(run.deps, id);
     logs.push(await restoreLog(run, ref.logId, () => run.deps.snapshots.find(ref)));
   }
-  const verdict = verdictOf(logs);
+  const verdict = decideVerdict(logs);
   return {
     ok: verdict === 'ok',
     repository: run.deps.snapshots.repository.url,
@@ -121,7 +121,7 @@ async function restoreLog(
         ? `Log ${logId} has no such snapshot.`
         : `The snapshot of ${describeRef(found.ref)} cannot be used: ${found.problem}`;
     const kind = found === undefined ? ('behind' as const) : ('mismatch' as const);
-    const named = found === undefined ? null : idOf(found.ref);
+    const named = found === undefined ? null : formatId(found.ref);
     return { ...nothing(logId), id: named, problems: [{ kind, message }], durationMs: took() };
   }
   const { chain } = found.document;
@@ -137,7 +137,7 @@ async function restoreLog(
     });
   return {
     logId,
-    id: idOf(found.ref),
+    id: formatId(found.ref),
     generation: chain.generation,
     version: chain.version,
     restored,
@@ -175,7 +175,7 @@ function nothing(logId: LogId): Omit<RestoredLog, 'problems' | 'durationMs'> {
   };
 }
 
-function verdictOf(logs: readonly RestoredLog[]): TestRestoreResult['verdict'] {
+function decideVerdict(logs: readonly RestoredLog[]): TestRestoreResult['verdict'] {
   const kinds = new Set(logs.flatMap(({ problems }) => problems.map(({ kind }) => kind)));
   if (kinds.has('mismatch')) return 'mismatch';
   return kinds.size > 0 || logs.length === 0 ? 'attention' : 'ok';
@@ -193,7 +193,7 @@ async function compareWithLoglets(
   for (const segment of chain.segments) {
     const members = segment.nodeset.map(({ serverId }) => serverId);
     const replies = await askStates(logServers, members, segment.logletId);
-    const copies = replies.flatMap((reply) => (reply.said === 'yes' ? [reply.value] : []));
+    const copies = replies.flatMap((reply) => (reply.kind === 'yes' ? [reply.value] : []));
     const found = compareSegment(chain, segment, copies);
     problems.push(...found);
     if (copies.length > 0 && !found.some(({ kind }) => kind === 'mismatch')) confirmed += 1;
@@ -248,14 +248,14 @@ async function compareWithRegister(
   const standing = REPORTED[state];
   if (state === 'same') return { standing, behind: 0, problems: [] };
   const behind = state === 'newer' && register !== undefined ? versionsBehind(register, chain) : null;
-  const said = {
+  const fields = {
     lost: `The MetaStore has no chain of log ${logId}: there is nothing alive to compare with.`,
     older: `The register of log ${logId} is at version ${register?.version}, older than this snapshot, ${version}.`,
     diverged: `The register of log ${logId}, version ${register?.version}, does not continue this snapshot, version ${version}: it holds another history.`,
     newer: `The register of log ${logId} is ${behind} ${behind === 1 ? 'version' : 'versions'} further, at ${register?.version}.`,
   } as const;
   const kind = state === 'lost' ? 'unproven' : state === 'newer' ? 'behind' : 'mismatch';
-  return { standing, behind, problems: [{ kind, message: said[state] }] };
+  return { standing, behind, problems: [{ kind, message: fields[state] }] };
 }
 
 export const testRestoreResultSchema = z.object({

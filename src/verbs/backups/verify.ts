@@ -3,7 +3,7 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { logId } from '../../core/ids.ts';
 import { backupDeps, dataDeps } from '../../engines/backups.ts';
 import { type LogVerdict, verifyBackups } from '../../engines/native/verifyBackups.ts';
-import { byLogs, someOf } from '../../plans/text.ts';
+import { byLogs, truncateLines } from '../../plans/text.ts';
 
 /** How the MetaStore stands to the newest snapshot. */
 const REGISTER = {
@@ -57,7 +57,7 @@ export const backupsVerifyCommand: Command<Cli & Clusters> = async (app, _, opti
     const needed = result.logs.some(({ register }) => register === 'lost' || register === 'backwards');
     const next = 'The MetaStore has lost something that the backups have. `vlog-dr guide` leads through it.';
     const verdicts = rows.length > MOST_ROWS ? byLogs(together) : [app.out.table(head, rows)];
-    return [...verdicts, ...someOf(problems), ...(needed ? [next] : [])].join('\n');
+    return [...verdicts, ...truncateLines(problems), ...(needed ? [next] : [])].join('\n');
   });
   return result.ok ? EXIT.done : EXIT.attention;
 };

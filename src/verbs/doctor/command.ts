@@ -9,9 +9,9 @@ import type { ServerStatus } from '../../core/logletState.ts';
 import { logsText } from '../../core/logNames.ts';
 import { type AnyConfig, clusterIdIn } from '../../engines/config/config.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
-import { restateParts } from '../../engines/connection.ts';
+import { restateDeps } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
-import { mustBeNative, pointsOf, restatePoint } from '../../engines/restorePoints.ts';
+import { openPoints, requireNative, restatePoint } from '../../engines/restorePoints.ts';
 import type { LogServer } from '../../log/LogServer.ts';
 import type { PlanApp } from '../../plans/flow.ts';
 import type { RunSummary } from '../../plans/runs/journal.ts';
@@ -20,7 +20,7 @@ import type { RestorePoint } from '../../repository/snapshots/restorePoint.ts';
 import type { ClockReading } from '../../system/ports.ts';
 import { assess } from '../assess/native/assess.ts';
 import type { Assessment } from '../assess/result.ts';
-import { heldLog, inLanes } from '../restore/native/observe.ts';
+import { heldLog, mapLimit } from '../restore/native/observe.ts';
 import { verifyRestatePoint } from '../restore/restate/observe.ts';
 import { clockChecks, type DoctorCheck } from './clocks.ts';
 import { examineRestate } from './restate.ts';
@@ -29,7 +29,7 @@ import { examineRestate } from './restate.ts';
 export const doctorCommand: Command<PlanApp & Endpoints> = async (app) => {
   const config = await app.anyConfig();
   const checks = [
-    { check: `Configuration ${config.file}`, ...identityOf(config) },
+    { check: `Configuration ${config.file}`, ...checkIdentity(config) },
     await stateCheck(app, config),
     ...(await checkCluster(app)),
   ];
@@ -41,10 +41,10 @@ export const doctorCommand: Command<PlanApp & Endpoints> = async (app) => {
     );
     return [...lines, ok ? 'Ready.' : 'See the lines that are not ok.'].join('\n');
   });
-  return exitCodeOf(checks);
+  return toExitCode(checks);
 };
 
-function identityOf(config: AnyConfig): Pick<DoctorCheck, 'state' | 'detail'> {
+function checkIdentity(config: AnyConfig): Pick<DoctorCheck, 'state' | 'detail'> {
   const id = clusterIdIn(config);
   const { name } = config.cluster;
   if (config.driver === 'native') return { state: 'ok', detail: `cluster ${name}, ${id}` };
@@ -99,13 +99,13 @@ async function stateCheck(app: PlanApp & Endpoints, config: AnyConfig): Promise<
 /** Without those whose command was carried out since, in another run. */
 function openRuns(runs: readonly RunSummary[]): RunSummary[] {
   return runs.filter(
-    ({ state, command }, place) =>
+    ({ state, command }, index) =>
       ['interrupted', 'killed', 'failed'].includes(state) &&
-      !runs.slice(place).some((later) => later.command === command && later.state === 'done'),
+      !runs.slice(index).some((later) => later.command === command && later.state === 'done'),
   );
 }
 
-function exitCodeOf(checks: readonly DoctorCheck[]): ExitCode {
+function toExitCode(checks: readonly DoctorCheck[]): ExitCode {
   const servers = checks.filter(({ part }) => part === 'server');
   if (servers.length > 0 && servers.every(({ state }) => state === 'failed')) return EXIT.unreachable;
   return checks.every(({ state }) => state === 'ok') ? EXIT.done : EXIT.attention;
@@ -121,20 +121,20 @@ interface DoctorRequest {
 /** Whether a recovery could be done from here: every part is asked, nothing is changed for good. */
 async function examineCluster(request: DoctorRequest): Promise<DoctorCheck[]> {
   const { cluster } = request;
-  const [servers, look, repository, clocks] = await Promise.all([
+  const [servers, observed, repository, clocks] = await Promise.all([
     Promise.all(
       [...cluster.logServers.values()].map(async (server) => ({
         id: server.serverId,
         check: await checkServer(request, server),
       })),
     ),
-    lookAt(cluster),
+    tryAssess(cluster),
     checkRepository(cluster),
     request.clocks(),
   ]);
   return [
-    ...servers.map(({ id, check }) => ({ ...withState(id, check, look), part: 'server' as const })),
-    checkMetaStore(cluster, look),
+    ...servers.map(({ id, check }) => ({ ...withState(id, check, observed), part: 'server' as const })),
+    checkMetaStore(cluster, observed),
     { ...repository, part: 'repository' },
     ...clockChecks(clocks),
   ];
@@ -188,7 +188,7 @@ function outdated(software: string, status: ServerStatus): Problem | undefined {
 }
 
 /** What `assess` sees, or why it cannot: a server may have missed a recovery, a MetaStore that answers may have lost chains. */
-async function lookAt(cluster: Cluster): Promise<Assessment | string> {
+async function tryAssess(cluster: Cluster): Promise<Assessment | string> {
   try {
     return await assess(cluster);
   } catch (error) {
@@ -198,20 +198,21 @@ async function lookAt(cluster: Cluster): Promise<Assessment | string> {
   }
 }
 
-function withState(serverId: ServerId, one: DoctorCheck, look: Assessment | string): DoctorCheck {
-  const server = typeof look === 'string' ? undefined : look.logServers.find(({ id }) => id === serverId);
+function withState(serverId: ServerId, one: DoctorCheck, observed: Assessment | string): DoctorCheck {
+  const server =
+    typeof observed === 'string' ? undefined : observed.logServers.find(({ id }) => id === serverId);
   return one.state === 'ok' && server?.state === 'stale'
     ? { ...one, state: 'warning', detail: 'it missed a recovery: `vlog-dr fence`' }
     : one;
 }
 
-function checkMetaStore({ metaStore }: Cluster, look: Assessment | string): DoctorCheck {
+function checkMetaStore({ metaStore }: Cluster, observed: Assessment | string): DoctorCheck {
   const check = `MetaStore ${metaStore.description.kind} at ${metaStore.description.endpoints.join(', ')}`;
-  if (typeof look === 'string') return { check, state: 'failed', detail: look };
-  const wrong = look.causes.find(({ code }) => /^(METASTORE|REGISTER)_/.test(code));
+  if (typeof observed === 'string') return { check, state: 'failed', detail: observed };
+  const wrong = observed.causes.find(({ code }) => /^(METASTORE|REGISTER)_/.test(code));
   if (wrong !== undefined)
     return { check, state: wrong.severity === 'critical' ? 'failed' : 'warning', detail: wrong.message };
-  const logs = look.logs.map(({ logId }) => logId);
+  const logs = observed.logs.map(({ logId }) => logId);
   return { check, state: 'ok', detail: logs.length === 0 ? 'no logs' : `knows ${logsText(logs)}` };
 }
 
@@ -235,7 +236,7 @@ async function checkRepository({ snapshots }: Cluster): Promise<DoctorCheck> {
 async function checkRestorePoint(connection: AnyConnection): Promise<DoctorCheck> {
   const check = 'Newest restore point';
   try {
-    const { point, problems } = await newestOf(connection);
+    const { point, problems } = await findNewestPoint(connection);
     const made = `${point.name ?? point.id} of ${momentText(point.at)}`;
     const [problem] = problems;
     return problem === undefined
@@ -251,17 +252,17 @@ async function checkRestorePoint(connection: AnyConnection): Promise<DoctorCheck
   }
 }
 
-async function newestOf(
+async function findNewestPoint(
   connection: AnyConnection,
 ): Promise<{ readonly point: RestorePoint; readonly problems: readonly string[] }> {
   if (connection.engine === 'restate') {
     const found = await restatePoint(connection, 'latest');
-    const { problems } = await verifyRestatePoint(restateParts(connection), found);
+    const { problems } = await verifyRestatePoint(restateDeps(connection), found);
     return { point: found.point, problems };
   }
-  const points = pointsOf(connection);
-  const point = mustBeNative(await points.find('latest', connection.cluster.clusterId));
+  const points = openPoints(connection);
+  const point = requireNative(await points.find('latest', connection.cluster.clusterId));
   const archive = new LogArchive({ repository: points.repository, clusterId: point.cluster.id });
-  const logs = await inLanes(point.logs, (log) => heldLog(archive, log));
+  const logs = await mapLimit(point.logs, (log) => heldLog(archive, log));
   return { point, problems: logs.flatMap(({ problems }) => problems) };
 }

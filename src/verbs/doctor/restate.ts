@@ -6,10 +6,10 @@ import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts';
 import { SCHEMA } from '../../core/restate/values.ts';
 import type { ExpectedOwner } from '../../engines/restate/backup.ts';
-import type { NodeHands, RestateCluster } from '../../engines/restate/Cluster.ts';
-import { mustTakeChains } from '../../engines/restate/extend.ts';
+import type { NodeControl, RestateCluster } from '../../engines/restate/Cluster.ts';
+import { assertTakesChains } from '../../engines/restate/extend.ts';
 import { cachedNodes } from '../../engines/restate/identity.ts';
-import { storeKindOf } from '../../engines/restate/observe.ts';
+import { detectStoreKind } from '../../engines/restate/observe.ts';
 import type { SetBackups } from '../../repository/registerSets.ts';
 import type { DoctorCheck } from './clocks.ts';
 
@@ -17,12 +17,12 @@ interface RestateDoctorRequest {
   readonly cluster: RestateCluster;
   readonly expected: ExpectedOwner;
   readonly backups?: SetBackups;
-  readonly hands: NodeHands;
+  readonly processControl: NodeControl;
 }
 
 /** Whether a recovery could be done from here: nodes, store, backups, and who could stop and start what. */
 export async function examineRestate(request: RestateDoctorRequest): Promise<DoctorCheck[]> {
-  const nodes = await request.cluster.look();
+  const nodes = await request.cluster.observe();
   const signs = await request.cluster.signsOfLife(nodes);
   return [
     ...nodes.map((node) => ({
@@ -33,7 +33,7 @@ export async function examineRestate(request: RestateDoctorRequest): Promise<Doc
     })),
     await checkStore(request),
     await checkBackups(request),
-    checkHands(request),
+    checkProcessControl(request),
   ];
 }
 
@@ -41,11 +41,11 @@ export async function examineRestate(request: RestateDoctorRequest): Promise<Doc
 function checkSilent(
   address: string,
   reason: string,
-  looks: readonly NodeEvidence[],
+  observed: readonly NodeEvidence[],
   signs: readonly SignOfLife[],
 ): DoctorCheck {
   const check = `Node ${address}`;
-  const listed = looks.flatMap((look) => cachedNodes(look)?.nodes ?? []);
+  const listed = observed.flatMap((observed) => cachedNodes(observed)?.nodes ?? []);
   const node = listed.find((one) => sameAddress(one.address, address));
   if (listed.length > 0 && node === undefined)
     return {
@@ -95,7 +95,7 @@ async function checkStore({ cluster }: RestateDoctorRequest): Promise<DoctorChec
     if (filling !== undefined) return { check, state: 'warning', detail: filling.message };
     if (health === 'degraded')
       return { check, state: 'warning', detail: `not all is well: ${down.join(', ')}` };
-    await mustTakeChains(cluster);
+    await assertTakesChains(cluster);
     return { check, state: 'ok', detail: `takes writes, ${members.length} members` };
   } catch (error) {
     if (!isPortError(error)) throw error;
@@ -136,12 +136,12 @@ async function checkBackups({ backups, expected }: RestateDoctorRequest): Promis
 }
 
 /** Whom a recovery that must stop nodes would ask. */
-function checkHands({ hands, cluster }: RestateDoctorRequest): DoctorCheck {
+function checkProcessControl({ processControl, cluster }: RestateDoctorRequest): DoctorCheck {
   const check = 'Stopping and starting nodes';
-  if (hands.hands === 'tool')
+  if (processControl.controlledBy === 'tool')
     return { check, state: 'ok', detail: 'all run on this machine: done from here' };
-  const known = hands.places.filter(({ dataDir }) => dataDir !== undefined).length;
-  if (storeKindOf(cluster.registers) !== 'builtin' || known === hands.places.length)
+  const known = processControl.locations.filter(({ dataDir }) => dataDir !== undefined).length;
+  if (detectStoreKind(cluster.registers) !== 'builtin' || known === processControl.locations.length)
     return { check, state: 'ok', detail: 'done by you; what to type on each host is said' };
   return {
     check,

@@ -56,7 +56,7 @@ export function applyFence(input: Applying<FencePlan>): Promise<FenceResult> {
 
 async function adopt(cluster: Cluster, plan: FencePlan, behind: readonly ServerId[]): Promise<ServerId[]> {
   const replies = await askAll(cluster.logServers, behind, (server) => server.adopt(plan.generation));
-  const refused = replies.filter((reply) => reply.said === 'no' && reply.refusal.code === 'staleGeneration');
+  const refused = replies.filter((reply) => reply.kind === 'no' && reply.refusal.code === 'staleGeneration');
   if (refused.length > 0)
     throw new DrError('E_STALE_GENERATION', {
       message: `${describeReplies(refused)}: their generation is later than ${describeGeneration(plan.generation)} by now. No loglet was changed.`,
@@ -81,7 +81,7 @@ async function setAside(cluster: Cluster, plan: FencePlan): Promise<ServerId[]> 
 export const fenceKind: PlanKind<FencePlan> = {
   steps: fenceSteps,
   text: fenceText,
-  exitOf,
+  exitCode: chooseExit,
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_STALE_GENERATION'),
   apply: async (plan, { cluster, journal }) => {
     const result = await applyFence({ cluster, plan, journal });
@@ -91,7 +91,7 @@ export const fenceKind: PlanKind<FencePlan> = {
       next: plan.servers.some(({ state }) => state === 'silent')
         ? '`vlog-dr fence --apply` when the silent servers return, or --watch.'
         : undefined,
-      exit: exitOf(plan),
+      exit: chooseExit(plan),
     };
   },
 };
@@ -100,7 +100,7 @@ export const fenceKind: PlanKind<FencePlan> = {
  * A server that nobody could fence may still come back and obey the old control plane; and entries that the log does not
  * have want somebody to look at them.
  */
-function exitOf(plan: FencePlan): ExitCode {
+function chooseExit(plan: FencePlan): ExitCode {
   const isOpen = plan.servers.some((server) => server.state === 'silent' || server.state === 'other cluster');
   const holdsMore = plan.quarantine.some((loglet) => loglet.entries !== undefined);
   return isOpen || holdsMore || plan.decision === 'refuse' ? EXIT.attention : EXIT.done;

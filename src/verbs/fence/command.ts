@@ -35,12 +35,12 @@ export async function watch(
   connection: Connection,
   { everyMs, apply }: { everyMs: number; apply: boolean },
 ): Promise<ExitCode> {
-  let said = '';
+  let message = '';
   let trouble = '';
   while (!app.signal.aborted) {
     const plan = await planNow(connection);
-    if (plan.planId !== said) {
-      said = plan.planId;
+    if (plan.planId !== message) {
+      message = plan.planId;
       const next = apply ? undefined : app.typed && nextByDecision(plan, app.typed);
       app.out.line({ ...plan, applied: false }, withNext(fenceKind.text(plan, app.out), next));
     }

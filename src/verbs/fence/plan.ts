@@ -85,7 +85,7 @@ export function draftFence({ observation, clusterName }: FencePlanInput): Draft<
     return gone.length > 0 && (answer.kind !== 'silent' || gone.length === stores.length);
   };
   const servers = observation.servers.map((server) => describe(server, generation, isOut(server)));
-  const quarantine = quarantineOf(observation);
+  const quarantine = findQuarantine(observation);
   const blocking = unfinished(observation, generation, seen.registered);
   const body: Omit<FencePlan, 'planId' | 'decision' | 'actions'> = {
     schemaVersion: 1,
@@ -157,7 +157,7 @@ interface Found {
   entries: { from: Position; to: Position } | undefined;
 }
 
-function quarantineOf(observation: Observation): FencePlan['quarantine'] {
+function findQuarantine(observation: Observation): FencePlan['quarantine'] {
   return observation.registers.flatMap(({ logId, chain }) => {
     return [...foundIn(observation, logId).values()].flatMap((found) => {
       const because = whyOutside(chain, found.state);

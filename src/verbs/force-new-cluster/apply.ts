@@ -144,7 +144,7 @@ interface ForceNewClusterApply extends EtcdContext<MetaStore> {
 export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
   steps: forceNewClusterSteps,
   text: forceNewClusterText,
-  exitOf,
+  exitCode: chooseExit,
   refuseUnlessApplicable: (plan) => {
     refuseUnlessApplicable(plan.rebuild);
     refuseByDecision(plan);
@@ -165,7 +165,7 @@ export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
 };
 
 /** An old member that came back, or anything unproven, is attention: nothing was asked for yet but a plan. */
-function exitOf(plan: ForceNewClusterPlan): ExitCode {
+function chooseExit(plan: ForceNewClusterPlan): ExitCode {
   const isClear = plan.problems.length === 0 && exitOfRebuild(plan.rebuild) === EXIT.done;
   return isClear ? EXIT.done : EXIT.attention;
 }
@@ -196,8 +196,8 @@ function titleText({ start, engine, rebuild, serving, additions }: ForceNewClust
 }
 
 function memberText({ name, clientUrl, state, old, detail, ended }: PlannedMember): string {
-  const said = ended ? ' (its process has ended)' : detail === undefined ? '' : ` (${detail})`;
-  return `Member ${name} at ${clientUrl}: ${old ? 'OLD, of another cluster' : state}${said}`;
+  const message = ended ? ' (its process has ended)' : detail === undefined ? '' : ` (${detail})`;
+  return `Member ${name} at ${clientUrl}: ${old ? 'OLD, of another cluster' : state}${message}`;
 }
 
 function survivorText(survivor: ForceNewClusterPlan['survivors'][number]): string[] {

@@ -5,15 +5,15 @@ import { DrError } from '../../core/errors.ts';
 import { recoveryId } from '../../core/ids.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import type { MetaStoreAdmin, SurvivorPlace } from '../../engines/MetaStoreAdmin.ts';
-import { type EtcdRemains, lookAtEtcd } from '../../engines/survivors.ts';
-import { checkOf, evidenceFrom, openEvidence } from '../../plans/evidence.ts';
+import type { MetaStoreAdmin, SurvivorSource } from '../../engines/MetaStoreAdmin.ts';
+import { type EtcdRemains, observeEtcd } from '../../engines/survivors.ts';
+import { evidenceFrom, openEvidence, parseCheckTime } from '../../plans/evidence.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { consentFrom } from '../rebuild-metastore/command.ts';
 import { rebuildRegisters } from '../rebuild-metastore/restate/command.ts';
-import { newEtcdOf } from '../rebuild-metastore/restate/etcdPlan.ts';
+import { planNewEtcd } from '../rebuild-metastore/restate/etcdPlan.ts';
 import { forceNewClusterKind, planForceNewCluster } from './apply.ts';
-import { lookAtRemains, type Remains } from './observe.ts';
+import { observeRemains, type Remains } from './observe.ts';
 
 /** `force-new-cluster`: a MetaStore again after its majority was lost, from a survivor and the loglets. */
 export const forceNewClusterCommand: Command<PlanApp> = async (app, _, options): Promise<ExitCode> => {
@@ -28,9 +28,14 @@ export const forceNewClusterCommand: Command<PlanApp> = async (app, _, options):
   const growTo = wantedMembers(options, admin);
   const stage = app.reporter.stage('looking at copies of what is left');
   const given = survivorsIn(app, options);
-  const remains = await lookAtRemains({ cluster, admin, given, extra: { ...extra, ...checkOf(options) } });
+  const remains = await observeRemains({
+    cluster,
+    admin,
+    given,
+    extra: { ...extra, ...parseCheckTime(options) },
+  });
   stage.done(foundText(remains));
-  mustKnowSomething(remains);
+  requireEvidence(remains);
   const plan = planForceNewCluster({
     cluster: { id: cluster.clusterId, name: cluster.name },
     remains,
@@ -65,16 +70,16 @@ async function forceRestate(
   }
   const growTo = wantedMembers(options, admin);
   const stage = app.reporter.stage('looking at copies of what is left of the etcd');
-  const remains = await lookAtEtcd(admin, survivorsIn(app, options));
+  const remains = await observeEtcd(admin, survivorsIn(app, options));
   stage.done(foundText(remains));
   const token = `${connection.config.cluster.name}-${app.random.ulid()}`;
-  const newEtcd = newEtcdOf(remains, { growTo, token });
+  const newEtcd = planNewEtcd(remains, { growTo, token });
   return await rebuildRegisters(app, connection, options, { command, remains, newEtcd });
 }
 
-function survivorsIn(app: PlanApp, options: Options): SurvivorPlace[] {
-  const named = (origin: SurvivorPlace['origin'], option: string) =>
-    options.texts(option).map((path): SurvivorPlace => ({ origin, name: app.absolute(path) }));
+function survivorsIn(app: PlanApp, options: Options): SurvivorSource[] {
+  const named = (origin: SurvivorSource['origin'], option: string) =>
+    options.texts(option).map((path): SurvivorSource => ({ origin, name: app.absolute(path) }));
   return [...named('data directory', 'dataDir'), ...named('snapshot', 'snapshot')];
 }
 
@@ -102,7 +107,7 @@ function foundText({ members, survivors, serving }: Remains | EtcdRemains): stri
   return `${answering} of ${members.length} members answer, none serves; ${readable} survivors can be read`;
 }
 
-function mustKnowSomething({ observation, engine, survivors }: Remains): void {
+function requireEvidence({ observation, engine, survivors }: Remains): void {
   if (engine === 'file' && !observation.registerReadable)
     throw new DrError('E_METASTORE_UNAVAILABLE', {
       message: 'The MetaStore that is to be filled does not answer. Nothing was changed.',

@@ -7,7 +7,7 @@ import {
   greatestGeneration,
 } from '../../core/generation.ts';
 import { recoveryId } from '../../core/ids.ts';
-import type { MemberLook, MetaStoreAdmin, SurvivorPlace } from '../../engines/MetaStoreAdmin.ts';
+import type { MemberStatus, MetaStoreAdmin, SurvivorSource } from '../../engines/MetaStoreAdmin.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../engines/native/observe.ts';
 import { compareRevisions, type FoundSurvivor, readSurvivors } from '../../engines/survivors.ts';
@@ -16,26 +16,26 @@ import type { MetaStore } from '../../log/MetaStore.ts';
 /** Everything that is left of the MetaStore, and of what else knows the chains. */
 export interface Remains {
   readonly engine: 'etcd' | 'file';
-  readonly hands: 'tool' | 'operator';
-  readonly members: readonly MemberLook[];
+  readonly controlledBy: 'tool' | 'operator';
+  readonly members: readonly MemberStatus[];
   /** Members of one cluster that a linearizable read goes through. Empty: the majority is lost. */
-  readonly serving: readonly MemberLook[];
+  readonly serving: readonly MemberStatus[];
   readonly survivors: readonly FoundSurvivor[];
   readonly chosen: FoundSurvivor | undefined;
   readonly observation: Observation;
 }
 
-interface LookRequest {
+interface ObserveRequest {
   readonly cluster: Cluster;
   readonly admin: MetaStoreAdmin;
   /** As the operator named them. */
-  readonly given: readonly SurvivorPlace[];
+  readonly given: readonly SurvivorSource[];
   readonly extra: ExtraEvidence;
 }
 
 /** Read-only: originals are copied, and only copies are opened. */
-export async function lookAtRemains({ cluster, admin, given, extra }: LookRequest): Promise<Remains> {
-  const members = await admin.look();
+export async function observeRemains({ cluster, admin, given, extra }: ObserveRequest): Promise<Remains> {
+  const members = await admin.observe();
   const serving = await servingCluster(cluster, admin, members);
   const survivors = await readSurvivors(admin, { members, serving }, given);
   const chosen = serving.length > 0 || admin.kind === 'file' ? undefined : chooseSurvivor(survivors);
@@ -43,8 +43,8 @@ export async function lookAtRemains({ cluster, admin, given, extra }: LookReques
   try {
     const evidence = { ...extra, caches: [...(extra.caches ?? []), ...chainsOf(survivors)] };
     const observation = await observe(cluster, evidence, into.registers);
-    const { kind: engine, hands } = admin;
-    return { engine, hands, members, serving, survivors, chosen, observation };
+    const { kind: engine, controlledBy } = admin;
+    return { engine, controlledBy, members, serving, survivors, chosen, observation };
   } finally {
     await into.close();
   }
@@ -64,8 +64,8 @@ function chainsOf(survivors: readonly FoundSurvivor[]): ChainEvidence[] {
 async function servingCluster(
   { reporter }: Cluster,
   admin: MetaStoreAdmin,
-  members: readonly MemberLook[],
-): Promise<readonly MemberLook[]> {
+  members: readonly MemberStatus[],
+): Promise<readonly MemberStatus[]> {
   const serving = members.filter(({ state }) => state === 'serves');
   const ids = [...new Set(serving.map(({ clusterId }) => clusterId))];
   if (ids.length <= 1) return serving;

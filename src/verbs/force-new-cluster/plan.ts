@@ -7,14 +7,14 @@ import type { FoundSurvivor } from '../../engines/survivors.ts';
 import { OLD_METASTORE_DESTROYED } from '../../plans/consent.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { listOf } from '../../plans/text.ts';
-import { type PlacedMember, placementOf } from '../place/members.ts';
+import { assessPlacement, type PlacedMember } from '../place/members.ts';
 import {
   describeMember,
   describeSurvivor,
   mayServeElsewhere,
-  type Places,
+  type Placement,
   placedMember,
-  placesOf,
+  placeMembers,
   problemsOfMaking,
 } from '../rebuild-metastore/etcd/plan.ts';
 import type { PlanInput } from '../rebuild-metastore/native/plan.ts';
@@ -40,7 +40,7 @@ export function draftForceNewCluster(
   planRebuild: (input: PlanInput) => RebuildPlan,
 ): Draft<ForceNewClusterPlan> {
   const { cluster, remains, consent, recoveryId } = input;
-  const { engine, hands, chosen, serving } = remains;
+  const { engine, controlledBy, chosen, serving } = remains;
   const start = serving.length > 0 || engine === 'file' ? 'running' : chosen ? 'survivor' : 'empty';
   const rebuild = planRebuild({
     observation: remains.observation,
@@ -50,8 +50,8 @@ export function draftForceNewCluster(
     // The majority that is lost today may come back tomorrow: its generation must be behind us then.
     renew: start !== 'running',
   });
-  const places = placesOf({ ...remains, growTo: input.growTo }, start);
-  const placed = placedMembers(input, places);
+  const placement = placeMembers({ ...remains, growTo: input.growTo }, start);
+  const placed = placedMembers(input, placement);
   const members = remains.members.map((member) => describeMember(member, serving));
   const needs = [
     ...new Set([
@@ -65,30 +65,30 @@ export function draftForceNewCluster(
     schemaVersion: 1 as const,
     kind: 'force-new-cluster' as const,
     cluster,
-    decision: isConsented ? decisionOf(rebuild, start, places) : 'refuse',
+    decision: isConsented ? decide(rebuild, start, placement) : 'refuse',
     engine,
     start,
-    hands,
+    hands: controlledBy,
     members,
     survivors: remains.survivors.map((one) => describeSurvivor(one, registersIn(one), one === chosen)),
-    stale: chosen === undefined ? [] : staleOf(chosen, rebuild),
+    stale: chosen === undefined ? [] : findStale(chosen, rebuild),
     // New with every recovery: who has it was made by this one.
     token: `${cluster.id}-${recoveryId}`,
-    ...places,
-    ...(engine === 'etcd' && { placement: placementOf(placed) }),
+    ...placement,
+    ...(engine === 'etcd' && { placement: assessPlacement(placed) }),
     rebuild,
     needs,
     given,
   };
   return {
     ...body,
-    problems: [...problemsOf(body), ...intolerable(placed, input.tolerance)],
-    assumptions: assumptionsOf(body),
+    problems: [...findProblems(body), ...intolerable(placed, input.tolerance)],
+    assumptions: listAssumptions(body),
   };
 }
 
 /** Members that neither serve nor are added, because they were there and are silent, count in their majority too. */
-function placedMembers({ remains }: ForceNewClusterInput, { first, serving, additions }: Places) {
+function placedMembers({ remains }: ForceNewClusterInput, { first, serving, additions }: Placement) {
   const peers = new Set(remains.serving.flatMap((one) => one.peers));
   const silent = remains.members.filter(
     (one) => peers.has(one.peerUrl) && !serving.some(({ name }) => name === one.name),
@@ -105,10 +105,10 @@ function intolerable(members: readonly PlacedMember[], tolerance: Tolerance | un
   ];
 }
 
-function decisionOf(
+function decide(
   rebuild: RebuildPlan,
   start: ForceNewClusterPlan['start'],
-  { additions }: Places,
+  { additions }: Placement,
 ): ForceNewClusterPlan['decision'] {
   if (rebuild.logs.some((log) => log.decision === 'refuse')) return 'refuse';
   const isIdle = rebuild.logs.every((log) => log.decision === 'nothing to do');
@@ -120,7 +120,7 @@ function registersIn({ contents }: FoundSurvivor): PlannedSurvivor['registers'] 
 }
 
 /** Segments that the evidence shows and the survivor has never heard of. */
-function staleOf({ contents }: FoundSurvivor, rebuild: RebuildPlan): ForceNewClusterPlan['stale'] {
+function findStale({ contents }: FoundSurvivor, rebuild: RebuildPlan): ForceNewClusterPlan['stale'] {
   return rebuild.logs.flatMap((log) => {
     const held = contents?.chains.find(({ logId }) => logId === log.logId);
     const known = new Set(held?.segments.map(({ logletId }) => logletId));
@@ -141,7 +141,7 @@ function givenIn(consent: Consent): string[] {
 type Body = Omit<ForceNewClusterPlan, 'planId' | 'actions' | 'problems' | 'assumptions'>;
 
 /** What to know before saying yes. */
-function problemsOf(plan: Body): string[] {
+function findProblems(plan: Body): string[] {
   return [
     ...plan.rebuild.logs.flatMap((log) =>
       log.decision === 'refuse' || log.decision === 'left out'
@@ -169,7 +169,7 @@ function missingMembers({ start, members, serving, additions }: Body): string[] 
   );
 }
 
-function assumptionsOf({ rebuild, start, members }: Body): readonly string[] {
+function listAssumptions({ rebuild, start, members }: Body): readonly string[] {
   if (start === 'running') return rebuild.assumptions;
   const silent = members.filter(({ state, ended }) => state === 'silent' && ended !== true);
   return listOf(

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema, versionSchema } from '../../core/codec/common.ts';
 import { chainIdentitySchema, chainSchema } from '../../core/codec/shapes.ts';
-import { memberPlaceSchema, startedMemberSchema } from '../../engines/MetaStoreAdmin.ts';
+import { memberConfigSchema, startedMemberSchema } from '../../engines/MetaStoreAdmin.ts';
 import { planHead, plannedResult } from '../../plans/plan.ts';
 import { memberPlacementSchema } from '../place/members.ts';
 import { plannedMemberSchema, survivorShape } from '../rebuild-metastore/etcd/schema.ts';
@@ -28,13 +28,13 @@ export const forceNewClusterPlanSchema = z.strictObject({
   ),
   token: z.string(),
   /** Absent where members serve already. */
-  first: memberPlaceSchema.exactOptional(),
+  first: memberConfigSchema.exactOptional(),
   /** Members of the cluster that serves, when it does. */
-  serving: z.array(memberPlaceSchema),
+  serving: z.array(memberConfigSchema),
   /** The engine's id of the cluster that serves, when one does. */
   servingClusterId: z.string().exactOptional(),
   /** Added one after the other. */
-  additions: z.array(memberPlaceSchema),
+  additions: z.array(memberConfigSchema),
   /** Where the members will stand, and which losses cost their majority. Absent for a MetaStore without members. */
   placement: memberPlacementSchema.exactOptional(),
   /** The chains, their generation and their proof: as `rebuild-metastore` plans them. */

@@ -1,5 +1,5 @@
 import type { Cli, Command, Endpoints, Files } from '../../cli/app.ts';
-import { flagOf, type Options, usageError } from '../../cli/options.ts';
+import { type Options, toFlag, usageError } from '../../cli/options.ts';
 import { initFromRepository } from './fromRepository.ts';
 import { initFromServer, initNew } from './native.ts';
 import { initRestate } from './restate.ts';
@@ -20,5 +20,5 @@ export const initCommand: Command<Cli & Files & Endpoints> = async (app, _, opti
 
 function rejectOptions(options: Options, names: readonly string[], reason: string): void {
   const given = names.find((name) => options.texts(name).length > 0);
-  if (given !== undefined) throw usageError(`${flagOf(given)} ${reason}.`);
+  if (given !== undefined) throw usageError(`${toFlag(given)} ${reason}.`);
 }

@@ -15,8 +15,8 @@ import { clustersIn, loadConfig } from '../../repository/snapshots/identity.ts';
 /** `init --from-repository`: recovers the configuration that `backup` saved with the snapshots. */
 export async function initFromRepository(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
   const file = app.absolute(options.text('out') ?? 'vlog-dr.yaml');
-  const repository = keyless(await app.openRepository(await repositoryOf(app, options)));
-  const id = await clusterOf(repository, options.text('clusterId'));
+  const repository = keyless(await app.openRepository(await resolveRepository(app, options)));
+  const id = await chooseCluster(repository, options.text('clusterId'));
   const saved = await loadConfig({ repository, clusterId: id });
   if (saved === undefined)
     throw new DrError('E_CONFIG', {
@@ -41,7 +41,7 @@ async function confirmAddresses(
 ): Promise<void> {
   const addresses = [
     ...logServers.map((server) => `${server.id} ${server.url}`),
-    `MetaStore ${placeOf(metaStore)}`,
+    `MetaStore ${describeLocation(metaStore)}`,
   ];
   const unsigned = signed ? '' : ' It is unsigned: whoever may write to it can have written them.';
   const message = `These addresses come from ${url}.${unsigned}\n  ${addresses.join('\n  ')}`;
@@ -53,12 +53,12 @@ async function confirmAddresses(
   });
 }
 
-function placeOf(metaStore: Config['metaStore']): string {
+function describeLocation(metaStore: Config['metaStore']): string {
   if (metaStore.kind === 'etcd') return metaStore.endpoints.join(', ');
   return metaStore.kind === 'file' ? metaStore.dir : metaStore.url;
 }
 
-async function repositoryOf(app: Cli & Files & Endpoints, options: Options): Promise<RepositoryConfig> {
+async function resolveRepository(app: Cli & Files & Endpoints, options: Options): Promise<RepositoryConfig> {
   const endpoint = options.text('repoEndpoint');
   const region = options.text('repoRegion');
   const key = options.text('repoKey');
@@ -76,7 +76,7 @@ async function repositoryOf(app: Cli & Files & Endpoints, options: Options): Pro
   };
 }
 
-async function clusterOf(repository: Repository, named: string | undefined): Promise<ClusterId> {
+async function chooseCluster(repository: Repository, named: string | undefined): Promise<ClusterId> {
   if (named !== undefined) return clusterId(named);
   const [only, ...others] = await clustersIn(repository);
   if (only !== undefined && others.length === 0) return only;

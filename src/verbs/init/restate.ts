@@ -8,7 +8,7 @@ import { type ClusterNode, NODES, type NodesConfiguration } from '../../core/res
 import { draftRestateConfig } from '../../engines/config/draft.ts';
 import { parseConfigText } from '../../engines/config/parse.ts';
 import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';
-import { newestOf } from '../../engines/restate/look.ts';
+import { mergeNewest } from '../../engines/restate/observeLogs.ts';
 import { listOf } from '../../plans/text.ts';
 
 /** `init --driver restate`: everything is asked of one node; only the repository is for people to say. */
@@ -17,15 +17,15 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
   const message = 'Fabric address of any node (http://HOST:5122):';
   const address = await optionOrAnswer(app, options, { name: 'address', message });
   const cluster = await app.openRestate(address);
-  const looks = await cluster.look();
-  const { name, nodes } = whoseIs(address, looks);
+  const observed = await cluster.observe();
+  const { name, nodes } = findOwner(address, observed);
   const wanted = options.text('name') ?? name;
   if (wanted !== name) throw usageError(`The cluster at ${address} calls itself ${name}: leave --name out.`);
   const settings = await cluster.settings();
   const stated = options.texts('etcd');
   // Every address that any node lists: one of them that is down is enough to end a node that starts.
   const etcd = stated.length > 0 ? stated : [...new Set(settings.flatMap((node) => node.etcd))];
-  const keepsMetadata = looks.some(
+  const keepsMetadata = observed.some(
     ({ answer }) => answer.kind === 'answered' && answer.ident.roles.includes('metadata-server'),
   );
   const told =
@@ -40,7 +40,7 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
   const text = draftRestateConfig({
     name,
     ...(nodes === undefined ? {} : { fingerprint: nodes.fingerprint }),
-    addresses: looks.map((look) => look.address),
+    addresses: observed.map((observed) => observed.address),
     nodes: (nodes?.nodes ?? []).map((node) => ({
       name: node.name,
       address: node.address.replace(/\/+$/, ''),
@@ -75,14 +75,14 @@ function dataDirOf({ id, name }: ClusterNode, settings: readonly NodeSettings[])
 }
 
 /** Also of nodes that have not joined: they know the name that they are configured with. */
-function whoseIs(
+function findOwner(
   address: string,
-  looks: readonly NodeEvidence[],
+  observed: readonly NodeEvidence[],
 ): { readonly name: string; readonly nodes?: NodesConfiguration } {
-  const answers = looks.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer] : []));
+  const answers = observed.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer] : []));
   const [first] = answers;
   if (first === undefined) {
-    const reason = looks
+    const reason = observed
       .flatMap(({ answer }) => (answer.kind === 'silent' ? [answer.reason] : []))
       .join('; ');
     throw new DrError('E_UNREACHABLE', {
@@ -90,6 +90,6 @@ function whoseIs(
       hint: 'Give the fabric address of a node (port 5122 unless it is configured otherwise), not that of its admin API.',
     });
   }
-  const nodes = decodedOrUndefined(newestOf(answers.map(({ caches }) => caches)).get(NODES), decodeNodes);
+  const nodes = decodedOrUndefined(mergeNewest(answers.map(({ caches }) => caches)).get(NODES), decodeNodes);
   return { name: first.ident.clusterName, ...(nodes && { nodes }) };
 }

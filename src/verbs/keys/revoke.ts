@@ -16,11 +16,11 @@ import { ignorePortError } from '../../core/errors.ts';
 import {
   digestInKey,
   type Held,
-  KEPT_PREFIX,
-  type KeptDocument,
   keyOf,
   opened,
-  partsOf,
+  RETAINED_PREFIX,
+  type RetainedDocument,
+  splitName,
 } from '../../repository/signed/names.ts';
 import { createObject } from '../../repository/snapshots/documents.ts';
 import { encodeDocument, withDigest } from '../../repository/snapshots/format.ts';
@@ -49,14 +49,14 @@ export const keysRevokeCommand: Command<Cli & Clusters & Endpoints> = async (
   options,
 ) => {
   const signers = await openSigners(app);
-  mustBeRevocable(signers, revoked);
-  const { objects, unused } = await whatStays(signers, revoked, storedBefore(options));
+  assertRevocable(signers, revoked);
+  const { objects, unused } = await listRetained(signers, revoked, storedBefore(options));
   const kept = Object.keys(objects).length;
   const applied = options.flag('confirm') && kept > 0;
   if (applied) {
     const { cluster } = await app.anyConfig();
     await confirmApply(app, cluster, `${kept} objects stay believed without ${nameOf(revoked)}.`);
-    await keepObjects(signers, {
+    await retainObjects(signers, {
       revoked,
       objects,
       writtenAt: app.clock.now(),
@@ -64,20 +64,20 @@ export const keysRevokeCommand: Command<Cli & Clusters & Endpoints> = async (
     });
   }
   const result: KeysRevoked = { repository: signers.raw.url, revoked, kept, unused, applied };
-  app.out.result(result, () => textOf(result), nextStep(result, app.typed));
+  app.out.result(result, () => toText(result), nextStep(result, app.typed));
   return EXIT.done;
 };
 
 /** Durable when it resolves. */
-export async function keepObjects(
+export async function retainObjects(
   { signed }: Pick<Signers, 'signed'>,
-  said: Pick<KeptDocument, 'revoked' | 'objects' | 'writtenAt' | 'writtenBy'>,
+  fields: Pick<RetainedDocument, 'revoked' | 'objects' | 'writtenAt' | 'writtenBy'>,
 ): Promise<void> {
-  const document = withDigest({ schemaVersion: 1, kind: 'kept', ...said });
-  await createObject(signed, `${KEPT_PREFIX}${document.digest}.json`, encodeDocument(document));
+  const document = withDigest({ schemaVersion: 1, kind: 'kept', ...fields });
+  await createObject(signed, `${RETAINED_PREFIX}${document.digest}.json`, encodeDocument(document));
 }
 
-function mustBeRevocable({ keys }: Signers, revoked: string): void {
+function assertRevocable({ keys }: Signers, revoked: string): void {
   if (keys.own === undefined)
     throw usageError('This machine has no private key (`repository.keys.file`) to sign the list with.');
   if (revoked === keys.own.text)
@@ -102,18 +102,18 @@ interface Staying {
 }
 
 /** Also what earlier lists kept: the key that signed these may be the one that goes. */
-export async function whatStays(
-  signers: Pick<Signers, 'raw' | 'signed' | 'places'>,
+export async function listRetained(
+  signers: Pick<Signers, 'raw' | 'signed' | 'prefixes'>,
   revoked: string,
   before?: number,
 ): Promise<Staying> {
   const objects: Record<string, string> = {};
   const unused: KeysRevoked['unused'] = [];
-  for (const place of signers.places)
-    for await (const { name, held } of signers.signed.everything(place)) {
+  for (const prefix of signers.prefixes)
+    for await (const { name, held } of signers.signed.everything(prefix)) {
       const isOfKey =
         revoked === UNSIGNED
-          ? held === undefined && partsOf(name) === undefined
+          ? held === undefined && splitName(name) === undefined
           : held?.signer?.text === revoked;
       if (!isOfKey && held?.sha256 === undefined) continue;
       const problem = isOfKey ? await tooLate(signers, name, before) : undefined;
@@ -160,7 +160,7 @@ function nextStep({ revoked, kept, applied }: KeysRevoked, typed: Typed | undefi
     : `take ${revoked} out of \`repository.keys.trusted\` on every machine`;
 }
 
-function textOf({ revoked, kept, unused, applied }: KeysRevoked): string {
+function toText({ revoked, kept, unused, applied }: KeysRevoked): string {
   const left = unused.map(({ name, problem }) => `  not kept: ${name}. ${problem}`);
   return [
     `${kept} objects ${applied ? 'stay' : 'would stay'} believed without ${nameOf(revoked)}.`,

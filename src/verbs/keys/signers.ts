@@ -40,7 +40,7 @@ export interface Signers {
   /** Whom this machine encrypts for. */
   readonly recipients: readonly string[];
   /** Where this cluster's objects lie. */
-  readonly places: readonly string[];
+  readonly prefixes: readonly string[];
 }
 
 export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Signers> {
@@ -51,11 +51,11 @@ export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Sign
   const keys = configured === undefined ? { trusted: [] } : await readKeys(configured);
   const { recipients = [] } = configured ?? {};
   const signed = new SignedRepository(raw, keys);
-  return { raw, signed, keys, recipients, places: await placesOf(config, raw) };
+  return { raw, signed, keys, recipients, prefixes: await listPrefixes(config, raw) };
 }
 
 /** Other clusters may keep their backups beside ours, with keys of their own. */
-async function placesOf(config: AnyConfig, raw: Repository): Promise<string[]> {
+async function listPrefixes(config: AnyConfig, raw: Repository): Promise<string[]> {
   if (config.driver === 'native') {
     const { id } = config.cluster;
     return ['repository.json', `clusters/${id}/`, `restore-points/${id}/`];
@@ -79,12 +79,12 @@ export const keysListCommand: Command<Cli & Clusters & Endpoints> = async (app) 
   return result.isSigned && result.unused.length > 0 ? EXIT.attention : EXIT.done;
 };
 
-async function listKeys({ raw, signed, keys, recipients, places }: Signers): Promise<KeysList> {
+async function listKeys({ raw, signed, keys, recipients, prefixes }: Signers): Promise<KeysList> {
   const objects = new Map(keys.trusted.map(({ text }) => [text, 0]));
   const unused: KeysList['unused'] = [];
   let kept = 0;
-  for (const place of places)
-    for await (const { name, held } of signed.everything(place)) {
+  for (const prefix of prefixes)
+    for await (const { name, held } of signed.everything(prefix)) {
       const signer = held?.signer?.text;
       if (signer !== undefined) objects.set(signer, (objects.get(signer) ?? 0) + 1);
       else if (held !== undefined) kept += 1;

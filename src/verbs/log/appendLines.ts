@@ -5,7 +5,7 @@ import { exportedPayload } from '../../core/codec/exportedEntry.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
-import type { AppendResult } from '../../log/client/appendLane.ts';
+import type { AppendResult } from '../../log/client/appendQueue.ts';
 import type { VirtualLog } from '../../log/client/VirtualLog.ts';
 import type { logAppendResultSchema } from './results.ts';
 
@@ -25,7 +25,7 @@ export async function appendAll(
   for await (const batch of batches(payloads)) {
     entries += batch.length;
     const result = await appendBatch(log, batch, acknowledged);
-    const positions = result.positions.slice(0, acknowledgedOf(result));
+    const positions = result.positions.slice(0, countAcknowledged(result));
     acknowledged += positions.length;
     for (const position of positions) extend(ranges, position);
     if (result.outcome !== 'acknowledged') return { outcome: result.outcome, entries, acknowledged, ranges };
@@ -36,7 +36,7 @@ export async function appendAll(
 }
 
 /** How many of the positions in a result are certainly in the log. */
-export function acknowledgedOf(result: AppendResult): number {
+export function countAcknowledged(result: AppendResult): number {
   return result.outcome === 'unknown' ? result.acknowledged : result.positions.length;
 }
 
@@ -91,7 +91,7 @@ async function* batches(payloads: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
 const LONGEST_LINE = 8 * LIMITS.entryBytes;
 
 /** Lines of a stream, without their ends; the last one counts without an end too. Bytes stay as they are. */
-export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+export async function* splitLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let rest: Uint8Array = new Uint8Array();
   for await (const chunk of chunks) {
     const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);

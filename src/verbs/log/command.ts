@@ -1,5 +1,5 @@
 import { type Command, confirmApply } from '../../cli/app.ts';
-import { logIdOf, usageError } from '../../cli/options.ts';
+import { parseLogId, usageError } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import type { Span } from '../../core/archive.ts';
 import { type Entry, lastSegment } from '../../core/chain.ts';
@@ -17,22 +17,22 @@ import { type Unread, unreadText } from '../../log/client/checkTail.ts';
 import type { VirtualLog } from '../../log/client/VirtualLog.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { holdingText, intervals, listOf } from '../../plans/text.ts';
-import { appendAll, exportedEntries, linesOf, untilInterrupted } from './appendLines.ts';
+import { appendAll, exportedEntries, splitLines, untilInterrupted } from './appendLines.ts';
 import { dismissKind, planDismiss } from './dismissal.ts';
 
 /** `log append LOG`: one entry for each line of stdin, as it is or as `log export` wrote it. */
 export const logAppendCommand: Command<PlanApp> = async (app, [name = ''], options) => {
   if (app.stdin.isTerminal) throw usageError('`log append` takes its lines from stdin, which is a terminal.');
-  const log = openLog(await app.connect(), logIdOf(name));
-  const lines = untilInterrupted(linesOf(app.stdin.chunks), app.signal);
+  const log = openLog(await app.connect(), parseLogId(name));
+  const lines = untilInterrupted(splitLines(app.stdin.chunks), app.signal);
   const appended = await appendAll(log, options.flag('exported') ? exportedEntries(lines) : lines);
   app.out.result({ logId: name, ...appended }, () => {
     const where = appended.ranges.map(describeRange).join(', ');
-    const said = `${appended.acknowledged} of ${appended.entries} entries acknowledged${where === '' ? '' : ` at ${where}`}.`;
-    if (appended.outcome === 'acknowledged') return said;
+    const message = `${appended.acknowledged} of ${appended.entries} entries acknowledged${where === '' ? '' : ` at ${where}`}.`;
+    if (appended.outcome === 'acknowledged') return message;
     return appended.outcome === 'partial'
-      ? `${said} The others are certainly not in the log.`
-      : `${said} Of the others it is not known: read the log before appending them again.`;
+      ? `${message} The others are certainly not in the log.`
+      : `${message} Of the others it is not known: read the log before appending them again.`;
   });
   return appended.outcome === 'acknowledged' ? EXIT.done : EXIT.attention;
 };
@@ -43,7 +43,7 @@ function describeRange({ from, to }: Span): string {
 
 export const logCreateCommand: Command<PlanApp> = async (app, [name = '']) => {
   const connection = await app.connect({ create: true });
-  const chain = await openLog(connection, logIdOf(name)).create(await newLogIn(connection.cluster));
+  const chain = await openLog(connection, parseLogId(name)).create(await newLogIn(connection.cluster));
   const first = lastSegment(chain);
   const nodeset = first.nodeset.map((member) => member.serverId);
   const durability = describeDurability(first.durability);
@@ -59,7 +59,7 @@ const JSON_LIMIT = 10_000;
 
 /** `log read LOG`: payloads, one per line; with `--json` one document. Exit 5: more may be there than can be read now. */
 export const logReadCommand: Command<PlanApp> = async (app, [name = ''], options) => {
-  const log = openLog(await app.connect(), logIdOf(name));
+  const log = openLog(await app.connect(), parseLogId(name));
   const from = options.position('from') ?? (await log.chain()).trimPoint;
   const to = options.position('to');
   const limit = options.count('limit', 1);
@@ -106,7 +106,7 @@ async function printLine(app: PlanApp, { position, payload }: Entry, withPositio
 
 /** `log tail LOG`: the exclusive end of the log. Changes nothing: without its sequencer it says a lower bound. */
 export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
-  const log = openLog(await app.connect(), logIdOf(name));
+  const log = openLog(await app.connect(), parseLogId(name));
   const { tail, kind } = await log.checkTail();
   if (kind === 'lowerBound') await log.assertTailObservable();
   app.out.result({ logId: name, tail, kind }, () => {
@@ -125,10 +125,10 @@ export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options
   if (trimPoint === undefined) throw usageError('--to is needed.');
   const connection = await app.connect();
   // What is trimmed by an old register is deleted by mistake.
-  await currentRegister(connection.cluster, logIdOf(name));
+  await currentRegister(connection.cluster, parseLogId(name));
   if (options.flag('apply')) await assertOneCluster(connection.cluster);
-  const log = openLog(connection, logIdOf(name));
-  const { trimPoint: before } = await log.mustBeTrimmable(trimPoint);
+  const log = openLog(connection, parseLogId(name));
+  const { trimPoint: before } = await log.assertTrimmable(trimPoint);
   const drops = trimPoint > before ? trimPoint - before : 0n;
   if (!options.flag('apply')) {
     app.out.result(
@@ -155,7 +155,7 @@ export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options
 
 /** `log export LOG --loglet ID`: the entries of a loglet that the log itself does not serve, as lines of JSON. */
 export const logExportCommand: Command<PlanApp> = async (app, [name = ''], options) => {
-  const logId = logIdOf(name);
+  const logId = parseLogId(name);
   const request = { logId, logletId: logletId(options.required('loglet')) };
   const { cluster } = await app.connect();
   const stopped = await Promise.all(options.texts('fromDataDir').map(app.openDataDir));
@@ -167,20 +167,20 @@ export const logExportCommand: Command<PlanApp> = async (app, [name = ''], optio
   else await app.writeNewText(file, lines);
   const exit = written.missing.length > 0 ? EXIT.attention : EXIT.done;
   const next = file === undefined ? undefined : appendCommand(logId, file);
-  const said = listOf(
+  const message = listOf(
     `Log ${name}, ${holdingText(held)}.`,
     `${file === undefined ? 'Printed' : `Written to ${file}`}: ${written.entries} ${written.entries === 1 ? 'entry' : 'entries'}, every checksum verified.`,
     written.missing.length > 0 && `Nobody who was asked gives ${intervals(written.missing)}.`,
     next !== undefined && `To append them at the end of the log: \`${next}\``,
   ).join('\n');
-  if (file === undefined) app.reporter.note(said);
-  else app.out.result({ logId: name, ...held, ...written, file, next }, () => said);
+  if (file === undefined) app.reporter.note(message);
+  else app.out.result({ logId: name, ...held, ...written, file, next }, () => message);
   return exit;
 };
 
 /** `log dismiss LOG`: the entries of loglets that are not in the chain were dealt with. */
 export const logDismissCommand: Command<PlanApp> = async (app, [name = ''], options) => {
-  const logId = logIdOf(name);
+  const logId = parseLogId(name);
   const connection = await app.connect();
   const id = options.text('loglet');
   const plan = await planDismiss(connection.cluster, {

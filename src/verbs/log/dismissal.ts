@@ -4,7 +4,7 @@ import type { LogId, LogletId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { exportCommand, lostBeside } from '../../core/reconstruct/holdings.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
-import { type Cluster, registerOf } from '../../engines/native/cluster.ts';
+import { type Cluster, requireRegister } from '../../engines/native/cluster.ts';
 import { changeChain } from '../../engines/native/currentRegister.ts';
 import { observe } from '../../engines/native/observe.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
@@ -27,7 +27,7 @@ interface DismissRequest {
  */
 export async function planDismiss(cluster: Cluster, request: DismissRequest): Promise<DismissPlan> {
   const { logId, logletId } = request;
-  const chain = await registerOf(cluster, logId);
+  const chain = await requireRegister(cluster, logId);
   const observation = await observe(cluster, { useRepository: false });
   const rebuilt = reconstructLog(observation, logId, NO_CONSENT);
   const isForked = rebuilt.branching.forks.length > 0;
@@ -69,7 +69,7 @@ function dismissSteps({
     name: 'dismiss',
     describe: `Record in log ${logId} that the entries of ${ids.join(', ')} were dealt with. They stay on their servers.`,
     run: async ({ cluster }) =>
-      void (await changeChain(cluster, logId, { truth: 'Nothing was changed.', next })),
+      void (await changeChain(cluster, logId, { effect: 'Nothing was changed.', next })),
   };
   return { steps: [dismiss], result: () => undefined };
 }

@@ -7,7 +7,7 @@ import { isPortError } from '../../core/errors.ts';
 import { incarnation, type ServerId, storeId } from '../../core/ids.ts';
 import { byName } from '../../core/logNames.ts';
 import {
-  domainsOf,
+  byDomain,
   isLost,
   LEVELS,
   type Level,
@@ -17,7 +17,7 @@ import {
 } from '../../core/placement/losses.ts';
 import {
   isSegmentAtRisk,
-  outcomeOf,
+  judgeLoglet,
   type PlacedLoglet,
   type PlacedServer,
   quorumAfter,
@@ -33,12 +33,12 @@ import type { LogletPolicy } from '../../log/client/context.ts';
 import { chooseNodeset } from '../../log/client/nodeset.ts';
 import { listOf } from '../../plans/text.ts';
 import {
+  assessPlacement,
   grownTo,
   mergeFatal,
   type PlacedLogletReport,
   type PlacedMember,
   type PlaceReport,
-  placementOf,
   SHOWN_LEVELS,
 } from './members.ts';
 import { placeText } from './text.ts';
@@ -49,7 +49,7 @@ export const placeCommand: Command<Cli & Clusters> = async (app, _, options) => 
   const locations = [...config.logServers, ...membersOf(config)].flatMap(({ location }) => location ?? []);
   const growTo = options.count('growTo', 1);
   const members = growTo === undefined ? membersOf(config) : grownTo(membersOf(config), growTo, locations);
-  const { chains, problems } = await lookAtChains(cluster);
+  const { chains, problems } = await readChains(cluster);
   const report = placeReport({
     cluster: { id: cluster.clusterId, name: cluster.name },
     metaStore: { kind: cluster.metaStore.description.kind, members },
@@ -70,10 +70,10 @@ interface KnownChain {
 }
 
 /** Where logs lie now. Read-only; what the MetaStore does not say is taken from the repository. */
-export async function lookAtChains(
+export async function readChains(
   cluster: Cluster,
 ): Promise<{ readonly chains: readonly KnownChain[]; readonly problems: readonly string[] }> {
-  const registers = await registersOf(cluster);
+  const registers = await readAllRegisters(cluster);
   if (typeof registers !== 'string')
     return { chains: registers.map((chain) => ({ chain, from: 'register' })), problems: [] };
   const chains = await fromSnapshots(cluster);
@@ -82,7 +82,7 @@ export async function lookAtChains(
 }
 
 /** Or why they say nothing. One without any is new, or lost: servers remember whether they were given loglets. */
-async function registersOf({ metaStore, logServers }: Cluster): Promise<readonly Chain[] | string> {
+async function readAllRegisters({ metaStore, logServers }: Cluster): Promise<readonly Chain[] | string> {
   try {
     const chains = await readRegisters(metaStore);
     if (chains.length > 0) return chains;
@@ -90,7 +90,7 @@ async function registersOf({ metaStore, logServers }: Cluster): Promise<readonly
       ok: true,
       value: await server.status(),
     }));
-    const isUsed = replies.some((reply) => reply.said === 'yes' && reply.value.pledged > 0);
+    const isUsed = replies.some((reply) => reply.kind === 'yes' && reply.value.pledged > 0);
     return isUsed ? 'it knows none, and servers were given loglets' : chains;
   } catch (error) {
     if (!isPortError(error)) throw error;
@@ -143,7 +143,7 @@ function lossesIn(options: Options, placed: readonly Placed[]): Loss[] {
 
 /** `a` for `eu/a`, where only one zone is called so. */
 function wholeName(level: Level, name: string, placed: readonly Placed[]): string {
-  const known = [...domainsOf(level, placed).keys()];
+  const known = [...byDomain(level, placed).keys()];
   if (known.includes(name)) return name;
   const meant = known.filter((one) => one.endsWith(`/${name}`));
   const [only] = meant;
@@ -181,7 +181,7 @@ function placeReport(input: PlaceInput): PlaceReport {
   }));
   if (fresh !== undefined && subjects.length === 0) subjects.push({ of: 'a new loglet', loglet: fresh });
   const notSurvived = [
-    ...(isAsked ? notSurvivedOf(input, subjects, lost) : []),
+    ...(isAsked ? findNotSurvived(input, subjects, lost) : []),
     ...(tolerance === undefined ? [] : notTolerated(input, subjects, tolerance)),
   ];
   return {
@@ -190,7 +190,7 @@ function placeReport(input: PlaceInput): PlaceReport {
     tolerate: tolerance ?? null,
     metaStore: {
       kind: metaStore.kind,
-      ...placementOf(metaStore.members),
+      ...assessPlacement(metaStore.members),
       quorum: isAsked ? quorumAfter(metaStore.members, asked) : null,
     },
     newLoglet: fresh === undefined ? null : describe(fresh, null, isAsked ? lost : undefined),
@@ -244,17 +244,17 @@ function describe(
     .map(({ serverId, location }) => ({ id: serverId, location }))
     .sort((a, b) => byName(a.id, b.id));
   const forData = SHOWN_LEVELS.map((level) =>
-    minimalFatalLosses(level, members, (gone) => !outcomeOf(loglet, idsOf(gone)).sealable),
+    minimalFatalLosses(level, members, (gone) => !judgeLoglet(loglet, idsOf(gone)).sealable),
   );
   const forAppends = SHOWN_LEVELS.map((level) =>
-    minimalFatalLosses(level, universe, (gone) => outcomeOf(loglet, idsOf(gone)).appends === 'stop'),
+    minimalFatalLosses(level, universe, (gone) => judgeLoglet(loglet, idsOf(gone)).appends === 'stop'),
   );
   return {
     logletId,
     durability: describeDurability(durability),
     nodeset: nodeset.map(({ serverId, location }) => ({ serverId, location })),
     sequencer: sequencer ?? null,
-    outcome: lost === undefined ? null : outcomeOf(loglet, lost),
+    outcome: lost === undefined ? null : judgeLoglet(loglet, lost),
     fatalForData: mergeFatal(forData),
     fatalForAppends: mergeFatal(forAppends),
   };
@@ -269,7 +269,7 @@ function segmentsAtRisk(chain: Chain, lost: ReadonlySet<ServerId>) {
   });
 }
 
-function notSurvivedOf(
+function findNotSurvived(
   { metaStore, asked, chains }: PlaceInput,
   subjects: readonly Subject[],
   lost: ReadonlySet<ServerId>,
@@ -285,7 +285,7 @@ function notSurvivedOf(
   return listOf(
     quorum !== 'kept' && failure({ of: 'MetaStore' }, 'quorum'),
     ...subjects.flatMap(({ loglet, ...about }) => {
-      const { sealable, appends } = outcomeOf(loglet, lost);
+      const { sealable, appends } = judgeLoglet(loglet, lost);
       const isSafe = sealable && !risks.some(({ chain }) => chain.logId === about.logId);
       return listOf(!isSafe && failure(about, 'data'), appends === 'stop' && failure(about, 'appends'));
     }),

@@ -42,13 +42,13 @@ export function grownTo(
     ),
   );
   const chosen = chooseMembers(offers, count, configured as PlacedMember[]);
-  return chosen.map((member, place) =>
-    member.exists ? member : { ...member, id: `new member ${place + 1}` },
+  return chosen.map((member, index) =>
+    member.exists ? member : { ...member, id: `new member ${index + 1}` },
   );
 }
 
 /** What costs the majority. A member without a location may stand anywhere: it is lost with every domain. */
-export function placementOf(members: readonly PlacedMember[]): MemberPlacement {
+export function assessPlacement(members: readonly PlacedMember[]): MemberPlacement {
   const placeless = members.filter(({ location }) => location === undefined).length;
   const found = SHOWN_LEVELS.map((level) =>
     minimalFatalLosses(level, members, ({ length }) => {

@@ -1,5 +1,5 @@
 import type { Command } from '../../cli/app.ts';
-import { acceptedLogs, logIdOf, type Options, usageError } from '../../cli/options.ts';
+import { acceptedLogs, type Options, parseLogId, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
@@ -7,7 +7,7 @@ import { type LogId, type LogletId, logletId, recoveryId } from '../../core/ids.
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { checkOf, evidenceFrom, openEvidence } from '../../plans/evidence.ts';
+import { evidenceFrom, openEvidence, parseCheckTime } from '../../plans/evidence.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { planRebuild, rebuildKind } from './native/apply.ts';
 import type { RebuildPlan } from './native/schema.ts';
@@ -22,12 +22,12 @@ export const rebuildMetastoreCommand: Command<PlanApp> = async (app, _, options)
   const evidence = evidenceFrom(app, options);
   const { extra, into } = await openEvidence(app, connection, evidence);
   const stage = app.reporter.stage('asking every server what it knows');
-  const observation = await observe(cluster, { ...extra, ...checkOf(options) }, into);
+  const observation = await observe(cluster, { ...extra, ...parseCheckTime(options) }, into);
   stage.done(`${answering(observation)} of ${observation.servers.length} answer`);
-  mustKnowSomething(observation);
-  mustReadRegisters(app, observation, options);
+  requireEvidence(observation);
+  requireRegisters(app, observation, options);
   const consent = consentFrom(options, logsIn(observation));
-  mustName(observation, [
+  assertKnownLogs(observation, [
     ...consent.acceptLoss,
     ...consent.acceptUnproven,
     ...(consent.chosenSides?.keys() ?? []),
@@ -40,7 +40,7 @@ export const rebuildMetastoreCommand: Command<PlanApp> = async (app, _, options)
     reconfigure: options.flag('reconfigure'),
     setAsideDir: `${connection.config.stateDir}/set-aside`,
   });
-  mustBeSides(plan, consent);
+  assertKnownSides(plan, consent);
   return finishPlan(app, connection, { plan, evidence, kind: rebuildKind }, options);
 };
 
@@ -63,7 +63,7 @@ function chosenSides(given: readonly string[]): Map<LogId, LogletId> {
       throw usageError(
         `--choose-side takes LOG=LOGLET, like 1=01M8AKEQH87EK4QM098JAH84Z5, not ${JSON.stringify(text)}.`,
       );
-    const id = logIdOf(log);
+    const id = parseLogId(log);
     if (chosen.has(id))
       throw usageError(`--choose-side names two sides of log ${log}: one of them can stay.`);
     chosen.set(id, logletId(loglet));
@@ -72,7 +72,7 @@ function chosenSides(given: readonly string[]): Map<LogId, LogletId> {
 }
 
 /** A loglet that the log would not have, or that nobody knows, was meant for something else. */
-function mustBeSides(plan: RebuildPlan, { chosenSides: chosen = new Map() }: Consent): void {
+function assertKnownSides(plan: RebuildPlan, { chosenSides: chosen = new Map() }: Consent): void {
   for (const [logId, loglet] of chosen) {
     const log = plan.logs.find((one) => one.logId === logId);
     if (log?.segments.some((segment) => segment.logletId === loglet)) continue;
@@ -88,7 +88,7 @@ function mustBeSides(plan: RebuildPlan, { chosenSides: chosen = new Map() }: Con
 }
 
 /** A consent that names nothing was meant for something else. */
-function mustName(observation: Observation, named: readonly LogId[]): void {
+function assertKnownLogs(observation: Observation, named: readonly LogId[]): void {
   const known = new Set(logsIn(observation));
   const unknown = named.filter((id) => !known.has(id));
   if (unknown.length === 0) return;
@@ -101,7 +101,7 @@ function answering({ servers }: Observation): number {
   return servers.filter(({ answer }) => answer.kind === 'answered' && !answer.offline).length;
 }
 
-function mustKnowSomething(observation: Observation): void {
+function requireEvidence(observation: Observation): void {
   if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
   throw new DrError('E_UNREACHABLE', {
     message: `None of the servers ${observation.servers.map((server) => server.serverId).join(', ')} answers, so there are no loglets to rebuild from. Nothing was changed.`,
@@ -110,7 +110,7 @@ function mustKnowSomething(observation: Observation): void {
 }
 
 /** A rebuild that cannot be written would seal the log and leave it so: then it is only planned. */
-function mustReadRegisters(app: PlanApp, observation: Observation, options: Options): void {
+function requireRegisters(app: PlanApp, observation: Observation, options: Options): void {
   if (observation.registerReadable) return;
   const message = 'The MetaStore that is to be filled does not answer.';
   if (options.flag('apply'))

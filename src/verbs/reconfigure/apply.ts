@@ -2,7 +2,7 @@ import { type Chain, lastSegment } from '../../core/chain.ts';
 import { describeDurability, sameDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
-import { logContext, registerOf } from '../../engines/native/cluster.ts';
+import { logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { type Applying, refuseByDecision } from '../../plans/flow.ts';
@@ -32,7 +32,7 @@ function reconfigureSteps(
       {
         name: 'check the plan',
         describe: `Check that loglet ${last.logletId} is still the last one.`,
-        run: mustBeLast,
+        run: assertLast,
       },
       prepare &&
         wish.durability &&
@@ -49,9 +49,9 @@ function reconfigureSteps(
     ],
     result: async ({ cluster }) => {
       // The result comes from the register, because another client may have replaced our loglet already.
-      const now = stepOf('superseded', await registerOf(cluster, logId));
+      const now = toStepResult('superseded', await requireRegister(cluster, logId));
       const result = now.logletId === installed.value.logletId ? installed.value : now;
-      return { ...result, asWished: result.logletId !== last.logletId && isAsWished(result, wish) };
+      return { ...result, asWished: result.logletId !== last.logletId && matchesRequest(result, wish) };
     },
   };
 }
@@ -60,7 +60,7 @@ export function applyReconfigure(input: Applying<ReconfigurePlan>): Promise<Reco
   return runProcedure(reconfigureSteps(input.plan), input);
 }
 
-async function mustBeLast({ cluster, plan }: Applying<ReconfigurePlan>): Promise<void> {
+async function assertLast({ cluster, plan }: Applying<ReconfigurePlan>): Promise<void> {
   const chain = await currentRegister(cluster, plan.logId);
   const last = lastSegment(chain);
   if (last.logletId === plan.last.logletId) return;
@@ -77,17 +77,17 @@ async function run(
   const nextRules = durability === undefined ? cluster.policy.nextRules : rulesFor(cluster, durability);
   const ctx = logContext({ ...cluster, policy: { ...cluster.policy, nextRules } }, plan.logId);
   const { outcome, chain } = await reconfigure(ctx, request);
-  return stepOf(outcome, chain);
+  return toStepResult(outcome, chain);
 }
 
-function stepOf(outcome: ReconfiguredStep['outcome'], chain: Chain): ReconfiguredStep {
+function toStepResult(outcome: ReconfiguredStep['outcome'], chain: Chain): ReconfiguredStep {
   const { logletId, start, nodeset, durability } = lastSegment(chain);
   const { version, segments } = chain;
   return { outcome, version, segments: segments.length, logletId, start, nodeset, durability };
 }
 
 /** Whether a loglet lies where it was asked for, under the policy that was asked for. */
-export function isAsWished(
+export function matchesRequest(
   { nodeset, durability: actual }: Pick<ReconfiguredStep, 'nodeset' | 'durability'>,
   { servers, exclude = [], durability, nodesetSize }: ReconfigurePlan['wish'],
 ): boolean {

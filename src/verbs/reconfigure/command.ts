@@ -6,28 +6,32 @@ import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
 import type { Config } from '../../engines/config/config.ts';
 import type { PlanApp } from '../../plans/flow.ts';
-import { mustNameLogs, planForLogs } from '../../plans/severalLogs/flow.ts';
+import { planForLogs, requireLogNames } from '../../plans/severalLogs/flow.ts';
 import { endLog } from '../seal/command.ts';
-import { isAsWished, planReconfigure, reconfigureKind } from './apply.ts';
-import { lookAtReconfigure, type Wish } from './observe.ts';
+import { matchesRequest, planReconfigure, reconfigureKind } from './apply.ts';
+import { observeReconfigure, type RequestedChange } from './observe.ts';
 
 /** `reconfigure LOG`: ends the last loglet and goes on in a new one, on given or chosen servers. */
 export const reconfigureCommand: Command<PlanApp> = async (app, names, options) => {
-  const wish = wishOf(options);
-  mustNameLogs(names, options);
+  const wish = parseRequest(options);
+  requireLogNames(names, options);
   const connection = await app.connectAny();
   if (connection.engine === 'restate')
     return endLog(app, connection, { logs: names, command: 'reconfigure' }, options);
-  mustBeTolerable(wish, connection.config);
-  const request = { names, kind: reconfigureKind, isAsRequested: (last: Segment) => isAsWished(last, wish) };
+  checkPolicy(wish, connection.config);
+  const request = {
+    names,
+    kind: reconfigureKind,
+    isAsRequested: (last: Segment) => matchesRequest(last, wish),
+  };
   return planForLogs(app, connection, request, options, async (cluster, log) => {
-    const situation = await lookAtReconfigure(cluster, log, wish);
-    return planReconfigure({ cluster: { id: cluster.clusterId, name: cluster.name }, situation, wish });
+    const state = await observeReconfigure(cluster, log, wish);
+    return planReconfigure({ cluster: { id: cluster.clusterId, name: cluster.name }, state, wish });
   });
 };
 
-function wishOf(options: Options): Wish {
-  const durability = durabilityOf(options.text('durability'));
+function parseRequest(options: Options): RequestedChange {
+  const durability = readDurability(options.text('durability'));
   const nodesetSize = options.count('nodesetSize', 1);
   const servers = options.servers('servers');
   const exclude = options.servers('exclude');
@@ -40,7 +44,7 @@ function wishOf(options: Options): Wish {
 }
 
 /** A policy of the command line must keep what the configuration's own was held against. */
-function mustBeTolerable({ durability, nodesetSize = 0, servers = [] }: Wish, config: Config): void {
+function checkPolicy({ durability, nodesetSize = 0, servers = [] }: RequestedChange, config: Config): void {
   if (durability === undefined || config.tolerate === undefined) return;
   const size = Math.max(config.nodesetSize, nodesetSize, servers.length);
   const policy = { ...config, durability, nodesetSize: size };
@@ -51,7 +55,7 @@ function mustBeTolerable({ durability, nodesetSize = 0, servers = [] }: Wish, co
   );
 }
 
-function durabilityOf(text: string | undefined): Durability | undefined {
+function readDurability(text: string | undefined): Durability | undefined {
   if (text === undefined) return undefined;
   const durability = parseDurability(text);
   if (durability !== undefined) return durability;

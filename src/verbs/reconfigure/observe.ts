@@ -5,20 +5,20 @@ import type { LogId, ServerId } from '../../core/ids.ts';
 import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
 import { type Cluster, logContext } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
-import { logletOf } from '../../log/client/loglets/loglets.ts';
+import { openLoglet } from '../../log/client/loglets/loglets.ts';
 import {
   chooseSuccessor,
-  type SuccessorWish,
+  probeServers,
+  type SuccessorRequest,
   stopIfLater,
-  surveyServers,
 } from '../../log/client/reconfigure/provision.ts';
 import { contradicted } from '../../log/client/reconfigure/seal.ts';
 
 /** What the operator asks of the successor. */
-export type Wish = Omit<SuccessorWish, 'retire'>;
+export type RequestedChange = Omit<SuccessorRequest, 'retire'>;
 
 /** The log as it stands, and what would be chosen now. Values only. */
-export interface ReconfigureLook {
+export interface ReconfigureState {
   readonly chain: Chain;
   /** Members of the last loglet that answer with their copy. */
   readonly responders: readonly ServerId[];
@@ -28,12 +28,12 @@ export interface ReconfigureLook {
 }
 
 /** Reads only. */
-export async function lookAtReconfigure(
+export async function observeReconfigure(
   cluster: Cluster,
   logId: LogId,
-  wish: Wish,
-): Promise<ReconfigureLook> {
-  const unknown = [...(wish.servers ?? []), ...(wish.exclude ?? [])].filter(
+  request: RequestedChange,
+): Promise<ReconfigureState> {
+  const unknown = [...(request.servers ?? []), ...(request.exclude ?? [])].filter(
     (id) => !cluster.logServers.has(id),
   );
   if (unknown.length > 0)
@@ -42,29 +42,31 @@ export async function lookAtReconfigure(
     });
   const chain = await currentRegister(cluster, logId);
   const last = lastSegment(chain);
-  const { copies } = await logletOf(last, cluster.logServers).states();
+  const { copies } = await openLoglet(last, cluster.logServers).states();
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const inferred = inferTail(last, foreseenAtSeal(answers));
   // A seal would end with the same.
   if (last.loss === undefined && inferred.kind === 'tail' && inferred.contradiction !== undefined)
     throw contradicted(last, inferred.contradiction, 'Nothing was changed.');
   const responders = copies.map((copy) => copy.serverId);
-  return { chain, responders, ...(await preview(cluster, chain, wish)) };
+  return { chain, responders, ...(await preview(cluster, chain, request)) };
 }
 
 async function preview(
   cluster: Cluster,
   chain: Chain,
-  wish: Wish,
-): Promise<Pick<ReconfigureLook, 'successor' | 'problem'>> {
+  request: RequestedChange,
+): Promise<Pick<ReconfigureState, 'successor' | 'problem'>> {
   const ctx = logContext(cluster, chain.logId);
-  const live = await surveyServers(ctx, chain.clusterId);
+  const live = await probeServers(ctx, chain.clusterId);
   stopIfLater(live, chain.generation);
   try {
     // A change of policy takes two steps: the first loglet allows what the second one is.
     const asked =
-      wish.durability === undefined ? chain : { ...chain, nextRules: rulesFor(cluster, wish.durability) };
-    const { nodeset, durability } = chooseSuccessor(ctx, asked, live, { wish, truth: '' });
+      request.durability === undefined
+        ? chain
+        : { ...chain, nextRules: rulesFor(cluster, request.durability) };
+    const { nodeset, durability } = chooseSuccessor(ctx, asked, live, { request, effect: '' });
     return { successor: { nodeset, durability } };
   } catch (error) {
     if (!(error instanceof DrError) || error.code !== 'E_NO_ADMISSIBLE_NODESET') throw error;

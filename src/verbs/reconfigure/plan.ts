@@ -15,8 +15,8 @@ import type { ClusterId, ServerId } from '../../core/ids.ts';
 import { byName } from '../../core/logNames.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { eitherOf, endingText, listOf, names, nodesetText, settleText, titleOf } from '../../plans/text.ts';
-import type { ReconfigureLook } from './observe.ts';
+import { anyOfText, endingText, listOf, names, nodesetText, settleText, titleOf } from '../../plans/text.ts';
+import type { ReconfigureState } from './observe.ts';
 
 const placementSchema = z.strictObject({ nodeset: nodesetSchema, durability: durabilitySchema });
 
@@ -73,13 +73,13 @@ export const reconfigureResultSchema = plannedResult(reconfigurePlanSchema.shape
 
 interface ReconfigurePlanInput {
   readonly cluster: { readonly id: ClusterId; readonly name: string };
-  readonly situation: ReconfigureLook;
+  readonly state: ReconfigureState;
   readonly wish: ReconfigurePlan['wish'];
 }
 
 /** What ending the last loglet of a log and going on in a new one would do (protocol §3). Pure. */
-export function draftReconfigure({ cluster, situation, wish }: ReconfigurePlanInput): Draft<ReconfigurePlan> {
-  const { chain, responders, successor } = situation;
+export function draftReconfigure({ cluster, state, wish }: ReconfigurePlanInput): Draft<ReconfigurePlan> {
+  const { chain, responders, successor } = state;
   const last = lastSegment(chain);
   const system = quorumSystem(last.durability, last.nodeset);
   const held = new Set(responders);
@@ -88,7 +88,7 @@ export function draftReconfigure({ cluster, situation, wish }: ReconfigurePlanIn
   const { durability } = wish;
   const prepare =
     durability !== undefined && !chain.nextRules.some((rule) => sameDurability(rule.durability, durability));
-  const problems = problemsOf(situation, sealable, wouldSettle);
+  const problems = findProblems(state, sealable, wouldSettle);
   return {
     schemaVersion: 1,
     kind: 'reconfigure',
@@ -116,8 +116,8 @@ export function draftReconfigure({ cluster, situation, wish }: ReconfigurePlanIn
   };
 }
 
-function problemsOf(
-  { chain, problem }: ReconfigureLook,
+function findProblems(
+  { chain, problem }: ReconfigureState,
   sealable: boolean,
   wouldSettle: readonly (readonly ServerId[])[],
 ): string[] {
@@ -125,7 +125,7 @@ function problemsOf(
   return listOf(
     !sealable &&
       loss === undefined &&
-      `Loglet ${logletId} cannot be sealed. The return of any of these would settle it: ${eitherOf(wouldSettle)}. \`vlog-dr seal ${chain.logId} --accept-loss ${chain.logId}\` goes on without them.`,
+      `Loglet ${logletId} cannot be sealed. The return of any of these would settle it: ${anyOfText(wouldSettle)}. \`vlog-dr seal ${chain.logId} --accept-loss ${chain.logId}\` goes on without them.`,
     problem,
   );
 }

@@ -2,10 +2,10 @@ import type { Command } from '../../cli/app.ts';
 import { type Options, replicationIn, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
-import type { Look } from '../../core/findings/situation.ts';
-import { type RestateConnection, restateParts } from '../../engines/connection.ts';
-import { lookAt } from '../../engines/native/clusterState.ts';
-import { mustBeCurrent } from '../../engines/native/currentRegister.ts';
+import type { ClusterObservation } from '../../core/findings/clusterState.ts';
+import { type RestateConnection, restateDeps } from '../../engines/connection.ts';
+import { observeCluster } from '../../engines/native/clusterState.ts';
+import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { planRepair, repairKind } from './native/apply.ts';
 import { planCopies, restateRepairKind } from './restate/apply.ts';
@@ -20,20 +20,20 @@ export const repairCommand: Command<PlanApp> = async (app, _, options) => {
       '--remove, --rejoin, --restart and --reset-partitions apply only to Restate. See `retire` and `admit`.',
     );
   const { clusterId: id, name } = connection.cluster;
-  const look = await lookAt(connection.cluster);
-  mustAnswer(look);
+  const observed = await observeCluster(connection.cluster);
+  assertReachable(observed);
   const bandwidthMiB = options.count('bandwidth', 1);
   const plan = planRepair({
     cluster: { id, name },
-    look,
+    observed,
     replace: options.servers('replace'),
     ...(bandwidthMiB !== undefined && { bandwidthMiB }),
   });
-  if (plan.decision === 'refuse') await mustBeCurrent(connection.cluster, { seen: look.observation });
+  if (plan.decision === 'refuse') await assertCurrent(connection.cluster, { seen: observed.observation });
   return finishPlan(app, connection, { plan, kind: repairKind }, options);
 };
 
-export function mustAnswer({ observation, metaStore }: Look): void {
+export function assertReachable({ observation, metaStore }: ClusterObservation): void {
   if (!observation.registerReadable)
     throw new DrError('E_METASTORE_UNAVAILABLE', {
       message: `The MetaStore does not answer (${metaStore.problem ?? 'no detail'}): which segments have ended is not certain without it. Nothing was changed.`,
@@ -54,8 +54,8 @@ export async function repairRestate(
     throw usageError('--bandwidth is not for Restate: its nodes make the copies themselves.');
   const replication = replicationIn(options);
   const names = (option: string): string[] => options.texts(option).flatMap((text) => text.split(','));
-  const situation = await examineCopies({ parts: restateParts(connection), clock: connection.clock });
-  const plan = planCopies(situation, {
+  const state = await examineCopies({ deps: restateDeps(connection), clock: connection.clock });
+  const plan = planCopies(state, {
     replace: names('replace'),
     remove: names('remove'),
     rejoin: names('rejoin'),

@@ -5,9 +5,9 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
-import { restateParts } from '../../engines/connection.ts';
-import { letGoOn } from '../../engines/restate/barrier.ts';
-import { pointsOf, restatePoint } from '../../engines/restorePoints.ts';
+import { restateDeps } from '../../engines/connection.ts';
+import { resumeLogs } from '../../engines/restate/barrier.ts';
+import { openPoints, restatePoint } from '../../engines/restorePoints.ts';
 import { pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
 import { pickPoint, unknownPoint } from '../../repository/snapshots/restorePoints.ts';
 import { type VerifiedPoint, verifyPoint } from '../restore/native/observe.ts';
@@ -54,7 +54,7 @@ export const restorePointReleaseCommand: Command<Cli & Clusters & Servers> = asy
 async function releaseWithheld(connection: RestateConnection, isWatching: boolean): Promise<boolean> {
   for (let tries = 1; ; tries += 1) {
     try {
-      return await letGoOn(connection);
+      return await resumeLogs(connection);
     } catch (error) {
       if (!isWatching || tries === MOST_TRIES || !(isPortError(error) || error instanceof DrError))
         throw error;
@@ -74,7 +74,7 @@ function nameIn(options: Options): string | undefined {
 
 /** `restore-point list`: of every cluster, since a lost one is restored into another. */
 export const restorePointListCommand: Command<Cli & Clusters & Servers> = async (app) => {
-  const held = pointsOf(await app.connectAny());
+  const held = openPoints(await app.connectAny());
   const now = app.clock.now();
   const points = (await held.list()).map(({ key: _, ...ref }) => ({
     ...ref,
@@ -98,7 +98,7 @@ export const restorePointListCommand: Command<Cli & Clusters & Servers> = async 
 
 /** `restore-point show POINT`, its digest checked. */
 export const restorePointShowCommand: Command<Cli & Clusters & Servers> = async (app, [wanted = '']) => {
-  const held = pointsOf(await app.connectAny());
+  const held = openPoints(await app.connectAny());
   const { id, name, at, engine, cluster, pauseMs, logs } = await held.find(wanted);
   const shown = {
     id,
@@ -123,7 +123,7 @@ export const restorePointVerifyCommand: Command<Cli & Clusters & Servers> = asyn
   const ok = points.length > 0 && points.every((point) => statusOf(point) === 'ok');
   const result = {
     ok,
-    repository: pointsOf(connection).repository.url,
+    repository: openPoints(connection).repository.url,
     points: points.map((point) => ({ ...point, status: statusOf(point), problems: [...point.problems] })),
   };
   app.out.result(result, () => pointsVerifiedText(result));
@@ -140,7 +140,7 @@ function statusOf({ problems, unchecked }: Verified): 'ok' | 'damaged' | 'unknow
 /** Every byte. */
 async function verifyNative(connection: Connection, names: readonly string[]): Promise<Verified[]> {
   const { cluster } = connection;
-  const held = pointsOf(connection);
+  const held = openPoints(connection);
   const refs = await held.list(names.length === 0 ? cluster.clusterId : undefined);
   const pick = (name: string) => {
     const ref = pickPoint(refs, name);
@@ -159,7 +159,7 @@ async function verifyOfRestate(connection: RestateConnection, names: readonly st
   for (const wanted of names.length === 0 ? ['latest'] : names) {
     const found = await restatePoint(connection, wanted);
     const { id, name, at } = found.point;
-    const check = await verifyRestatePoint(restateParts(connection), found);
+    const check = await verifyRestatePoint(restateDeps(connection), found);
     points.push({ id, at, ...check, ...(name !== undefined && { name }) });
   }
   return points;

@@ -3,7 +3,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import { dataDeps, setBackupDeps } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
-import { ownKeyOf, pointsOf } from '../../engines/restorePoints.ts';
+import { openPoints, ownClusterKey } from '../../engines/restorePoints.ts';
 import { createNativePoint } from './native/create.ts';
 import { createRestatePoint } from './restate/create.ts';
 import type { PointCreated } from './results.ts';
@@ -14,8 +14,8 @@ export async function createPoint(
   connection: AnyConnection,
   name?: string,
 ): Promise<PointCreated> {
-  const points = pointsOf(connection);
-  const taken = name && (await points.list(ownKeyOf(connection))).find((ref) => ref.name === name);
+  const points = openPoints(connection);
+  const taken = name && (await points.list(ownClusterKey(connection))).find((ref) => ref.name === name);
   if (taken)
     throw new DrError('E_EXISTS', {
       message: `${points.repository.url} has a restore point ${name} already, ${taken.id}. Nothing was changed.`,
@@ -31,7 +31,7 @@ async function createNative(
   connection: Connection,
   name?: string,
 ): Promise<PointCreated> {
-  const points = pointsOf(connection);
+  const points = openPoints(connection);
   const deps = { ...dataDeps(connection), points, writtenBy: `vlog-dr ${app.version}` };
   const { point, tries, warnings } = await orInterrupted(app, createNativePoint(deps, name));
   return {
@@ -54,7 +54,7 @@ async function createOfRestate(
   connection: RestateConnection,
   name?: string,
 ): Promise<PointCreated> {
-  const points = pointsOf(connection);
+  const points = openPoints(connection);
   const { cluster, clock, reporter, config, random, partitionSnapshots } = connection;
   const stage = reporter.stage('having all logs stand still at once');
   const created = await createRestatePoint(

@@ -1,17 +1,17 @@
 import type { Command } from '../../cli/app.ts';
-import { logIdOf, type Options, usageError } from '../../cli/options.ts';
+import { type Options, parseLogId, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { logId } from '../../core/ids.ts';
 import { dataDeps } from '../../engines/backups.ts';
-import { type Connection, type RestateConnection, restateParts } from '../../engines/connection.ts';
-import { mustBeNative, pointsOf, restatePoint } from '../../engines/restorePoints.ts';
+import { type Connection, type RestateConnection, restateDeps } from '../../engines/connection.ts';
+import { openPoints, requireNative, restatePoint } from '../../engines/restorePoints.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { restoreKind } from './log/apply.ts';
-import { restorePlanOf } from './log/observe.ts';
+import { observeAndPlan } from './log/observe.ts';
 import { planRestorePoint, restorePointKind } from './native/apply.ts';
-import { lookAtPoint } from './native/observe.ts';
+import { observePoint } from './native/observe.ts';
 import { planRestore, restoreRegistersKind } from './restate/apply.ts';
-import { lookForRestore } from './restate/observe.ts';
+import { observeForRestore } from './restate/observe.ts';
 
 /** `restore LOG`: segments that no server gives are read from the repository from now on. `--to`: see `restoreToPoint`. */
 export const restoreCommand: Command<PlanApp> = async (app, [name], options) => {
@@ -27,7 +27,7 @@ export const restoreCommand: Command<PlanApp> = async (app, [name], options) => 
   }
   if (name === undefined) return await restoreToPoint(app, connection, point ?? '', options);
   const acceptLoss = new Set(options.texts('acceptLoss').map(logId));
-  const plan = await restorePlanOf(dataDeps(connection), logIdOf(name), acceptLoss);
+  const plan = await observeAndPlan(dataDeps(connection), parseLogId(name), acceptLoss);
   return finishPlan(app, connection, { plan, kind: restoreKind }, options);
 };
 
@@ -38,9 +38,9 @@ async function restoreToPoint(
   wanted: string,
   options: Options,
 ): Promise<ExitCode> {
-  const points = pointsOf(connection);
-  const point = mustBeNative(await points.find(wanted));
-  const plan = planRestorePoint(await lookAtPoint(connection.cluster, points.repository, point));
+  const points = openPoints(connection);
+  const point = requireNative(await points.find(wanted));
+  const plan = planRestorePoint(await observePoint(connection.cluster, points.repository, point));
   return finishPlan(app, connection, { plan, kind: restorePointKind }, options);
 }
 
@@ -52,8 +52,8 @@ async function restoreRestateToPoint(
   options: Options,
 ): Promise<ExitCode> {
   const found = await restatePoint(connection, wanted);
-  const look = await lookForRestore(restateParts(connection), found, options.texts('lost'));
-  const plan = planRestore(look, {
+  const observed = await observeForRestore(restateDeps(connection), found, options.texts('lost'));
+  const plan = planRestore(observed, {
     plannedAt: Math.floor(app.clock.now() / 1_000),
     acceptLoss: new Set(options.texts('acceptLoss')),
   });

@@ -3,7 +3,7 @@ import { DrError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
-import { type Cluster, logContext, registerOf } from '../../engines/native/cluster.ts';
+import { type Cluster, logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { assertNotAlive } from '../../engines/native/liveness.ts';
 import { agreed, askAll, describeReplies } from '../../log/client/askAll.ts';
 import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
@@ -12,7 +12,7 @@ import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow
 import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, type Step } from '../../plans/steps.ts';
 import { endingText, intervals, listOf, titleOf } from '../../plans/text.ts';
-import { lookAtRetire } from './observe.ts';
+import { observeRetire } from './observe.ts';
 import { draftRetire, losesMore, type RetirePlan } from './plan.ts';
 
 /**
@@ -39,7 +39,7 @@ function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, L
         name: 'check the plan',
         describe: 'Check that nothing has changed since this was planned.',
         run: async ({ cluster, plan }) => {
-          await mustHold(cluster, plan);
+          await assertHolds(cluster, plan);
           const stores = plan.stores.map((storeId) => ({ serverId: server, storeId }));
           if (plan.destroyed) await assertNotAlive(cluster, stores);
         },
@@ -69,17 +69,17 @@ export function applyRetire(input: Applying<RetirePlan>): Promise<LogId[]> {
 }
 
 /** Resolves with what it rests on now. */
-async function mustHold(
+async function assertHolds(
   cluster: Cluster,
   plan: RetirePlan,
   staying?: ReadonlySet<ServerId>,
 ): Promise<Observation> {
   const acceptLoss = givenValues(plan, '--accept-loss') as Set<LogId>;
   const consent = { acceptLoss, destroyed: plan.destroyed };
-  const look = await lookAtRetire(cluster, plan.server, consent);
-  const now = planRetire({ ...look, ...(staying && { staying }) });
+  const observed = await observeRetire(cluster, plan.server, consent);
+  const now = planRetire({ ...observed, ...(staying && { staying }) });
   const holds = now.decision !== 'refuse' && now.stores.join() === plan.stores.join();
-  if (holds && !losesMore(now, plan)) return look.observation;
+  if (holds && !losesMore(now, plan)) return observed.observation;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
     message: `What the plan to retire ${plan.server} rests on has changed. ${now.problems.join(' ')} Nothing was changed.`,
   });
@@ -94,22 +94,22 @@ async function retireStore(cluster: Cluster, plan: RetirePlan): Promise<void> {
   const { server: id, generation, storeId } = plan;
   if (generation === undefined || storeId === undefined)
     throw new Error(`a plan to retire ${id} names no store`);
-  const { servers } = await mustHold(cluster, plan);
+  const { servers } = await assertHolds(cluster, plan);
   const answer = servers.find(({ serverId }) => serverId === id)?.answer;
   const pledged = answer?.kind === 'answered' ? answer.status.pledged : undefined;
   const others = [...cluster.logServers.keys()].filter((other) => other !== id);
   const staying = agreed(await askAll(cluster.logServers, others, (server) => server.pledge(generation)));
-  await mustHold(cluster, plan, staying);
+  await assertHolds(cluster, plan, staying);
   const [reply] = await askAll(cluster.logServers, [id], (server) =>
     server.retire(generation, storeId, pledged),
   );
-  if (reply?.said === 'yes') return;
-  if (reply?.said === 'no' && reply.refusal.code === 'pledgedSince')
+  if (reply?.kind === 'yes') return;
+  if (reply?.kind === 'no' && reply.refusal.code === 'pledgedSince')
     throw new DrError('E_PLAN_OUT_OF_DATE', {
       message: `${id} was not retired: meanwhile it was given a loglet, or became the last to hold what another server had that is retired at the same time. It serves as before; no chain was changed.`,
       hint: `Plan again, one server at a time; \`vlog-dr reconfigure LOG --exclude ${id} --apply\` takes a log off it.`,
     });
-  if (reply?.said === 'no')
+  if (reply?.kind === 'no')
     throw new DrError('E_PLAN_OUT_OF_DATE', {
       message: `${id} was not retired: ${describeReplies([reply])}. No chain was changed.`,
     });
@@ -126,7 +126,7 @@ const MAX_ROUNDS = 8;
 async function record(cluster: Cluster, plan: RetirePlan, logId: LogId): Promise<void> {
   const ctx = logContext(cluster, logId);
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
-    const chain = await registerOf(cluster, logId);
+    const chain = await requireRegister(cluster, logId);
     if (plan.stores.every((store) => chain.retired.includes(store))) {
       await complete(ctx);
       return;
@@ -143,7 +143,7 @@ export const retireKind: PlanKind<RetirePlan> = {
   steps: retireSteps,
   text: retireText,
   refuseUnlessApplicable: (plan) =>
-    refuseByDecision(plan, 'E_STILL_NEEDED', (missing) => wayOn(plan, missing)),
+    refuseByDecision(plan, 'E_STILL_NEEDED', (missing) => suggestNext(plan, missing)),
   apply: async (plan, { cluster, journal }) => {
     const recordedIn = await applyRetire({ cluster, plan, journal });
     const { server, stores } = plan;
@@ -157,7 +157,7 @@ export const retireKind: PlanKind<RetirePlan> = {
 };
 
 /** The way that loses nothing first; then what would have to be true for the other one. */
-function wayOn({ server, needs }: RetirePlan, missing: readonly string[]): string {
+function suggestNext({ server, needs }: RetirePlan, missing: readonly string[]): string {
   const copies = `\`vlog-dr repair --replace ${server} --apply\` copies what only ${server} holds`;
   const saves = needs.includes('--destroyed') ? `Start ${server}: ${copies}` : copies;
   const otherwise = missing.includes('--destroyed')
@@ -177,12 +177,12 @@ function retireText(plan: RetirePlan): string {
 }
 
 function logText(log: RetirePlan['logs'][number]): string {
-  const facts = listOf(
+  const info = listOf(
     log.recorded ? 'recorded' : 'not recorded yet',
     log.inLastNodeset ? 'APPENDS TO IT' : 'does not append to it',
     log.onlyHere.length > 0 && `ONLY HERE: ${intervals(log.onlyHere)}`,
   );
-  return `  Log ${log.logId}: ${facts.join(', ')}`;
+  return `  Log ${log.logId}: ${info.join(', ')}`;
 }
 
 export const planRetire = planner(draftRetire, retireSteps);

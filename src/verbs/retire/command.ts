@@ -2,13 +2,13 @@ import type { Command } from '../../cli/app.ts';
 import { logId, serverId } from '../../core/ids.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { planRetire, retireKind } from './apply.ts';
-import { lookAtRetire } from './observe.ts';
+import { observeRetire } from './observe.ts';
 
 /** `retire SERVER`: takes a server out of service so that later verdicts stay provable. */
 export const retireCommand: Command<PlanApp> = async (app, [server = ''], options) => {
   const connection = await app.connect();
   const acceptLoss = new Set(options.texts('acceptLoss').map(logId));
   const consent = { acceptLoss, destroyed: options.flag('destroyed') };
-  const plan = planRetire(await lookAtRetire(connection.cluster, serverId(server), consent));
+  const plan = planRetire(await observeRetire(connection.cluster, serverId(server), consent));
   return finishPlan(app, connection, { plan, kind: retireKind }, options);
 };

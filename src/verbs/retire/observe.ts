@@ -1,12 +1,12 @@
 import { DrError } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
-import { mustBeCurrent } from '../../engines/native/currentRegister.ts';
+import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { observe } from '../../engines/native/observe.ts';
 import type { RetireConsent, RetirePlanInput } from './plan.ts';
 
 /** One look at the cluster, for `planRetire`. A server that was taken out of the configuration is still known by name. */
-export async function lookAtRetire(
+export async function observeRetire(
   cluster: Cluster,
   server: ServerId,
   consent: RetireConsent,
@@ -16,6 +16,6 @@ export async function lookAtRetire(
     throw new DrError('E_UNKNOWN_SERVER', {
       message: `${server} is neither in the configuration nor named by any loglet. Nothing was changed.`,
     });
-  await mustBeCurrent(cluster, { seen: observation });
+  await assertCurrent(cluster, { seen: observation });
   return { observation, clusterName: cluster.name, server, consent };
 }

@@ -19,7 +19,7 @@ import { type GenerationsSeen, generationsSeen, storesNamed } from '../../core/m
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
 import { uncovered } from '../../core/reconstruct/segments.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { eitherOf, listOf, ranges } from '../../plans/text.ts';
+import { anyOfText, listOf, ranges } from '../../plans/text.ts';
 
 /** `retire SERVER`: takes a server out of service, so that later verdicts stay provable. */
 export const retirePlanSchema = z.strictObject({
@@ -80,13 +80,13 @@ export function draftRetire(input: RetirePlanInput): Draft<RetirePlan> {
   const seen = generationsSeen(observation);
   const status = answer?.kind === 'answered' && !answer.offline ? answer.status : undefined;
   const stores = storesToRecord(observation, server, answer, consent.destroyed);
-  const logs = observation.registers.map(({ chain }) => viewOf(input, chain, stores));
-  const needs = needsOf(logs, status === undefined);
+  const logs = observation.registers.map(({ chain }) => viewLog(input, chain, stores));
+  const needs = listNeeds(logs, status === undefined);
   const given = needs.filter((flag) =>
     flag === '--destroyed' ? consent.destroyed : consent.acceptLoss.has(flag.split(' ')[1] as LogId),
   );
   const blockers = [
-    ...blockersOf(input, seen, logs),
+    ...findBlockers(input, seen, logs),
     ...withoutEnd(input, logs),
     ...withoutPlace(input, logs),
   ];
@@ -117,8 +117,8 @@ export function draftRetire(input: RetirePlanInput): Draft<RetirePlan> {
 /** Whether `now` would lose what `plan` did not say. */
 export function losesMore(now: RetirePlan, plan: RetirePlan): boolean {
   return now.logs.some(({ logId, onlyHere }) => {
-    const said = plan.logs.find((log) => log.logId === logId)?.onlyHere ?? [];
-    return onlyHere.some((gap) => without(gap, said).length > 0);
+    const reported = plan.logs.find((log) => log.logId === logId)?.onlyHere ?? [];
+    return onlyHere.some((gap) => without(gap, reported).length > 0);
   });
 }
 
@@ -133,7 +133,7 @@ function storesToRecord(
   return answer === undefined || answer.kind === 'silent' ? [] : [answer.status.storeId];
 }
 
-function viewOf(input: RetirePlanInput, chain: Chain, stores: readonly StoreId[]): LogView {
+function viewLog(input: RetirePlanInput, chain: Chain, stores: readonly StoreId[]): LogView {
   const { observation, server } = input;
   return {
     logId: chain.logId,
@@ -183,12 +183,12 @@ function copiesOf({ observation }: RetirePlanInput, segment: Segment): Copy[] {
   });
 }
 
-function needsOf(logs: readonly LogView[], isSilent: boolean): string[] {
+function listNeeds(logs: readonly LogView[], isSilent: boolean): string[] {
   const losing = logs.filter((log) => log.onlyHere.length > 0).map((log) => `--accept-loss ${log.logId}`);
   return isSilent ? ['--destroyed', ...losing] : losing;
 }
 
-function blockersOf(
+function findBlockers(
   { observation, server }: RetirePlanInput,
   { generation, registered }: GenerationsSeen,
   logs: readonly LogView[],
@@ -232,7 +232,7 @@ function withoutEnd(input: RetirePlanInput, logs: readonly LogView[]): string[] 
     const system = quorumSystem(last.durability, last.nodeset);
     const answering = new Set(copiesOf(input, last).map((copy) => copy.serverId));
     if (recorded.has(logId) || last.loss !== undefined || isSealQuorum(system, answering)) return [];
-    const settle = eitherOf(setsThatWouldSeal(system, answering));
+    const settle = anyOfText(setsThatWouldSeal(system, answering));
     return `Log ${logId} cannot record it: its last loglet cannot be sealed with the servers that answer. The return of any of these would settle it: ${settle}.`;
   });
 }

@@ -6,8 +6,8 @@ import { DrError } from '../../core/errors.ts';
 import type { SavedPlan } from '../../plans/file.ts';
 import { applyPlan, type PlanApp, resumeRun } from '../../plans/flow.ts';
 import { runSummarySchema, stepReportSchema } from '../../plans/runs/journal.ts';
-import { stepsOf } from '../../plans/runs/store.ts';
-import { type AnyPlan, decodePlanFile, kindOf, runOf } from './savedPlans.ts';
+import { listSteps } from '../../plans/runs/store.ts';
+import { type AnyPlan, decodePlanFile, findRun, loadKind } from './savedPlans.ts';
 
 /** `runs list`: what was applied to this cluster from this machine, oldest first. */
 export const runsListCommand: Command<PlanApp> = async (app) => {
@@ -33,14 +33,14 @@ export const runsListCommand: Command<PlanApp> = async (app) => {
 export const runsResumeCommand: Command<PlanApp> = async (app, [runId = '']) => {
   const connection = await app.connectAny();
   const { planJson } = await app.runs(connection.config).show(runId);
-  const kept = decodePlanFile(`The plan of run ${runId}`, planJson);
-  return resumeRun(app, connection, { kept, runId }, await kindOf(kept.plan));
+  const saved = decodePlanFile(`The plan of run ${runId}`, planJson);
+  return resumeRun(app, connection, { saved, runId }, await loadKind(saved.plan));
 };
 
 /** `runs show ID`: who applied what, the steps and what became of each, and the plan as it was reviewed. */
 export const runsShowCommand: Command<PlanApp> = async (app, [runId = '']) => {
   const { head, records, summary, planJson } = await app.runs(await app.anyConfig()).show(runId);
-  const steps = stepsOf(records);
+  const steps = listSteps(records);
   const reviewed = await describeRunPlan(app, runId, planJson);
   app.out.result({ run: summary, cluster: head.cluster, steps }, () =>
     [
@@ -73,7 +73,7 @@ export async function describeRunPlan({ out }: PlanApp, runId: string, planJson:
 }
 
 export async function describeSavedPlan({ plan, earlier }: SavedPlan<AnyPlan>, out: Output): Promise<string> {
-  const text = (await kindOf(plan)).text(plan, out);
+  const text = (await loadKind(plan)).text(plan, out);
   return earlier?.obsolete === undefined
     ? text
     : `${text}\n\nThis plan can no longer be applied. ${earlier.obsolete.reason}`;
@@ -86,10 +86,10 @@ const CONSENTED = {
 
 /** `apply FILE`: carries out a plan that was kept with `--plan-out`, here or on another machine. */
 export const applyCommand: Command<PlanApp> = async (app, [file = '']) => {
-  const kept = decodePlanFile(file, await app.readText(file));
-  const earlier = await runOf(app, kept.plan.planId);
+  const saved = decodePlanFile(file, await app.readText(file));
+  const earlier = await findRun(app, saved.plan.planId);
   const begun = earlier?.isDone === false ? { begun: earlier.runId } : {};
-  return applyPlan(app, await app.connectAny(), { ...kept, ...begun }, await kindOf(kept.plan));
+  return applyPlan(app, await app.connectAny(), { ...saved, ...begun }, await loadKind(saved.plan));
 };
 
 export const runsResultSchema = z.object({ runs: z.array(runSummarySchema) });

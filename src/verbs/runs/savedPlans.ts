@@ -83,13 +83,13 @@ const KINDS: Kinds = {
 };
 
 /** The kind of this plan. The table above is typed kind by kind; looking one up by a value loses that. */
-export async function kindOf<P extends AnyPlan>(plan: P): Promise<PlanKind<P>> {
+export async function loadKind<P extends AnyPlan>(plan: P): Promise<PlanKind<P>> {
   const kind = await KINDS[plan.kind === 'several-logs' ? plan.command : plan.kind]();
   return (plan.kind === 'several-logs' ? severalLogsKind(kind as LogVerb<LogPlan>) : kind) as PlanKind<P>;
 }
 
 /** The newest run of a plan that did anything. */
-export async function runOf(
+export async function findRun(
   app: PlanApp,
   planId: string,
 ): Promise<{ readonly runId: string; readonly isDone: boolean } | undefined> {

@@ -2,18 +2,18 @@ import type { Command } from '../../cli/app.ts';
 import { acceptedLogs, type Options, replicationIn, theOnly, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { logletId } from '../../core/ids.ts';
-import { type RestateConnection, restateParts } from '../../engines/connection.ts';
+import { type RestateConnection, restateDeps } from '../../engines/connection.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { mustNameLogs, planForLogs } from '../../plans/severalLogs/flow.ts';
+import { planForLogs, requireLogNames } from '../../plans/severalLogs/flow.ts';
 import { planSeal, sealKind } from './native/apply.ts';
-import { lookAtSeal } from './native/observe.ts';
+import { observeSeal } from './native/observe.ts';
 import { endLogKind, planEndLog } from './restate/apply.ts';
-import { lookAtEnd } from './restate/observe.ts';
+import { observeEnd } from './restate/observe.ts';
 import type { EndLogPlan } from './restate/plan.ts';
 
 /** `seal LOG`: ends appends to the last loglet, or to another one, with the servers that survive. */
 export const sealCommand: Command<PlanApp> = async (app, names, options) => {
-  mustNameLogs(names, options);
+  requireLogNames(names, options);
   const connection = await app.connectAny();
   if (connection.engine === 'restate')
     return endLog(app, connection, { logs: names, command: 'seal' }, options);
@@ -23,7 +23,7 @@ export const sealCommand: Command<PlanApp> = async (app, names, options) => {
   return planForLogs(app, connection, request, options, async (cluster, logId, logs) =>
     planSeal({
       cluster: { id: cluster.clusterId, name: cluster.name },
-      situation: await lookAtSeal(cluster, {
+      state: await observeSeal(cluster, {
         logId,
         ...(loglet !== undefined && { logletId: logletId(loglet) }),
       }),
@@ -47,12 +47,12 @@ export async function endLog(
   refuseOthers(options);
   const replication = replicationIn(options);
   const servers = options.texts('servers').flatMap((text) => text.split(','));
-  const situation = await lookAtEnd(restateParts(connection), Number(log));
+  const state = await observeEnd(restateDeps(connection), Number(log));
   const plan = planEndLog({
     command,
-    situation,
+    state,
     cluster: { name: connection.config.cluster.name },
-    wish: {
+    request: {
       ...(replication !== undefined && { replication }),
       ...(servers.length > 0 && { servers }),
     },

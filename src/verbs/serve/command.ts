@@ -12,7 +12,7 @@ export const serveLogServerCommand: Command<Cli & Servers> = async (app, _, opti
     location: options.text('location') ?? 'local/z1/r1',
     format: options.flag('format'),
     ...(peersFile === undefined ? {} : { peersFile }),
-    ...servingOf(options),
+    ...toServing(options),
   });
   await untilStopped(app, 'LogServer', server);
   return EXIT.done;
@@ -23,13 +23,13 @@ export const serveMetaStoreCommand: Command<Cli & Servers> = async (app, _, opti
   const server = await app.serveMetaStore({
     dir: options.required('dir'),
     ...(clusterId === undefined ? {} : { clusterId }),
-    ...servingOf(options),
+    ...toServing(options),
   });
   await untilStopped(app, 'MetaStore', server);
   return EXIT.done;
 };
 
-function servingOf(options: Options): ServingLaunch {
+function toServing(options: Options): ServingLaunch {
   const socket = options.text('socket');
   const tokensFile = options.text('tokens');
   if (socket !== undefined && (options.text('host') ?? options.text('port')) !== undefined)
@@ -38,12 +38,12 @@ function servingOf(options: Options): ServingLaunch {
     host: options.text('host') ?? '127.0.0.1',
     port: options.count('port') ?? 0,
     ...omitUndefined({ socket, tokensFile }),
-    ...tlsOf(options),
+    ...readTls(options),
   };
 }
 
 /** `--tls-cert` and `--tls-key`: both or neither. */
-function tlsOf(options: Options): Pick<ServingLaunch, 'tls'> {
+function readTls(options: Options): Pick<ServingLaunch, 'tls'> {
   const [certFile, keyFile, clientCaFile] = ['tlsCert', 'tlsKey', 'clientCa'].map((one) => options.text(one));
   if (certFile === undefined && keyFile === undefined && clientCaFile === undefined) return {};
   if (certFile === undefined || keyFile === undefined)
@@ -53,10 +53,10 @@ function tlsOf(options: Options): Pick<ServingLaunch, 'tls'> {
 
 /** Says where the server listens, waits for the first interrupt, and stops it in order. */
 async function untilStopped(app: Cli & Servers, kind: string, server: RunningServer): Promise<void> {
-  const facts = Object.entries(server.facts).map(([name, value]) => `${name} ${value}`);
+  const info = Object.entries(server.info).map(([name, value]) => `${name} ${value}`);
   app.out.line(
-    { kind, url: server.url, ...server.facts },
-    [`${kind} listens on ${server.url}`, ...facts].join(', '),
+    { kind, url: server.url, ...server.info },
+    [`${kind} listens on ${server.url}`, ...info].join(', '),
   );
   await new Promise<void>((resolve) => {
     if (app.signal.aborted) resolve();

@@ -70,11 +70,11 @@ async function compareRun(
     }
     return { matched: next, stop: BEHIND };
   } catch (error) {
-    return { matched: next, stop: stopOf(error) };
+    return { matched: next, stop: toStop(error) };
   }
 }
 
-function stopOf(error: unknown): Stop {
+function toStop(error: unknown): Stop {
   if (!(error instanceof DrError)) throw error;
   switch (error.code) {
     case 'E_TRIMMED':

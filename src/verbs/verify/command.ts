@@ -6,30 +6,30 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import { isLost } from '../../core/findings/checks/segments.ts';
-import { findingsOf, isUsable } from '../../core/findings/findings.ts';
-import { type LogSituation, type Situation, situationOf } from '../../core/findings/situation.ts';
+import { type ClusterState, deriveState, type LogState } from '../../core/findings/clusterState.ts';
+import { isUsable, runChecks } from '../../core/findings/findings.ts';
 import { describeGeneration, type Generation } from '../../core/generation.ts';
 import { type LogId, logId } from '../../core/ids.ts';
-import { openLog, type RestateConnection, restateParts } from '../../engines/connection.ts';
+import { openLog, type RestateConnection, restateDeps } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
-import { lookAt } from '../../engines/native/clusterState.ts';
+import { observeCluster } from '../../engines/native/clusterState.ts';
 import { changeChain } from '../../engines/native/currentRegister.ts';
 import { releaseLog } from '../../engines/native/finish.ts';
 import { verifyBackups } from '../../engines/native/verifyBackups.ts';
 import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';
-import { Lanes } from '../../system/lanes.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import type { Reporter } from '../../system/ports.ts';
 import { reportFinding } from '../assess/native/report.ts';
 import { type AckedVerdict, type LostEntry, parseAcked, verifyAcked } from './acked.ts';
 import { type LogCheck, verifyLog } from './log.ts';
 import { type RestateVerifyRequest, verifyRestate } from './restate.ts';
 import {
+  decideVerdict,
   heaviestFirst,
   nextAfterVerify,
   problemsIn,
   type Verification,
   type VerifyProblem,
-  verdictOf,
   verifyText,
 } from './result.ts';
 
@@ -59,7 +59,7 @@ async function verifyAll(app: Cli & Files & Clusters, options: Options): Promise
 
 function restateRequest(connection: RestateConnection, options: Options): RestateVerifyRequest {
   if (options.flag('apply')) throw usageError('--apply is not for Restate: no recovery freezes its logs.');
-  return { parts: restateParts(connection), clock: connection.clock, probe: options.flag('probe') };
+  return { deps: restateDeps(connection), clock: connection.clock, probe: options.flag('probe') };
 }
 
 const VERDICT_EXIT: Readonly<Record<Verification['verdict'], ExitCode>> = {
@@ -117,32 +117,32 @@ const LOGS_AT_A_TIME = 8;
 
 /** Reads everything back: copies against each other, the chain against the loglets, backups against the chain. */
 export async function verify(cluster: Cluster, options: VerifyOptions = {}): Promise<Verification> {
-  const situation = situationOf(await lookAt(cluster));
+  const state = deriveState(await observeCluster(cluster));
   const stage = cluster.reporter.stage('reading every copy');
-  const checks = await Lanes.each(situation.logs, LOGS_AT_A_TIME, (log) =>
-    readLog(cluster, log, { situation, stage }),
+  const checks = await TaskPool.each(state.logs, LOGS_AT_A_TIME, (log) =>
+    readLog(cluster, log, { state, stage }),
   );
   const sum = (count: (check: LogCheck) => number): number =>
     checks.reduce((total, check) => total + count(check), 0);
   stage.done(`${sum((check) => check.entries)} entries of ${sum((check) => check.copies)} copies`);
-  const backups = await checkBackups(cluster, situation.logs);
+  const backups = await checkBackups(cluster, state.logs);
   const read = [...checks.flatMap((check) => check.problems), ...backups.problems];
-  const found = [...problemsOf(situation), ...read];
-  const accepted = options.acceptLoss?.(situation.logs.map(({ logId }) => logId)) ?? new Set<LogId>();
+  const found = [...findProblems(state), ...read];
+  const accepted = options.acceptLoss?.(state.logs.map(({ logId }) => logId)) ?? new Set<LogId>();
   // What nobody could read is not verified.
-  const mayRelease = options.release === true && !isUnreachable(situation);
+  const mayRelease = options.release === true && !isUnreachable(state);
   const changed = mayRelease
-    ? await release(cluster, situation, { problems: found, accepted })
+    ? await release(cluster, state, { problems: found, accepted })
     : { accepted: [], released: [] };
   const hasChanged = changed.accepted.length + changed.released.length > 0;
   // What is told is true now: the chains say by themselves what was accepted.
   const problems = hasChanged
     ? [
-        ...problemsOf(situationOf(await lookAt(cluster))),
+        ...findProblems(deriveState(await observeCluster(cluster))),
         ...read.filter((one) => !isAccepted(one, changed.accepted)),
       ]
     : found;
-  const verdict = isUnreachable(situation) ? 'unreachable' : verdictOf(problems);
+  const verdict = isUnreachable(state) ? 'unreachable' : decideVerdict(problems);
   return {
     ok: verdict === 'ok',
     verdict,
@@ -162,17 +162,17 @@ export async function verify(cluster: Cluster, options: VerifyOptions = {}): Pro
   };
 }
 
-function problemsOf(situation: Situation): VerifyProblem[] {
-  return problemsIn(findingsOf(situation).map(reportFinding));
+function findProblems(state: ClusterState): VerifyProblem[] {
+  return problemsIn(runChecks(state).map(reportFinding));
 }
 
 async function readLog(
   cluster: Cluster,
-  log: LogSituation,
-  { situation, stage }: { readonly situation: Situation; readonly stage: ReturnType<Reporter['stage']> },
+  log: LogState,
+  { state, stage }: { readonly state: ClusterState; readonly stage: ReturnType<Reporter['stage']> },
 ): Promise<LogCheck> {
   try {
-    return await verifyLog(cluster, log, situation, (detail) => stage.update(`log ${log.logId}, ${detail}`));
+    return await verifyLog(cluster, log, state, (detail) => stage.update(`log ${log.logId}, ${detail}`));
   } catch (error) {
     stage.failed(`log ${log.logId} could not be read`);
     throw error;
@@ -180,7 +180,7 @@ async function readLog(
 }
 
 /** No entry was read from anywhere: neither loss nor health can be claimed. */
-function isUnreachable({ servers }: Situation): boolean {
+function isUnreachable({ servers }: ClusterState): boolean {
   return [...servers.values()].every(({ state }) => state === 'unreachable');
 }
 
@@ -192,7 +192,7 @@ function isAccepted({ kind, logId }: VerifyProblem, accepted: Verification['acce
 function withNext(problem: VerifyProblem, problems: readonly VerifyProblem[]): VerifyProblem {
   const { code, logId } = problem;
   if (code !== 'RECOVERY_NOT_VERIFIED' || logId === undefined) return problem;
-  const losses = lossesOf(logId, problems);
+  const losses = findLosses(logId, problems);
   if (losses.length === 0) return problem;
   return {
     ...problem,
@@ -203,7 +203,7 @@ function withNext(problem: VerifyProblem, problems: readonly VerifyProblem[]): V
 /** Backups against themselves, against the registers, and against what the loglets say they were made from. */
 async function checkBackups(
   cluster: Cluster,
-  logs: readonly LogSituation[],
+  logs: readonly LogState[],
 ): Promise<{ problems: VerifyProblem[]; snapshots: number }> {
   const { snapshots, metaStore, reporter } = cluster;
   if (snapshots === undefined) return { problems: [], snapshots: 0 };
@@ -212,7 +212,7 @@ async function checkBackups(
     const problems = backups.logs.flatMap(({ logId, problems: found }) =>
       found.map((one) => backupProblem(logId as LogId, `Snapshot ${one.id}: ${one.message}`)),
     );
-    const origins = await Lanes.each(logs, LOGS_AT_A_TIME, (log) => checkOrigins(snapshots, log));
+    const origins = await TaskPool.each(logs, LOGS_AT_A_TIME, (log) => checkOrigins(snapshots, log));
     problems.push(...origins.flat());
     return { problems, snapshots: backups.logs.reduce((sum, log) => sum + log.snapshots, 0) };
   } catch (error) {
@@ -223,7 +223,7 @@ async function checkBackups(
 }
 
 /** Every descriptor carries the digest of the chain that it extends: the backup of that version must have it too. */
-async function checkOrigins(snapshots: Snapshots, log: LogSituation): Promise<VerifyProblem[]> {
+async function checkOrigins(snapshots: Snapshots, log: LogState): Promise<VerifyProblem[]> {
   const digests = new Map<string, string>();
   for await (const found of snapshots.documents(log.logId)) {
     if ('document' in found && found.document.kind === 'snapshot')
@@ -264,25 +264,25 @@ const AT_A_TIME = 8;
  */
 export async function release(
   cluster: Cluster,
-  situation: Situation,
+  state: ClusterState,
   found: Found,
 ): Promise<Pick<Verification, 'accepted' | 'released'>> {
-  const findings = findingsOf(situation);
-  const usable = situation.logs.filter((log) => isUsable(log, findings));
+  const findings = runChecks(state);
+  const usable = state.logs.filter((log) => isUsable(log, findings));
   const losing = usable.flatMap((log) => {
     const lost = found.accepted.has(log.logId) ? lostIn(log, found) : [];
     return lost.length === 0 ? [] : [{ logId: log.logId, lost }];
   });
-  await Lanes.each(losing, AT_A_TIME, ({ logId, lost }) =>
+  await TaskPool.each(losing, AT_A_TIME, ({ logId, lost }) =>
     changeChain(cluster, logId, {
-      truth: 'The loss is not on record.',
+      effect: 'The loss is not on record.',
       next: (chain) => ({ ...chain, segments: chain.segments.map((segment) => withLost(segment, lost)) }),
     }),
   );
   const free = usable.flatMap(({ logId, register }) =>
     register?.frozen !== true || isHeld(logId, found) ? [] : [register],
   );
-  await Lanes.each(free, AT_A_TIME, (register) => releaseLog(cluster, cluster.metaStore, register));
+  await TaskPool.each(free, AT_A_TIME, (register) => releaseLog(cluster, cluster.metaStore, register));
   return {
     accepted: losing.map(({ logId, lost }) => ({ logId, positions: union(lost) })),
     released: free.map(({ logId }) => logId),
@@ -294,7 +294,7 @@ interface Lost extends Span {
 }
 
 /** What the states tell, and what reading found. */
-function lostIn({ logId, rebuilt }: LogSituation, { problems }: Found): Lost[] {
+function lostIn({ logId, rebuilt }: LogState, { problems }: Found): Lost[] {
   return [
     ...rebuilt.segments.flatMap(({ missing }) => missing.filter(isLost)),
     ...problems.flatMap(({ kind, logletId, positions = [], ...one }) =>
@@ -312,10 +312,10 @@ function withLost(segment: Segment, all: readonly Lost[]): Segment {
 
 /** A log with a loss stays frozen until the operator accepts it: an old disk or a backup may have been forgotten. */
 function isHeld(logId: LogId, { problems, accepted }: Found): boolean {
-  return lossesOf(logId, problems).some((loss) => !isAcceptable(loss) || !accepted.has(logId));
+  return findLosses(logId, problems).some((loss) => !isAcceptable(loss) || !accepted.has(logId));
 }
 
-function lossesOf(logId: LogId, problems: readonly VerifyProblem[]): VerifyProblem[] {
+function findLosses(logId: LogId, problems: readonly VerifyProblem[]): VerifyProblem[] {
   return problems.filter((one) => one.weighs === 'loss' && one.logId === logId);
 }
 

@@ -4,11 +4,11 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { sumBy } from '../../core/compare.ts';
 import { isDescribedBy } from '../../core/descriptor.ts';
 import { attempt, ignorePortError, isPortError, type PortError } from '../../core/errors.ts';
-import type { LogSituation, Situation } from '../../core/findings/situation.ts';
+import type { ClusterState, LogState } from '../../core/findings/clusterState.ts';
 import type { Position } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { liveCopies, liveMembers } from '../../core/reconstruct/candidates.ts';
-import type { LogletFacts } from '../../core/reconstruct/facts.ts';
+import type { LogletInfo } from '../../core/reconstruct/logletInfo.ts';
 import { givenTail } from '../../core/reconstruct/segments.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { type Compared, type CopySpan, common, compareCopies } from '../../engines/native/compareCopies.ts';
@@ -29,36 +29,36 @@ export interface LogCheck {
 /** Reads every copy of every segment of one log, up to where its positions are determined. */
 export async function verifyLog(
   cluster: Cluster,
-  log: LogSituation,
-  { servers }: Situation,
+  log: LogState,
+  { servers }: ClusterState,
   progress: (detail: string) => void,
 ): Promise<LogCheck> {
   const { path } = log.rebuilt.branching;
   const total = { segments: 0, copies: 0, positions: 0n, entries: 0, bytes: 0, descriptors: 0 };
   const problems: VerifyProblem[] = [];
-  for (const [place, facts] of path.entries()) {
-    progress(`segment ${facts.index}, ${place + 1} of ${path.length}`);
-    const next = path[place + 1];
-    const end = next?.start ?? (log.last === undefined ? facts.start : lowerBound(log.last));
-    const compared = await compareSegment(cluster, log, facts, end);
+  for (const [index, info] of path.entries()) {
+    progress(`segment ${info.index}, ${index + 1} of ${path.length}`);
+    const next = path[index + 1];
+    const end = next?.start ?? (log.last === undefined ? info.start : lowerBound(log.last));
+    const compared = await compareSegment(cluster, log, info, end);
     total.segments += 1;
     total.copies += compared.copies;
     total.positions += compared.positions;
     total.entries += compared.entries;
     total.bytes += compared.bytes;
-    total.descriptors += facts.copies.length;
-    const listedAs = log.register?.segments.find((one) => one.logletId === facts.logletId);
+    total.descriptors += info.copies.length;
+    const listedAs = log.register?.segments.find((one) => one.logletId === info.logletId);
     const archived = listedAs && log.register && (await verifyArchived(cluster, log.register, listedAs));
     total.entries += archived?.entries ?? 0;
     total.bytes += archived?.bytes ?? 0;
     problems.push(...(archived?.problems ?? []));
-    const silent = facts.nodeset
+    const silent = info.nodeset
       .map((member) => member.serverId)
       .filter((id) => servers.get(id)?.state === 'unreachable');
     problems.push(
-      ...dataProblems(log, facts, compared, silent),
-      ...descriptorProblems(log, facts),
-      ...(next === undefined ? [] : openProblems(log, facts)),
+      ...dataProblems(log, info, compared, silent),
+      ...descriptorProblems(log, info),
+      ...(next === undefined ? [] : openProblems(log, info)),
     );
   }
   return { ...total, problems };
@@ -67,12 +67,12 @@ export async function verifyLog(
 /** To read a large log takes hours. Where a copy gives nothing more because the log was trimmed, it is read from there on. */
 async function compareSegment(
   { logServers, metaStore }: Cluster,
-  { logId, rebuilt }: LogSituation,
-  facts: LogletFacts,
+  { logId, rebuilt }: LogState,
+  info: LogletInfo,
   end: Position,
 ): Promise<Compared> {
   for (let { trimPoint } = rebuilt; ; ) {
-    const compared = await compareCopies(logServers, facts.logletId, spansOf(facts, trimPoint, end));
+    const compared = await compareCopies(logServers, info.logletId, spansOf(info, trimPoint, end));
     if (compared.stopped.size === 0) return compared;
     const now = await ignorePortError(() => metaStore.get(logId));
     if (now === undefined || now.trimPoint <= trimPoint) return compared;
@@ -84,23 +84,23 @@ async function compareSegment(
  * Above a final end there is only quarantine; below the trim point nothing is promised. What was given up is read where it came
  * back: a copy that was made without it says so.
  */
-function spansOf(facts: LogletFacts, trimPoint: Position, end: Position): CopySpan[] {
-  return liveCopies(facts).flatMap(({ serverId, state }) => {
+function spansOf(info: LogletInfo, trimPoint: Position, end: Position): CopySpan[] {
+  return liveCopies(info).flatMap(({ serverId, state }) => {
     const held = common({ from: state.firstHeld, to: givenTail(state) }, { from: trimPoint, to: end });
-    const lacking = (facts.lost ?? []).flatMap((span) => within(span, state.corrupt ?? []));
+    const lacking = (info.lost ?? []).flatMap((span) => within(span, state.corrupt ?? []));
     return without(held, lacking).map((span) => ({ serverId, ...span }));
   });
 }
 
 function dataProblems(
-  log: LogSituation,
-  facts: LogletFacts,
+  log: LogState,
+  info: LogletInfo,
   compared: Compared,
   silent: readonly string[],
 ): VerifyProblem[] {
   const { logId } = log;
-  const about = { logId, logletId: facts.logletId } as const;
-  const where = `segment ${facts.index} of log ${logId}`;
+  const about = { logId, logletId: info.logletId } as const;
+  const where = `segment ${info.index} of log ${logId}`;
   const problems: VerifyProblem[] = [];
   for (const [serverId, all] of compared.damaged) {
     // What no copy gives, no repair brings back: it is told below.
@@ -131,13 +131,13 @@ function dataProblems(
       weighs: 'loss',
       kind: 'different',
       message: `Copies of ${where} hold different entries at ${counted(compared.different)}. Nothing tells which one was acknowledged: change nothing there.`,
-      servers: liveCopies(facts).map((copy) => copy.serverId),
+      servers: liveCopies(info).map((copy) => copy.serverId),
       positions: [...compared.different],
       next: null,
     });
   // What the states tell already is a finding of its own.
-  const told = log.rebuilt.segments.find((one) => one.logletId === facts.logletId)?.missing ?? [];
-  const gone = compared.nowhere.flatMap((span) => without(span, told));
+  const reported = log.rebuilt.segments.find((one) => one.logletId === info.logletId)?.missing ?? [];
+  const gone = compared.nowhere.flatMap((span) => without(span, reported));
   if (gone.length > 0)
     problems.push({ ...about, ...goneProblem(where, gone, [...silent, ...compared.stopped.keys()]) });
   return problems;
@@ -168,10 +168,10 @@ function counted(spans: readonly Span[]): string {
 }
 
 /** The chain and the stores must say the same of a loglet: its servers, its policy, its sequencer. */
-function descriptorProblems({ logId, register }: LogSituation, facts: LogletFacts): VerifyProblem[] {
-  const segment = register?.segments.find((one) => one.logletId === facts.logletId);
+function descriptorProblems({ logId, register }: LogState, info: LogletInfo): VerifyProblem[] {
+  const segment = register?.segments.find((one) => one.logletId === info.logletId);
   if (segment === undefined) return [];
-  const differing = facts.copies.filter(({ state }) => !isDescribedBy(segment, state.descriptor));
+  const differing = info.copies.filter(({ state }) => !isDescribedBy(segment, state.descriptor));
   if (differing.length === 0) return [];
   const servers = differing.map((copy) => copy.serverId);
   return [
@@ -179,17 +179,17 @@ function descriptorProblems({ logId, register }: LogSituation, facts: LogletFact
       weighs: 'risk',
       kind: 'descriptor',
       logId,
-      logletId: facts.logletId,
+      logletId: info.logletId,
       servers,
-      message: `The descriptor of ${facts.logletId} on ${listed(servers)} is not what the register of log ${logId} says of segment ${facts.index}. These copies are not used.`,
+      message: `The descriptor of ${info.logletId} on ${listed(servers)} is not what the register of log ${logId} says of segment ${info.index}. These copies are not used.`,
       next: nextCommand('assess'),
     },
   ];
 }
 
 /** A store that slept through the end of a loglet serves less than it could, and nothing is lost by it. */
-function openProblems({ logId }: LogSituation, facts: LogletFacts): VerifyProblem[] {
-  const open = liveMembers(facts).filter((copy) => copy.state.close === undefined);
+function openProblems({ logId }: LogState, info: LogletInfo): VerifyProblem[] {
+  const open = liveMembers(info).filter((copy) => copy.state.close === undefined);
   if (open.length === 0) return [];
   const servers = open.map((copy) => copy.serverId);
   return [
@@ -197,9 +197,9 @@ function openProblems({ logId }: LogSituation, facts: LogletFacts): VerifyProble
       weighs: 'note',
       kind: 'not closed',
       logId,
-      logletId: facts.logletId,
+      logletId: info.logletId,
       servers,
-      message: `${listed(servers)} ${servers.length === 1 ? 'does' : 'do'} not know that segment ${facts.index} of log ${logId} has ended.`,
+      message: `${listed(servers)} ${servers.length === 1 ? 'does' : 'do'} not know that segment ${info.index} of log ${logId} has ended.`,
       next: nextCommand('repair'),
     },
   ];
@@ -232,7 +232,7 @@ async function verifyArchived(
   const manifest = await attempt(() => archive.manifestAt(logId, segment, place));
   const result = { problems: [] as VerifyProblem[], entries: 0, bytes: 0 };
   const report = (spans: readonly Span[], error: PortError) =>
-    result.problems.push({ ...about, ...problemOf(where, spans, error) });
+    result.problems.push({ ...about, ...toProblem(where, spans, error) });
   if (isPortError(manifest)) report(place.spans, manifest);
   for (const object of isPortError(manifest) ? [] : manifest.objects) {
     const entries = await attempt(() => archive.readObject(logId, logletId, object));
@@ -246,7 +246,7 @@ async function verifyArchived(
   return result;
 }
 
-function problemOf(
+function toProblem(
   where: string,
   spans: readonly Span[],
   error: PortError,

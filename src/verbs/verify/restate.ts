@@ -11,21 +11,21 @@ import {
   EPOCH_PREFIX,
   lastReplicated,
   type Segment,
-  serverIdOf,
+  toServerId,
 } from '../../core/restate/values.ts';
 import { readRegisters } from '../../engines/restate/backup.ts';
 import type { RestateCluster } from '../../engines/restate/Cluster.ts';
 import { extendLike } from '../../engines/restate/extend.ts';
-import { decodeSet } from '../../engines/restate/look.ts';
-import type { RestateParts } from '../../engines/restate/observe.ts';
-import { Lanes } from '../../system/lanes.ts';
+import type { RestateDeps } from '../../engines/restate/observe.ts';
+import { decodeSet } from '../../engines/restate/observeLogs.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import type { Clock } from '../../system/ports.ts';
 import { assessRestate } from '../assess/restate/assess.ts';
 import type { Assessment } from '../assess/result.ts';
-import { heaviestFirst, problemsIn, type Verification, type VerifyProblem, verdictOf } from './result.ts';
+import { decideVerdict, heaviestFirst, problemsIn, type Verification, type VerifyProblem } from './result.ts';
 
 export interface RestateVerifyRequest {
-  readonly parts: RestateParts;
+  readonly deps: RestateDeps;
   readonly clock: Clock;
   /** Makes a new segment of every log: the only proof that one could be made. */
   readonly probe: boolean;
@@ -39,14 +39,14 @@ interface LogCheck {
 }
 
 /** What `assess` finds, every record's copies, and every log's tail. Changes nothing but with `probe`. */
-export async function verifyRestate({ parts, clock, probe }: RestateVerifyRequest): Promise<Verification> {
-  const { cluster } = parts;
-  const assessment = await assessRestate(parts, clock);
+export async function verifyRestate({ deps, clock, probe }: RestateVerifyRequest): Promise<Verification> {
+  const { cluster } = deps;
+  const assessment = await assessRestate(deps, clock);
   // While the store is lost, which is a finding already, what nodes remember tells where records belong.
   const { set: known } = decodeSet('store', 'the store', (await readRegisters(cluster)).set);
   const nodes = located(known.nodes?.nodes ?? [], assessment);
   // A probe seals, and calls to that log wait for a moment: one after the other.
-  const logs = await Lanes.each(
+  const logs = await TaskPool.each(
     [...(known.chains?.logs ?? [])],
     probe ? 1 : LOGS_AT_A_TIME,
     ([logId, segments]) => verifyLog({ cluster, logId, segments, nodes, probe }),
@@ -58,7 +58,7 @@ export async function verifyRestate({ parts, clock, probe }: RestateVerifyReques
     ...oldRegisters(assessment),
   ]);
   const checks = logs.flatMap(({ segments }) => segments);
-  const verdict = assessment.verdict === 'unreachable' ? 'unreachable' : verdictOf(problems);
+  const verdict = assessment.verdict === 'unreachable' ? 'unreachable' : decideVerdict(problems);
   const { id, name, engine } = assessment.cluster;
   return {
     ok: verdict === 'ok',
@@ -107,12 +107,12 @@ async function verifyLog(request: LogRequest): Promise<LogCheck> {
   };
   const tail = await orProblem('no tail', `The tail of log ${id} is not found`, () => cluster.findTail(id));
   const checked: RecordCheck[] = [];
-  for (const [place, segment] of segments.entries()) {
-    const end = segments[place + 1]?.base ?? tail?.lsn;
+  for (const [index, segment] of segments.entries()) {
+    const end = segments[index + 1]?.base ?? tail?.lsn;
     if (segment.kind !== 'replicated' || end === undefined) continue;
     const found = await checkRecords(cluster, segment, end, nodes);
     checked.push(found);
-    problems.push(...problemsOf(found, logletName(segment.logletId)).map((one) => ({ ...one, logId })));
+    problems.push(...findProblems(found, logletName(segment.logletId)).map((one) => ({ ...one, logId })));
   }
   const last = lastReplicated(segments);
   if (request.probe && last !== undefined)
@@ -126,7 +126,7 @@ function answering(nodes: readonly LocatedNode[]): ClusterNode[] {
   return nodes.filter(({ address }) => address !== undefined).map(({ node }) => node);
 }
 
-function problemsOf({ missing, thin, silent }: RecordCheck, logletId: string): VerifyProblem[] {
+function findProblems({ missing, thin, silent }: RecordCheck, logletId: string): VerifyProblem[] {
   const about = { logletId, next: null };
   const problems: VerifyProblem[] = [];
   if (missing.length > 0 && silent.length > 0)
@@ -219,8 +219,8 @@ async function checkRecords(
   const system = writeSystem(segment.replication, membersOf(segment.nodeset, known));
   const missing: Span[] = [];
   const thin: Span[] = [];
-  for (const { from, to } of piecesOf(held, last)) {
-    const holders = [...held].filter(([, ranges]) => isIn(ranges, from)).map(([id]) => serverIdOf(id));
+  for (const { from, to } of toPieces(held, last)) {
+    const holders = [...held].filter(([, ranges]) => isIn(ranges, from)).map(([id]) => toServerId(id));
     const range = { from: segment.base + from - 1n, to: segment.base + to - 1n };
     if (holders.length === 0) missing.push(range);
     else if (!containsCommitQuorum(system, new Set(holders))) thin.push(range);
@@ -229,14 +229,14 @@ async function checkRecords(
 }
 
 /** Pieces of [1, last] in which every node either holds all or nothing. */
-function piecesOf(held: Held, last: bigint): Span[] {
+function toPieces(held: Held, last: bigint): Span[] {
   const cuts = new Set<bigint>([1n, last + 1n]);
   for (const { from, to } of [...held.values()].flat()) {
     if (from > 1n && from <= last) cuts.add(from);
     if (to < last) cuts.add(to + 1n);
   }
   const sorted = [...cuts].sort(ascending);
-  return sorted.slice(0, -1).map((from, place) => ({ from, to: sorted[place + 1] ?? from }));
+  return sorted.slice(0, -1).map((from, index) => ({ from, to: sorted[index + 1] ?? from }));
 }
 
 /** Trimmed on purpose counts as held: nobody asks for it any more. */

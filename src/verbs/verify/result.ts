@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { type Advice, folded } from '../../cli/text.ts';
 import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/common.ts';
 import { nextCommand } from '../../core/commandLine.ts';
-import { causesOf, findingSchema, type WithCommand } from '../../core/findings/causes.ts';
+import { findingSchema, groupByCause, type WithCommand } from '../../core/findings/causes.ts';
 import type { FindingCode } from '../../core/findings/finding.ts';
 import { capital, logsText } from '../../core/logNames.ts';
 import { intervals, listOf, SEVERITY_WORD } from '../../plans/text.ts';
@@ -130,13 +130,13 @@ export function heaviestFirst(problems: readonly VerifyProblem[]): VerifyProblem
   return [...problems].sort((a, b) => WEIGHT[a.weighs] - WEIGHT[b.weighs]);
 }
 
-export function verdictOf(problems: readonly VerifyProblem[]): Verification['verdict'] {
+export function decideVerdict(problems: readonly VerifyProblem[]): Verification['verdict'] {
   if (problems.some((problem) => problem.weighs === 'loss')) return 'loss';
   return problems.some((problem) => problem.weighs === 'risk') ? 'risk' : 'ok';
 }
 
 type Problem = Verification['problems'][number];
-type Told = Pick<Problem, 'weighs' | 'kind' | 'message' | 'next' | 'code' | 'severity' | 'positions'>;
+type Shown = Pick<Problem, 'weighs' | 'kind' | 'message' | 'next' | 'code' | 'severity' | 'positions'>;
 
 const MARK: Readonly<Record<Problem['weighs'], string>> = { loss: 'LOST', risk: 'WARN', note: 'INFO' };
 
@@ -149,7 +149,7 @@ export function verifyText(result: Verification): string {
   const all = [...found(problems), ...problems.filter(({ code }) => code === undefined)];
   const shown = all.slice(0, LISTED);
   return listOf(
-    `${cluster.name}: ${headlineOf(result)}`,
+    `${cluster.name}: ${headline(result)}`,
     ...(cluster.engine === 'restate' ? lookedFor(checked) : readText(checked)),
     ...shown.flatMap(problemText),
     all.length > shown.length && `  … and ${all.length - shown.length} more (--json lists all)`,
@@ -179,9 +179,9 @@ function placesText({ positions, segments, logs }: Verification['checked']): str
 }
 
 /** Findings by their cause, as `assess` tells them, and as heavy as there. */
-function found(problems: readonly Problem[]): Told[] {
+function found(problems: readonly Problem[]): Shown[] {
   return (['loss', 'risk', 'note'] as const).flatMap((weighs) =>
-    causesOf(
+    groupByCause(
       problems.flatMap(({ code, severity, ...one }) =>
         one.weighs === weighs && code !== undefined && severity !== undefined
           ? [{ ...one, code, severity, playbook: null }]
@@ -205,7 +205,7 @@ const HEADLINE: Readonly<Record<Verification['verdict'], string>> = {
   unreachable: 'UNKNOWN, no server answers; nothing was read',
 };
 
-function headlineOf({ verdict, checked, problems }: Verification): string {
+function headline({ verdict, checked, problems }: Verification): string {
   // That nothing is lost can be said of what was looked at only.
   if (verdict === 'risk' && checked.logs === 0) return 'UNKNOWN, no log is known; nothing was read';
   if (verdict === 'ok' && problems.some(({ code }) => code === 'LOSS_RECORDED'))
@@ -213,15 +213,15 @@ function headlineOf({ verdict, checked, problems }: Verification): string {
   return HEADLINE[verdict];
 }
 
-function problemText({ weighs, severity, code, kind, message, positions }: Told): string[] {
+function problemText({ weighs, severity, code, kind, message, positions }: Shown): string[] {
   const name = code ?? kind.toUpperCase();
   const mark = severity === undefined ? MARK[weighs] : SEVERITY_WORD[severity];
-  const said = name === mark ? message : `${name}: ${message}`;
+  const text = name === mark ? message : `${name}: ${message}`;
   const where =
     positions === undefined || positions.length === 0
       ? ''
       : ` (${intervals(positions.slice(0, 8))}${positions.length > 8 ? '; …' : ''})`;
-  return folded(`${said}${where}`, `  ${mark} `);
+  return folded(`${text}${where}`, `  ${mark} `);
 }
 
 function sizeText(bytes: number): string {

@@ -41,8 +41,8 @@ describe('backups of a cluster', () => {
       snapshots,
       reporter: silentReporter,
     };
-    for (const [place, chain] of chains.entries()) {
-      const before = chains[place - 1];
+    for (const [index, chain] of chains.entries()) {
+      const before = chains[index - 1];
       await deps.metaStore.compareAndSet(LOG, before && identityOf(before), chain);
     }
     await deps.metaStore.compareAndSet(OTHER, undefined, other);

@@ -85,8 +85,8 @@ describe('a test restore says no when', () => {
     const [first, second, third] = chains as [Chain, Chain, Chain];
     const forged: Chain = {
       ...third,
-      segments: third.segments.map((one, place) =>
-        place === 0 ? { ...one, durability: { kind: 'majority' } } : one,
+      segments: third.segments.map((one, index) =>
+        index === 0 ? { ...one, durability: { kind: 'majority' } } : one,
       ),
     };
     for (const chain of [first, second, forged]) await snapshots.ensureSnapshot(chain);

@@ -66,12 +66,12 @@ describeWith('etcd', 'an etcd of three members', () => {
     const chains = chainVersions(aChain(), 5);
     await store.compareAndSet(LOG, undefined, chains[0] as Chain);
     let killed = '';
-    for (const [place, next] of chains.slice(1).entries()) {
-      if (place === 1) {
+    for (const [index, next] of chains.slice(1).entries()) {
+      if (index === 1) {
         killed = await leader();
         await etcd.kill(killed);
       }
-      await settled(store, chains[place] as Chain, next);
+      await settled(store, chains[index] as Chain, next);
     }
     expect(await collect(store.history(LOG))).toEqual(chains);
     expect(await store.health()).toMatchObject({ health: 'degraded' });
@@ -203,8 +203,8 @@ test('the address of a server that is no etcd is told from one that is down', as
 function ofSize(sizeBytes: number): Chain {
   const bare = encodeRegister(LOG, aChain()).length;
   const count = Math.floor((sizeBytes - bare) / 39);
-  const retired = Array.from({ length: count }, (_, place) =>
-    storeId(`22222222-2222-4222-8222-${String(place).padStart(12, '0')}`),
+  const retired = Array.from({ length: count }, (_, index) =>
+    storeId(`22222222-2222-4222-8222-${String(index).padStart(12, '0')}`),
   );
   return aChain({ retired });
 }

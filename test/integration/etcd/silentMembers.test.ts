@@ -30,9 +30,9 @@ describeWith(['etcd', 'etcdctl'], 'members that are silent from here, and live',
     const config = parse(await sandbox.text('vlog-dr.yaml'));
     const { localRunDir: _, ...metaStore } = config.metaStore;
     const closed = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
-    const members = metaStore.members.map((member: object, place: number) => ({
+    const members = metaStore.members.map((member: object, index: number) => ({
       ...member,
-      clientUrl: closed[place],
+      clientUrl: closed[index],
     }));
     const file = sandbox.file('from-elsewhere.yaml');
     await writeFile(file, stringify({ ...config, metaStore: { ...metaStore, endpoints: closed, members } }));

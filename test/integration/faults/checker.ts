@@ -75,22 +75,22 @@ function chainGoesOn(before: Chain, after: Chain): string[] {
   if (order(after.generation, before.generation) < 0)
     found.push('§7.7: the register went back to an earlier generation');
   if (after.version < before.version) found.push(`§7.7: version ${after.version} follows ${before.version}`);
-  before.segments.forEach((segment, place) => {
-    const now = after.segments[place];
+  before.segments.forEach((segment, index) => {
+    const now = after.segments[index];
     if (now?.logletId !== segment.logletId || now.start !== segment.start)
-      found.push(`§7.6: segment ${place} was ${segment.logletId}, and is ${now?.logletId ?? 'gone'}`);
+      found.push(`§7.6: segment ${index} was ${segment.logletId}, and is ${now?.logletId ?? 'gone'}`);
     if (segment.end !== undefined && now?.end !== segment.end)
-      found.push(`§7.6: segment ${place} ended at ${segment.end}, and now at ${now?.end}`);
+      found.push(`§7.6: segment ${index} ended at ${segment.end}, and now at ${now?.end}`);
   });
   return found;
 }
 
 /** §7.9, and that positions have neither a hole nor two owners. */
 function isWhole({ segments }: Chain): string[] {
-  const found = segments.flatMap(({ end }, place) =>
-    end === segments[place + 1]?.start
+  const found = segments.flatMap(({ end }, index) =>
+    end === segments[index + 1]?.start
       ? []
-      : [`segment ${place} ends at ${end}, and not where the next one starts`],
+      : [`segment ${index} ends at ${end}, and not where the next one starts`],
   );
   if (segments[0]?.start !== '0')
     found.push('§7.9: the first segment does not start at 0, and nothing was trimmed');
@@ -159,7 +159,7 @@ async function answering({ servers }: World): Promise<Place[]> {
       ),
     ),
   );
-  return servers.filter((_, place) => up[place]);
+  return servers.filter((_, index) => up[index]);
 }
 
 export async function inventoryOf(server: Place): Promise<{ storeId: string; loglets: Held[] }> {

@@ -115,7 +115,7 @@ function chosen(random: SeededRandom, count: number): Chosen[] {
 
 /** The last record is the end: nothing can happen any more. */
 function picked(random: SeededRandom, records: number, count: number): number[] {
-  const places = Array.from({ length: records - 1 }, (_, place) => place + 1);
+  const places = Array.from({ length: records - 1 }, (_, index) => index + 1);
   while (!playsAll && places.length > count) places.splice(random.below(places.length), 1);
   return places;
 }

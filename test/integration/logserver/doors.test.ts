@@ -70,9 +70,9 @@ describe('a server on this machine', () => {
   });
 
   it('takes the chain that says most in the fewest bytes', async () => {
-    const ids = Array.from({ length: 24 }, (_, place) => serverId(String.fromCharCode(97 + place)));
+    const ids = Array.from({ length: 24 }, (_, index) => serverId(String.fromCharCode(97 + index)));
     const nodeset = ids.map((id) => ({ serverId: id, storeId: storeId(randomUUID()), location: 'a/b' }));
-    const pairs = ids.flatMap((id, place) => ids.slice(place + 1).map((other) => [id, other]));
+    const pairs = ids.flatMap((id, index) => ids.slice(index + 1).map((other) => [id, other]));
     const durability = { kind: 'any-of', quorums: pairs.slice(0, LIMITS.quorumsPerPolicy) } as const;
     const long = chainVersions(aChain(), 200).at(-1) ?? aChain();
     const chain = { ...long, segments: long.segments.map((one) => ({ ...one, nodeset, durability })) };

@@ -51,7 +51,7 @@ test('kill -9 of two writers, again and again: every acknowledged version is the
   const store = await openFileMetaStore({ dir });
   const versions = (await collect(store.history(LOG))).map((chain) => chain.version);
   expect(new Set(acknowledged).size).toBe(acknowledged.length);
-  expect(versions).toEqual(versions.map((_, place) => place + 1));
+  expect(versions).toEqual(versions.map((_, index) => index + 1));
   expect(versions).toEqual(expect.arrayContaining(acknowledged));
   expect(await store.get(LOG)).toMatchObject({ version: versions.length });
 });

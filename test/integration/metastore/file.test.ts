@@ -46,7 +46,7 @@ describe('the file MetaStore', () => {
     const another = await openFileMetaStore({ dir });
     const rivals = [3n, 4n].map((trimPoint) => aChain({ trimPoint }));
     const outcomes = await Promise.all(
-      rivals.map((chain, place) => (place === 0 ? store : another).compareAndSet(LOG, undefined, chain)),
+      rivals.map((chain, index) => (index === 0 ? store : another).compareAndSet(LOG, undefined, chain)),
     );
     const won = rivals[outcomes.findIndex(({ outcome }) => outcome === 'installed')];
     expect(outcomes).toContainEqual({ outcome: 'conflict', current: won });

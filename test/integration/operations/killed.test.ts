@@ -3,7 +3,7 @@ import { serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
 import { applyAdmit, planAdmit } from '../../../src/verbs/admit/apply.ts';
-import { lookAtAdmit } from '../../../src/verbs/admit/observe.ts';
+import { observeAdmit } from '../../../src/verbs/admit/observe.ts';
 import { applyFence, planFence } from '../../../src/verbs/fence/apply.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
@@ -68,7 +68,7 @@ const fence: Story<Awaited<ReturnType<typeof fencePlan>>> = {
   end: async (cluster) => [(await fencePlan(operationsOn(cluster))).decision, await readBack(cluster)],
 };
 
-const admitPlan = async (ops: Cluster) => planAdmit(await lookAtAdmit(ops, serverId('s5')));
+const admitPlan = async (ops: Cluster) => planAdmit(await observeAdmit(ops, serverId('s5')));
 
 const admit: Story<Awaited<ReturnType<typeof admitPlan>>> = {
   start: async () => {

@@ -12,10 +12,10 @@ import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { openFileRepository } from '../../../src/repository/file.ts';
 import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
 import { applyAdmit, planAdmit } from '../../../src/verbs/admit/apply.ts';
-import { lookAtAdmit } from '../../../src/verbs/admit/observe.ts';
+import { observeAdmit } from '../../../src/verbs/admit/observe.ts';
 import { planFence } from '../../../src/verbs/fence/apply.ts';
 import { applyRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
-import { lookAtRetire } from '../../../src/verbs/retire/observe.ts';
+import { observeRetire } from '../../../src/verbs/retire/observe.ts';
 import type { RetireConsent, RetirePlan } from '../../../src/verbs/retire/plan.ts';
 import { Rng } from '../../simulation/sim/rng.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, type World } from '../../support/cluster.ts';
@@ -27,7 +27,7 @@ import { applied, operationsOn, planned } from '../../support/recovery.ts';
 const S = (id: string) => serverId(id);
 
 async function admitPlan(ops: Cluster, id: string) {
-  return planAdmit(await lookAtAdmit(ops, S(id)));
+  return planAdmit(await observeAdmit(ops, S(id)));
 }
 
 async function retirePlan(
@@ -35,7 +35,7 @@ async function retirePlan(
   id: string,
   consent: Partial<RetireConsent> = {},
 ): Promise<RetirePlan> {
-  return planRetire(await lookAtRetire(ops, S(id), { acceptLoss: new Set(), destroyed: false, ...consent }));
+  return planRetire(await observeRetire(ops, S(id), { acceptLoss: new Set(), destroyed: false, ...consent }));
 }
 
 async function retire(ops: Cluster, id: string, consent: Partial<RetireConsent> = {}): Promise<void> {

@@ -115,10 +115,10 @@ describe('a lost MetaStore is rebuilt from the loglets', () => {
     const refused = await planned(ops, { into });
     expect(refused.logs[0]).toMatchObject({ decision: 'refuse', lastSegment: 'unsealable' });
     expect(refused.logs[0]?.wouldSettle).toContainEqual([second?.serverId]);
-    const wish = { into, consent: { acceptLoss: new Set([LOG]) } };
-    const plan = await planned(ops, wish);
+    const request = { into, consent: { acceptLoss: new Set([LOG]) } };
+    const plan = await planned(ops, request);
     expect(plan.logs[0]?.decision).toBe('install');
-    await applied(ops, plan, wish);
+    await applied(ops, plan, request);
     const chain = await into.get(LOG);
     expect(chain?.segments.at(-2)?.loss).toMatchObject({ from: 4n });
     expect(chain?.segments.at(-2)?.loss?.fencedOutside).toEqual([second?.serverId, third?.serverId].sort());
@@ -169,7 +169,7 @@ describe('a rebuild that was proposed can be done', () => {
     ['no repository was made there yet', undefined, {}],
     ['another claim is damaged', 3, {}],
     ['the repository is not to be used', undefined, { extra: { useRepository: false } }],
-  ])('an earlier run was cut off once it had claimed its number; %s', async (_, damaged, wish) => {
+  ])('an earlier run was cut off once it had claimed its number; %s', async (_, damaged, request) => {
     const { cluster } = await grown(2);
     const { clock, random } = cluster;
     const repository = new MemoryRepository();
@@ -178,9 +178,9 @@ describe('a rebuild that was proposed can be done', () => {
     await ops.snapshots?.claimGeneration(claimed);
     if (damaged !== undefined) await repository.put(claimKey(CLUSTER_ID, damaged), new Uint8Array(3));
     const into = new MemoryMetaStore();
-    const plan = await planned(ops, { into, ...wish });
+    const plan = await planned(ops, { into, ...request });
     expect(plan.generation.number).toBe((damaged ?? 2) + 1);
-    expect(await applied(ops, plan, { into, ...wish })).toMatchObject([{ writable: true }]);
+    expect(await applied(ops, plan, { into, ...request })).toMatchObject([{ writable: true }]);
   });
 
   it('a log of which only a trim point is left keeps no other waiting, and is told of as lost', async () => {

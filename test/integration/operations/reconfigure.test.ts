@@ -3,16 +3,16 @@ import { lastSegment } from '../../../src/core/chain.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { applyReconfigure, planReconfigure } from '../../../src/verbs/reconfigure/apply.ts';
-import { lookAtReconfigure, type Wish } from '../../../src/verbs/reconfigure/observe.ts';
+import { observeReconfigure, type RequestedChange } from '../../../src/verbs/reconfigure/observe.ts';
 import type { ReconfigurePlan } from '../../../src/verbs/reconfigure/plan.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { aJournal, killedEverywhere } from '../../support/journals.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
-async function reconfigurePlan(ops: Cluster, wish: Wish = {}): Promise<ReconfigurePlan> {
+async function reconfigurePlan(ops: Cluster, wish: RequestedChange = {}): Promise<ReconfigurePlan> {
   const cluster = { id: ops.clusterId, name: ops.name };
-  return planReconfigure({ cluster, situation: await lookAtReconfigure(ops, LOG, wish), wish });
+  return planReconfigure({ cluster, state: await observeReconfigure(ops, LOG, wish), wish });
 }
 
 async function lastOf(cluster: TestCluster) {
@@ -71,7 +71,7 @@ describe('a log is reconfigured as an operator asks', () => {
     const cluster = await TestCluster.start();
     const lost = operationsOn(cluster, { metaStore: new MemoryMetaStore() });
     await expect(reconfigurePlan(lost)).rejects.toMatchObject({ code: 'E_METASTORE_LOST' });
-    await expect(lookAtReconfigure(lost, logId('other'), {})).rejects.toMatchObject({
+    await expect(observeReconfigure(lost, logId('other'), {})).rejects.toMatchObject({
       code: 'E_UNKNOWN_LOG',
     });
   });

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { identityOf } from '../../../src/core/chain.ts';
 import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import { lookAt } from '../../../src/engines/native/clusterState.ts';
+import { observeCluster } from '../../../src/engines/native/clusterState.ts';
 import type { LogServer } from '../../../src/log/LogServer.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
 import { encodePlanFile } from '../../../src/plans/file.ts';
@@ -56,7 +56,7 @@ async function register(cluster: TestCluster) {
 async function planned(cluster: Cluster): Promise<RepairPlan> {
   const plan = planRepair({
     cluster: { id: cluster.clusterId, name: cluster.name },
-    look: await lookAt(cluster),
+    observed: await observeCluster(cluster),
   });
   // As it would be kept in a file, and read back by `apply`.
   return decodePlanFile('plan.json', encodePlanFile({ plan, evidence: NO_EVIDENCE })).plan as RepairPlan;

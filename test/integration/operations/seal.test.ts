@@ -4,7 +4,7 @@ import { PortError } from '../../../src/core/errors.ts';
 import { logletId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { applySeal, planSeal } from '../../../src/verbs/seal/native/apply.ts';
-import { lookAtSeal } from '../../../src/verbs/seal/native/observe.ts';
+import { observeSeal } from '../../../src/verbs/seal/native/observe.ts';
 import type { SealConsent, SealPlan } from '../../../src/verbs/seal/native/plan.ts';
 import { LOG, payloads, TestCluster, texts, type World } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
@@ -17,7 +17,7 @@ async function sealPlan(ops: Cluster, consent: Partial<SealConsent> = {}, id?: s
   const request = { logId: LOG, ...(id !== undefined && { logletId: logletId(id) }) };
   return planSeal({
     cluster: { id: ops.clusterId, name: ops.name },
-    situation: await lookAtSeal(ops, request),
+    state: await observeSeal(ops, request),
     consent: { acceptLoss: new Set(), metaStoreDown: false, ...consent },
   });
 }

@@ -19,7 +19,7 @@ async function grown(world: World = {}) {
   for (let segment = 0; segment < 3; segment += 1) {
     if (segment > 0) await client.reconfigure();
     await client.append(
-      payloads('a', 'b', 'c', 'd').map((payload, place) => Uint8Array.of(segment, place, ...payload)),
+      payloads('a', 'b', 'c', 'd').map((payload, index) => Uint8Array.of(segment, index, ...payload)),
     );
   }
   return cluster;
@@ -70,7 +70,7 @@ describe('everything is read back', () => {
   it('in chunks: a segment larger than a window is read whole, and all that is damaged is counted', async () => {
     const cluster = await TestCluster.start();
     const client = cluster.client();
-    const many = Array.from({ length: 2_500 }, (_, place) => new TextEncoder().encode(`entry ${place}`));
+    const many = Array.from({ length: 2_500 }, (_, index) => new TextEncoder().encode(`entry ${index}`));
     for (let from = 0; from < many.length; from += 500) await client.append(many.slice(from, from + 500));
     await client.reconfigure();
     const { segment, servers } = await segmentOf(cluster, 0);

@@ -113,7 +113,7 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
     await terminal.shows(/Which log do you want to move\?[\s\S]*❯ 1/);
     await terminal.press('Enter');
     await terminal.shows(/Which servers should the log leave\?/);
-    for (let place = 1; place < Number(busy.slice(1)); place += 1) await terminal.press('Down');
+    for (let index = 1; index < Number(busy.slice(1)); index += 1) await terminal.press('Down');
     await terminal.press('Space', 'Enter');
     await terminal.shows(/to apply:/);
     await terminal.type('sandbox');

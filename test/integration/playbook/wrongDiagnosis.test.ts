@@ -46,7 +46,7 @@ function refusesTheWrongOnes(flags: readonly string[], story: readonly Disaster[
     return (JSON.parse(ran.stdout) as { runs: readonly unknown[] }).runs.length;
   };
 
-  it.each(story.map((one, place) => [one.what, one, place] as const))(
+  it.each(story.map((one, index) => [one.what, one, index] as const))(
     '%s',
     async (_, { make, right, planned = [], tempting }, place) => {
       await make(sandbox);

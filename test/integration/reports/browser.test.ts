@@ -40,7 +40,7 @@ describeWith('chromium', 'the page of `assess`, in a real browser', () => {
       const backgrounds = [];
       for (const colorScheme of ['light', 'dark'] as const) {
         for (const width of [1200, 390]) {
-          const seen = await reader.look(page, { width, colorScheme });
+          const seen = await reader.observe(page, { width, colorScheme });
           const { requests, complaints, overflows, brokenFigures, cut } = seen;
           expect({ requests, complaints, overflows, brokenFigures, cut }).toEqual({
             requests: [],

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { logletIdOf } from '../../../src/core/restate/loglets.ts';
+import { makeLogletId } from '../../../src/core/restate/loglets.ts';
 import type { Chains, Segment } from '../../../src/core/restate/values.ts';
 import { shareSandbox } from '../../support/restate/sharedSandbox.ts';
 import { expectContinued, type RestateSandbox } from '../../support/restate.ts';
@@ -51,7 +51,7 @@ test('one log-server gone for good, an empty segment, a loglet left open on one 
   await sandbox.cli.must(0, 'sandbox', 'start', kept, down);
   await sandbox.answers(2);
   // What was acknowledged since lies on one of those that are left alone.
-  const [left] = await sandbox.cluster.copies(sandbox.address(down), [logletIdOf(0, leftOpen?.index ?? 0)]);
+  const [left] = await sandbox.cluster.copies(sandbox.address(down), [makeLogletId(0, leftOpen?.index ?? 0)]);
   expect(left?.sealed).toBe(false);
 
   const rebuild = ['rebuild-metastore', '--from-loglets', '--replication', '{node: 2}', '--apply', '--yes'];

@@ -33,7 +33,7 @@ async function unattended(playbook: string, answers: Record<string, string>): Pr
 }
 
 async function waiting(): Promise<number> {
-  const nodes = await sandbox.cluster.look();
+  const nodes = await sandbox.cluster.observe();
   return nodes.filter(
     ({ answer }) => answer.kind === 'answered' && answer.ident.metadataServer === 'AWAITING_PROVISIONING',
   ).length;

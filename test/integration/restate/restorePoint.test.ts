@@ -3,7 +3,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { stringify } from 'yaml';
 import { withheld } from '../../../src/core/restate/atPoint.ts';
 import { RestateClient } from '../../../src/engines/restate/client.ts';
-import { volumesOf } from '../../../src/lab/sandbox/restate/lostDisks.ts';
+import { openVolumes } from '../../../src/lab/sandbox/restate/lostDisks.ts';
 import { describeWith } from '../../support/programs.ts';
 import { realClock } from '../../support/realClock.ts';
 import { eventually, RestateSandbox } from '../../support/restate.ts';
@@ -34,7 +34,7 @@ test(
 test('two of three copies are older than the point: partitions read on to what only the third holds', async () => {
   sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO', '--logs', '5');
   const { cli, state } = sandbox;
-  const volumes = volumesOf({ dir: cli.dir, state }, realClock);
+  const volumes = openVolumes({ dir: cli.dir, state }, realClock);
   const load = sandbox.startLoad({ isPaced: false });
   await sandbox.until(load, 40);
   await volumes.copy('n1');
@@ -102,7 +102,7 @@ async function loseAllAndRestore(
   { before, meanwhile }: Partial<Record<'before' | 'meanwhile', () => Promise<unknown>>> = {},
 ): Promise<void> {
   const random = new SeededRandom(SEED);
-  const volumes = volumesOf({ dir: sandbox.cli.dir, state: sandbox.state }, realClock);
+  const volumes = openVolumes({ dir: sandbox.cli.dir, state: sandbox.state }, realClock);
   const nodes = sandbox.state.logServers.map(({ id }) => id);
   for (let round = 1; round <= ROUNDS; round += 1) {
     const load = sandbox.startLoad({ isPaced: false });

@@ -169,7 +169,7 @@ test('nothing is lost when the nodes come back while an interrupted recovery hol
   expect(killed.signal, killed.stderr).toBe('SIGKILL');
   await cli.must(0, 'sandbox', 'start', ...LOST);
   await eventually('all nodes', async () =>
-    (await sandbox.cluster.look()).every(({ answer }) => answer.kind === 'answered' && answer.ident.node),
+    (await sandbox.cluster.observe()).every(({ answer }) => answer.kind === 'answered' && answer.ident.node),
   );
 
   const done = await cli.json<Result>(0, 'rebuild-metastore', '--apply', '--yes');

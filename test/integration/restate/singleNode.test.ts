@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { PARTITIONS } from '../../../src/core/restate/values.ts';
 import { decodePartitionTable } from '../../../src/engines/restate/format/decode.ts';
-import { LocalRestateHands, METADATA_DIRECTORY } from '../../../src/engines/restate/local.ts';
+import { LocalNodeControl, METADATA_DIRECTORY } from '../../../src/engines/restate/local.ts';
 import { GrpcRestateCluster } from '../../../src/engines/restate/restateCluster.ts';
 import { freePorts } from '../../../src/system/network.ts';
 import { runCli } from '../../support/cli.ts';
@@ -29,7 +29,7 @@ const node = {
   dataDir: join(dir, 'data'),
   configFile: join(dir, 'restate.toml'),
 };
-const hands = new LocalRestateHands([node], { runDir: join(dir, 'run'), clock: realClock });
+const processControl = new LocalNodeControl([node], { runDir: join(dir, 'run'), clock: realClock });
 const cluster = new GrpcRestateCluster({ addresses: [fabric], requestTimeoutMs: 5_000 });
 let application: ChildProcess;
 
@@ -100,13 +100,13 @@ beforeAll(async () => {
   await writeFile(join(dir, 'vlog-dr.yaml'), stringify(config));
   await configure();
   application = spawn(process.execPath, [SERVICE, new URL(service).port], { stdio: 'ignore' });
-  await hands.start(node);
+  await processControl.start(node);
   await register();
 });
 
 afterAll(async () => {
   application.kill();
-  await hands.stop(node, 'at once');
+  await processControl.stop(node, 'at once');
   await cluster.close();
   await rm(dir, { recursive: true });
 });
@@ -122,10 +122,10 @@ test('a rebuild without a backup keeps the key ranges and idempotency keys, and 
     'every partition',
     async () => (await cluster.replicas())?.filter(({ leads }) => leads).length === 3,
   );
-  await hands.stop(node, 'at once');
+  await processControl.stop(node, 'at once');
   await rm(join(node.dataDir, node.name, METADATA_DIRECTORY), { recursive: true });
-  await hands.start(node);
-  await eventually('the node', async () => (await cluster.look())[0]?.answer.kind === 'answered');
+  await processControl.start(node);
+  await eventually('the node', async () => (await cluster.observe())[0]?.answer.kind === 'answered');
 
   const flags = ['--replication', '1', '--accept-unproven', 'all', 'cluster', '--apply', '--yes', '--json'];
   const result = JSON.parse((await run(3, 'rebuild-metastore', ...flags)).stdout);
@@ -148,9 +148,9 @@ test('a restore point is refused while the node trims its log without snapshots'
 });
 
 test('with the advised setting a point is restored, also with one database for each partition', async () => {
-  await hands.stop(node, 'in order');
+  await processControl.stop(node, 'in order');
   await configure('durability-mode = "balanced"');
-  await hands.start(node);
+  await processControl.start(node);
   const onAll = async (handler: string) =>
     (await Promise.all([...'abcdef'].map((key) => post(`${ingress}/counter/${key}/${handler}`)))).map(
       ({ value }) => value,
@@ -159,7 +159,7 @@ test('with the advised setting a point is restored, also with one database for e
   expect((await run(0, 'restore-point', 'create', '--name', 'p')).stdout).toContain(join(dir, 'wal'));
   expect(await onAll('add')).toEqual([2, 2, 2, 2, 2, 2]);
   expect((await run(0, 'restore-point', 'verify', 'p')).stdout).toContain('OK');
-  await hands.stop(node, 'in order');
+  await processControl.stop(node, 'in order');
   expect(await readdir(join(node.dataDir, node.name))).toContain('db-2');
   expect((await run(3, 'restore-point', 'verify', 'p')).stdout).toContain('UNKNOWN');
 

@@ -59,7 +59,7 @@ async function ask(tls: Tls): Promise<string> {
     ...(tls && { tls }),
   });
   try {
-    const answer = (await cluster.look()).find((one) => one.address === address)?.answer;
+    const answer = (await cluster.observe()).find((one) => one.address === address)?.answer;
     return answer?.kind === 'answered' ? `knows ${[...answer.caches.keys()].join()}` : `${answer?.reason}`;
   } finally {
     await cluster.close();

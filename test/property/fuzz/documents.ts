@@ -14,7 +14,7 @@ import { DrError, isPortError, PortError } from '../../../src/core/errors.ts';
 import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { serverId } from '../../../src/core/ids.ts';
 import { parseConfigText } from '../../../src/engines/config/parse.ts';
-import { lookAt } from '../../../src/engines/native/clusterState.ts';
+import { observeCluster } from '../../../src/engines/native/clusterState.ts';
 import { readInventory } from '../../../src/engines/native/inventories.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
 import { playbookCommands } from '../../../src/guide/library.ts';
@@ -42,12 +42,12 @@ import {
 } from '../../../src/repository/snapshots/format.ts';
 import { saveConfig } from '../../../src/repository/snapshots/identity.ts';
 import { planAdmit } from '../../../src/verbs/admit/apply.ts';
-import { lookAtAdmit } from '../../../src/verbs/admit/observe.ts';
+import { observeAdmit } from '../../../src/verbs/admit/observe.ts';
 import { planFence } from '../../../src/verbs/fence/apply.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { planRepair } from '../../../src/verbs/repair/native/apply.ts';
 import { planRetire } from '../../../src/verbs/retire/apply.ts';
-import { lookAtRetire } from '../../../src/verbs/retire/observe.ts';
+import { observeRetire } from '../../../src/verbs/retire/observe.ts';
 import { type AnyPlan, decodePlanFile } from '../../../src/verbs/runs/savedPlans.ts';
 import { parseAcked } from '../../../src/verbs/verify/acked.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../support/cluster.ts';
@@ -86,9 +86,9 @@ export async function documents(): Promise<Document[]> {
   const plans: AnyPlan[] = [
     rebuild,
     planFence({ observation: await observe(ops), clusterName: 'test' }),
-    planAdmit(await lookAtAdmit(ops, serverId('s1'))),
-    planRetire(await lookAtRetire(ops, serverId('s1'), { acceptLoss: new Set(), destroyed: false })),
-    planRepair({ cluster: { id: CLUSTER_ID, name: 'test' }, look: await lookAt(ops) }),
+    planAdmit(await observeAdmit(ops, serverId('s1'))),
+    planRetire(await observeRetire(ops, serverId('s1'), { acceptLoss: new Set(), destroyed: false })),
+    planRepair({ cluster: { id: CLUSTER_ID, name: 'test' }, observed: await observeCluster(ops) }),
   ];
   const { journal, records } = memoryJournal({ runId: 'r', clock: ops.clock });
   await applyRebuild({ cluster: ops, plan: rebuild, into, extra: {}, journal });

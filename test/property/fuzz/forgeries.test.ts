@@ -1,6 +1,6 @@
 import { beforeAll, expect, test } from 'vitest';
 import { isPortError } from '../../../src/core/errors.ts';
-import { closed, keyOf, partsOf, signedName } from '../../../src/repository/signed/names.ts';
+import { closed, keyOf, signedName, splitName } from '../../../src/repository/signed/names.ts';
 import { SignedRepository } from '../../../src/repository/signed/SignedRepository.ts';
 import { copyOf, NEW, OLD, publicHalf, STRANGER, signedWorld } from '../../support/forgeries.ts';
 import type { MemoryRepository } from '../../support/memory/repository.ts';
@@ -59,8 +59,8 @@ function almost(signature: string, random: SeededRandom): string {
 function forgedName(random: SeededRandom): string {
   const name = pick(names, random);
   const key = random.below(3) === 0 ? keyOf(name) : likeAnother(keyOf(name), random);
-  const known = partsOf(pick(names, random))?.signature ?? '';
-  const own = partsOf(name)?.signature ?? '';
+  const known = splitName(pick(names, random))?.signature ?? '';
+  const own = splitName(name)?.signature ?? '';
   switch (random.below(4)) {
     case 0:
       return key;

@@ -172,10 +172,10 @@ export class Oracle {
 
   /** Whether a trim gave it up by then. A trim point that a recovery wrote is no trim. */
   wasTrimmed(logletId: LogletId, position: Position, before: number): boolean {
-    return this.installed.some(({ metaStore, chain, at }, place) => {
+    return this.installed.some(({ metaStore, chain, at }, index) => {
       if (at > before || chain.trimPoint <= position) return false;
       const replaced = this.installed
-        .slice(0, place)
+        .slice(0, index)
         .findLast((one) => one.metaStore === metaStore && one.chain.logId === chain.logId)?.chain;
       return (
         replaced !== undefined &&

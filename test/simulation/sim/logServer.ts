@@ -156,8 +156,8 @@ async function* inventory(
     return all;
   });
   const isCut = cutStreams();
-  for (const [place, item] of items.entries()) {
-    if (isCut && place * 2 >= items.length)
+  for (const [index, item] of items.entries()) {
+    if (isCut && index * 2 >= items.length)
       throw failure(server.serverId, 'inventory', 'unavailable', 'the stream was cut');
     yield item;
   }

@@ -86,8 +86,8 @@ export class World {
     this.network = new Network(this.scheduler, new Rng(seed, 'network'), this.story);
     this.oracle = new Oracle(() => this.scheduler.elapsed);
     this.#accidents = new Rng(seed, 'accidents');
-    this.logIds = Array.from({ length: scenario.logs }, (_, place) => logId(`log${place + 1}`));
-    for (let place = 1; place <= scenario.servers; place += 1) this.#addServer(place);
+    this.logIds = Array.from({ length: scenario.logs }, (_, index) => logId(`log${index + 1}`));
+    for (let index = 1; index <= scenario.servers; index += 1) this.#addServer(index);
     this.addMetaStore('metastore');
     const slow = new Rng(seed, 'repository');
     this.repository.delay = (from) => this.#repositoryDelay(from, slow);
@@ -385,14 +385,14 @@ export class World {
     });
   }
 
-  #addServer(place: number): void {
-    const id = serverId(`s${place}`);
+  #addServer(index: number): void {
+    const id = serverId(`s${index}`);
     const process = new SimProcess(id, this.scheduler, this.seed);
     const peers = new Map<ServerId, LogServer>();
     const server = new MemoryLogServer({
       serverId: id,
       clusterId: CLUSTER_ID,
-      location: `r1/z${((place - 1) % this.scenario.zones) + 1}`,
+      location: `r1/z${((index - 1) % this.scenario.zones) + 1}`,
       generation: FIRST_GENERATION,
       clock: process.clock,
       random: process.random,

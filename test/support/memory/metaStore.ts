@@ -2,7 +2,7 @@ import type { Chain, ChainIdentity } from '../../../src/core/chain.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import type { LogId } from '../../../src/core/ids.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../../src/log/MetaStore.ts';
-import { holds, placeAfter } from '../../../src/log/metastore/sameCluster.ts';
+import { holds, indexAfter } from '../../../src/log/metastore/sameCluster.ts';
 
 /** Registers in this process. `lose` is the disaster: they are gone, and the store goes on, empty. */
 export class MemoryMetaStore implements MetaStore {
@@ -46,7 +46,7 @@ export class MemoryMetaStore implements MetaStore {
 
   async *history(logId: LogId, after?: ChainIdentity): AsyncIterable<Chain> {
     const values = [...this.#values(logId)];
-    yield* values.slice(await placeAfter(after, values.length, (at) => values[at]));
+    yield* values.slice(await indexAfter(after, values.length, (at) => values[at]));
   }
 
   async health(): Promise<MetaStoreHealth> {

@@ -1,7 +1,7 @@
 import type { RegisterValue } from '../../../src/core/registerSet.ts';
 import type { ScatteredCopy } from '../../../src/core/restate/evidence.ts';
-import { logletIdOf } from '../../../src/core/restate/loglets.ts';
-import type { NodeLook } from '../../../src/core/restate/nodeTable.ts';
+import { makeLogletId } from '../../../src/core/restate/loglets.ts';
+import type { ObservedNode } from '../../../src/core/restate/nodeTable.ts';
 import type { SetEvidence, StoredLoglet } from '../../../src/core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../src/core/restate/sets.ts';
 import {
@@ -35,7 +35,7 @@ export function segment(logId: number, index: number, base: bigint): Segment {
     kind: 'replicated',
     index,
     base,
-    logletId: logletIdOf(logId, index),
+    logletId: makeLogletId(logId, index),
     sequencer: { id: 1, generation: 1 },
     replication: REPLICATION,
     nodeset: [1, 2, 3],
@@ -47,7 +47,7 @@ export function copy(logId: number, index: number, told: string): ScatteredCopy 
   const [, state, local, global, trim] = /^(open|sealed) (\d+)\/(\d+)(?: trim (\d+))?$/.exec(told) ?? [];
   if (state === undefined) throw new Error(told);
   return {
-    logletId: logletIdOf(logId, index),
+    logletId: makeLogletId(logId, index),
     localTail: BigInt(local ?? 1),
     knownGlobalTail: BigInt(global ?? 1),
     sealed: state === 'sealed',
@@ -129,7 +129,7 @@ export function found(source: FoundSet['source'], name: string, options: SetOpti
 }
 
 /** A live node that has joined, and caches these versions. */
-export function live(id: number, versions: Readonly<Record<string, number>>): NodeLook {
+export function live(id: number, versions: Readonly<Record<string, number>>): ObservedNode {
   return {
     address: `http://n${id}/`,
     name: `n${id}`,
@@ -145,7 +145,7 @@ export function live(id: number, versions: Readonly<Record<string, number>>): No
 }
 
 /** A node that was restarted without its metadata: it has no cache and no id, but a directory. */
-export function waiting(id: number, marker = true): NodeLook {
+export function waiting(id: number, marker = true): ObservedNode {
   return {
     address: `http://n${id}/`,
     name: `n${id}`,
@@ -163,16 +163,16 @@ export function waiting(id: number, marker = true): NodeLook {
 }
 
 export function evidence(given: Partial<SetEvidence>): SetEvidence {
-  const { looks = [waiting(1), waiting(2), waiting(3)] } = given;
+  const { observed = [waiting(1), waiting(2), waiting(3)] } = given;
   return {
     configured: { name: 'lab' },
     sets: [],
-    markers: looks.flatMap(({ marker, name }) =>
+    markers: observed.flatMap(({ marker, name }) =>
       marker === undefined ? [] : [{ place: `the directory of ${name}`, marker }],
     ),
     stored: everywhere({ 0: ['open 10/8'] }),
     stated: {},
     ...given,
-    looks,
+    observed,
   };
 }

@@ -27,7 +27,7 @@ export async function watchForPanics(cluster: RestateSandbox): Promise<void> {
 export async function killALeader(cluster: RestateSandbox): Promise<void> {
   const partitions = await cluster.cluster.partitions();
   const leader = partitions?.find((one) => one.leader !== undefined)?.leader?.id;
-  const nodes = await cluster.cluster.look();
+  const nodes = await cluster.cluster.observe();
   const address = nodes.find(
     ({ answer }) => answer.kind === 'answered' && answer.ident.node?.id === leader,
   )?.address;

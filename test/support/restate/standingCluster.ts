@@ -1,7 +1,7 @@
 import { PortError } from '../../../src/core/errors.ts';
 import type { RegisterSet } from '../../../src/core/registerSet.ts';
 import type { DigestRange, NodeEvidence } from '../../../src/core/restate/evidence.ts';
-import { logletIdOf } from '../../../src/core/restate/loglets.ts';
+import { makeLogletId } from '../../../src/core/restate/loglets.ts';
 import type { SignOfLife } from '../../../src/core/restate/signsOfLife.ts';
 import { CHAINS, NODES, type Replication } from '../../../src/core/restate/values.ts';
 import type { RestateCluster } from '../../../src/engines/restate/Cluster.ts';
@@ -101,12 +101,12 @@ export function standingCluster({
       versions: async () => new Map([...(await readAll())].map(([key, { version }]) => [key, version])),
       health: async () => ({ health, members }),
     },
-    look: async () => IDS.map(evidenceOf),
+    observe: async () => IDS.map(evidenceOf),
     signsOfLife: async () => signsOfLife,
     copies: async (address: string, ids: readonly bigint[]) =>
       ids.map((id) => {
         const last = heldAt(address).at(-1)?.to ?? 0n;
-        if (id !== logletIdOf(0, 0)) return { ...copy(0, 0, 'open 1/1'), logletId: id };
+        if (id !== makeLogletId(0, 0)) return { ...copy(0, 0, 'open 1/1'), logletId: id };
         return copy(0, 0, `${state} ${last + 1n}/${tail < last + 1n ? tail : last + 1n}`);
       }),
     digest: async (address: string) => heldAt(address),

@@ -1,10 +1,10 @@
 import { PassThrough } from 'node:stream';
 import { expect, it } from 'vitest';
 import { createOutput } from '../../../src/cli/terminal/output.ts';
-import { terminalOf } from '../../../src/cli/terminal/terminal.ts';
+import { openTerminal } from '../../../src/cli/terminal/terminal.ts';
 import { withNext } from '../../../src/cli/text.ts';
 import { PortError } from '../../../src/core/errors.ts';
-import { lookAt } from '../../../src/engines/native/clusterState.ts';
+import { observeCluster } from '../../../src/engines/native/clusterState.ts';
 import type { MetaStore } from '../../../src/log/MetaStore.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { assessLine, assessTexts, nextAfterAssess } from '../../../src/verbs/assess/text.ts';
@@ -101,7 +101,7 @@ it('on a terminal it fits the screen: the first sentence stays, and the next com
   const assessment = await assess(ops);
   const shown = (rows: number, detail = {}) => {
     const stdout = Object.assign(new PassThrough(), { isTTY: true, columns: 80, rows });
-    const out = createOutput(stdout, terminalOf(stdout, { NO_COLOR: '1' }), {
+    const out = createOutput(stdout, openTerminal(stdout, { NO_COLOR: '1' }), {
       isJson: false,
       isVerbose: false,
     });
@@ -145,7 +145,10 @@ it('what was read back, and what is wrong with it', async () => {
 
     Next: \`vlog-dr repair\`"
   `);
-  const plan = planRepair({ cluster: { id: ops.clusterId, name: ops.name }, look: await lookAt(ops) });
+  const plan = planRepair({
+    cluster: { id: ops.clusterId, name: ops.name },
+    observed: await observeCluster(ops),
+  });
   expect(repairText(plan).replace(plan.planId.slice(0, 12), 'PLAN')).toMatchInlineSnapshot(`
     "Plan PLAN for test: repair 1 segment
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { fenced, list, report, section, table } from '../../../src/guide/report.ts';
-import { partsOf } from '../../../src/verbs/assess/page/chain.ts';
+import { listParts } from '../../../src/verbs/assess/page/chain.ts';
 import { assessmentPage } from '../../../src/verbs/assess/page/page.ts';
 import { saying } from '../../support/assessment.ts';
 
@@ -72,7 +72,7 @@ describe('a long chain', () => {
   }));
 
   it('is told by its ends and by what is not plainly sealed, without a gap', () => {
-    const parts = partsOf({ segments });
+    const parts = listParts({ segments });
     expect(parts.map(({ name, state }) => `${name} ${state}`)).toEqual([
       '0 sealed',
       '1 … 19 sealed',
@@ -83,8 +83,8 @@ describe('a long chain', () => {
       '38 sealed',
       '39 active',
     ]);
-    parts.slice(1).forEach((part, place) => {
-      expect(part.from).toBe(parts[place]?.to);
+    parts.slice(1).forEach((part, index) => {
+      expect(part.from).toBe(parts[index]?.to);
     });
   });
 });

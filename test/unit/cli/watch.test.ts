@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
 import { createOutput } from '../../../src/cli/terminal/output.ts';
-import { terminalOf } from '../../../src/cli/terminal/terminal.ts';
+import { openTerminal } from '../../../src/cli/terminal/terminal.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { seenSince, watchTexts } from '../../../src/verbs/assess/watch.ts';
 import { payloads, TestCluster } from '../../support/cluster.ts';
@@ -32,14 +32,14 @@ test('who watches sees what came, what went, and how fast the log grows', async 
 test('a screen is drawn over the last one, and never scrolls; elsewhere each look is a line', () => {
   const written = (terminal: object) => {
     const stdout = Object.assign(new PassThrough(), terminal);
-    const out = createOutput(stdout, terminalOf(stdout, { LANG: 'C.UTF-8', NO_COLOR: '1' }), {
+    const out = createOutput(stdout, openTerminal(stdout, { LANG: 'C.UTF-8', NO_COLOR: '1' }), {
       isJson: false,
       isVerbose: false,
     });
     const rows = Array.from({ length: 9 }, (_, row) => `row ${row}`);
     const screen = ['x'.repeat(30), ...rows].join('\n');
-    out.look({}, { line: 'a line', screen }, 'y'.repeat(20));
-    out.look({}, { line: 'a line', screen }, 'y'.repeat(20));
+    out.update({}, { line: 'a line', screen }, 'y'.repeat(20));
+    out.update({}, { line: 'a line', screen }, 'y'.repeat(20));
     return String(stdout.read());
   };
   const [, first = '', second = ''] = written({ isTTY: true, columns: 20, rows: 6 }).split('\u001b[H');

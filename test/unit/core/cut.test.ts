@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Chain } from '../../../src/core/chain.ts';
 import { type LogletId, logId, logletId, type ServerId, serverId } from '../../../src/core/ids.ts';
-import { cutOf, type LookAfter, type PausedLog } from '../../../src/core/restorePoint.ts';
+import { findCut, type PausedLog, type StateAfter } from '../../../src/core/restorePoint.ts';
 import { LOG, TestCluster } from '../../support/cluster.ts';
 
 /** A log on s1, s2 and s3 by majority that was paused at 5, and the same log gone on in another loglet. */
@@ -16,35 +16,35 @@ async function scene() {
   return { chain, paused, wentOn, successor: successor.logletId };
 }
 
-function after(chain: Chain, idle: readonly [LogletId, readonly string[]][] = []): LookAfter {
+function after(chain: Chain, idle: readonly [LogletId, readonly string[]][] = []): StateAfter {
   const sets = idle.map(([id, names]): [LogletId, Set<ServerId>] => [id, new Set(names.map(serverId))]);
   return { registers: new Map([[LOG, chain]]), idle: new Map(sets) };
 }
 
 test('a log that was paused, and still ends with the same loglet, stood still', async () => {
   const { chain, paused } = await scene();
-  expect(cutOf([paused], after(chain))).toEqual({ shown: true, ends: new Map([[LOG, 5n]]) });
+  expect(findCut([paused], after(chain))).toEqual({ shown: true, ends: new Map([[LOG, 5n]]) });
 });
 
 test('a successor counts for nothing while a seal quorum of it was never activated', async () => {
   const { paused, wentOn, successor } = await scene();
-  expect(cutOf([paused], after(wentOn, [[successor, ['s1', 's3']]]))).toMatchObject({ shown: true });
-  expect(cutOf([paused], after(wentOn, [[successor, ['s1']]]))).toMatchObject({ shown: false });
+  expect(findCut([paused], after(wentOn, [[successor, ['s1', 's3']]]))).toMatchObject({ shown: true });
+  expect(findCut([paused], after(wentOn, [[successor, ['s1']]]))).toMatchObject({ shown: false });
 });
 
 test('a log that nobody paused, or another recovery, leaves nothing shown', async () => {
   const { chain, paused } = await scene();
   const look = after(chain);
   const created = new Map([...look.registers, [logId('new'), { ...chain, logId: logId('new') }]]);
-  expect(cutOf([paused], { ...look, registers: created })).toMatchObject({ shown: false });
+  expect(findCut([paused], { ...look, registers: created })).toMatchObject({ shown: false });
   const recovered = { ...chain, generation: { ...chain.generation, number: 2 } };
-  expect(cutOf([paused], after(recovered))).toMatchObject({ shown: false });
-  expect(cutOf([{ ...paused, tail: undefined }], look)).toMatchObject({ shown: false });
+  expect(findCut([paused], after(recovered))).toMatchObject({ shown: false });
+  expect(findCut([{ ...paused, tail: undefined }], look)).toMatchObject({ shown: false });
 });
 
 test('a chain that no longer has the loglet that was paused leaves nothing shown', async () => {
   const { paused, wentOn } = await scene();
-  expect(cutOf([paused], after({ ...wentOn, segments: wentOn.segments.slice(1) }))).toEqual({
+  expect(findCut([paused], after({ ...wentOn, segments: wentOn.segments.slice(1) }))).toEqual({
     shown: false,
     because: `log ${LOG} has another chain than before`,
   });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Segment } from '../../../src/core/chain.ts';
-import { isDescribedBy, segmentOf } from '../../../src/core/descriptor.ts';
+import { isDescribedBy, toSegment } from '../../../src/core/descriptor.ts';
 import { World } from '../../support/evidence.ts';
 
 const descriptor = new World(3).genesis('A');
@@ -9,7 +9,7 @@ if (member === undefined) throw new Error('an empty nodeset');
 
 test('a segment is what its descriptor says, whatever the chain says of it beside that', () => {
   const segment: Segment = {
-    ...segmentOf(descriptor),
+    ...toSegment(descriptor),
     end: 9n,
     snapshotRequired: true,
     loss: { from: 7n, fencedOutside: [], reason: '' },

@@ -12,7 +12,7 @@ import {
 import {
   chooseMembers,
   isSegmentAtRisk,
-  outcomeOf,
+  judgeLoglet,
   toleratedDomains,
   toleratedHostLoss,
   toleratedQuorumLoss,
@@ -23,7 +23,7 @@ const MAJORITY: Durability = { kind: 'majority' };
 
 /** Servers s1, s2, … at these locations. */
 const at = (...locations: string[]) =>
-  locations.map((location, place) => ({ id: serverId(`s${place + 1}`), location }));
+  locations.map((location, index) => ({ id: serverId(`s${index + 1}`), location }));
 const inOneZone = (count: number) => at(...Array.from({ length: count }, () => 'eu/a'));
 
 describe('domains', () => {
@@ -89,7 +89,7 @@ describe('fatal losses', () => {
   });
 
   test('are not called complete by a search that gave up, however few it found', () => {
-    const zones = at(...Array.from({ length: 40 }, (_, place) => `eu/z${place % 20}`));
+    const zones = at(...Array.from({ length: 40 }, (_, index) => `eu/z${index % 20}`));
     const takesZone = (lost: readonly { location?: string }[]) =>
       new Set(lost.map(({ location }) => location)).size < lost.length;
     const { losses, complete } = minimalFatalLosses('server', zones, takesZone);
@@ -131,7 +131,7 @@ describe('a loglet on s1, s2 and s3, of six servers', () => {
   ])('has a proven rebuild, or is at risk, by who is lost: %s', (_, durability, ids, expected) => {
     const loglet = { nodeset, durability, universe, nextRules: [rule(3, durability)] };
     const lost = new Set(ids.map(serverId));
-    const { rebuildProven } = outcomeOf(loglet, lost);
+    const { rebuildProven } = judgeLoglet(loglet, lost);
     expect({ rebuildProven, atRisk: isSegmentAtRisk(loglet, lost) }).toEqual(expected);
   });
 });

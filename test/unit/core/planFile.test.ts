@@ -8,11 +8,11 @@ import { planAdmit } from '../../../src/verbs/admit/apply.ts';
 import { planFence } from '../../../src/verbs/fence/apply.ts';
 import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { planReconfigure } from '../../../src/verbs/reconfigure/apply.ts';
-import { lookAtReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
+import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { planRetire } from '../../../src/verbs/retire/apply.ts';
 import { decodePlanFile } from '../../../src/verbs/runs/savedPlans.ts';
 import { planSeal } from '../../../src/verbs/seal/native/apply.ts';
-import { lookAtSeal } from '../../../src/verbs/seal/native/observe.ts';
+import { observeSeal } from '../../../src/verbs/seal/native/observe.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn, planned } from '../../support/recovery.ts';
 
@@ -30,8 +30,8 @@ async function everyKind() {
   const evidence = { ...NO_EVIDENCE, dataDirs: ['/data/s1'], into: 'http://127.0.0.1:1' };
   const plans = [
     await planned(ops),
-    planSeal({ cluster, situation: await lookAtSeal(ops, { logId: LOG }), consent }),
-    planReconfigure({ cluster, situation: await lookAtReconfigure(ops, LOG, {}), wish: { nodesetSize: 2 } }),
+    planSeal({ cluster, state: await observeSeal(ops, { logId: LOG }), consent }),
+    planReconfigure({ cluster, state: await observeReconfigure(ops, LOG, {}), wish: { nodesetSize: 2 } }),
     planFence({ observation, clusterName: ops.name }),
     planAdmit({ ...about, repositoryKnows: false }),
     planRetire({ ...about, consent }),

@@ -8,7 +8,7 @@ const set = (registers: Record<string, ReturnType<typeof value>>): RegisterSet =
 
 /** Of each value, the places of those that equal it in a second list, built apart. */
 function equals<T>(build: () => T[], same: (one: T, other: T) => boolean): number[][] {
-  return build().map((one) => build().flatMap((other, place) => (same(one, other) ? [place] : [])));
+  return build().map((one) => build().flatMap((other, index) => (same(one, other) ? [index] : [])));
 }
 
 const sets = () => [

@@ -4,7 +4,7 @@ import type { ConfigOverrides } from '../../../src/engines/config/normalize.ts';
 import { parseConfig } from '../../../src/engines/config/parse.ts';
 
 const ID = '0b5f3e0e-6d3e-4a8e-9f5c-2d3f0a1b2c3d';
-const around = {
+const context = {
   file: '/etc/vlog/vlog-dr.yaml',
   resolveFromFile: (path: string) => (path.startsWith('/') ? path : `/etc/vlog/${path}`),
   resolveFromHere: (path: string) => (path.startsWith('/') ? path : `/here/${path}`),
@@ -17,7 +17,7 @@ cluster: {name: prod, id: ${ID}}
 metaStore: ${metaStore}
 logServers: [{id: s1, url: 'http://127.0.0.1:4001', location: eu/a/1}]
 `;
-  return parseConfig({ text, around, overrides }).metaStore;
+  return parseConfig({ text, context, overrides }).metaStore;
 }
 
 function problems(metaStore: string, overrides?: ConfigOverrides): string[] {

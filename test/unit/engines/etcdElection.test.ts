@@ -30,7 +30,7 @@ function etcdOf(answering: readonly string[], leaderAfter: number) {
   const options = { members: MEMBERS, prefix: '/x', credentials: {}, workDir: '/x', openGateway };
   const clock = { now: () => time, sleep };
   const admin = new EtcdAdmin({ ...options, clock, reporter: {} } as never, {} as never, 'etcd');
-  return { naps: () => naps, states: async () => (await admin.look()).map(({ state }) => state) };
+  return { naps: () => naps, states: async () => (await admin.observe()).map(({ state }) => state) };
 }
 
 describe('members that answer without a leader', () => {
@@ -50,7 +50,7 @@ describe('members that answer without a leader', () => {
 
   test('may serve again when they are a majority, as silent ones may', () => {
     const looks = (...states: readonly ('alone' | 'silent')[]) =>
-      states.map((state, place) => ({ name: `m${place + 1}`, state, old: false }) as never);
+      states.map((state, index) => ({ name: `m${index + 1}`, state, old: false }) as never);
     const names = (...states: readonly ('alone' | 'silent')[]) =>
       mayServeElsewhere({ members: looks(...states), start: 'survivor' }).map(({ name }) => name);
     expect(names('alone', 'alone', 'silent')).toEqual(['m1', 'm2']);

@@ -4,7 +4,7 @@ import type { ConfigOverrides } from '../../../src/engines/config/normalize.ts';
 import { parseConfig } from '../../../src/engines/config/parse.ts';
 import { parseYaml } from '../../../src/engines/config/problems.ts';
 
-const around = {
+const context = {
   file: '/etc/vlog/vlog-dr.yaml',
   resolveFromFile: (path: string) => (path.startsWith('/') ? path : `/etc/vlog/${path}`),
   resolveFromHere: (path: string) => (path.startsWith('/') ? path : `/here/${path}`),
@@ -22,7 +22,7 @@ logServers:
 
 function read(text: string, options: { overrides?: ConfigOverrides; cluster?: string } = {}) {
   const { overrides = {}, ...rest } = options;
-  return parseConfig({ text, around, overrides, ...rest });
+  return parseConfig({ text, context, overrides, ...rest });
 }
 
 function problems(text: string, options: { cluster?: string } = {}): Record<string, string> {
@@ -174,7 +174,7 @@ test.each([
 ])('the file is not blamed for what was typed: %j', (overrides, name) => {
   const failure = expect.objectContaining({
     message: expect.stringMatching(new RegExp(`^The command line or the environment .*\n  ${name}: `, 's')),
-    hint: expect.not.stringContaining(around.file),
+    hint: expect.not.stringContaining(context.file),
   });
   expect(() => read(healthy, { overrides })).toThrow(failure);
 });

@@ -6,7 +6,7 @@ import { exists, standingCluster } from '../../support/restate/standingCluster.t
 /** Nodes advertise `http://n1` and so on. */
 const looks = async (...ids: readonly number[]) => {
   const held = Object.fromEntries(ids.map((id) => [id, [exists(1n, 9n)]]));
-  const all = await standingCluster({ held, tail: 10n }).look();
+  const all = await standingCluster({ held, tail: 10n }).observe();
   return all.map((look): NodeEvidence => ({ ...look, address: look.address.replace(/\/$/, '') }));
 };
 const addresses = (all: readonly NodeEvidence[]) => onceEach(all).map(({ address }) => address);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { CHAINS, RULES } from '../../../src/core/restate/values.ts';
-import type { NodeHands } from '../../../src/engines/restate/Cluster.ts';
+import type { NodeControl } from '../../../src/engines/restate/Cluster.ts';
 import { observeRestate } from '../../../src/engines/restate/observe.ts';
 import { SetBackups } from '../../../src/repository/registerSets.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
@@ -22,7 +22,7 @@ async function observed(damaged: 'none' | 'newest') {
     fingerprint: FINGERPRINT,
     backups,
     cluster: standingCluster({ held: { 1: [exists(1n, 9n)] }, tail: 10n, store: 'lost' }),
-    hands: { hands: 'operator', places: [] } as unknown as NodeHands,
+    processControl: { controlledBy: 'operator', locations: [] } as unknown as NodeControl,
   };
   const stated = { nodes: [] };
   const extra = { useRepository: true, backups: [], dataDirs: [], stated };

@@ -1,19 +1,23 @@
 import { expect, test } from 'vitest';
-import type { NodeHands } from '../../../src/engines/restate/Cluster.ts';
+import type { NodeControl } from '../../../src/engines/restate/Cluster.ts';
 import { observeRestate } from '../../../src/engines/restate/observe.ts';
 import { exists, standingCluster } from '../../support/restate/standingCluster.ts';
 
 test('run on the host of one node, where all have the same `base-dir`: that directory is of no other node', async () => {
-  const places = ['n1', 'n2', 'n3'].map((name) => ({
+  const locations = ['n1', 'n2', 'n3'].map((name) => ({
     name,
     address: `http://${name}/`,
     dataDir: '/var/lib/restate',
   }));
-  const hands = { hands: 'operator', places, marker: async () => ({ nodeId: 2, nodeName: 'n2' }) };
+  const processControl = {
+    controlledBy: 'operator',
+    locations,
+    marker: async () => ({ nodeId: 2, nodeName: 'n2' }),
+  };
   const cluster = standingCluster({ held: { 1: [exists(1n, 9n)] }, tail: 10n });
   const { evidence } = await observeRestate(
-    { name: 'lab', cluster, hands: hands as unknown as NodeHands },
+    { name: 'lab', cluster, processControl: processControl as unknown as NodeControl },
     { useRepository: false, backups: [], dataDirs: [], stated: { nodes: [] } },
   );
-  expect(evidence.looks.map(({ marker }) => marker?.nodeId)).toEqual([undefined, 2, undefined]);
+  expect(evidence.observed.map(({ marker }) => marker?.nodeId)).toEqual([undefined, 2, undefined]);
 });

@@ -5,17 +5,17 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { ProcessControl } from '../../../src/engines/config/config.ts';
-import type { NodePlace } from '../../../src/engines/restate/Cluster.ts';
-import { OperatorRestateHands } from '../../../src/engines/restate/processControl.ts';
+import type { NodeLocation } from '../../../src/engines/restate/Cluster.ts';
+import { OperatorNodeControl } from '../../../src/engines/restate/processControl.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import { realClock } from '../../support/realClock.ts';
 import { VirtualClock } from '../../support/virtualClock.ts';
 
-const PLACE: NodePlace = { name: 'restate-1', address: 'http://restate-1.restate-cluster:5122' };
+const PLACE: NodeLocation = { name: 'restate-1', address: 'http://restate-1.restate-cluster:5122' };
 const RUN = '01RUN';
 
 /** What an operator is told from a running node to a running one, who does all of it at once. */
-async function told(processControl: ProcessControl, place: NodePlace = PLACE): Promise<string[]> {
+async function told(processControl: ProcessControl, place: NodeLocation = PLACE): Promise<string[]> {
   const said: string[] = [];
   let isUp = true;
   const reporter = { ...silentReporter, note: (text: string) => void said.push(text) };
@@ -24,11 +24,11 @@ async function told(processControl: ProcessControl, place: NodePlace = PLACE): P
     if (said.length > 0) isUp = !isUp;
     return isUp;
   };
-  const hands = new OperatorRestateHands([place], { processControl, reporter, probe, clock: realClock });
-  await hands.stop(place);
-  await hands.setMetadataAside(place, RUN);
+  const control = new OperatorNodeControl([place], { processControl, reporter, probe, clock: realClock });
+  await control.stop(place);
+  await control.setMetadataAside(place, RUN);
   isUp = true;
-  await hands.start(place);
+  await control.start(place);
   return said;
 }
 
@@ -101,11 +101,11 @@ test('what is typed takes the directory out of its place, twice as once, and fai
 });
 
 test('a node that nobody has stopped is not taken for one that is', async () => {
-  const hands = new OperatorRestateHands([PLACE], {
+  const processControl = new OperatorNodeControl([PLACE], {
     processControl: { kind: 'docker' },
     reporter: silentReporter,
     probe: async () => true,
     clock: new VirtualClock(),
   });
-  await expect(hands.stop(PLACE)).rejects.toThrow('still listens');
+  await expect(processControl.stop(PLACE)).rejects.toThrow('still listens');
 });

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { RestateClient } from '../../../src/engines/restate/client.ts';
-import { askTables, replicaLooks } from '../../../src/engines/restate/sql.ts';
+import { askTables, readReplicas } from '../../../src/engines/restate/sql.ts';
 
 /** What a node of Restate 1.7 answered to `SELECT * FROM partition_state`: two partitions on three nodes. */
 const RECORDED = readFileSync(new URL('../../support/restate/partitionState.arrow', import.meta.url));
@@ -12,7 +12,7 @@ test('tables are read as a node sent them: numbers of 64 bits whole, what is mis
     // One stream, cut where no message ends.
     askAll: async () => [{ encoded: RECORDED.subarray(0, 1_000) }, { encoded: RECORDED.subarray(1_000) }],
   } as unknown as RestateClient;
-  const looks = await replicaLooks((text) => askTables(client, ['http://n1'], text));
+  const looks = await readReplicas((text) => askTables(client, ['http://n1'], text));
   expect(looks?.map(({ partitionId, node }) => [partitionId, node.id])).toEqual([
     [0, 1],
     [0, 3],

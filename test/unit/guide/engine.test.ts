@@ -3,14 +3,14 @@ import type { Playbook } from '../../../src/guide/format.ts';
 import type { PlaybookEvent } from '../../../src/guide/progress.ts';
 import { afterwardsNow } from '../../../src/guide/start.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
-import { outOfDate, ScriptedHands, seen, walked } from '../../support/scriptedHands.ts';
+import { outOfDate, ScriptedHands, seen, walked } from '../../support/scriptedRunner.ts';
 
 const shipped = [...shippedPlaybooks().values()];
 const lost = shipped.find(({ id }) => id === 'metastore-stale') as Playbook;
 
 it('an interrupted step is planned again: nobody rests on the old plan', async () => {
   const cluster = new ScriptedHands(seen(['METASTORE_STALE']));
-  const run = { playbook: lost, hands: cluster.hands(), events: [] as PlaybookEvent[] };
+  const run = { playbook: lost, runner: cluster.runner(), events: [] as PlaybookEvent[] };
   await expect(walked(run, { yes: false })).rejects.toMatchObject({ code: 'E_NO_INPUT' });
   cluster.onApply = () => {
     cluster.sight = seen([]);
@@ -21,7 +21,7 @@ it('an interrupted step is planned again: nobody rests on the old plan', async (
 
 it('a plan that no longer holds is made anew', async () => {
   const cluster = new ScriptedHands(seen(['METASTORE_STALE']));
-  const run = { playbook: lost, hands: cluster.hands(), events: [] as PlaybookEvent[] };
+  const run = { playbook: lost, runner: cluster.runner(), events: [] as PlaybookEvent[] };
   cluster.onApply = () => {
     if (cluster.planned.length === 1) outOfDate();
     cluster.sight = seen([]);
@@ -42,7 +42,7 @@ it('logs that can be rebuilt are, before anybody is asked to give something up f
   cluster.plans.push(rebuild('left out'), rebuild('refuse'));
   cluster.person = () => ({ kind: 'stop' });
   const playbook = shipped.find(({ id }) => id === 'metastore-lost') as Playbook;
-  await walked({ playbook, hands: cluster.hands(), events: [] }).catch(() => undefined);
+  await walked({ playbook, runner: cluster.runner(), events: [] }).catch(() => undefined);
   expect(cluster.applied).toEqual(['plan 1']);
   expect(cluster.planned).toHaveLength(2);
 });
@@ -55,7 +55,7 @@ it('a step whose plan had nothing to do is not told as done', async () => {
   };
   const playbook = shipped.find(({ id }) => id === 'metastore-lost') as Playbook;
   const events: PlaybookEvent[] = [];
-  await walked({ playbook, hands: cluster.hands(), events });
+  await walked({ playbook, runner: cluster.runner(), events });
   const outcomes = events.flatMap((event) =>
     event.type === 'finished' ? [[event.step, event.outcome]] : [],
   );
@@ -72,7 +72,7 @@ it('an empty MetaStore is started where it is looked for', async () => {
   const members = [{ id: 'file', endpoint, state: 'unreachable' as const }];
   const cluster = new ScriptedHands({ ...unreachable, metaStore: { ...unreachable.metaStore, members } });
   const playbook = shipped.find(({ id }) => id === 'metastore-lost') as Playbook;
-  await expect(walked({ playbook, hands: cluster.hands(), events: [] })).rejects.toMatchObject({
+  await expect(walked({ playbook, runner: cluster.runner(), events: [] })).rejects.toMatchObject({
     code: 'E_STEP_UNVERIFIED',
   });
   expect(cluster.said).toContain('`vlog-dr serve metastore --dir new-metastore --host fd00::7 --port 4100`');
@@ -81,7 +81,7 @@ it('an empty MetaStore is started where it is looked for', async () => {
 it('a file that is waited for is named with its directory, also in the line that makes it', async () => {
   const cluster = new ScriptedHands(seen(['FORK']));
   const playbook = shipped.find(({ id }) => id === 'split-brain') as Playbook;
-  await expect(walked({ playbook, hands: cluster.hands(), events: [] })).rejects.toThrow();
+  await expect(walked({ playbook, runner: cluster.runner(), events: [] })).rejects.toThrow();
   const path = '/home/ops/second-control-plane-stopped.txt';
   expect(cluster.said).toMatch(new RegExp(`^ *echo ".*" > ${path}$`, 'm'));
   expect(cluster.said.replace(/\s+/g, ' ')).toContain(`Not yet: ${path} does not exist.`);
@@ -105,7 +105,7 @@ describe('the backup after a recovery', () => {
 
   it.each(backups)('$id: is done, though the cluster has changed a chain since', async (playbook) => {
     const cluster = changing();
-    const { outcome } = await walked({ playbook, hands: cluster.hands(), events: [] });
+    const { outcome } = await walked({ playbook, runner: cluster.runner(), events: [] });
     expect([outcome, cluster.ran]).toEqual(['done', ['backup']]);
   });
 
@@ -113,11 +113,11 @@ describe('the backup after a recovery', () => {
   it.each(native)('$id: fails if it refused a log, and a resume makes it again', async (playbook) => {
     const cluster = changing();
     const events: PlaybookEvent[] = [];
-    const refusing = { ...cluster.hands(), run: async () => ({ exit: 3, text: 'Log 1: NOT BACKED UP.' }) };
-    await expect(walked({ playbook, hands: refusing, events })).rejects.toMatchObject({
+    const refusing = { ...cluster.runner(), run: async () => ({ exit: 3, text: 'Log 1: NOT BACKED UP.' }) };
+    await expect(walked({ playbook, runner: refusing, events })).rejects.toMatchObject({
       code: 'E_STEP_FAILED',
     });
-    await walked({ playbook, hands: cluster.hands(), events });
+    await walked({ playbook, runner: cluster.runner(), events });
     expect(cluster.ran).toEqual(['backup']);
   });
 });
@@ -128,7 +128,7 @@ describe('a walk with plans only', () => {
     async (_, playbook) => {
       const [engine = 'native'] = playbook.drivers;
       const cluster = new ScriptedHands(seen(findingsOf(playbook), { engine, kind: kindOf(playbook) }));
-      const run = { playbook, hands: cluster.hands(), events: [] as PlaybookEvent[] };
+      const run = { playbook, runner: cluster.runner(), events: [] as PlaybookEvent[] };
       const { outcome, events } = await walked(run, { dryRun: true });
       expect(outcome).toBe('done');
       const finished = events.filter(({ type }) => type === 'finished');
@@ -140,7 +140,7 @@ describe('a walk with plans only', () => {
   it('tells of a manual step what would be done, and what it waits for', async () => {
     const repository = shipped.find(({ id }) => id === 'repository-lost') as Playbook;
     const cluster = new ScriptedHands(seen(['REPOSITORY_UNREACHABLE']));
-    await walked({ playbook: repository, hands: cluster.hands(), events: [] }, { dryRun: true });
+    await walked({ playbook: repository, runner: cluster.runner(), events: [] }, { dryRun: true });
     expect(cluster.said).toContain('You would be asked to do this:');
     expect(cluster.said.replace(/\s+/g, ' ')).toContain('when this is no longer so: REPOSITORY_UNREACHABLE');
     expect(cluster.said).toContain('backups verify');
@@ -149,12 +149,12 @@ describe('a walk with plans only', () => {
   it('tells which answers it lacks, and where the playbook would end', async () => {
     const moved = shipped.find(({ id }) => id === 'move-log') as Playbook;
     const cluster = new ScriptedHands(seen([]));
-    await walked({ playbook: moved, hands: cluster.hands(), events: [] }, { dryRun: true });
+    await walked({ playbook: moved, runner: cluster.runner(), events: [] }, { dryRun: true });
     expect(cluster.said).toContain('it would ask: Which servers should the log leave?');
     expect(cluster.said).toMatch(/not planned now, .*The\s+answer to servers\./);
     const brain = shipped.find(({ id }) => id === 'split-brain') as Playbook;
     const forked = new ScriptedHands(seen(['FORK']));
-    await walked({ playbook: brain, hands: forked.hands(), events: [] }, { dryRun: true });
+    await walked({ playbook: brain, runner: forked.runner(), events: [] }, { dryRun: true });
     expect(forked.said).toContain('Dry run: the playbook would end here.');
   });
 });

@@ -16,7 +16,7 @@ function problemsAfter(change: (playbook: Draft) => void) {
   );
 }
 
-const step = (playbook: Draft, place: number) => playbook.steps[place] ?? {};
+const step = (playbook: Draft, index: number) => playbook.steps[index] ?? {};
 
 it.each<[string, (playbook: Draft) => void, string, RegExp, RegExp]>([
   ['a misspelt key', (p) => (step(p, 0).need = {}), 'steps[0].need', /no such key/, /misspelt/],

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Options } from '../../../src/cli/options.ts';
 import { COMMAND_TABLE } from '../../../src/commands.ts';
-import { createHands } from '../../../src/guide/commandRunner.ts';
+import { createRunner } from '../../../src/guide/commandRunner.ts';
 import type { App } from '../../../src/verbs/app.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
@@ -22,18 +22,18 @@ test('the guide looks once until something may have been done, or a minute has p
     },
     within: async () => ({ app, cleanUp: async () => {} }),
   } as unknown as App;
-  const hands = createHands(app, new Options({}));
+  const runner = createRunner(app, new Options({}));
   const looksAfter = async (work: () => Promise<unknown>) => {
     const before = looks;
     await work();
-    await Promise.all([hands.look(), hands.look()]);
+    await Promise.all([runner.observe(), runner.observe()]);
     return looks - before;
   };
   const question = { kind: 'choose', message: 'Begin?', choices: [], flag: '' } as never;
   expect(await looksAfter(async () => {})).toBe(1);
-  expect(await looksAfter(() => hands.ask(question))).toBe(0);
+  expect(await looksAfter(() => runner.ask(question))).toBe(0);
   // "Is it done?" A person may have done it.
-  expect(await looksAfter(() => hands.prompter.guided(question))).toBe(1);
-  expect(await looksAfter(() => hands.pause())).toBe(1);
+  expect(await looksAfter(() => runner.prompter.guided(question))).toBe(1);
+  expect(await looksAfter(() => runner.pause())).toBe(1);
   expect(await looksAfter(() => cluster.clock.sleep(61_000))).toBe(1);
 });

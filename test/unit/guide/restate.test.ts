@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { DrError } from '../../../src/core/errors.ts';
 import type { FindingCode } from '../../../src/core/findings/finding.ts';
-import { fitting, mustFit } from '../../../src/guide/choose.ts';
+import { assertFits, fitting } from '../../../src/guide/choose.ts';
 import { unmet } from '../../../src/guide/conditions.ts';
-import { firstWords } from '../../../src/guide/firstWords.ts';
+import { summarize } from '../../../src/guide/summary.ts';
 import type { Assessment } from '../../../src/verbs/assess/result.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
-import { seen } from '../../support/scriptedHands.ts';
+import { seen } from '../../support/scriptedRunner.ts';
 
 const playbooks = [...shippedPlaybooks().values()];
 
@@ -30,14 +30,14 @@ function assessment({
   return {
     ...made,
     metaStore: { ...made.metaStore, health },
-    logServers: made.logServers.map((server, place) => ({
+    logServers: made.logServers.map((server, index) => ({
       ...server,
-      state: place < joined ? ('ok' as const) : ('waiting' as const),
+      state: index < joined ? ('ok' as const) : ('waiting' as const),
       node: {
-        id: `N${place + 1}`,
+        id: `N${index + 1}`,
         address: `http://${server.id}:5122`,
         storage: 'read-write',
-        remembers: place < joined ? { bifrost_config: 3 } : {},
+        remembers: index < joined ? { bifrost_config: 3 } : {},
       },
     })),
     logs: made.logs.map((log) => ({ ...log, writable })),
@@ -105,7 +105,7 @@ describe('the playbook for what a Restate cluster shows', () => {
     const assessed = assessment({ health: 'lost', findings: ['METASTORE_LOST'], joined: 1 });
     let refusal: unknown;
     try {
-      if (lost !== undefined) mustFit(lost, assessed, playbooks);
+      if (lost !== undefined) assertFits(lost, assessed, playbooks);
     } catch (error) {
       refusal = error;
     }
@@ -128,7 +128,7 @@ it('there is a backup also where no log-server answers at the moment: nobody is 
 
 describe('the situation in a sentence', () => {
   it('names the tempting command, and says what still works', () => {
-    const told = firstWords(
+    const told = summarize(
       assessment({ health: 'lost', findings: ['METASTORE_LOST'], joined: 1, writable: false }),
     );
     expect(told.wrong).toBe('The metadata store is gone.');

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { EXPLAINED } from '../../../src/core/findings/finding.ts';
 import { codesIn } from '../../../src/guide/conditions.ts';
 import type { Playbook } from '../../../src/guide/format.ts';
-import { playbookText } from '../../../src/guide/words.ts';
+import { playbookText } from '../../../src/guide/text.ts';
 import { shippedPlaybooks, shippedText } from '../../support/playbooks.ts';
 
 const shipped = [...shippedPlaybooks()];

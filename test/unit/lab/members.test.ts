@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { expect, test } from 'vitest';
 import { type Sandbox, saveSandbox } from '../../../src/lab/sandbox/layout.ts';
-import { startProcess, stateOf } from '../../../src/lab/sandbox/processes.ts';
+import { readState, startProcess } from '../../../src/lab/sandbox/processes.ts';
 import { killMembers, pauseMembers, resumeMembers, stopSandbox } from '../../../src/lab/sandbox/verbs.ts';
 import { systemClock } from '../../../src/system/machine.ts';
 
@@ -23,7 +23,7 @@ test('members are paused, resumed, killed and stopped, each one that very proces
     },
   };
   const states = async () =>
-    (await Promise.all(IDS.map((id) => stateOf(sandbox, id)))).map(({ state }) => state);
+    (await Promise.all(IDS.map((id) => readState(sandbox, id)))).map(({ state }) => state);
   await saveSandbox(sandbox);
   try {
     const program = { path: 'sleep', env: process.env };

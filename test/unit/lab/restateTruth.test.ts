@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { findAllowance, judgeRecovery } from '../../../src/lab/drill/restateTruth.ts';
-import { PROVEN, type Words } from '../../../src/lab/drill/truth.ts';
+import { type Claims, PROVEN } from '../../../src/lab/drill/truth.ts';
 import type { Judgement } from '../../../src/lab/sandbox/restate/bank/judge.ts';
 import type { Payment } from '../../../src/lab/sandbox/restate/bank/ledger.ts';
 import type { AnyPlan } from '../../../src/verbs/runs/savedPlans.ts';
@@ -9,7 +9,7 @@ const ACCEPTED = { verdict: 'unproven', loss: 'as stated' } as const;
 const payment = { id: 'p1', acknowledgedAt: 7_500 } as Payment;
 const fault = { kind: 'probe', count: 1, message: 'New calls did not arrive.' } as const;
 
-function judged(found: Partial<Judgement>, { expect: truth = PROVEN, ...more }: Partial<Words> = {}) {
+function judged(found: Partial<Judgement>, { expect: truth = PROVEN, ...more }: Partial<Claims> = {}) {
   const words = { expect: truth, verdict: truth.verdict, ended: 'done', stated: [], disasterAt: 10_000 };
   const judgement = { faults: [], lost: [], killed: [], excused: [], imbalance: 0, ...found };
   return judgeRecovery({ ...words, ...more }, judgement, 10);

@@ -14,7 +14,7 @@ it('a new Restate sandbox is ready only when a node that joined late has its sha
   const asked: ExtendRequest[] = [];
   const chains = () => ({ version: 1, logs: new Map([[0, chain]]), defaultReplication: REPLICATION });
   const cluster = {
-    look: async () => [1, 2, 3].map(() => ({ answer: { kind: 'answered', ident } })),
+    observe: async () => [1, 2, 3].map(() => ({ answer: { kind: 'answered', ident } })),
     replicas: async () => looks.shift() ?? [leader, { ...leader, leads: false }],
     registers: { get: async () => ({ version: 1, bytes: encodeChains(chains()) }) },
     sealAndExtend: async (request: ExtendRequest) => {

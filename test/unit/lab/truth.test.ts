@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { judge, longestSilence, rangesOf, type Verdict } from '../../../src/lab/drill/truth.ts';
+import { judge, longestSilence, toRanges, type Verdict } from '../../../src/lab/drill/truth.ts';
 
 const acked = [
   { position: 0n, at: 100 },
@@ -85,7 +85,7 @@ describe('the longest time without an acknowledgement', () => {
 });
 
 it('positions that are neighbours are told together, whatever their order', () => {
-  expect(rangesOf([7n, 3n, 4n, 5n, 9n])).toEqual([
+  expect(toRanges([7n, 3n, 4n, 5n, 9n])).toEqual([
     { from: 3n, to: 6n },
     { from: 7n, to: 8n },
     { from: 9n, to: 10n },

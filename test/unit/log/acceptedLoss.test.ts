@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { identityOf } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
-import { situationOf } from '../../../src/core/findings/situation.ts';
-import { lookAt } from '../../../src/engines/native/clusterState.ts';
+import { deriveState } from '../../../src/core/findings/clusterState.ts';
+import { observeCluster } from '../../../src/engines/native/clusterState.ts';
 import { findHeld, heldLines, type Written } from '../../../src/engines/native/heldEntries.ts';
 import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
@@ -59,7 +59,10 @@ test.each([1n, 0n])(
       command: nextCommand('repair'),
       because: 'GIVEN_UP_SERVED',
     });
-    const plan = planRepair({ cluster: { id: ops.clusterId, name: ops.name }, look: await lookAt(ops) });
+    const plan = planRepair({
+      cluster: { id: ops.clusterId, name: ops.name },
+      observed: await observeCluster(ops),
+    });
     const { journal } = memoryJournal({ runId: ops.random.ulid(), clock: ops.clock });
     expect(await applyRepair({ cluster: ops, plan, journal })).toMatchObject({ failed: [] });
     const [record] = [...(sleeper?.disk.loglets.values() ?? [])];
@@ -93,5 +96,5 @@ test('what servers were trimmed to before a recovery takes nothing that was appe
   expect(await texts(cluster.client())).toEqual(['y', 'z']);
   // Loglets alone tell of the new trim, too: `x` is not lost.
   cluster.metaStore.lose();
-  expect(situationOf(await lookAt(operationsOn(cluster))).logs[0]?.rebuilt.trimPoint).toBe(2n);
+  expect(deriveState(await observeCluster(operationsOn(cluster))).logs[0]?.rebuilt.trimPoint).toBe(2n);
 });

@@ -16,9 +16,9 @@ describe('appends of one client', () => {
   test('stand in the log in the order of the calls, exactly once, also across reconfigurations', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
-    const expected = Array.from({ length: 200 }, (_, place) => `e${place}`);
-    const appends = expected.map(async (text, place) => {
-      if (place % 50 === 25) void cluster.client().reconfigure();
+    const expected = Array.from({ length: 200 }, (_, index) => `e${index}`);
+    const appends = expected.map(async (text, index) => {
+      if (index % 50 === 25) void cluster.client().reconfigure();
       return log.append(payloads(text));
     });
     const results = await Promise.all(appends);

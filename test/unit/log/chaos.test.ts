@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { chainProblems } from '../../../src/core/chain.ts';
 import type { Durability } from '../../../src/core/durability.ts';
 import { DrError, PortError } from '../../../src/core/errors.ts';
-import type { AppendResult } from '../../../src/log/client/appendLane.ts';
+import type { AppendResult } from '../../../src/log/client/appendQueue.ts';
 import type { VirtualLog } from '../../../src/log/client/VirtualLog.ts';
 import { LOG, payloads, seenThrough, TestCluster } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
@@ -36,15 +36,15 @@ class Chaos {
   }
 
   async append(log: VirtualLog, name: string, count: number): Promise<void> {
-    for (let place = 0; place < count; place += 1) {
-      const text = `${name}.${place}`;
+    for (let index = 0; index < count; index += 1) {
+      const text = `${name}.${index}`;
       this.told.push({ text, told: await log.append(payloads(text)).catch(refused) });
       await this.cluster.clock.sleep(this.cluster.random.below(40));
     }
   }
 
   async reconfigure(log: VirtualLog, count: number): Promise<void> {
-    for (let place = 0; place < count; place += 1) {
+    for (let index = 0; index < count; index += 1) {
       await this.cluster.clock.sleep(this.cluster.random.below(400));
       await log.reconfigure().catch(onlySaid);
     }
@@ -99,8 +99,8 @@ async function served(log: VirtualLog): Promise<string[]> {
 /** What every client was told holds: acknowledged is there, in its place, once; refused is not there. */
 function mustHold(told: readonly Told[], log: readonly string[]): void {
   const places = new Map<string, number[]>();
-  log.forEach((text, place) => {
-    places.set(text, [...(places.get(text) ?? []), place]);
+  log.forEach((text, index) => {
+    places.set(text, [...(places.get(text) ?? []), index]);
   });
   for (const one of told) {
     const found = places.get(one.text) ?? [];

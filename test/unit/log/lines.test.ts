@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { linesOf } from '../../../src/log/http/connection.ts';
+import { splitLines } from '../../../src/log/http/connection.ts';
 import { collect } from '../../support/snapshots.ts';
 
 describe('lines of a stream', () => {
@@ -11,7 +11,7 @@ describe('lines of a stream', () => {
       const stream = (async function* () {
         yield* parts;
       })();
-      expect(await collect(linesOf(stream))).toEqual(['{"a":"é€𝄞"}', '', '{"b":2}']);
+      expect(await collect(splitLines(stream))).toEqual(['{"a":"é€𝄞"}', '', '{"b":2}']);
     }
   });
 });

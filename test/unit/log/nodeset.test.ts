@@ -8,14 +8,14 @@ import {
   type SuccessorRule,
 } from '../../../src/core/durability.ts';
 import { incarnation, logId, serverId, storeId } from '../../../src/core/ids.ts';
-import { type Candidate, chooseNodeset, turnOf } from '../../../src/log/client/nodeset.ts';
+import { type Candidate, chooseNodeset, rotationOffset } from '../../../src/log/client/nodeset.ts';
 
 function candidates(count: number, zones: number): Candidate[] {
-  return Array.from({ length: count }, (_, place) => ({
-    serverId: serverId(`s${place + 1}`),
-    storeId: storeId(`store-${place + 1}`),
-    location: `r1/z${(place % zones) + 1}`,
-    incarnation: incarnation(`i${place + 1}`),
+  return Array.from({ length: count }, (_, index) => ({
+    serverId: serverId(`s${index + 1}`),
+    storeId: storeId(`store-${index + 1}`),
+    location: `r1/z${(index % zones) + 1}`,
+    incarnation: incarnation(`i${index + 1}`),
   }));
 }
 
@@ -23,12 +23,12 @@ const all: Durability = { kind: 'all' };
 const rule = (durability: Durability, minNodesetSize = 1, minZones = 0): SuccessorRule => {
   return { durability, minNodesetSize, minZones };
 };
-const wish = { durability: all, firm: false, size: 3, turn: 0 };
+const request = { durability: all, firm: false, size: 3, turn: 0 };
 
 describe('a nodeset', () => {
   test('is spread over zones and moves with every turn', () => {
     const chosen = [0, 1, 2].map((turn) => {
-      const choice = chooseNodeset({ ...wish, candidates: candidates(6, 3), turn });
+      const choice = chooseNodeset({ ...request, candidates: candidates(6, 3), turn });
       return choice.choice === 'nodeset'
         ? `${choice.nodeset.map((one) => one.serverId).join('+')} by ${choice.sequencer.serverId}`
         : '';
@@ -42,9 +42,9 @@ describe('a nodeset', () => {
     const add = (to: Map<string, number>, id: string) => to.set(id, (to.get(id) ?? 0) + 1);
     for (let log = 1; log <= 60; log += 1) {
       const choice = chooseNodeset({
-        ...wish,
+        ...request,
         candidates: candidates(5, 5),
-        turn: turnOf(logId(`${log}`), 0),
+        turn: rotationOffset(logId(`${log}`), 0),
       });
       if (choice.choice === 'none') throw new Error('none was chosen');
       add(led, choice.sequencer.serverId);
@@ -52,36 +52,38 @@ describe('a nodeset', () => {
     }
     expect([...led.values()]).toEqual([12, 12, 12, 12, 12]);
     expect([...served.values()]).toEqual([36, 36, 36, 36, 36]);
-    expect(turnOf(logId('orders'), 0)).not.toBe(turnOf(logId('payments'), 0));
+    expect(rotationOffset(logId('orders'), 0)).not.toBe(rotationOffset(logId('payments'), 0));
   });
 
   test('is smaller than asked for when no more are live and the rules allow it', () => {
-    const choice = chooseNodeset({ ...wish, candidates: candidates(2, 2), rules: [rule(all, 2)] });
+    const choice = chooseNodeset({ ...request, candidates: candidates(2, 2), rules: [rule(all, 2)] });
     expect(choice.choice === 'nodeset' && choice.nodeset.length).toBe(2);
-    const none = chooseNodeset({ ...wish, candidates: candidates(2, 2), rules: [rule(all, 3)] });
+    const none = chooseNodeset({ ...request, candidates: candidates(2, 2), rules: [rule(all, 3)] });
     expect(none).toMatchObject({ choice: 'none', problems: [expect.stringContaining('at least 3 servers')] });
   });
 
   test('is large enough for its policy and rules, whatever size was asked for', () => {
     const count: Durability = { kind: 'count', copies: 4 };
-    const choice = chooseNodeset({ ...wish, size: 1, durability: count, candidates: candidates(5, 1) });
+    const choice = chooseNodeset({ ...request, size: 1, durability: count, candidates: candidates(5, 1) });
     expect(choice.choice === 'nodeset' && choice.nodeset.length).toBe(4);
   });
 
   test('takes another policy that the rules allow, unless one was asked for firmly', () => {
     const rules = [rule({ kind: 'majority' })];
-    const choice = chooseNodeset({ ...wish, candidates: candidates(3, 1), rules });
+    const choice = chooseNodeset({ ...request, candidates: candidates(3, 1), rules });
     expect(choice.choice === 'nodeset' && choice.durability.kind).toBe('majority');
-    expect(chooseNodeset({ ...wish, firm: true, candidates: candidates(3, 1), rules }).choice).toBe('none');
+    expect(chooseNodeset({ ...request, firm: true, candidates: candidates(3, 1), rules }).choice).toBe(
+      'none',
+    );
   });
 
   test('leaves out a full disk where the rules allow it, and one with little room where that costs no copy', () => {
     const chosen = (rooms: readonly Candidate['room'][], rules: SuccessorRule[]) => {
-      const some = candidates(rooms.length, 1).map((one, place) => {
-        const room = rooms[place];
+      const some = candidates(rooms.length, 1).map((one, index) => {
+        const room = rooms[index];
         return { ...one, ...(room !== undefined && { room }) };
       });
-      const choice = chooseNodeset({ ...wish, candidates: some, rules });
+      const choice = chooseNodeset({ ...request, candidates: some, rules });
       return choice.choice === 'nodeset'
         ? choice.nodeset
             .map((one) => one.serverId)
@@ -100,11 +102,11 @@ describe('a nodeset', () => {
   test('holds every server that an any-of policy names', () => {
     const [s4, s5] = [serverId('s4'), serverId('s5')];
     const durability: Durability = { kind: 'any-of', quorums: [[s4], [s5]] };
-    const choice = chooseNodeset({ ...wish, durability, candidates: candidates(5, 1) });
+    const choice = chooseNodeset({ ...request, durability, candidates: candidates(5, 1) });
     expect(choice.choice === 'nodeset' && choice.nodeset.map((one) => one.serverId)).toEqual(
       expect.arrayContaining([s4, s5]),
     );
-    expect(chooseNodeset({ ...wish, durability, candidates: candidates(4, 1) }).choice).toBe('none');
+    expect(chooseNodeset({ ...request, durability, candidates: candidates(4, 1) }).choice).toBe('none');
   });
 });
 

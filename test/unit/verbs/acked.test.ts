@@ -6,8 +6,8 @@ import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 it('what silent servers have was not lost: nothing is said of it', async () => {
   const cluster = await TestCluster.start();
   const { positions } = await cluster.client().append(payloads('a', 'b'));
-  const acked = ['a', 'b'].map((text, place) => ({
-    position: String(positions[place]),
+  const acked = ['a', 'b'].map((text, index) => ({
+    position: String(positions[index]),
     sha256: sha256(text),
   }));
   const beyond = { position: '7', sha256: sha256('x') };

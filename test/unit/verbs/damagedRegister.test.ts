@@ -5,7 +5,7 @@ import { logId, type ServerId } from '../../../src/core/ids.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { proveRegisters } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { planRetire } from '../../../src/verbs/retire/apply.ts';
-import { lookAtRetire } from '../../../src/verbs/retire/observe.ts';
+import { observeRetire } from '../../../src/verbs/retire/observe.ts';
 import { CLUSTER_ID, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
@@ -29,7 +29,7 @@ it('a damaged register is written again by a rebuild, and holds up no other log'
 
   // Nobody can tell what a server has of a log without a register.
   const consent = { acceptLoss: new Set<never>(), destroyed: false };
-  const retire = planRetire(await lookAtRetire(ops, holder, consent));
+  const retire = planRetire(await observeRetire(ops, holder, consent));
   expect(retire.problems.join()).toContain('log 1, whose register is missing or damaged');
 
   const into = cluster.metaStore;

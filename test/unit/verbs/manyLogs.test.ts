@@ -7,8 +7,8 @@ import { planSeveral, severalDoneText, severalLogsText } from '../../../src/plan
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { proveRegisters } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
-import { isAsWished, planReconfigure, reconfigureKind } from '../../../src/verbs/reconfigure/apply.ts';
-import { lookAtReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
+import { matchesRequest, planReconfigure, reconfigureKind } from '../../../src/verbs/reconfigure/apply.ts';
+import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';
@@ -74,7 +74,7 @@ it('one dead server: what is found, planned and done fits on two screens, and on
   expect((await assess(ops)).logs.every((log) => log.writable)).toBe(true);
   expect(await logsThatNeed(ops, 'reconfigure')).toEqual([]);
   expect(
-    await logsThatNeed(ops, 'reconfigure', (last) => isAsWished(last, { exclude: [serverId('s3')] })),
+    await logsThatNeed(ops, 'reconfigure', (last) => matchesRequest(last, { exclude: [serverId('s3')] })),
   ).toHaveLength(LOGS);
 });
 
@@ -155,8 +155,8 @@ async function planFor(ops: Cluster, logs: readonly LogId[]) {
 }
 
 async function partFor(ops: Cluster, log: LogId) {
-  const situation = await lookAtReconfigure(ops, log, {});
-  return planReconfigure({ cluster: clusterOfPlan(ops), situation, wish: {} });
+  const state = await observeReconfigure(ops, log, {});
+  return planReconfigure({ cluster: clusterOfPlan(ops), state, wish: {} });
 }
 
 function clusterOfPlan({ clusterId: id, name }: Cluster) {

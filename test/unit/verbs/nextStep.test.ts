@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { lastSegment } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
-import { firstWords } from '../../../src/guide/firstWords.ts';
+import { summarize } from '../../../src/guide/summary.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
@@ -77,14 +77,14 @@ describe('what can be read', () => {
     const client = cluster.client();
     await client.append(payloads('a', 'b'));
     expect(await client.unreadFrom(2n)).toBeUndefined();
-    expect(firstWords(await assess(operationsOn(cluster))).works).toContain('positions 0 to 2 can be read.');
+    expect(summarize(await assess(operationsOn(cluster))).works).toContain('positions 0 to 2 can be read.');
 
     const members = await cluster.members();
     for (const member of members) member.kill();
     const reader = cluster.client();
     expect(await texts(reader)).toEqual([]);
     expect(await reader.unreadFrom(0n)).toEqual({ from: 0n, servers: members.map((one) => one.serverId) });
-    expect(firstWords(await assess(operationsOn(cluster))).works).toContain('nothing of it can be read');
+    expect(summarize(await assess(operationsOn(cluster))).works).toContain('nothing of it can be read');
   });
 
   it('an ended segment on silent servers alone: from where to where', async () => {

@@ -3,7 +3,7 @@ import { nextCommand } from '../../../src/core/commandLine.ts';
 import type { Durability } from '../../../src/core/durability.ts';
 import type { ServerId } from '../../../src/core/ids.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
-import { lookAtReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
+import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
@@ -33,7 +33,7 @@ it('a disk put back from an older copy: the server that lacks entries is named, 
     code: 'E_CONTRADICTION',
     message: expect.stringContaining(`Stop ${victim}, and keep its disk`),
   });
-  await expect(lookAtReconfigure(ops, LOG, {})).rejects.toMatchObject({
+  await expect(observeReconfigure(ops, LOG, {})).rejects.toMatchObject({
     code: 'E_CONTRADICTION',
     hint: `Stop ${victim}, then run the command again.`,
   });

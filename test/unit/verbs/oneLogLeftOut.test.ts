@@ -10,7 +10,7 @@ import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
 async function withLogs(count: number, world: World) {
   const cluster = await TestCluster.empty(world);
-  const logs = Array.from({ length: count }, (_, place) => cluster.client({ logId: logId(`${place + 1}`) }));
+  const logs = Array.from({ length: count }, (_, index) => cluster.client({ logId: logId(`${index + 1}`) }));
   for (const log of logs) {
     await log.create({ clusterId: CLUSTER_ID });
     await log.append(payloads('a', 'b'));
@@ -29,11 +29,11 @@ describe('a log that cannot be rebuilt keeps no other without a register', () =>
   it('because it waits for silent servers', async () => {
     const { cluster } = await withLogs(10, { durability: { kind: 'majority' }, zones: 5 });
     const nodesets = await Promise.all(
-      Array.from({ length: 10 }, (_, place) => lastNodeset(cluster, `${place + 1}`)),
+      Array.from({ length: 10 }, (_, index) => lastNodeset(cluster, `${index + 1}`)),
     );
     const [one, other] = nodesets[1] as [ServerId, ServerId];
-    const waiting = nodesets.flatMap((set, place) =>
-      set.includes(one) && set.includes(other) ? `${place + 1}` : [],
+    const waiting = nodesets.flatMap((set, index) =>
+      set.includes(one) && set.includes(other) ? `${index + 1}` : [],
     );
     expect(waiting.length).toBeLessThan(6);
     for (const id of [one, other]) cluster.server(id).kill();
@@ -50,7 +50,7 @@ describe('a log that cannot be rebuilt keeps no other without a register', () =>
     expect(nextForRebuild(plan, typedIn(['rebuild-metastore']))).toMatch(
       /^for all but logs .*, `vlog-dr rebuild-metastore --apply`$/,
     );
-    expect(rebuildKind.exitOf?.(plan)).toBe(3);
+    expect(rebuildKind.exitCode?.(plan)).toBe(3);
     const results = await applied(ops, plan, { into });
     expect(results.every(({ writable }) => writable)).toBe(true);
     expect(restoredText(plan, results)).toMatch(/^Logs .*: LEFT OUT, without a register as before\./m);

@@ -6,8 +6,8 @@ import { recoveryId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { currentRegister } from '../../../src/engines/native/currentRegister.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
-import { lookAtReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
-import { lookAtSeal } from '../../../src/verbs/seal/native/observe.ts';
+import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
+import { observeSeal } from '../../../src/verbs/seal/native/observe.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
@@ -42,7 +42,7 @@ describe('a register that a later recovery locked out', () => {
     await cluster.client().append(payloads('a'));
     const servers = [...cluster.servers.values()];
     for (const server of where === 'one server' ? servers.slice(0, 1) : servers) await server.adopt(raised);
-    await expect(lookAtReconfigure(ops, LOG, {})).rejects.toMatchObject({ code: 'E_STALE_GENERATION' });
+    await expect(observeReconfigure(ops, LOG, {})).rejects.toMatchObject({ code: 'E_STALE_GENERATION' });
     const { findings } = await assess(ops);
     expect(findings[0]).toMatchObject({
       code: 'METASTORE_STALE',
@@ -111,8 +111,8 @@ describe('an old register, while those who know better are silent', () => {
   test('is known by what this machine read last: nothing is sealed, and no fork is made', async () => {
     const { cluster, ops, newer } = await setBack(new MemoryChainCache());
     expect(await codes(ops)).toContain('METASTORE_STALE');
-    await expect(lookAtReconfigure(ops, LOG, {})).rejects.toMatchObject({ code: 'E_STALE_REGISTER' });
-    await expect(lookAtSeal(ops, { logId: LOG })).rejects.toMatchObject({ code: 'E_STALE_REGISTER' });
+    await expect(observeReconfigure(ops, LOG, {})).rejects.toMatchObject({ code: 'E_STALE_REGISTER' });
+    await expect(observeSeal(ops, { logId: LOG })).rejects.toMatchObject({ code: 'E_STALE_REGISTER' });
     await expect(currentRegister(ops, LOG)).rejects.toMatchObject({ code: 'E_STALE_REGISTER' });
     for (const id of newer) cluster.server(id).restart();
     await rebuild(ops);

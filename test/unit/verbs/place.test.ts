@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { clusterId, logId, serverId } from '../../../src/core/ids.ts';
-import { lookAtChains } from '../../../src/verbs/place/command.ts';
-import { type PlaceReport, placementOf } from '../../../src/verbs/place/members.ts';
+import { readChains } from '../../../src/verbs/place/command.ts';
+import { assessPlacement, type PlaceReport } from '../../../src/verbs/place/members.ts';
 import { placeText } from '../../../src/verbs/place/text.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
@@ -12,15 +12,15 @@ const losses = [{ level: 'zone', names: ['eu/a'] }] as const;
 
 /** Every log on one of three nodesets, each of which a tolerated loss takes. */
 function report(count: number): PlaceReport {
-  const logs = Array.from({ length: count }, (_, place) => ({
-    logId: logId(String(place + 1)),
+  const logs = Array.from({ length: count }, (_, index) => ({
+    logId: logId(String(index + 1)),
     chainFrom: 'register' as const,
     segmentsAtRisk: [],
     logletId: null,
     durability: 'all',
     sequencer: null,
     outcome: null,
-    nodeset: [{ serverId: serverId(`s${(place % 3) + 1}`), location: 'eu/a' }],
+    nodeset: [{ serverId: serverId(`s${(index % 3) + 1}`), location: 'eu/a' }],
     fatalForData: fatal,
     fatalForAppends: fatal,
   }));
@@ -55,16 +55,16 @@ it('what holds of many logs is said once', () => {
 it('a MetaStore that lost its registers is no cluster without logs', async () => {
   const cluster = await TestCluster.start({ snapshots: 'best-effort' });
   const lost = operationsOn(cluster, { metaStore: new MemoryMetaStore() });
-  expect(await lookAtChains(lost)).toMatchObject({
+  expect(await readChains(lost)).toMatchObject({
     chains: [{ from: 'snapshot' }],
     problems: [expect.stringContaining('it knows none, and servers were given loglets')],
   });
-  expect(await lookAtChains(operationsOn(await TestCluster.empty()))).toEqual({ chains: [], problems: [] });
+  expect(await readChains(operationsOn(await TestCluster.empty()))).toEqual({ chains: [], problems: [] });
 });
 
 it('a member without a location may stand in any zone that is lost', () => {
   const members = [{ id: 'm1', location: 'eu/a' }, { id: 'm2', location: 'eu/b' }, { id: 'm3' }];
-  const { fatal } = placementOf(members.map((member) => ({ ...member, exists: true })));
+  const { fatal } = assessPlacement(members.map((member) => ({ ...member, exists: true })));
   const zones = fatal.losses.filter(({ level }) => level === 'zone');
   expect(zones.map(({ names }) => names)).toEqual([['eu/a'], ['eu/b']]);
 });

@@ -77,10 +77,10 @@ describe('and the MetaStore is lost, too', () => {
         });
         cluster = operationsOn(world, { snapshots: cluster.snapshots?.through(() => failing) as Snapshots });
       }
-      const wish = fresh();
-      const plan = await planned(cluster, wish);
+      const request = fresh();
+      const plan = await planned(cluster, request);
       expect(plan.logs).toMatchObject([{ decision: 'install', verdict: 'proven' }]);
-      expect(await applied(cluster, plan, wish)).toMatchObject([{ writable: true }]);
+      expect(await applied(cluster, plan, request)).toMatchObject([{ writable: true }]);
     },
   );
 });

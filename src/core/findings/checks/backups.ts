@@ -1,6 +1,6 @@
 import { versionsBehind } from '../../chain.ts';
+import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check } from '../finding.ts';
-import type { LogSituation, Situation } from '../situation.ts';
 
 const backupBehind: Check = ({ logs }) =>
   logs.flatMap(({ logId, register, snapshot }) => {
@@ -79,12 +79,12 @@ export function unsignedText([first, ...others]: readonly { readonly name: strin
  * One that is only silent may be the right one, and comes back: that is another finding, until a log waits for it that
  * takes no appends.
  */
-const wrongRepository: Check = (situation) =>
-  situation.logs.flatMap((log) => {
+const wrongRepository: Check = (state) =>
+  state.logs.flatMap((log) => {
     const { mode, repositoryId } = log.register?.snapshots ?? { mode: 'off' };
-    const there = whatIsThere(situation, log);
+    const there = describeRepository(state, log);
     if (mode !== 'required' || repositoryId === undefined || there === undefined) return [];
-    if (repositoryId === situation.observation.repository?.repositoryId) return [];
+    if (repositoryId === state.observation.repository?.repositoryId) return [];
     return [
       {
         code: 'WRONG_REPOSITORY',
@@ -94,7 +94,10 @@ const wrongRepository: Check = (situation) =>
     ];
   });
 
-function whatIsThere({ observation, repositoryUrl }: Situation, { last }: LogSituation): string | undefined {
+function describeRepository(
+  { observation, repositoryUrl }: ClusterState,
+  { last }: LogState,
+): string | undefined {
   if (repositoryUrl === undefined) return 'no repository is configured';
   if (observation.rejected.some((one) => one.source === 'snapshot' && one.name === repositoryUrl))
     return last?.taking === 'appends' ? undefined : `${repositoryUrl} cannot be read`;

@@ -1,9 +1,9 @@
 import { shellText } from '../../commandLine.ts';
 import { grouped, largest } from '../../compare.ts';
 import { listed } from '../../logNames.ts';
-import type { MetaStoreLook } from '../situation.ts';
+import type { MetaStoreStatus } from '../clusterState.ts';
 
-type Members = Pick<MetaStoreLook, 'members'>;
+type Members = Pick<MetaStoreStatus, 'members'>;
 
 /** Whether the endpoints belong to more than one etcd cluster. */
 export function isSplit({ members }: Members): boolean {

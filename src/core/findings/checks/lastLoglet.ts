@@ -5,23 +5,23 @@ import type { ObservedServer } from '../../evidence.ts';
 import type { LogId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
 import { quorumSystem, setsThatWouldSeal } from '../../quorum.ts';
+import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check, Finding } from '../finding.ts';
 import type { LastLoglet } from '../lastLoglet.ts';
 import { NOT_EXAMINED } from '../lastLoglet.ts';
-import type { LogSituation, Situation } from '../situation.ts';
 
 /** A log that takes no appends, and what is in the way. */
-const notTaking: Check = (situation) =>
-  situation.logs.flatMap((log) => {
+const notTaking: Check = (state) =>
+  state.logs.flatMap((log) => {
     const { logId, last } = log;
     if (last === undefined) return [];
-    const found = inTheWay(logId, last, hasPlace(log, situation));
-    return found === undefined ? [] : [{ ...found, logId, logletId: last.facts.logletId }];
+    const found = inTheWay(logId, last, hasPlace(log, state));
+    return found === undefined ? [] : [{ ...found, logId, logletId: last.info.logletId }];
   });
 
 function inTheWay(
   logId: LogId,
-  { taking, missing, runningMargin: margin, facts, live, full }: LastLoglet,
+  { taking, missing, runningMargin: margin, info, live, full }: LastLoglet,
   canGoOn: boolean,
 ): Finding | undefined {
   switch (taking) {
@@ -56,17 +56,17 @@ function inTheWay(
       const fate = sealed.length > 0 ? `cannot go on: the loglet is sealed on ${listed(sealed)}` : 'is gone';
       return {
         code: 'SEQUENCER_GONE',
-        message: `The sequencer of the last loglet of log ${logId}, on ${facts.descriptor?.sequencer.serverId ?? 'a server'}, ${fate}. The log takes appends again after a reconfiguration, which a client does by itself.`,
+        message: `The sequencer of the last loglet of log ${logId}, on ${info.descriptor?.sequencer.serverId ?? 'a server'}, ${fate}. The log takes appends again after a reconfiguration, which a client does by itself.`,
       };
     }
   }
 }
 
-const successorImpossible: Check = (situation) =>
-  situation.logs.flatMap((log) => {
+const successorImpossible: Check = (state) =>
+  state.logs.flatMap((log) => {
     const { logId, register } = log;
-    if (register === undefined || hasPlace(log, situation)) return [];
-    const left = placesIn(situation).map(({ serverId }) => serverId);
+    if (register === undefined || hasPlace(log, state)) return [];
+    const left = placesIn(state).map(({ serverId }) => serverId);
     return [
       {
         code: 'SUCCESSOR_IMPOSSIBLE',
@@ -77,12 +77,12 @@ const successorImpossible: Check = (situation) =>
     ];
   });
 
-function hasPlace({ register }: LogSituation, situation: Situation): boolean {
-  return register === undefined || canHostSuccessor(register.nextRules, placesIn(situation));
+function hasPlace({ register }: LogState, state: ClusterState): boolean {
+  return register === undefined || canHostSuccessor(register.nextRules, placesIn(state));
 }
 
 /** Servers that do not answer may return; retired ones, and those that nobody has an address of, do not. */
-function placesIn({ servers }: Situation): ObservedServer[] {
+function placesIn({ servers }: ClusterState): ObservedServer[] {
   return [...servers.values()].flatMap(({ server, state }) =>
     server.configured && state !== 'retired' ? [server] : [],
   );
@@ -103,7 +103,7 @@ const logletOneLoss: Check = ({ logs }) =>
         code: 'LOGLET_ONE_LOSS_FROM_UNSEALABLE',
         ...(last.missing.length === 0 && { severity: 'info' as const }),
         logId,
-        logletId: last.facts.logletId,
+        logletId: last.info.logletId,
         serverIds: servers,
         message: `The loss of ${listed(servers)}${or} would make the last loglet of log ${logId} unsealable${why}.`,
       },
@@ -146,25 +146,25 @@ const logletUnsealable: Check = ({ logs }) =>
   logs.flatMap(({ logId, last, register }) => {
     if (last === undefined || last.runningMargin.sealable) return [];
     // An operator has decided where it ends: what is missing is a successor.
-    const inRegister = register?.segments.find(({ logletId }) => logletId === last.facts.logletId);
+    const inRegister = register?.segments.find(({ logletId }) => logletId === last.info.logletId);
     if (inRegister?.loss !== undefined) return [];
     return [
       {
         code: 'LOGLET_UNSEALABLE',
         logId,
-        logletId: last.facts.logletId,
+        logletId: last.info.logletId,
         serverIds: last.missing,
         // With a copy and a register left, the loss can be recorded without touching the other logs.
         ...(last.live.length > 0 && register !== undefined && { next: nextCommand('seal', logId) }),
-        message: `The last loglet of log ${logId} cannot be sealed: ${listed(last.missing)} ${last.missing.length === 1 ? 'does' : 'do'} not answer with its data, and entries may have been acknowledged there alone. The return of any of these would settle it: ${setsOf(last).join(', or ')}.`,
+        message: `The last loglet of log ${logId} cannot be sealed: ${listed(last.missing)} ${last.missing.length === 1 ? 'does' : 'do'} not answer with its data, and entries may have been acknowledged there alone. The return of any of these would settle it: ${describeSets(last).join(', or ')}.`,
       },
     ];
   });
 
 /** `s1, s2+s3`: smallest first. */
-function setsOf({ facts, live }: LastLoglet): string[] {
-  if (facts.durability === undefined) return [];
-  const system = quorumSystem(facts.durability, facts.nodeset);
+function describeSets({ info, live }: LastLoglet): string[] {
+  if (info.durability === undefined) return [];
+  const system = quorumSystem(info.durability, info.nodeset);
   const sets = setsThatWouldSeal(system, new Set(live.map((copy) => copy.serverId)));
   return sets
     .map((set) => [...set].sort())

@@ -1,7 +1,7 @@
 import { listed } from '../../logNames.ts';
+import type { ClusterState } from '../clusterState.ts';
 import type { Check, Finding } from '../finding.ts';
 import { outdated } from '../outdated.ts';
-import type { Situation } from '../situation.ts';
 import { describeCompaction, findSplit } from './etcd.ts';
 
 const metaStoreDegraded: Check = ({ metaStore, observation }) => {
@@ -25,20 +25,20 @@ const metaStoreDegraded: Check = ({ metaStore, observation }) => {
 };
 
 /** Then nothing that changes a chain helps before there is room again. */
-export function isFull({ members }: Pick<Situation['metaStore'], 'members'>): boolean {
+export function isFull({ members }: Pick<ClusterState['metaStore'], 'members'>): boolean {
   return members.some(({ room }) => room === 'none');
 }
 
 /** Seen before it is full. The same for every engine: what fills is an etcd, or a disk. */
-export function fillingFound({ kind, members }: Pick<Situation['metaStore'], 'kind' | 'members'>) {
+export function fillingFound({ kind, members }: Pick<ClusterState['metaStore'], 'kind' | 'members'>) {
   const filling = members.filter(({ room }) => room !== undefined);
   if (filling.length === 0) return [];
   const who = listed(filling.map(({ id }) => id));
-  const said = isFull({ members })
+  const message = isFull({ members })
     ? `The MetaStore (${who}) is full: appends go on, and no log can be reconfigured.`
     : `The MetaStore (${who}) has little room left. Once it is full, no log can be reconfigured.`;
   const help = kind === 'etcd' ? describeCompaction({ members }) : 'Give its disk more room.';
-  return [{ code: 'METASTORE_FILLING' as const, message: `${said} ${help}` }];
+  return [{ code: 'METASTORE_FILLING' as const, message: `${message} ${help}` }];
 }
 
 /** An empty register where there was a chain is a lost MetaStore, not a new log. */
@@ -73,21 +73,21 @@ const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) =>
   return logs.flatMap(({ logId, register, rebuilt: { branching, trim } }): Finding | Finding[] => {
     const isLeft = register === undefined && branching.path.length === 0 && trim.claimed > 0n;
     if (!isLeft || unreadable.has(logId)) return [];
-    const said = `Log ${logId} was trimmed to ${trim.claimed}, and nothing else of it is left: no register, no backup, and no loglet on a server that answers.`;
+    const message = `Log ${logId} was trimmed to ${trim.claimed}, and nothing else of it is left: no register, no backup, and no loglet on a server that answers.`;
     // A silent server may have all of it.
     if (silent.length === 0)
       return {
         code: 'SEGMENT_LOST',
         logId,
         next: null,
-        message: `${said} Give a log that takes its place another name: positions of this one were given already.`,
+        message: `${message} Give a log that takes its place another name: positions of this one were given already.`,
       };
     const them = silent.length === 1 ? 'it' : 'them';
     return {
       code: 'SEGMENT_UNREADABLE',
       logId,
       serverIds: silent,
-      message: `${said} ${listed(silent)} may have more: do not wipe ${them}.`,
+      message: `${message} ${listed(silent)} may have more: do not wipe ${them}.`,
     };
   });
 };
@@ -114,7 +114,7 @@ const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
   ];
 };
 
-function isBackedUp(logs: Situation['logs']): boolean {
+function isBackedUp(logs: ClusterState['logs']): boolean {
   return logs.some((log) => log.snapshot !== undefined);
 }
 

@@ -3,18 +3,18 @@ import { nextCommand } from '../../commandLine.ts';
 import type { LogId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
 import { liveMembers } from '../../reconstruct/candidates.ts';
-import type { LogletFacts } from '../../reconstruct/facts.ts';
 import {
   exportCommand,
   givenUpIn,
   type Holding,
+  listSides,
   lostBeside,
   positionsText,
-  sidesOf,
 } from '../../reconstruct/holdings.ts';
+import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
 import type { Check } from '../finding.ts';
 import { endedSegments } from '../redundancy.ts';
-import { acceptingLosses, gapsOf, isLost } from './segments.ts';
+import { acceptingLosses, findGaps, isLost } from './segments.ts';
 
 /**
  * Acknowledged entries that the log lacks are a loss, until somebody states that they were dealt with. Where nobody had accepted
@@ -23,37 +23,38 @@ import { acceptingLosses, gapsOf, isLost } from './segments.ts';
 const abandoned: Check = ({ logs }) =>
   logs.flatMap(({ logId, rebuilt: { branching }, register }) => {
     const lost = new Map(lostBeside(branching, register).map((one) => [one.logletId, one]));
-    return branching.abandoned.map((facts) => {
-      const { logletId } = facts;
+    return branching.abandoned.map((info) => {
+      const { logletId } = info;
       const held = lost.get(logletId);
-      const said = `Loglet ${logletId} of log ${logId} was installed as segment ${facts.index}, and a later recovery left it out.`;
+      const message = `Loglet ${logletId} of log ${logId} was installed as segment ${info.index}, and a later recovery left it out.`;
       const finding = {
         code: 'ABANDONED' as const,
         logId,
         logletId,
-        serverIds: facts.copies.map((copy) => copy.serverId),
+        serverIds: info.copies.map((copy) => copy.serverId),
       };
-      if (held === undefined) return { ...finding, message: `${said} Its entries are kept and not served.` };
+      if (held === undefined)
+        return { ...finding, message: `${message} Its entries are kept and not served.` };
       const dismiss = nextCommand('log dismiss', logId, '--loglet', logletId);
       return {
         ...finding,
-        severity: isAccepted(facts, register) ? ('warning' as const) : ('critical' as const),
+        severity: isAccepted(info, register) ? ('warning' as const) : ('critical' as const),
         next: dismiss,
-        message: `${said} It holds entries that the log lacks: ${positionsText(held)}, on ${held.servers.join(', ')}. \`${exportCommand(logId, logletId)}\` writes them to a file. Once they are dealt with: \`${dismiss} --apply\`.`,
+        message: `${message} It holds entries that the log lacks: ${positionsText(held)}, on ${held.servers.join(', ')}. \`${exportCommand(logId, logletId)}\` writes them to a file. Once they are dealt with: \`${dismiss} --apply\`.`,
       };
     });
   });
 
-function isAccepted({ start }: LogletFacts, register: Chain | undefined): boolean {
+function isAccepted({ start }: LogletInfo, register: Chain | undefined): boolean {
   return register?.segments.some(({ loss }) => loss !== undefined && loss.from <= start) === true;
 }
 
 /** With what each side holds: that is what their owners are asked about. */
 const fork: Check = ({ logs }) =>
   logs.flatMap(({ logId, rebuilt: { branching, problems } }) => {
-    const sides = new Map(sidesOf(branching).map((side) => [side.logletId, side.loglets]));
+    const sides = new Map(listSides(branching).map((side) => [side.logletId, side.loglets]));
     const messages = problems.filter(({ kind }) => kind === 'fork').map(({ message }) => message);
-    return branching.forks.map((ties, place) => {
+    return branching.forks.map((ties, index) => {
       const held = ties.map(({ logletId }) => {
         const loglets = sides.get(logletId) ?? [];
         return `${logletId} has ${loglets.map(positionsText).join(', then ')}`;
@@ -62,7 +63,7 @@ const fork: Check = ({ logs }) =>
         code: 'FORK',
         logId,
         sides: ties.map(({ logletId }) => `${logId}=${logletId}`),
-        message: `${messages[place]} Both sides may hold acknowledged entries: change nothing before deciding which is right. The side of ${held.join('; the side of ')}. To read one of them: ${ties
+        message: `${messages[index]} Both sides may hold acknowledged entries: change nothing before deciding which is right. The side of ${held.join('; the side of ')}. To read one of them: ${ties
           .slice(0, 1)
           .map(({ logletId }) => `\`${exportCommand(logId, logletId)}\``)}.`,
       };
@@ -79,12 +80,12 @@ const contradiction: Check = ({ logs }) =>
 /** Left by whoever lost a race, or about to be installed: it holds nothing that was acknowledged. */
 const orphan: Check = ({ logs }) =>
   logs.flatMap(({ logId, rebuilt }) =>
-    [...rebuilt.branching.orphans, ...rebuilt.branching.candidates].map((facts) => ({
+    [...rebuilt.branching.orphans, ...rebuilt.branching.candidates].map((info) => ({
       code: 'ORPHAN',
       logId,
-      logletId: facts.logletId,
-      serverIds: facts.copies.map((copy) => copy.serverId),
-      message: `Loglet ${facts.logletId} of log ${logId} was provisioned as segment ${facts.index} and is not in the chain. A reconfiguration lost a race, was killed, or is under way.`,
+      logletId: info.logletId,
+      serverIds: info.copies.map((copy) => copy.serverId),
+      message: `Loglet ${info.logletId} of log ${logId} was provisioned as segment ${info.index} and is not in the chain. A reconfiguration lost a race, was killed, or is under way.`,
     })),
   );
 
@@ -94,15 +95,15 @@ const recoveryNotVerified: Check = ({ logs }) => {
   return logs.flatMap((log) => {
     const { logId, register } = log;
     if (register?.frozen !== true) return [];
-    const lost = gapsOf(log, isLost);
-    const said = `The chain of log ${logId} was rebuilt and is not verified: nothing may be trimmed or collected until it is. Appends and reads are not affected.`;
-    if (lost === undefined) return [{ code: 'RECOVERY_NOT_VERIFIED', logId, message: said }];
+    const lost = findGaps(log, isLost);
+    const message = `The chain of log ${logId} was rebuilt and is not verified: nothing may be trimmed or collected until it is. Appends and reads are not affected.`;
+    if (lost === undefined) return [{ code: 'RECOVERY_NOT_VERIFIED', logId, message: message }];
     return [
       {
         code: 'RECOVERY_NOT_VERIFIED',
         logId,
         next: accepting,
-        message: `${said} ${lost.positions} are lost: \`--accept-loss ${logId}\` says that you go on without them.`,
+        message: `${message} ${lost.positions} are lost: \`--accept-loss ${logId}\` says that you go on without them.`,
       },
     ];
   });
@@ -111,7 +112,7 @@ const recoveryNotVerified: Check = ({ logs }) => {
 /** What was given up stays a gap, and is told of for as long as it is one. */
 const lossAccepted: Check = ({ logs }) =>
   logs.flatMap((log) => {
-    const gaps = gapsOf(log, ({ accepted }) => accepted);
+    const gaps = findGaps(log, ({ accepted }) => accepted);
     if (gaps === undefined) return [];
     const { logId } = log;
     const message = `${gaps.positions} of log ${logId}, in ${gaps.segments}, are lost, and an operator accepted that: readers are told so.`;
@@ -120,8 +121,8 @@ const lossAccepted: Check = ({ logs }) =>
 
 const lossRecorded: Check = ({ logs }) =>
   logs.flatMap(({ logId, rebuilt, register }) => {
-    const back = new Map(rebuilt.branching.path.map((facts) => [facts.logletId, givenUpIn(facts)] as const));
-    return (register?.segments ?? rebuilt.branching.path.flatMap((facts) => facts.segment ?? [])).flatMap(
+    const back = new Map(rebuilt.branching.path.map((info) => [info.logletId, givenUpIn(info)] as const));
+    return (register?.segments ?? rebuilt.branching.path.flatMap((info) => info.segment ?? [])).flatMap(
       (segment) =>
         segment.loss === undefined
           ? []
@@ -150,10 +151,10 @@ const givenUpServed: Check = ({ logs }) =>
     const { logId, register } = log;
     if (register === undefined) return [];
     const cut = new Set(register.segments.flatMap(({ logletId, loss }) => (loss ? [logletId] : [])));
-    return endedSegments(log, register).flatMap(({ facts, end }) => {
-      const { logletId, index } = facts;
+    return endedSegments(log, register).flatMap(({ info, end }) => {
+      const { logletId, index } = info;
       if (!cut.has(logletId)) return [];
-      return liveMembers(facts)
+      return liveMembers(info)
         .filter(({ state }) => state.close === undefined && state.knownCommitted > end)
         .map(({ serverId }) => ({
           ...({ code: 'GIVEN_UP_SERVED', logId, logletId, serverIds: [serverId] } as const),

@@ -4,11 +4,11 @@ import { largest } from '../../compare.ts';
 import { isRunningUnseen } from '../../evidence.ts';
 import type { ServerId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
-import type { LogletFacts } from '../../reconstruct/facts.ts';
+import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
 import { joined, type MissingInterval, type SegmentVerdict } from '../../reconstruct/segments.ts';
+import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check } from '../finding.ts';
-import { redundancyOf } from '../redundancy.ts';
-import type { LogSituation, Situation } from '../situation.ts';
+import { planRedundancy } from '../redundancy.ts';
 
 const descriptorsDiffer: Check = ({ logs }) =>
   logs.flatMap(({ logId, rebuilt }) => {
@@ -30,10 +30,10 @@ const descriptorsDiffer: Check = ({ logs }) =>
  */
 const entriesCorrupt: Check = ({ logs }) =>
   logs.flatMap((log) =>
-    log.rebuilt.branching.path.flatMap((facts) =>
-      facts.copies.flatMap(({ serverId, state, retired }) => {
+    log.rebuilt.branching.path.flatMap((info) =>
+      info.copies.flatMap(({ serverId, state, retired }) => {
         if (retired === true) return [];
-        const corrupt = (state.corrupt ?? []).flatMap((span) => neededOf(log, facts, span));
+        const corrupt = (state.corrupt ?? []).flatMap((span) => neededSpans(log, info, span));
         const [first] = corrupt;
         if (first === undefined) return [];
         const count = positionsIn(corrupt);
@@ -42,11 +42,11 @@ const entriesCorrupt: Check = ({ logs }) =>
           {
             code: 'ENTRIES_CORRUPT',
             logId: log.logId,
-            logletId: facts.logletId,
+            logletId: info.logletId,
             serverIds: [serverId],
             // Copies are repaired below a final end only.
-            ...(facts === log.rebuilt.end?.tip && { next: nextCommand('reconfigure', log.logId) }),
-            message: `${serverId} holds ${damaged} of segment ${facts.index} of log ${log.logId}, the first at ${first.from}. ${others(log, corrupt)}`,
+            ...(info === log.rebuilt.end?.tip && { next: nextCommand('reconfigure', log.logId) }),
+            message: `${serverId} holds ${damaged} of segment ${info.index} of log ${log.logId}, the first at ${first.from}. ${others(log, corrupt)}`,
           },
         ];
       }),
@@ -54,16 +54,16 @@ const entriesCorrupt: Check = ({ logs }) =>
   );
 
 /** What was trimmed, or lies beyond the end of its segment, is in no log. What was given up, or is archived, is not waited for. */
-function neededOf({ rebuilt }: LogSituation, facts: LogletFacts, span: Span): Span[] {
-  const segment = rebuilt.segments.find((one) => one.logletId === facts.logletId);
+function neededSpans({ rebuilt }: LogState, info: LogletInfo, span: Span): Span[] {
+  const segment = rebuilt.segments.find((one) => one.logletId === info.logletId);
   const givenUp = segment?.missing.filter(({ accepted }) => accepted) ?? [];
   const beyond = segment?.end === undefined ? [] : [{ from: segment.end, to: largest(segment.end, span.to) }];
   const trimmed = { from: 0n, to: rebuilt.trimPoint };
-  return without(span, [trimmed, ...givenUp, ...(facts.archive?.spans ?? []), ...beyond]);
+  return without(span, [trimmed, ...givenUp, ...(info.archive?.spans ?? []), ...beyond]);
 }
 
 /** Whether the others have what is damaged here. */
-function others({ rebuilt }: LogSituation, corrupt: readonly Span[]): string {
+function others({ rebuilt }: LogState, corrupt: readonly Span[]): string {
   const gaps = rebuilt.segments.flatMap((segment) => segment.missing);
   const alone = positionsIn(corrupt.flatMap((span) => within(span, gaps)));
   if (alone === 0n) return 'They are not served; other copies are.';
@@ -74,7 +74,7 @@ function others({ rebuilt }: LogSituation, corrupt: readonly Span[]): string {
 const segmentLost: Check = ({ logs }) => {
   const next = acceptingLosses(logs);
   return logs.flatMap((log) => {
-    const gaps = gapsOf(log, isLost);
+    const gaps = findGaps(log, isLost);
     if (gaps === undefined) return [];
     const { logId, register } = log;
     return [
@@ -94,20 +94,20 @@ export function isLost({ wouldReturn, accepted }: MissingInterval): boolean {
 }
 
 /** One command for all logs that lost something: each of them named, or `all`. */
-export function acceptingLosses(logs: readonly LogSituation[]): NextCommand {
-  const losing = logs.filter((log) => log.register !== undefined && gapsOf(log, isLost) !== undefined);
+export function acceptingLosses(logs: readonly LogState[]): NextCommand {
+  const losing = logs.filter((log) => log.register !== undefined && findGaps(log, isLost) !== undefined);
   const consents = consentArgs(losing.map(({ logId }) => `--accept-loss ${logId}`));
   return nextCommand('verify', '--apply', ...consents);
 }
 
 /** One line for each log: a long chain on a lost server would otherwise fill the page. */
-const segmentUnderReplicated: Check = (situation) =>
-  situation.logs.flatMap((log) => {
-    const few = thin(log).filter((segment) => !lacksOnlyUnseenCopies(situation, segment));
+const segmentUnderReplicated: Check = (state) =>
+  state.logs.flatMap((log) => {
+    const few = thin(log).filter((segment) => !lacksOnlyUnseenCopies(state, segment));
     if (few.length === 0) return [];
     const indices = few.map((segment) => String(segment.index));
     const shown = indices.length > 6 ? `${indices.slice(0, 6).join(', ')}, …` : indices.join(', ');
-    const { next, because } = whatHelps(situation, log);
+    const { next, because } = suggestCommand(state, log);
     return [
       {
         code: 'SEGMENT_UNDER_REPLICATED',
@@ -119,7 +119,7 @@ const segmentUnderReplicated: Check = (situation) =>
   });
 
 /** Not the last one: it is replicated by its sequencer, or ended by a reconfiguration. */
-function thin({ rebuilt }: LogSituation) {
+function thin({ rebuilt }: LogState) {
   return rebuilt.segments.filter(
     (segment) =>
       segment.state === 'sealed' && segment.underReplicated && segment.logletId !== rebuilt.end?.tip.logletId,
@@ -127,7 +127,7 @@ function thin({ rebuilt }: LogSituation) {
 }
 
 /** Copies on servers that are running, and that this machine could not examine, are not known to be missing. */
-function lacksOnlyUnseenCopies({ servers }: Situation, { nodeset, responders }: SegmentVerdict): boolean {
+function lacksOnlyUnseenCopies({ servers }: ClusterState, { nodeset, responders }: SegmentVerdict): boolean {
   const absent = nodeset.filter(({ serverId }) => !responders.includes(serverId));
   return (
     absent.length > 0 &&
@@ -136,14 +136,14 @@ function lacksOnlyUnseenCopies({ servers }: Situation, { nodeset, responders }: 
 }
 
 /** The command that changes something. A silent server may return: what it held is copied elsewhere only if it is named. */
-function whatHelps(situation: Situation, log: LogSituation) {
+function suggestCommand(state: ClusterState, log: LogState) {
   if (log.register === undefined) return { because: '' };
   const adds = (replace: readonly ServerId[]): boolean =>
-    redundancyOf(situation, log, new Set(replace)).some(
+    planRedundancy(state, log, new Set(replace)).some(
       ({ completions, newCopies }) => completions.length + newCopies.length > 0,
     );
   if (adds([])) return { because: '' };
-  const silent = silentHolders(situation, log);
+  const silent = silentHolders(state, log);
   if (silent.length > 0 && adds(silent))
     return {
       next: nextCommand('repair', '--replace', silent.join(',')),
@@ -153,19 +153,19 @@ function whatHelps(situation: Situation, log: LogSituation) {
 }
 
 /** Of segments that are short of copies. */
-function silentHolders(situation: Situation, log: LogSituation): ServerId[] {
-  const holders = redundancyOf(situation, log)
+function silentHolders(state: ClusterState, log: LogState): ServerId[] {
+  const holders = planRedundancy(state, log)
     .filter(({ short }) => short > 0)
-    .flatMap(({ facts }) => [...facts.nodeset, ...(facts.laterCopies ?? [])])
+    .flatMap(({ info }) => [...info.nodeset, ...(info.laterCopies ?? [])])
     .map(({ serverId }) => serverId);
-  return [...new Set(holders)].filter((id) => situation.servers.get(id)?.state === 'unreachable').sort();
+  return [...new Set(holders)].filter((id) => state.servers.get(id)?.state === 'unreachable').sort();
 }
 
 /** Unreachable is not lost: servers that are silent may have them. */
 const segmentUnreadable: Check = ({ logs, servers }) =>
   logs.flatMap((log) => {
     const isRunning = (id: ServerId): boolean => isRunningUnseen(servers.get(id)?.server);
-    const gaps = gapsOf(
+    const gaps = findGaps(
       log,
       ({ wouldReturn, accepted }) => wouldReturn.length > 0 && !accepted && !wouldReturn.some(isRunning),
     );
@@ -191,7 +191,7 @@ interface Gaps {
 
 const LISTED = 4;
 
-export function gapsOf(log: LogSituation, kind: (gap: MissingInterval) => boolean): Gaps | undefined {
+export function findGaps(log: LogState, kind: (gap: MissingInterval) => boolean): Gaps | undefined {
   const segments = log.rebuilt.segments.filter((segment) => segment.missing.some(kind));
   const gaps = segments.flatMap((segment) => segment.missing.filter(kind));
   if (gaps.length === 0) return undefined;

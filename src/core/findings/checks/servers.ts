@@ -5,8 +5,8 @@ import type { ServerId } from '../../ids.ts';
 import type { DamagedRecord } from '../../logletState.ts';
 import { logsText } from '../../logNames.ts';
 import { storesNamed, storesRetired } from '../../membership.ts';
+import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check } from '../finding.ts';
-import type { LogSituation, Situation } from '../situation.ts';
 
 /** It slept through a recovery: until it is fenced, the old control plane can still use it. */
 const serverStale: Check = ({ servers, generation }) =>
@@ -48,13 +48,13 @@ const serverUnadmitted: Check = ({ servers, observation }) =>
     ];
   });
 
-const serverUnreachable: Check = (situation) =>
-  [...situation.servers.values()]
+const serverUnreachable: Check = (state) =>
+  [...state.servers.values()]
     .filter(({ server, state }) => state === 'unreachable' && !isRunningUnseen(server))
     .map(({ server }) => ({
       code: 'SERVER_UNREACHABLE',
       serverIds: [server.serverId],
-      message: `${server.serverId} does not answer${detail(server)}. ${holds(situation, server.serverId)}`,
+      message: `${server.serverId} does not answer${detail(server)}. ${holds(state, server.serverId)}`,
     }));
 
 function detail({ answer }: { answer: { kind: string; detail?: string } }): string {
@@ -62,9 +62,9 @@ function detail({ answer }: { answer: { kind: string; detail?: string } }): stri
 }
 
 /** What hangs on it: unreachable may return, so nothing is called lost here. */
-function holds({ logs }: Situation, serverId: string): string {
-  const last = logs.filter((log) => isMember(log.last?.facts.nodeset, serverId)).map((log) => log.logId);
-  const segments = logs.flatMap((log: LogSituation) =>
+function holds({ logs }: ClusterState, serverId: string): string {
+  const last = logs.filter((log) => isMember(log.last?.info.nodeset, serverId)).map((log) => log.logId);
+  const segments = logs.flatMap((log: LogState) =>
     log.rebuilt.segments.filter((segment) => isMember(segment.nodeset, serverId)),
   ).length;
   if (segments === 0) return 'No segment is known to lie on it.';
@@ -76,11 +76,9 @@ function isMember(nodeset: readonly { readonly serverId: string }[] | undefined,
   return nodeset?.some((member) => member.serverId === serverId) ?? false;
 }
 
-const recordsDamaged: Check = (situation) => {
-  const healable = new Set(
-    damagedDescriptors(situation, ['ok', 'stale']).map(({ server }) => server.serverId),
-  );
-  return [...situation.servers.values()].flatMap(({ server: { serverId, answer }, state }) => {
+const recordsDamaged: Check = (state) => {
+  const healable = new Set(damagedDescriptors(state, ['ok', 'stale']).map(({ server }) => server.serverId));
+  return [...state.servers.values()].flatMap(({ server: { serverId, answer }, state }) => {
     if (answer.kind !== 'answered' || answer.damaged.length === 0) return [];
     const [first] = answer.damaged;
     const isHealable = healable.has(serverId);
@@ -108,7 +106,7 @@ interface DamagedDescriptor {
  * one that was there.
  */
 export function damagedDescriptors(
-  { servers }: Situation,
+  { servers }: ClusterState,
   on: readonly ('ok' | 'stale')[] = ['ok'],
 ): DamagedDescriptor[] {
   const all = [...servers.values()];
@@ -149,11 +147,11 @@ const diskFilling: Check = ({ servers }) =>
     const { room } = answer.status;
     if (room === undefined) return [];
     const help = `Give it more room, or trim logs of entries that nobody needs: \`vlog-dr log trim --help\`.`;
-    const said =
+    const message =
       room === 'none'
         ? `The disk of ${serverId} is full, or a write to it has failed. It takes no entries; new loglets go to other servers where the rules allow it.`
         : `The disk of ${serverId} has little room left. New loglets go to other servers where that costs no copy.`;
-    return [{ code: 'DISK_FILLING' as const, serverIds: [serverId], message: `${said} ${help}` }];
+    return [{ code: 'DISK_FILLING' as const, serverIds: [serverId], message: `${message} ${help}` }];
   });
 
 const wrongCluster: Check = ({ servers }) =>

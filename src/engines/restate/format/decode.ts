@@ -34,7 +34,7 @@ export function decodeNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
       clusterName: raw.cluster_name,
       fingerprint: raw.cluster_fingerprint ?? 0n,
       features: raw.features ?? [],
-      nodes: raw.nodes.flatMap(([id, entry]) => nodeOf(id, entry)).sort((a, b) => a.id - b.id),
+      nodes: raw.nodes.flatMap(([id, entry]) => toNode(id, entry)).sort((a, b) => a.id - b.id),
       ...(removedIds.length > 0 && { removedIds }),
     };
   });
@@ -44,7 +44,7 @@ export function decodeChains(bytes: Uint8Array): Decoded<Chains> {
   return decodeAs(chainsSchema, bytes, (raw) => {
     const provider = defaultProviderSchema.safeParse(raw.config?.default_provider);
     const logs = raw.logs
-      .map(([logId, { chain }]): [number, Segment[]] => [logId, chain.map(segmentOf).sort(byBase)])
+      .map(([logId, { chain }]): [number, Segment[]] => [logId, chain.map(toSegment).sort(byBase)])
       .sort(([a], [b]) => a - b);
     const settings = provider.data?.replicated.replication_property;
     return {
@@ -100,7 +100,7 @@ function decodeAs<Raw, T>(schema: z.ZodType<Raw>, bytes: Uint8Array, build: (raw
   return { ok: false, problem: firstProblem(parsed.error) };
 }
 
-function nodeOf(id: number, entry: z.infer<typeof nodesSchema>['nodes'][number][1]): ClusterNode[] {
+function toNode(id: number, entry: z.infer<typeof nodesSchema>['nodes'][number][1]): ClusterNode[] {
   if (typeof entry !== 'object' || entry === null || !('Node' in entry)) return [];
   const node = (entry as { Node: z.infer<typeof nodeSchema> }).Node;
   return [
@@ -112,18 +112,18 @@ function nodeOf(id: number, entry: z.infer<typeof nodesSchema>['nodes'][number][
       location: node.location,
       roles: node.roles,
       // What this tool does not know is treated as its most careful kin: it must be heard, and vouches for nothing.
-      storageState: storageStateOf(node.log_server_config?.storage_state),
+      storageState: parseStorageState(node.log_server_config?.storage_state),
       metadataState: node.metadata_server_config?.metadata_server_state ?? 'none',
       ...(node.binary_version != null && { version: node.binary_version }),
     },
   ];
 }
 
-function storageStateOf(word: string | undefined): StorageState {
+function parseStorageState(word: string | undefined): StorageState {
   return STORAGE_STATES.find((known) => known === word) ?? 'data-loss';
 }
 
-function segmentOf([base, raw]: [bigint, z.infer<typeof segmentSchema>]): Segment {
+function toSegment([base, raw]: [bigint, z.infer<typeof segmentSchema>]): Segment {
   const { index, kind } = raw;
   if (kind === 'sealed') {
     const seal = sealParamsSchema.safeParse(raw.params);

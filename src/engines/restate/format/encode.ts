@@ -77,7 +77,7 @@ export function encodePartitionTable({ version, partitions, replication }: Parti
  * was under way is dropped: it may name lost nodes, and Restate plans it again. `modifiedAt` is in milliseconds since 1970.
  */
 export function encodeEpoch(epoch: PartitionEpoch, modifiedAt: bigint, base?: Uint8Array): Uint8Array {
-  const fields = base === undefined ? {} : fieldsOf(base);
+  const fields = base === undefined ? {} : decodeFields(base);
   const { leader } = epoch;
   return encodeValue({
     ...withFreeze(fields, epoch.freeze),
@@ -104,7 +104,7 @@ export function encodeEpoch(epoch: PartitionEpoch, modifiedAt: bigint, base?: Ui
 }
 
 export function patchFreeze(bytes: Uint8Array, version: number, reason: string): Uint8Array {
-  return encodeValue({ ...withFreeze(fieldsOf(bytes), reason), version: BigInt(version) });
+  return encodeValue({ ...withFreeze(decodeFields(bytes), reason), version: BigInt(version) });
 }
 
 function withFreeze(fields: Fields, reason: string | undefined): Fields {
@@ -158,21 +158,21 @@ export function patchNodes(
   version: number,
   changes: ReadonlyMap<number, NodeChange>,
 ): Uint8Array {
-  const fields = fieldsOf(bytes);
+  const fields = decodeFields(bytes);
   const nodes = listOf(fields.nodes).map((entry) => {
-    const [id, kept] = listOf(entry);
+    const [id, retained] = listOf(entry);
     const change = changes.get(Number(id));
-    const node = change === undefined ? undefined : nodeIn(kept);
+    const node = change === undefined ? undefined : nodeIn(retained);
     return change === undefined || node === undefined
       ? entry
-      : [id ?? null, { ...recordIn(kept), Node: changedNode(node, change) }];
+      : [id ?? null, { ...recordIn(retained), Node: changedNode(node, change) }];
   });
   return encodeValue({ ...fields, nodes, version: BigInt(version) });
 }
 
 /** Removes nodes as `restatectl nodes remove` does: a tombstone keeps each id taken, and the name becomes free. */
 export function removeNodes(bytes: Uint8Array, version: number, ids: readonly number[]): Uint8Array {
-  const fields = fieldsOf(bytes);
+  const fields = decodeFields(bytes);
   const nodes = listOf(fields.nodes).map((entry) => {
     const [id = null] = listOf(entry);
     return ids.includes(Number(id)) ? [id, 'Tombstone'] : entry;
@@ -182,12 +182,12 @@ export function removeNodes(bytes: Uint8Array, version: number, ids: readonly nu
 }
 
 export function patchFeatures(bytes: Uint8Array, version: number, features: readonly string[]): Uint8Array {
-  return encodeValue({ ...fieldsOf(bytes), features, version: BigInt(version) });
+  return encodeValue({ ...decodeFields(bytes), features, version: BigInt(version) });
 }
 
 /** With those that joined after it was written. */
 function withJoined(bytes: Uint8Array, all: readonly ClusterNode[]): Uint8Array {
-  const fields = fieldsOf(bytes);
+  const fields = decodeFields(bytes);
   const entries = listOf(fields.nodes);
   const known = new Set(entries.map((entry) => Number(listOf(entry)[0])));
   const joined = all.filter(({ id }) => !known.has(id));
@@ -220,7 +220,7 @@ export function patchChains(
   version: number,
   logs: ReadonlyMap<number, readonly Segment[]>,
 ): Uint8Array {
-  const fields = fieldsOf(bytes);
+  const fields = decodeFields(bytes);
   const before = new Map(
     listOf(fields.logs).map((entry) => {
       const [logId, log] = listOf(entry);
@@ -238,7 +238,7 @@ export function patchChains(
 
 /** Chains whose new segments will have so many copies. */
 export function patchLogReplication(bytes: Uint8Array, replication: Replication): Uint8Array {
-  const fields = fieldsOf(bytes);
+  const fields = decodeFields(bytes);
   const config = recordIn(fields.config);
   const { replicated } = recordIn(config.default_provider);
   const changed = { ...recordIn(replicated), replication_property: formatReplication(replication) };
@@ -246,7 +246,7 @@ export function patchLogReplication(bytes: Uint8Array, replication: Replication)
 }
 
 function patchPartitionReplication(bytes: Uint8Array, replication: Replication): Uint8Array {
-  const fields = fieldsOf(bytes);
+  const fields = decodeFields(bytes);
   return encodeValue({
     ...fields,
     replication: { ...recordIn(fields.replication), limit: formatReplication(replication) },
@@ -274,7 +274,7 @@ function withParams(raw: Fields | undefined, segment: Segment): Value {
   return params === raw.params ? raw : { ...raw, params };
 }
 
-function fieldsOf(bytes: Uint8Array): Fields {
+function decodeFields(bytes: Uint8Array): Fields {
   const decoded = decodeValue(bytes);
   if (!decoded.ok) throw new Error(`a register that cannot be read is not changed: ${decoded.problem}`);
   return recordIn(decoded.value);
@@ -292,7 +292,7 @@ const MODIFIED_AT = 1n;
 export function registerValue({ version, content }: RebuiltRegister): RegisterValue {
   if (content.kind === 'copy') return content.value;
   if (content.kind === 'lifted') return lifted(content.value, version);
-  return { version, bytes: bytesOf(content, version) };
+  return { version, bytes: encodeFields(content, version) };
 }
 
 /** As it was where it holds what this tool cannot write. */
@@ -304,7 +304,7 @@ function lifted(value: RegisterValue, version: number): RegisterValue {
   }
 }
 
-function bytesOf(
+function encodeFields(
   content: Exclude<Content, { readonly kind: 'copy' | 'lifted' }>,
   version: number,
 ): Uint8Array {

@@ -22,7 +22,7 @@ export function withNumber(bytes: Uint8Array, key: string, number: bigint): Uint
 }
 
 /** Where a value stands: `packed` is its type and, for what lies elsewhere, the width used there. */
-interface Place {
+interface Slot {
   readonly at: number;
   readonly width: number;
   readonly packed: number;
@@ -70,13 +70,13 @@ class Reader {
   }
 
   /** The last two bytes hold the type and the width of the root value, which precedes them. */
-  root(): Place {
+  root(): Slot {
     const end = this.#bytes.byteLength;
     const width = this.#view.getUint8(end - 1);
     return { at: end - 2 - width, width, packed: this.#view.getUint8(end - 2) };
   }
 
-  value({ at, width, packed }: Place, depth: number): Value {
+  value({ at, width, packed }: Slot, depth: number): Value {
     if (depth > MAX_DEPTH) throw new RangeError(`a value is nested deeper than ${MAX_DEPTH}`);
     const type = packed >> 2;
     const inner = 1 << (packed & 3);
@@ -128,16 +128,16 @@ class Reader {
     const made = new Uint8Array(root + WIDE + 2);
     made.set(this.#bytes);
     const out = new DataView(made.buffer);
-    const write = (place: number, value: bigint | number) => out.setBigUint64(place, BigInt(value), true);
+    const write = (index: number, value: bigint | number) => out.setBigUint64(index, BigInt(value), true);
     write(top, top - keys);
     write(top + WIDE, keyWidth);
     write(top + 2 * WIDE, count);
-    for (let place = 0; place < count; place += 1) {
-      const [from, to] = [at + place * width, elements + place * WIDE];
-      const own = this.#view.getUint8(at + count * width + place);
-      const isNumber = this.#key(this.#follow(keys + place * keyWidth, keyWidth)) === key;
+    for (let index = 0; index < count; index += 1) {
+      const [from, to] = [at + index * width, elements + index * WIDE];
+      const own = this.#view.getUint8(at + count * width + index);
+      const isNumber = this.#key(this.#follow(keys + index * keyWidth, keyWidth)) === key;
       const type = isNumber ? TYPE.uint : own >> 2;
-      made[types + place] = isInline(type) ? (type << 2) | WIDE_BITS : own;
+      made[types + index] = isInline(type) ? (type << 2) | WIDE_BITS : own;
       if (isNumber) write(to, number);
       else if (type === TYPE.float) out.setFloat64(to, this.#float(from, width), true);
       else if (type === TYPE.int) out.setBigInt64(to, this.#int(from, width), true);
@@ -158,8 +158,8 @@ class Reader {
   #vector(at: number, width: number, depth: number): Value[] {
     const count = this.#count(at, width);
     const types = at + count * width;
-    return Array.from({ length: count }, (_, place) =>
-      this.value({ at: at + place * width, width, packed: this.#view.getUint8(types + place) }, depth + 1),
+    return Array.from({ length: count }, (_, index) =>
+      this.value({ at: at + index * width, width, packed: this.#view.getUint8(types + index) }, depth + 1),
     );
   }
 
@@ -170,8 +170,8 @@ class Reader {
       throw new RangeError(`FlexBuffers knows no type ${type}`);
     const count = isFixed ? Math.floor((type - TYPE.firstFixed) / 3) + 2 : this.#count(at, width);
     const packed = elementOf(type, isFixed) << 2;
-    return Array.from({ length: count }, (_, place) =>
-      this.value({ at: at + place * width, width, packed }, depth + 1),
+    return Array.from({ length: count }, (_, index) =>
+      this.value({ at: at + index * width, width, packed }, depth + 1),
     );
   }
 

@@ -154,22 +154,22 @@ export const restateLostLogServers: RestateScenario = {
 
 /** All nodes but one. The survivor is a node that keeps every partition, if there is one. */
 async function allButOne({ cluster, nodes }: RestateScene): Promise<string[]> {
-  const [looks, replicas = []] = await Promise.all([cluster.look(), cluster.replicas()]);
+  const [observed, replicas = []] = await Promise.all([cluster.observe(), cluster.replicas()]);
   const partitions = new Set(replicas.map(({ partitionId }) => partitionId));
   const keeps = (id: number) =>
     new Set(replicas.filter(({ node }) => node.id === id).map(({ partitionId }) => partitionId)).size;
-  const place = looks.findIndex(
+  const index = observed.findIndex(
     ({ answer }) =>
       answer.kind === 'answered' &&
       answer.ident.node !== undefined &&
       keeps(answer.ident.node.id) === partitions.size,
   );
-  return nodes.filter((_, other) => other !== Math.max(0, place));
+  return nodes.filter((_, other) => other !== Math.max(0, index));
 }
 
 async function silent({ cluster, nodes }: RestateScene): Promise<string[]> {
-  const looks = await cluster.look();
-  return nodes.filter((_, place) => looks[place]?.answer.kind === 'silent');
+  const observed = await cluster.observe();
+  return nodes.filter((_, index) => observed[index]?.answer.kind === 'silent');
 }
 
 export const restateStuckLog: RestateScenario = {

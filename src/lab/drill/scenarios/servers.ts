@@ -10,7 +10,7 @@ import { type ClusterShape, type Scenario, type Scene, USUAL_CLUSTER } from '../
 /** Servers that hold a past segment alone, none of them in the last one. */
 async function membersOfThePast(scene: Scene): Promise<string[]> {
   const last = await lastMembers(scene);
-  const past = (await segmentsOf(scene)).slice(0, -1).reverse();
+  const past = (await readSegments(scene)).slice(0, -1).reverse();
   const found = past.map(membersOf).find((members) => !members.some((id) => last.includes(id)));
   if (found === undefined) throw new Error('every segment shares a server with the last one');
   return found;
@@ -195,7 +195,7 @@ export const badDisk: Scenario = {
   cluster: USUAL_CLUSTER,
   disaster: async (scene) => {
     const { access, logId } = scene;
-    const [first] = await segmentsOf(scene);
+    const [first] = await readSegments(scene);
     const [server = ''] = first === undefined ? [] : membersOf(first);
     const { positions } = await corruptEntries(access, { server, logId, entries: 20 });
     await notice(scene, server);
@@ -206,7 +206,7 @@ export const badDisk: Scenario = {
 
 /** Only a read notices: somebody reads the damaged copy. */
 async function notice(scene: Scene, server: string): Promise<void> {
-  const [first] = await segmentsOf(scene);
+  const [first] = await readSegments(scene);
   if (first === undefined) return;
   for (const [id, member] of scene.access.logServers)
     if (id === server)
@@ -227,7 +227,7 @@ export const stuckLog: Scenario = {
 };
 
 /** The chain as the living MetaStore has it: whoever makes a disaster may know where to strike. */
-async function segmentsOf({ access, logId }: Scene): Promise<readonly Segment[]> {
+async function readSegments({ access, logId }: Scene): Promise<readonly Segment[]> {
   const chain = await access.metaStore.get(logId);
   if (chain === undefined) throw new Error(`log ${logId} has no chain`);
   return chain.segments;
@@ -239,7 +239,7 @@ function membersOf(segment: Segment): string[] {
 
 /** The last loglet's members, the one that gives positions first. */
 export async function lastMembers(scene: Scene): Promise<string[]> {
-  const last = (await segmentsOf(scene)).at(-1);
+  const last = (await readSegments(scene)).at(-1);
   if (last === undefined) throw new Error('a chain without a segment');
   const sequencer = last.sequencer?.serverId;
   return membersOf(last).sort((a, b) => Number(b === sequencer) - Number(a === sequencer));

@@ -100,7 +100,7 @@ export interface Volumes {
   replace(ids: readonly string[]): Promise<void>;
 }
 
-export function volumesOf(sandbox: Sandbox, clock: Clock): Volumes {
+export function openVolumes(sandbox: Sandbox, clock: Clock): Volumes {
   const copyOf = (id: string) => join(sandbox.dir, 'volumes', id);
   const dataOf = (id: string) => paths.logServerData(sandbox.dir, id);
   return {

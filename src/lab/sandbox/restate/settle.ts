@@ -4,7 +4,7 @@ import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { decodeChains } from '../../../engines/restate/format/decode.ts';
 import type { Clock } from '../../../system/ports.ts';
 
-const LOOK_AGAIN_MS = 200;
+const POLL_MS = 200;
 /** Where nothing moved for so long nothing will. */
 const STILL_MS = 20_000;
 
@@ -28,7 +28,7 @@ export async function settle(cluster: RestateCluster, clock: Clock, signal?: Abo
     const [chains, partitions, nodes] = await Promise.all([
       readChains(cluster),
       cluster.partitions(),
-      cluster.look(),
+      cluster.observe(),
     ]);
     const hasHeard = nodes.every(
       ({ answer }) =>
@@ -46,7 +46,7 @@ export async function settle(cluster: RestateCluster, clock: Clock, signal?: Abo
     for (const { logId, last, leader } of hasHeard ? apart : [])
       if (last?.kind === 'replicated' && leader !== undefined)
         await ignorePortError(() => cluster.sealAndExtend({ logId, ...last, sequencer: leader.id }));
-    await clock.sleep(LOOK_AGAIN_MS, signal);
+    await clock.sleep(POLL_MS, signal);
   }
 }
 
@@ -65,6 +65,6 @@ export async function awaitApplied(
     const isBehind = ([id, lsn]: readonly [number, bigint]) =>
       replicas.some((one) => one.partitionId === id && one.appliedLsn < lsn - 1n);
     if (!tails.some(isBehind)) return;
-    await clock.sleep(LOOK_AGAIN_MS, signal);
+    await clock.sleep(POLL_MS, signal);
   }
 }

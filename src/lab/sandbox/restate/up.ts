@@ -55,7 +55,7 @@ async function design(app: App, request: RestateUpRequest): Promise<SandboxState
   const free = await freePorts(3 * request.nodes + 1 + request.metadataNodes + 2 * ETCD_MEMBERS);
   const take = () => free.shift() ?? 0;
   const named = (letter: string, length: number) =>
-    Array.from({ length }, (_, place) => `${letter}${place + 1}`);
+    Array.from({ length }, (_, index) => `${letter}${index + 1}`);
   const ids = named('n', request.nodes);
   return {
     schemaVersion: 1,
@@ -72,7 +72,7 @@ async function design(app: App, request: RestateUpRequest): Promise<SandboxState
         : { kind: 'builtin', members: named('m', request.metadataNodes).map((id) => ({ id, port: take() })) },
     ...(request.repository === undefined ? {} : { repository: request.repository }),
     ...(request.madeWith && { madeWith: { ...request.madeWith } }),
-    logs: Array.from({ length: request.partitions ?? PARTITIONS }, (_, place) => String(place)),
+    logs: Array.from({ length: request.partitions ?? PARTITIONS }, (_, index) => String(index)),
   };
 }
 
@@ -89,7 +89,7 @@ async function startAll(app: App, sandbox: Sandbox): Promise<void> {
   await provision(urlOf(nodes.at(-1)?.port ?? 0), state.logs.length);
   const { cluster } = await app.connectRestateTo(paths.config(dir), { create: true });
   await awaitServing(app, cluster, { nodes: nodes.length, partitions: state.logs.length });
-  const fingerprint = await fingerprintOf(cluster);
+  const fingerprint = await readFingerprint(cluster);
   await replaceFile(paths.config(dir), restateSandboxConfig(sandbox, fingerprint));
   stage.update('deploying the counters');
   await deployCounters(state);
@@ -136,7 +136,7 @@ export async function awaitServing(
 }
 
 async function serves(cluster: RestateCluster, { nodes, partitions }: Wanted): Promise<boolean> {
-  const joined = (await cluster.look()).filter(
+  const joined = (await cluster.observe()).filter(
     ({ answer }) =>
       answer.kind === 'answered' &&
       answer.ident.status === 'ALIVE' &&
@@ -145,10 +145,10 @@ async function serves(cluster: RestateCluster, { nodes, partitions }: Wanted): P
   );
   if (joined.length < nodes) return false;
   const replicas = (await cluster.replicas())?.filter(({ replay }) => replay === 'active') ?? [];
-  const kept = replicas.filter(
+  const retained = replicas.filter(
     (one) => one.leads && replicas.some((other) => other !== one && other.partitionId === one.partitionId),
   );
-  if (new Set(kept.map(({ partitionId }) => partitionId)).size < partitions) return false;
+  if (new Set(retained.map(({ partitionId }) => partitionId)).size < partitions) return false;
   return await widenLogs(cluster);
 }
 
@@ -170,7 +170,7 @@ async function widenLogs(cluster: RestateCluster): Promise<boolean> {
   return narrow.length === 0;
 }
 
-async function fingerprintOf(cluster: RestateCluster): Promise<bigint> {
+async function readFingerprint(cluster: RestateCluster): Promise<bigint> {
   const nodes = decodedOrUndefined(await cluster.registers.get(NODES), decodeNodes);
   if (nodes !== undefined) return nodes.fingerprint;
   throw new DrError('E_CORRUPT', {

@@ -16,7 +16,7 @@ export interface Copy {
 }
 
 /** What the stores of a loglet answered. `replies` has one for each member; `copies` only those that hold it. */
-export interface Survey {
+export interface Responses {
   readonly copies: readonly Copy[];
   readonly replies: readonly Reply<LogletState>[];
 }
@@ -38,13 +38,13 @@ export class Loglet {
     this.#servers = servers;
   }
 
-  async states(): Promise<Survey> {
+  async states(): Promise<Responses> {
     const ids = [this.segment.logletId];
-    return this.#survey(await this.#askMembers(async (server) => only(await server.states(ids))));
+    return this.#collect(await this.#askMembers(async (server) => only(await server.states(ids))));
   }
 
   /** Ends appends on every store that answers. */
-  async seal(generation: Generation): Promise<Survey> {
+  async seal(generation: Generation): Promise<Responses> {
     const ids = [this.segment.logletId];
     const replies = await this.#askMembers(async (server) => {
       const [status, sealed] = await Promise.all([server.status(), server.seal(generation, ids)]);
@@ -55,16 +55,16 @@ export class Loglet {
       return only(sealed);
     });
     stopIfFenced(generation, replies);
-    return this.#survey(replies);
+    return this.#collect(replies);
   }
 
-  async activate(generation: Generation, chainVersion: number): Promise<Survey> {
+  async activate(generation: Generation, chainVersion: number): Promise<Responses> {
     return this.#control(generation, (server) =>
       server.activate(generation, this.segment.logletId, chainVersion),
     );
   }
 
-  async close(generation: Generation, record: CloseRecord): Promise<Survey> {
+  async close(generation: Generation, record: CloseRecord): Promise<Responses> {
     return this.#control(generation, (server) => server.close(generation, this.segment.logletId, record));
   }
 
@@ -164,10 +164,10 @@ export class Loglet {
   async #control(
     generation: Generation,
     ask: (server: LogServer) => Promise<Answer<LogletState>>,
-  ): Promise<Survey> {
+  ): Promise<Responses> {
     const replies = await this.#askMembers(ask);
     stopIfFenced(generation, replies);
-    return this.#survey(replies);
+    return this.#collect(replies);
   }
 
   #askMembers<T>(ask: (server: LogServer) => Promise<Answer<T>>): Promise<Reply<T>[]> {
@@ -178,10 +178,10 @@ export class Loglet {
     );
   }
 
-  #survey(replies: readonly Reply<LogletState>[]): Survey {
-    const checked = replies.map((reply) => (reply.said === 'yes' ? asMember(this.segment, reply) : reply));
+  #collect(replies: readonly Reply<LogletState>[]): Responses {
+    const checked = replies.map((reply) => (reply.kind === 'yes' ? asMember(this.segment, reply) : reply));
     const copies = checked.flatMap((reply) =>
-      reply.said === 'yes' ? [{ serverId: reply.serverId, state: reply.value }] : [],
+      reply.kind === 'yes' ? [{ serverId: reply.serverId, state: reply.value }] : [],
     );
     return { copies, replies: checked };
   }
@@ -190,11 +190,11 @@ export class Loglet {
 /** A member's answer. A later copy, on its replaced disk, is none: it must not count for a quorum. */
 function asMember(
   segment: Segment,
-  reply: { readonly serverId: ServerId; readonly said: 'yes'; readonly value: LogletState },
+  reply: { readonly serverId: ServerId; readonly kind: 'yes'; readonly value: LogletState },
 ): Reply<LogletState> {
   const { serverId, value } = reply;
   if (value.later === true)
-    return { serverId, said: 'no', refusal: { code: 'notProvisioned', logletId: segment.logletId } };
+    return { serverId, kind: 'no', refusal: { code: 'notProvisioned', logletId: segment.logletId } };
   return describes(segment, value) ? reply : differs(reply);
 }
 
@@ -216,8 +216,8 @@ function describes(segment: Segment, { descriptor, descriptorDigest: claimed }: 
 function sameNodeset(a: Segment['nodeset'], b: Segment['nodeset']): boolean {
   return (
     a.length === b.length &&
-    a.every((one, place) => {
-      const other = b[place];
+    a.every((one, index) => {
+      const other = b[index];
       return (
         one.serverId === other?.serverId && one.storeId === other.storeId && one.location === other.location
       );
@@ -231,7 +231,7 @@ function sameSequencer(a: Descriptor['sequencer'], b: Descriptor['sequencer']): 
 
 function differs(reply: { serverId: ServerId; value: LogletState }): Reply<LogletState> {
   const refusal = { code: 'descriptorDiffers', heldDigest: reply.value.descriptorDigest } as const;
-  return { serverId: reply.serverId, said: 'no', refusal };
+  return { serverId: reply.serverId, kind: 'no', refusal };
 }
 
 function only(results: readonly { readonly answer: Answer<LogletState> }[]): Answer<LogletState> {
@@ -274,7 +274,7 @@ export async function provision(
 /** One server under a later generation is enough: a recovery holds the cluster, and this client must stop. */
 export function stopIfFenced(generation: Generation, replies: readonly Reply<unknown>[]): void {
   for (const reply of replies) {
-    if (reply.said !== 'no' || reply.refusal.code !== 'staleGeneration') continue;
+    if (reply.kind !== 'no' || reply.refusal.code !== 'staleGeneration') continue;
     throw new DrError('E_STALE_GENERATION', {
       message: `${reply.serverId} stands under generation ${describeGeneration(reply.refusal.held)}, this chain under ${describeGeneration(generation)}. What was not done yet stays undone; no entry was changed.`,
       context: { serverId: reply.serverId, held: reply.refusal.held, generation },

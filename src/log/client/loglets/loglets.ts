@@ -1,4 +1,4 @@
-import { type ArchivePlace, holds } from '../../../core/archive.ts';
+import { type ArchiveRef, holds } from '../../../core/archive.ts';
 import type { Entry, Segment } from '../../../core/chain.ts';
 import { DrError, isPortError, type PortError } from '../../../core/errors.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
@@ -10,7 +10,7 @@ import type { LogletRead, ReadRequest } from './readCopy.ts';
 type Servers = ReadonlyMap<ServerId, LogServer>;
 
 /** The loglet that a segment of the chain stands for. `source`: for whoever reads entries. */
-export function logletOf(segment: Segment, servers: Servers, source?: ArchiveSource): Loglet {
+export function openLoglet(segment: Segment, servers: Servers, source?: ArchiveSource): Loglet {
   if (segment.kind === 'native') return new Loglet(segment, servers);
   const { archive } = segment;
   if (archive === undefined) throw new Error(`segment ${segment.index} names no archive`);
@@ -29,12 +29,12 @@ export interface ArchiveSource {
  * repository does not have.
  */
 class ArchiveLoglet extends Loglet {
-  readonly #place: ArchivePlace;
+  readonly #place: ArchiveRef;
   readonly #archived: Segment;
   readonly #source: ArchiveSource | undefined;
 
   constructor(
-    segment: Segment & { readonly archive: ArchivePlace },
+    segment: Segment & { readonly archive: ArchiveRef },
     servers: Servers,
     source: ArchiveSource | undefined,
   ) {
@@ -59,7 +59,7 @@ class ArchiveLoglet extends Loglet {
 
   /** From one object, whose entries are all in memory anyhow. */
   async #entries({ from, to }: ReadRequest): Promise<readonly Entry[]> {
-    const { archive, logId } = this.#mustHaveSource();
+    const { archive, logId } = this.#requireSource();
     const manifest = await archive.manifestAt(logId, this.#archived, this.#place);
     const object = manifest.objects.find((one) => one.from <= from && from < one.to);
     const span = this.#place.spans.find((one) => one.from <= from && from < one.to);
@@ -74,7 +74,7 @@ class ArchiveLoglet extends Loglet {
     return entries.slice(Number(from - object.from), Number(last - object.from));
   }
 
-  #mustHaveSource(): ArchiveSource {
+  #requireSource(): ArchiveSource {
     if (this.#source !== undefined) return this.#source;
     throw new DrError('E_CONFIG', {
       message: `Segment ${this.segment.index} is read from repository ${this.#place.repositoryId}, and none is configured. Nothing was changed.`,

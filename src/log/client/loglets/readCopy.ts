@@ -39,10 +39,10 @@ export async function readCopy(sources: Sources, request: ReadRequest): Promise<
   const replies: Reply<unknown>[] = [];
   for (const serverId of sources.serverIds) {
     const [reply] = await askAll(sources.servers, [serverId], (server) => readOne(server, sources, request));
-    if (reply?.said === 'yes') return { read: 'entries', entries: reply.value, from: serverId };
+    if (reply?.kind === 'yes') return { read: 'entries', entries: reply.value, from: serverId };
     if (reply !== undefined) replies.push(reply);
   }
-  const damaged = replies.some((reply) => reply.said === 'no' && reply.refusal.code === 'corrupt');
+  const damaged = replies.some((reply) => reply.kind === 'no' && reply.refusal.code === 'corrupt');
   return { read: 'none', replies, damaged };
 }
 

@@ -1,20 +1,20 @@
 import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { DrError } from '../../../core/errors.ts';
-import { type CloseRecord, closeRecordOf } from '../../../core/logletState.ts';
+import { type CloseRecord, toCloseRecord } from '../../../core/logletState.ts';
 import { describeReplies } from '../askAll.ts';
 import type { LogContext } from '../context.ts';
 import { isKnownActive, showsActive } from '../finality.ts';
 import type { Copy } from '../loglets/loglet.ts';
-import { logletOf } from '../loglets/loglets.ts';
+import { openLoglet } from '../loglets/loglets.ts';
 import { snapshotInstalled } from './install.ts';
 
 /** Step 5, first half: from a commit quorum's answer on, every end before this loglet is final. */
 async function activate(ctx: LogContext, chain: Chain): Promise<void> {
   const segment = lastSegment(chain);
-  const survey = await logletOf(segment, ctx.logServers).activate(chain.generation, chain.version);
-  if (!ctx.knownActive.has(segment.logletId) && !showsActive(segment, survey.copies))
+  const answers = await openLoglet(segment, ctx.logServers).activate(chain.generation, chain.version);
+  if (!ctx.knownActive.has(segment.logletId) && !showsActive(segment, answers.copies))
     throw new DrError('E_UNREACHABLE', {
-      message: `Loglet ${segment.logletId} of log ${ctx.logId} is installed and could not be activated on a commit quorum: ${describeReplies(survey.replies)}. The log takes no appends until it is; no entry was changed.`,
+      message: `Loglet ${segment.logletId} of log ${ctx.logId} is installed and could not be activated on a commit quorum: ${describeReplies(answers.replies)}. The log takes no appends until it is; no entry was changed.`,
       context: { logletId: segment.logletId },
     });
   ctx.knownActive.add(segment.logletId);
@@ -26,11 +26,11 @@ async function activate(ctx: LogContext, chain: Chain): Promise<void> {
  */
 export async function completeLast(ctx: LogContext, chain: Chain): Promise<void> {
   const segment = lastSegment(chain);
-  const survey = await logletOf(segment, ctx.logServers).states();
-  if (!(await isKnownActive(ctx, segment, survey))) {
+  const answers = await openLoglet(segment, ctx.logServers).states();
+  if (!(await isKnownActive(ctx, segment, answers))) {
     await snapshotInstalled(ctx, chain, chain.snapshots.repositoryId);
     await activate(ctx, chain);
-  } else if (survey.copies.some((copy) => copy.state.activatedAt === undefined)) {
+  } else if (answers.copies.some((copy) => copy.state.activatedAt === undefined)) {
     // A store that slept through the activation refuses entries until it is told.
     await activate(ctx, chain);
   }
@@ -61,10 +61,10 @@ interface OpenEnd {
  */
 async function closeEnds(ctx: LogContext, chain: Chain, ends: readonly OpenEnd[]): Promise<void> {
   for (const { segment, record } of [...ends].reverse()) {
-    const survey = await logletOf(segment, ctx.logServers).close(chain.generation, record);
+    const answers = await openLoglet(segment, ctx.logServers).close(chain.generation, record);
     // A new disk has no copy, and no end to record.
-    const refused = survey.replies.filter(
-      (reply) => reply.said === 'no' && reply.refusal.code !== 'notProvisioned',
+    const refused = answers.replies.filter(
+      (reply) => reply.kind === 'no' && reply.refusal.code !== 'notProvisioned',
     );
     if (refused.length > 0)
       ctx.reporter.warn(
@@ -80,21 +80,21 @@ const ASKED_AT_ONCE = 3;
 async function openEnds(ctx: LogContext, chain: Chain): Promise<OpenEnd[]> {
   const found: OpenEnd[] = [];
   const newestFirst = [...chain.segments].reverse();
-  const looks = await Promise.all(newestFirst.slice(0, ASKED_AT_ONCE).map((one) => copiesOf(ctx, one)));
-  let [successor = []] = looks;
-  for (const [place, segment] of newestFirst.entries()) {
-    if (place === 0) continue;
-    const copies = looks[place] ?? (await copiesOf(ctx, segment));
+  const observed = await Promise.all(newestFirst.slice(0, ASKED_AT_ONCE).map((one) => readCopies(ctx, one)));
+  let [successor = []] = observed;
+  for (const [index, segment] of newestFirst.entries()) {
+    if (index === 0) continue;
+    const copies = observed[index] ?? (await readCopies(ctx, segment));
     if (copies.length > 0 && copies.every((copy) => copy.state.close !== undefined)) break;
     const described = successor[0]?.state.descriptor;
     // Without a copy of either there is nobody to tell, or nothing to say; a repair does it when servers return.
     if (copies.length > 0 && described !== undefined)
-      found.push({ segment, record: closeRecordOf(segment, described) });
+      found.push({ segment, record: toCloseRecord(segment, described) });
     successor = copies;
   }
   return found;
 }
 
-async function copiesOf(ctx: LogContext, segment: Segment): Promise<readonly Copy[]> {
-  return (await logletOf(segment, ctx.logServers).states()).copies;
+async function readCopies(ctx: LogContext, segment: Segment): Promise<readonly Copy[]> {
+  return (await openLoglet(segment, ctx.logServers).states()).copies;
 }

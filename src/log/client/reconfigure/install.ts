@@ -6,7 +6,7 @@ import {
   lastSegment,
   type Segment,
 } from '../../../core/chain.ts';
-import { type Descriptor, segmentOf } from '../../../core/descriptor.ts';
+import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
 import { DrError, isPortError, type PortError } from '../../../core/errors.ts';
 import { compareMoments, sameGeneration } from '../../../core/generation.ts';
 import { wrongRepository } from '../../../repository/snapshots/read.ts';
@@ -23,8 +23,8 @@ interface Installed {
 
 /** Step 3. The register says who won; nothing else does. */
 export async function install(ctx: LogContext, chain: Chain, descriptor: Descriptor): Promise<Installed> {
-  const next = extendChain(chain, segmentOf(descriptor), descriptor);
-  const settled = await replaceChain(ctx, { from: chain, to: next, truth: SEALED });
+  const next = extendChain(chain, toSegment(descriptor), descriptor);
+  const settled = await replaceChain(ctx, { from: chain, to: next, effect: SEALED });
   if (settled.installed) return settled;
   // Somebody may have extended our chain before we could read it back: then we had won.
   const ours = settled.current.segments.some((one: Segment) => one.logletId === descriptor.logletId);
@@ -38,17 +38,17 @@ export async function install(ctx: LogContext, chain: Chain, descriptor: Descrip
  */
 export async function replaceChain(
   ctx: LogContext,
-  { from, to, truth }: { from: Chain | undefined; to: Chain; truth: string },
+  { from, to, effect }: { from: Chain | undefined; to: Chain; effect: string },
 ): Promise<Installed> {
   const deadline = ctx.clock.now() + ctx.patience.installTimeoutMs;
   let mayBeWritten = false;
   for (let tries = 0; ; tries += 1) {
     const tried = await tryOnce(ctx.metaStore, from, to);
     if ('current' in tried) return settle(to, tried.current);
-    if (isForGood(tried.error) && !mayBeWritten) throw metaStoreFailed(tried.error, truth);
+    if (isForGood(tried.error) && !mayBeWritten) throw metaStoreFailed(tried.error, effect);
     mayBeWritten ||= tried.error.failure === 'outcomeUnknown';
     if (ctx.clock.now() >= deadline)
-      throw mayBeWritten ? unknown(to, tried.error) : metaStoreFailed(tried.error, truth);
+      throw mayBeWritten ? unknown(to, tried.error) : metaStoreFailed(tried.error, effect);
     await pause(ctx, tries);
   }
 }
@@ -103,8 +103,8 @@ export async function snapshotInstalled(
   repositoryId: string | undefined,
 ): Promise<void> {
   if (lastSegment(chain).snapshotRequired !== true) return await snapshotBestEffort(ctx, chain);
-  const truth = `Version ${chain.version} is installed and not active: the log takes no appends until the repository answers.`;
-  await writeRequired(ctx, chain, repositoryId, truth);
+  const effect = `Version ${chain.version} is installed and not active: the log takes no appends until the repository answers.`;
+  await writeRequired(ctx, chain, repositoryId, effect);
 }
 
 /** Tried, and said aloud when it fails. */
@@ -125,34 +125,34 @@ export async function writeRequired(
   ctx: LogContext,
   chain: Chain,
   repositoryId: string | undefined,
-  truth: string,
+  effect: string,
 ): Promise<void> {
   if (ctx.snapshots === undefined)
     throw new DrError('E_REPOSITORY_UNAVAILABLE', {
-      message: `Log ${ctx.logId} requires a snapshot of version ${chain.version}, and no repository is configured. ${truth}`,
+      message: `Log ${ctx.logId} requires a snapshot of version ${chain.version}, and no repository is configured. ${effect}`,
       hint: 'Configure the repository of this cluster.',
     });
   try {
-    await write(ctx, ctx.snapshots, chain, () => mustBeRepository(ctx, repositoryId, truth));
+    await write(ctx, ctx.snapshots, chain, () => assertRepository(ctx, repositoryId, effect));
   } catch (error) {
     if (!isPortError(error)) throw error;
     throw new DrError(error.failure === 'denied' ? 'E_DENIED' : 'E_REPOSITORY_UNAVAILABLE', {
-      message: `The snapshot of version ${chain.version} of log ${ctx.logId} could not be written (${error.message}). ${truth}`,
+      message: `The snapshot of version ${chain.version} of log ${ctx.logId} could not be written (${error.message}). ${effect}`,
       cause: error,
     });
   }
 }
 
 /** A fence in one repository says nothing about snapshots in another. */
-async function mustBeRepository(
+async function assertRepository(
   ctx: LogContext,
   repositoryId: string | undefined,
-  truth: string,
+  effect: string,
 ): Promise<void> {
   if (repositoryId === undefined || ctx.snapshots === undefined) return;
   const found = await ctx.snapshots.repositoryId();
   if (found === repositoryId) return;
-  throw wrongRepository(ctx.snapshots.repository, { logId: ctx.logId, repositoryId, found }, truth);
+  throw wrongRepository(ctx.snapshots.repository, { logId: ctx.logId, repositoryId, found }, effect);
 }
 
 /** Marks a lower version that nobody has any more as a gap: nobody can act on it later. */

@@ -13,10 +13,10 @@ import type { ServerStatus } from '../../../core/logletState.ts';
 import { agreed, askAll, describeReplies } from '../askAll.ts';
 import type { LogContext } from '../context.ts';
 import { provision } from '../loglets/loglet.ts';
-import { type Candidate, chooseNodeset, type NodesetChoice, turnOf } from '../nodeset.ts';
+import { type Candidate, chooseNodeset, type NodesetChoice, rotationOffset } from '../nodeset.ts';
 
 /** What the caller wants of the successor; what is left out comes from the client's policy. */
-export interface SuccessorWish {
+export interface SuccessorRequest {
   readonly durability?: Durability;
   readonly nodesetSize?: number;
   /** Exactly these servers. */
@@ -36,22 +36,22 @@ export function chooseSuccessor(
   ctx: LogContext,
   chain: Chain,
   live: LiveServers,
-  { wish, truth }: { wish: SuccessorWish; truth: string },
+  { request, effect }: { request: SuccessorRequest; effect: string },
 ): Chosen {
-  const retired = new Set([...chain.retired, ...(wish.retire ?? [])]);
-  const excluded = new Set(wish.exclude);
+  const retired = new Set([...chain.retired, ...(request.retire ?? [])]);
+  const excluded = new Set(request.exclude);
   const choice = chooseNodeset({
     candidates: live.candidates.filter((one) => !retired.has(one.storeId) && !excluded.has(one.serverId)),
     rules: chain.nextRules,
-    durability: wish.durability ?? ctx.policy.durability,
-    firm: wish.durability !== undefined,
-    size: wish.nodesetSize ?? ctx.policy.nodesetSize,
-    ...(wish.servers && { servers: wish.servers }),
-    turn: turnOf(ctx.logId, lastSegment(chain).index + 1),
+    durability: request.durability ?? ctx.policy.durability,
+    firm: request.durability !== undefined,
+    size: request.nodesetSize ?? ctx.policy.nodesetSize,
+    ...(request.servers && { servers: request.servers }),
+    turn: rotationOffset(ctx.logId, lastSegment(chain).index + 1),
   });
   if (choice.choice === 'nodeset') return choice;
   throw new DrError('E_NO_ADMISSIBLE_NODESET', {
-    message: `No successor of loglet ${lastSegment(chain).logletId} can be made: ${choice.problems.join(' ')}${inBrackets(live.complaints)} ${truth}`,
+    message: `No successor of loglet ${lastSegment(chain).logletId} can be made: ${choice.problems.join(' ')}${inBrackets(live.complaints)} ${effect}`,
     context: { candidates: live.candidates.map((one) => one.serverId) },
   });
 }
@@ -64,12 +64,12 @@ export async function provisionSuccessor(
   ctx: LogContext,
   chain: Chain,
   start: Position,
-  { wish, first, stores }: { wish: SuccessorWish; first: Chosen; stores: Descriptor['stores'] },
+  { request, first, stores }: { request: SuccessorRequest; first: Chosen; stores: Descriptor['stores'] },
 ): Promise<Descriptor> {
-  const failed = new Set<ServerId>(wish.exclude);
+  const failed = new Set<ServerId>(request.exclude);
   let chosen = first;
   for (;;) {
-    const descriptor = describe(ctx, chain, start, { chosen, wish, stores });
+    const descriptor = describe(ctx, chain, start, { chosen, request, stores });
     const replies = await provision(ctx.logServers, chain.generation, descriptor);
     const holding = agreed(replies);
     if (holding.size === descriptor.nodeset.length) return descriptor;
@@ -77,9 +77,12 @@ export async function provisionSuccessor(
       `Loglet ${descriptor.logletId} was not provisioned everywhere (${describeReplies(replies)}): another is made.`,
     );
     for (const { serverId } of descriptor.nodeset) if (!holding.has(serverId)) failed.add(serverId);
-    const live = await surveyServers(ctx, chain.clusterId);
+    const live = await probeServers(ctx, chain.clusterId);
     stopIfLater(live, chain.generation);
-    chosen = chooseSuccessor(ctx, chain, live, { wish: { ...wish, exclude: [...failed] }, truth: SEALED });
+    chosen = chooseSuccessor(ctx, chain, live, {
+      request: { ...request, exclude: [...failed] },
+      effect: SEALED,
+    });
   }
 }
 
@@ -87,7 +90,7 @@ function describe(
   ctx: LogContext,
   chain: Chain,
   start: Position,
-  { chosen, wish, stores }: { chosen: Chosen; wish: SuccessorWish; stores: Descriptor['stores'] },
+  { chosen, request, stores }: { chosen: Chosen; request: SuccessorRequest; stores: Descriptor['stores'] },
 ): Descriptor {
   return successorDescriptor(chain, start, {
     logletId: logletId(ctx.random.ulid()),
@@ -99,7 +102,7 @@ function describe(
     sequencer: chosen.sequencer,
     stores,
     createdAt: ctx.clock.now(),
-    retired: [...new Set([...chain.retired, ...(wish.retire ?? [])])],
+    retired: [...new Set([...chain.retired, ...(request.retire ?? [])])],
   });
 }
 
@@ -116,7 +119,7 @@ export interface LiveServers {
 }
 
 /** Asks every configured server who it is. */
-export async function surveyServers(
+export async function probeServers(
   ctx: Pick<LogContext, 'logServers'>,
   clusterId: ClusterId,
 ): Promise<LiveServers> {
@@ -126,11 +129,11 @@ export async function surveyServers(
   }));
   const own = replies
     .flatMap((reply) =>
-      reply.said === 'yes' && reply.value.serverId === reply.serverId ? [reply.value] : [],
+      reply.kind === 'yes' && reply.value.serverId === reply.serverId ? [reply.value] : [],
     )
     .filter((status) => status.clusterId === clusterId)
     .sort((a, b) => (a.serverId < b.serverId ? -1 : 1));
-  const said = describeReplies(replies);
+  const message = describeReplies(replies);
   return {
     generation: greatestGeneration(own.flatMap((status) => status.generation ?? [])),
     // A store without a generation has forgotten the fence: only an operator's `admit` lets it take part.
@@ -139,7 +142,7 @@ export async function surveyServers(
       status.generation === undefined && !status.retired ? [status.serverId] : [],
     ),
     stores: own.map(({ serverId, storeId }) => ({ serverId, storeId })),
-    complaints: said,
+    complaints: message,
   };
 }
 

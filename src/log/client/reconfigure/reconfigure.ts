@@ -3,11 +3,11 @@ import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import type { LogContext } from '../context.ts';
-import { logletOf } from '../loglets/loglets.ts';
+import { openLoglet } from '../loglets/loglets.ts';
 import { dropOrphan } from '../trim.ts';
 import { completeLast, completeOwn } from './activate.ts';
 import { install } from './install.ts';
-import { chooseSuccessor, provisionSuccessor, type SuccessorWish } from './provision.ts';
+import { chooseSuccessor, provisionSuccessor, type SuccessorRequest } from './provision.ts';
 import { prove, type Sealed, sealLast } from './seal.ts';
 import { checkSiblings } from './siblings.ts';
 
@@ -22,7 +22,7 @@ import { checkSiblings } from './siblings.ts';
  *   4. snapshot  v+1, after all lower versions.               Killed: as after 3; the snapshot is not written twice.
  *   5. activate  on a commit quorum, then close what came before. Killed between: ends are final, not yet recorded.
  */
-export interface ReconfigureRequest extends SuccessorWish {
+export interface ReconfigureRequest extends SuccessorRequest {
   /** Only if this loglet is still the last one: whoever suspects a loglet does not want to end its successor. */
   readonly suspect?: LogletId;
   /** The caller is a recovery that has just ended the last loglet, with a proof or with the operator's consent. */
@@ -47,23 +47,23 @@ export async function reconfigure(ctx: LogContext, request: ReconfigureRequest):
       return superseded(ctx, chain);
     const [live, last] = await Promise.all([
       prove(ctx, chain),
-      logletOf(lastSegment(chain), ctx.logServers).states(),
+      openLoglet(lastSegment(chain), ctx.logServers).states(),
     ]);
-    const first = chooseSuccessor(ctx, chain, live, { wish: request, truth: 'Nothing was changed.' });
+    const first = chooseSuccessor(ctx, chain, live, { request, effect: 'Nothing was changed.' });
     const isEndDecided = request.isEndDecided === true;
     const [sealed, { stores, successor }] = await Promise.all([
       sealLast(ctx, chain),
       checkSiblings(ctx, { chain, reachable: live.stores, lastCopies: last.copies, isEndDecided }),
     ]);
     if (sealed.sealed === 'closed') {
-      await mustKnow(ctx, chain, sealed.successor);
+      await assertNotOutdated(ctx, chain, sealed.successor);
       continue;
     }
     if (successor !== undefined) {
-      await mustKnow(ctx, chain, successor);
+      await assertNotOutdated(ctx, chain, successor);
       continue;
     }
-    const descriptor = await provisionSuccessor(ctx, chain, sealed.tail, { wish: request, first, stores });
+    const descriptor = await provisionSuccessor(ctx, chain, sealed.tail, { request, first, stores });
     const result = await installAndComplete(ctx, { chain, descriptor, sealed });
     if (result !== 'again') return result;
   }
@@ -112,7 +112,7 @@ async function superseded(ctx: LogContext, chain: Chain): Promise<Reconfigured> 
 }
 
 /** A close record or an activation mark proves that the successor was installed, so a register that lacks it is outdated. */
-async function mustKnow(ctx: LogContext, chain: Chain, successor: LogletId): Promise<void> {
+async function assertNotOutdated(ctx: LogContext, chain: Chain, successor: LogletId): Promise<void> {
   const again = await ctx.view.fromRegister();
   if (again.version !== chain.version) return;
   if (again.segments.some((segment) => segment.logletId === successor)) return;

@@ -7,10 +7,10 @@ import { describeReplies } from '../askAll.ts';
 import { metaStoreFailed } from '../chainView.ts';
 import type { LogContext } from '../context.ts';
 import { isKnownActive } from '../finality.ts';
-import type { Copy, Survey } from '../loglets/loglet.ts';
-import { logletOf } from '../loglets/loglets.ts';
+import type { Copy, Responses } from '../loglets/loglet.ts';
+import { openLoglet } from '../loglets/loglets.ts';
 import { writeRequired } from './install.ts';
-import { type LiveServers, stopIfLater, surveyServers } from './provision.ts';
+import { type LiveServers, probeServers, stopIfLater } from './provision.ts';
 
 export type Sealed =
   | {
@@ -30,18 +30,19 @@ export type Sealed =
 /** Step 1. Seal on a seal quorum, infer T, bring every responder to T. */
 export async function sealLast(ctx: LogContext, chain: Chain): Promise<Sealed> {
   const segment = lastSegment(chain);
-  const loglet = logletOf(segment, ctx.logServers);
-  const survey = await loglet.seal(chain.generation);
+  const loglet = openLoglet(segment, ctx.logServers);
+  const answers = await loglet.seal(chain.generation);
   // On record in the chain: it holds also where a close record names a successor that is lost with its servers.
-  if (segment.loss !== undefined) return acceptedEnd(ctx, { chain, segment, survey, end: segment.loss.from });
-  const successor = closedBy(chain, survey.copies);
+  if (segment.loss !== undefined)
+    return acceptedEnd(ctx, { chain, segment, answers, end: segment.loss.from });
+  const successor = closedBy(chain, answers.copies);
   if (successor !== undefined) return { sealed: 'closed', successor };
-  const inferred = inferTail(segment, survey.copies.map(answerOf));
+  const inferred = inferTail(segment, answers.copies.map(answerOf));
   if (inferred.kind === 'unsealable')
-    throw unsealable(segment, describeReplies(survey.replies), inferred.wouldSettle);
+    throw unsealable(segment, describeReplies(answers.replies), inferred.wouldSettle);
   if (inferred.contradiction !== undefined)
     throw contradicted(segment, inferred.contradiction, 'The loglet is sealed; nothing else was changed.');
-  const whole = await loglet.repair(chain.generation, survey.copies, inferred.tail);
+  const whole = await loglet.repair(chain.generation, answers.copies, inferred.tail);
   const underReplicated = !containsCommitQuorum(quorumSystem(segment.durability, segment.nodeset), whole);
   if (underReplicated && inferred.tail > segment.start)
     ctx.reporter.warn(
@@ -53,10 +54,10 @@ export async function sealLast(ctx: LogContext, chain: Chain): Promise<Sealed> {
 /** An operator accepted loss from there on, on record in the chain: the silent stores were cut off by other means. */
 async function acceptedEnd(
   ctx: LogContext,
-  accepted: { chain: Chain; segment: Segment; survey: Survey; end: Position },
+  accepted: { chain: Chain; segment: Segment; answers: Responses; end: Position },
 ): Promise<Sealed> {
-  const { chain, segment, survey, end } = accepted;
-  const whole = await logletOf(segment, ctx.logServers).repair(chain.generation, survey.copies, end);
+  const { chain, segment, answers, end } = accepted;
+  const whole = await openLoglet(segment, ctx.logServers).repair(chain.generation, answers.copies, end);
   return { sealed: 'yes', tail: end, committed: segment.start, whole, underReplicated: true };
 }
 
@@ -85,9 +86,9 @@ function unsealable(
   });
 }
 
-export function contradicted(segment: Segment, gap: Contradiction, truth: string): DrError {
+export function contradicted(segment: Segment, gap: Contradiction, effect: string): DrError {
   return new DrError('E_CONTRADICTION', {
-    message: `${contradictionText(gap, `loglet ${segment.logletId}`)} ${truth}`,
+    message: `${contradictionText(gap, `loglet ${segment.logletId}`)} ${effect}`,
     hint:
       gap.lackedBy.length > 0
         ? `Stop ${gap.lackedBy.join(', ')}, then run the command again.`
@@ -102,13 +103,13 @@ export function contradicted(segment: Segment, gap: Contradiction, truth: string
  */
 export async function prove(ctx: LogContext, chain: Chain): Promise<LiveServers> {
   const [live] = await Promise.all([
-    surveyServers(ctx, chain.clusterId),
+    probeServers(ctx, chain.clusterId),
     proveWritable(ctx),
     proveSnapshots(ctx, chain),
     ctx.policy.renew?.(),
   ]);
   stopIfLater(live, chain.generation);
-  mustBeSealable(chain, live);
+  assertSealable(chain, live);
   return live;
 }
 
@@ -134,7 +135,7 @@ async function proveSnapshots(ctx: LogContext, chain: Chain): Promise<void> {
 }
 
 /** Members that are cut off from this client may go on without it: one sealed store would stop their sequencer. */
-function mustBeSealable(chain: Chain, live: LiveServers): void {
+function assertSealable(chain: Chain, live: LiveServers): void {
   const segment = lastSegment(chain);
   if (segment.loss !== undefined) return;
   const stores = new Set(live.candidates.map((one) => one.storeId));

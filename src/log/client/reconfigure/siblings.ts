@@ -46,7 +46,7 @@ export async function checkSiblings(ctx: LogContext, input: SiblingCheckInput): 
     ok: true,
     value: await listOutsiders(server, chain),
   }));
-  const answers = replies.flatMap((reply) => (reply.said === 'yes' ? (reply.value ?? []) : []));
+  const answers = replies.flatMap((reply) => (reply.kind === 'yes' ? (reply.value ?? []) : []));
   const clean = answers.filter(
     ({ isDamaged, outsiders }) =>
       !isDamaged && outsiders.every(({ descriptor }) => tookNoAppends(descriptor, answers)),

@@ -7,7 +7,7 @@ import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../Met
 import { holds, orDamaged } from '../sameCluster.ts';
 import { EtcdError, translate, translated } from './failures.ts';
 import { EtcdGateway, type GatewayOptions } from './gateway.ts';
-import { healthOf } from './health.ts';
+import { checkHealth } from './health.ts';
 import { type Before, EtcdRegisters, type Written } from './registers.ts';
 
 export interface EtcdMetaStoreOptions extends GatewayOptions {
@@ -53,7 +53,7 @@ export class EtcdMetaStore implements MetaStore {
 
   marks(): Promise<ReadonlyMap<LogId, string>> {
     return translated('list', async () => {
-      await this.#registers.mustBeOurs();
+      await this.#registers.assertOurs();
       return await this.#registers.marks();
     });
   }
@@ -64,8 +64,8 @@ export class EtcdMetaStore implements MetaStore {
     chain: Chain,
   ): Promise<CompareAndSetOutcome> {
     const text = encodeRegister(logId, chain);
-    this.#registers.mustBelong(chain.clusterId, this.#options.clusterId);
-    this.#mustFit(logId, Buffer.byteLength(text), 0);
+    this.#registers.assertBelongs(chain.clusterId, this.#options.clusterId);
+    this.#assertFits(logId, Buffer.byteLength(text), 0);
     try {
       return await compareAndSet(this.#registers, expected, { chain, text });
     } catch (error) {
@@ -81,7 +81,7 @@ export class EtcdMetaStore implements MetaStore {
       const { written, cluster } = await this.#registers.readForChange(logId);
       this.#registers.checkCluster(cluster, this.#options.clusterId);
       const sizeBytes = Buffer.byteLength(written?.text ?? '');
-      this.#mustFit(logId, sizeBytes, ROOM_BYTES);
+      this.#assertFits(logId, sizeBytes, ROOM_BYTES);
       await this.#registers.probe(logId, sizeBytes + QUOTA_MARGIN_BYTES);
       this.#registers.decode(logId, written);
     });
@@ -90,11 +90,13 @@ export class EtcdMetaStore implements MetaStore {
   async *history(logId: LogId, after?: ChainIdentity): AsyncIterable<Chain> {
     const registers = this.#registers;
     const subject = `history ${logId}`;
-    const places = await translated(subject, () => placesAfter(registers, logId, after));
-    for (const place of places) {
+    const revisions = await translated(subject, () => revisionsAfter(registers, logId, after));
+    for (const revision of revisions) {
       const chain = await translated(subject, async () => {
-        const written = await registers.writtenAt(logId, place);
-        return place === places.at(-1) ? registers.decode(logId, written) : sound(registers, logId, written);
+        const written = await registers.writtenAt(logId, revision);
+        return revision === revisions.at(-1)
+          ? registers.decode(logId, written)
+          : sound(registers, logId, written);
       });
       // Compacted since it was found, or damaged.
       if (chain !== undefined) yield chain;
@@ -102,14 +104,14 @@ export class EtcdMetaStore implements MetaStore {
   }
 
   health(): Promise<MetaStoreHealth> {
-    return healthOf(this.#gateway, this.#options.endpoints, () => this.list());
+    return checkHealth(this.#gateway, this.#options.endpoints, () => this.list());
   }
 
   async close(): Promise<void> {
     await this.#gateway.close();
   }
 
-  #mustFit(logId: LogId, sizeBytes: number, roomBytes: number): void {
+  #assertFits(logId: LogId, sizeBytes: number, roomBytes: number): void {
     const most = (this.#options.maxRequestBytes ?? MAX_REQUEST_BYTES) - AROUND_BYTES;
     if (sizeBytes + roomBytes <= most) return;
     const room = roomBytes > 0 ? ` and needs room for ${roomBytes} more` : '';
@@ -130,21 +132,21 @@ function sound(registers: EtcdRegisters, logId: LogId, written: Written | undefi
  * Where the values lie that were written after this one, oldest first. Looked for from the newest back: etcd may have
  * begun anew from an older state, and then a revision comes again with another value.
  */
-async function placesAfter(
+async function revisionsAfter(
   registers: EtcdRegisters,
   logId: LogId,
   after: ChainIdentity | undefined,
 ): Promise<bigint[]> {
-  const places: bigint[] = [];
+  const revisions: bigint[] = [];
   let later = 0;
   for await (const written of registers.newestFirst(logId)) {
     const chain = after && sound(registers, logId, written);
-    if (chain !== undefined && holds(chain, after)) return places.reverse();
-    places.push(written.place);
+    if (chain !== undefined && holds(chain, after)) return revisions.reverse();
+    revisions.push(written.place);
     if (after === undefined || (chain !== undefined && compareMoments(chain, after) >= 0))
-      later = places.length;
+      later = revisions.length;
   }
-  return places.slice(0, later).reverse();
+  return revisions.slice(0, later).reverse();
 }
 
 function tooLarge(logId: LogId, sizeBytes: number, why: string): DrError {

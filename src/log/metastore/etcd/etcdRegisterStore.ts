@@ -3,7 +3,7 @@ import { PortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
 import { inFillOrder } from '../../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../MetaStore.ts';
-import { type PutOutcome, type RegisterStore, readUntilStill } from '../../RegisterStore.ts';
+import { type PutOutcome, type RegisterStore, readUntilStable } from '../../RegisterStore.ts';
 import { translate, translated } from './failures.ts';
 import {
   type Compare,
@@ -15,7 +15,7 @@ import {
   txnReply,
   txnRequest,
 } from './gateway.ts';
-import { healthOf } from './health.ts';
+import { checkHealth } from './health.ts';
 
 /** Values here are bytes, not text. */
 const bytes = z
@@ -69,23 +69,27 @@ export class EtcdRegisterStore implements RegisterStore {
   }
 
   readAll(): Promise<RegisterSet> {
-    return translated('read all', () => readUntilStill(this, () => this.#names()));
+    return translated('read all', () => readUntilStable(this, () => this.#names()));
   }
 
   versions(): Promise<ReadonlyMap<string, number>> {
     return translated('versions', async () => {
       const names = await this.#names();
       const found = new Map<string, number>();
-      for (const part of chunksOf(names, READ_AT_ONCE)) {
+      for (const part of toChunks(names, READ_AT_ONCE)) {
         const values = await this.#values(part.map((name) => `${name}${VERSION_SUFFIX}`));
-        for (const [place, name] of part.entries()) found.set(name, versionIn(values[place]) ?? 0);
+        for (const [index, name] of part.entries()) found.set(name, versionIn(values[index]) ?? 0);
       }
       return found;
     });
   }
 
   async compareAndSet(key: string, expected: number | undefined, value: RegisterValue): Promise<PutOutcome> {
-    const written = await this.#change(`compareAndSet ${key}`, [guardOf(key, expected)], putsOf(key, value));
+    const written = await this.#change(
+      `compareAndSet ${key}`,
+      [buildGuard(key, expected)],
+      buildPuts(key, value),
+    );
     return written ? { outcome: 'installed' } : { outcome: 'conflict', current: await this.get(key) };
   }
 
@@ -98,9 +102,9 @@ export class EtcdRegisterStore implements RegisterStore {
         message: `it is not empty: ${differs} holds something else. Nothing was written`,
       });
     const missing = inFillOrder(set).filter(([key]) => !there.has(key));
-    for (const part of chunksOf(missing, FILL_AT_ONCE)) {
-      const compare = part.map(([key]) => guardOf(key, undefined));
-      const puts = part.flatMap(([key, value]) => putsOf(key, value));
+    for (const part of toChunks(missing, FILL_AT_ONCE)) {
+      const compare = part.map(([key]) => buildGuard(key, undefined));
+      const puts = part.flatMap(([key, value]) => buildPuts(key, value));
       if (await this.#change('fill', compare, puts)) continue;
       throw new PortError('unavailable', {
         subject: 'etcd fill',
@@ -130,7 +134,7 @@ export class EtcdRegisterStore implements RegisterStore {
   }
 
   health(): Promise<MetaStoreHealth> {
-    return healthOf(this.#gateway, this.#options.endpoints, () => this.#names());
+    return checkHealth(this.#gateway, this.#options.endpoints, () => this.#names());
   }
 
   async close(): Promise<void> {
@@ -177,14 +181,14 @@ export class EtcdRegisterStore implements RegisterStore {
   }
 }
 
-function guardOf(key: string, expected: number | undefined): Compare {
+function buildGuard(key: string, expected: number | undefined): Compare {
   const name = encodeText(`${key}${VERSION_SUFFIX}`);
   return expected === undefined
     ? { key: name, target: 'MOD', result: 'EQUAL', mod_revision: '0' }
     : { key: name, target: 'VALUE', result: 'EQUAL', value: versionBytes(expected) };
 }
 
-function putsOf(key: string, { version, bytes: value }: RegisterValue): Operation[] {
+function buildPuts(key: string, { version, bytes: value }: RegisterValue): Operation[] {
   return [
     { request_put: { key: encodeText(key), value: Buffer.from(value).toString('base64') } },
     { request_put: { key: encodeText(`${key}${VERSION_SUFFIX}`), value: versionBytes(version) } },
@@ -202,8 +206,8 @@ function versionBytes(version: number): string {
   return buffer.toString('base64');
 }
 
-function chunksOf<T>(all: readonly T[], size: number): T[][] {
-  return Array.from({ length: Math.ceil(all.length / size) }, (_, place) =>
-    all.slice(place * size, (place + 1) * size),
+function toChunks<T>(all: readonly T[], size: number): T[][] {
+  return Array.from({ length: Math.ceil(all.length / size) }, (_, index) =>
+    all.slice(index * size, (index + 1) * size),
   );
 }

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { DrError, PortError, type PortFailure } from '../../../core/errors.ts';
-import { codesOf, NOT_SENT, tlsFailure } from '../../../system/network.ts';
+import { errorCodes, NOT_SENT, tlsFailure } from '../../../system/network.ts';
 
 /**
  * How one request to one member failed. `notDone`: etcd certainly did nothing, it was not asked or it refused.
@@ -62,9 +62,9 @@ function withMeaning(reason: Reason, message: string): string {
 
 /** A request that ended without an answer. `certificate`: ours, PEM. */
 export function noAnswer(endpoint: string, error: unknown, certificate?: string): EtcdError {
-  const codes = codesOf(error);
-  const said = error instanceof Error ? error.message || codes.join(', ') : String(error);
-  const message = `${endpoint}: ${said}`;
+  const codes = errorCodes(error);
+  const text = error instanceof Error ? error.message || codes.join(', ') : String(error);
+  const message = `${endpoint}: ${text}`;
   const tls = tlsFailure(codes);
   if (tls !== undefined) return new EtcdError('notDone', 'denied', `${message} (${tls})`, error);
   if (codes.some((code) => NOT_SENT.includes(code)))
@@ -91,7 +91,7 @@ function expiredAt(certificate: string): string | undefined {
 export function translate(subject: string, error: unknown, changes = false): unknown {
   if (error instanceof PortError || error instanceof DrError || !(error instanceof EtcdError)) return error;
   const isLasting = error.reason === 'full' || error.reason === 'noGateway';
-  return new PortError(failureOf(error, changes), {
+  return new PortError(toFailure(error, changes), {
     subject: `etcd ${subject}`,
     message: error.message,
     cause: error,
@@ -99,7 +99,7 @@ export function translate(subject: string, error: unknown, changes = false): unk
   });
 }
 
-function failureOf({ effect, reason }: EtcdError, changes: boolean): PortFailure {
+function toFailure({ effect, reason }: EtcdError, changes: boolean): PortFailure {
   if (changes && effect === 'lost') return 'outcomeUnknown';
   return reason === 'denied' || reason === 'tokenExpired' || reason === 'tooLarge' ? 'denied' : 'unavailable';
 }

@@ -178,9 +178,9 @@ export class EtcdGateway {
     }
   }
 
-  #endpointAt(place: number): string {
+  #endpointAt(index: number): string {
     const { endpoints } = this.#options;
-    return endpoints[place % endpoints.length] ?? '';
+    return endpoints[index % endpoints.length] ?? '';
   }
 
   /** One very member, by its address. */
@@ -189,7 +189,7 @@ export class EtcdGateway {
     call: Call<Request, Reply>,
     request: NoInfer<Request>,
   ): Promise<Reply> {
-    const sent = { path: call.path, body: bodyOf(call, request) };
+    const sent = { path: call.path, body: encodeBody(call, request) };
     try {
       const { body } = await this.#send(endpoint, sent);
       return decode(call, await body.text());
@@ -227,7 +227,7 @@ export class EtcdGateway {
 
   async #authenticate(endpoint: string, user: { name: string; password: string }): Promise<string> {
     const call = { path: '/v3/auth/authenticate', request: authenticateRequest, reply: authenticateReply };
-    const { body } = await this.#post(endpoint, { path: call.path, body: bodyOf(call, user) });
+    const { body } = await this.#post(endpoint, { path: call.path, body: encodeBody(call, user) });
     return decode(call, await body.text()).token;
   }
 
@@ -245,7 +245,7 @@ export class EtcdGateway {
         signal: AbortSignal.timeout(this.#options.requestTimeoutMs),
       });
       if (response.statusCode === 200) return response;
-      throw refusal(response.statusCode, `${endpoint}: ${saidIn(await response.body.text())}`);
+      throw refusal(response.statusCode, `${endpoint}: ${parseMessage(await response.body.text())}`);
     } catch (error) {
       throw error instanceof EtcdError ? error : noAnswer(endpoint, error, this.#options.tls?.cert);
     }
@@ -257,7 +257,7 @@ function isAboutTheRequest({ reason, effect }: EtcdError): boolean {
   return reason === 'compacted' || reason === 'tooLarge' || (reason === 'full' && effect === 'notDone');
 }
 
-function bodyOf<Request>(call: Call<Request, unknown>, request: Request): string {
+function encodeBody<Request>(call: Call<Request, unknown>, request: Request): string {
   return JSON.stringify(call.request.parse(request));
 }
 
@@ -267,7 +267,7 @@ function decode<Reply>(call: Call<unknown, Reply>, text: string): Reply {
   throw new EtcdError('lost', 'unreachable', `the answer to ${call.path} is not etcd's. ${decoded.problem}`);
 }
 
-function saidIn(body: string): string {
+function parseMessage(body: string): string {
   const decoded = decodeJson(failureReply, body);
   return decoded.ok ? decoded.value.message : body.slice(0, 200).trim();
 }

@@ -17,7 +17,7 @@ interface Answer extends Omit<Member, 'id'> {
 }
 
 /** Asks every member that etcd or the configuration names, and checks whether a linearizable read succeeds. */
-export async function healthOf(
+export async function checkHealth(
   gateway: EtcdGateway,
   endpoints: readonly string[],
   read: () => Promise<unknown>,

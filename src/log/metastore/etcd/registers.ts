@@ -156,7 +156,7 @@ export class EtcdRegisters {
         ...(revision === undefined ? {} : { revision: String(revision) }),
       });
       revision ??= page.header.revision;
-      for (const { key, mod_revision } of page.kvs) marks.set(this.#logIdOf(key), String(mod_revision));
+      for (const { key, mod_revision } of page.kvs) marks.set(this.#parseLogId(key), String(mod_revision));
       const last = page.kvs.at(-1);
       if (!page.more || last === undefined) return marks;
       from = `${last.key}\0`;
@@ -174,12 +174,12 @@ export class EtcdRegisters {
         subject: `etcd register ${logId}`,
         message: `the value of ${this.keys.register(logId)} at revision ${written.place} is damaged. ${decoded.problem} It was not used, and not changed`,
       });
-    this.mustBelong(decoded.value.clusterId, this.#clusterId);
+    this.assertBelongs(decoded.value.clusterId, this.#clusterId);
     return decoded.value;
   }
 
   /** Whose registers these are was written with the first of them. */
-  async mustBeOurs(): Promise<void> {
+  async assertOurs(): Promise<void> {
     const { kvs } = await this.#gateway.read(RANGE, { key: encodeText(this.keys.cluster) });
     this.checkCluster(kvs[0]?.value, this.#clusterId);
   }
@@ -189,7 +189,7 @@ export class EtcdRegisters {
     if (text === undefined) return;
     const held = decodeJson(metaStoreIdentitySchema, text);
     if (held.ok) {
-      this.mustBelong(held.value.clusterId, asked);
+      this.assertBelongs(held.value.clusterId, asked);
       return;
     }
     throw new PortError('corrupt', {
@@ -198,7 +198,7 @@ export class EtcdRegisters {
     });
   }
 
-  mustBelong(held: ClusterId, asked: ClusterId | undefined): void {
+  assertBelongs(held: ClusterId, asked: ClusterId | undefined): void {
     if (asked === undefined || held === asked) return;
     throw new DrError('E_WRONG_CLUSTER', {
       message: `The registers under ${this.keys.logs} in etcd belong to cluster ${held}, not to ${asked}. Nothing was written.`,
@@ -207,7 +207,7 @@ export class EtcdRegisters {
     });
   }
 
-  #logIdOf(key: string): LogId {
+  #parseLogId(key: string): LogId {
     const decoded = logIdSchema.safeParse(key.slice(this.keys.logs.length));
     if (decoded.success) return decoded.data;
     throw new PortError('corrupt', {

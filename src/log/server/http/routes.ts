@@ -50,18 +50,18 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
   };
   on('store', async ({ params, body }, reply) => {
     const logletId = logletIn(params);
-    const { mark, entries } = frameOf(body);
+    const { mark, entries } = parseFrame(body);
     return sendAnswer(reply, await node.store({ logletId, entries, knownCommitted: mark }));
   });
   on('repair', async ({ params, query, body }, reply) => {
     const logletId = logletIn(params);
     const { generation: number, recoveryId } = parse(generationQuerySchema, 'query', query);
-    const { entries } = frameOf(body);
+    const { entries } = parseFrame(body);
     return sendAnswer(reply, await node.repair({ number, recoveryId }, logletId, entries));
   });
   on('append', async ({ params, body }, reply) => {
     const logletId = logletIn(params);
-    const { entries } = frameOf(body);
+    const { entries } = parseFrame(body);
     if (entries.length === 0) throw new BadRequest('The body is not usable: it holds no entry.');
     const payloads = entries.map(({ payload }) => payload);
     return sendJson(reply, await node.append(logletId, payloads));
@@ -109,7 +109,7 @@ function logletIn(params: unknown): LogletId {
 }
 
 /** A frame that was damaged on the way is the sender's to send again: 400, and nothing was done. */
-function frameOf(body: unknown): Frame {
+function parseFrame(body: unknown): Frame {
   if (!Buffer.isBuffer(body)) throw new BadRequest(`The body is not of the type ${FRAME_TYPE}.`);
   try {
     return decodeFrame(body);
@@ -164,7 +164,7 @@ function addJsonRoute<Call extends JsonCall>(
     if (role !== 'operate') return sendAnswer(reply, await run());
     return sendAnswer(
       reply,
-      await audit.record(request, { call, what: subjectOf(body) }, { run, outcomeOf }),
+      await audit.record(request, { call, what: subjectOf(body) }, { run, toOutcome }),
     );
   });
 }
@@ -176,7 +176,7 @@ function subjectOf(body: object): object {
   return { ...rest, logId: descriptor.logId, logletId: descriptor.logletId };
 }
 
-function outcomeOf(answer: Answer<unknown>): Outcome {
+function toOutcome(answer: Answer<unknown>): Outcome {
   if (!answer.ok) return { outcome: 'refused', refusal: answer.refusal };
   const { loglets = [] } = (answer.value ?? {}) as { loglets?: readonly SealedLoglet[] };
   const refused = loglets.flatMap((one) =>

@@ -11,16 +11,16 @@ import { makeDirectory } from '../../../system/durableFile.ts';
 import type { Random } from '../../../system/ports.ts';
 import { identifySelf, isAlive, type ProcessIdentity } from '../../../system/processes.ts';
 import type { InventoryItem, LogServer } from '../../LogServer.ts';
-import { inventoryOf } from '../inventory.ts';
+import { listInventory } from '../inventory.ts';
 import { type ReadRequest, read } from '../machine/read.ts';
 import type { LogStore, ServerRecord } from '../store.ts';
 import {
+  assertKnownRecords,
   type Databases,
   decodeRecord,
   encodeRecord,
   KEYS,
   LmdbView,
-  mustKnowAllRecords,
   serverRecordSchema,
 } from './records.ts';
 import { LmdbLogStore, Reserve } from './store.ts';
@@ -54,7 +54,7 @@ export function dataFile(dataDir: string): string {
 }
 
 export function openDatabases(path: string, readOnly: boolean): Databases {
-  mustBeLmdb(path);
+  assertLmdb(path);
   const root = open<Buffer, string>({
     path,
     noSubdir: true,
@@ -97,7 +97,7 @@ export async function openStore(options: StoreOptions): Promise<LmdbLogStore> {
 
 async function opened(databases: Databases, path: string, options: StoreOptions): Promise<LmdbLogStore> {
   try {
-    mustKnowAllRecords(databases);
+    assertKnownRecords(databases);
     identify(databases, options);
     return new LmdbLogStore(databases, new Reserve(path), async () => {
       giveUpOwnership(databases);
@@ -115,17 +115,17 @@ async function opened(databases: Databases, path: string, options: StoreOptions)
  * start together cannot both pass 3.
  */
 async function takeOwnership({ root, records }: Databases, options: StoreOptions): Promise<void> {
-  const holder = ownerOf(records);
+  const holder = readOwner(records);
   if (holder !== undefined && (await options.owner.isAlive(holder))) throw locked(options.dataDir);
   const taken = root.transactionSync(() => {
-    if (ownerOf(records) !== holder) return false;
+    if (readOwner(records) !== holder) return false;
     records.putSync(KEYS.owner, encodeRecord({ owner: options.owner.self }));
     return true;
   });
   if (!taken) throw locked(options.dataDir);
 }
 
-function ownerOf(records: Databases['records']): string | undefined {
+function readOwner(records: Databases['records']): string | undefined {
   const stored = records.getBinary(KEYS.owner);
   return stored && decodeRecord(KEYS.owner, stored, ownerSchema).owner;
 }
@@ -218,17 +218,17 @@ const UNWRITTEN_BYTES = 16 * 1024 * 1024;
  * LMDB reads its file through the memory of the process. A file of another kind, or one that was cut short, would end the process with a
  * signal and without a word.
  */
-function mustBeLmdb(path: string): void {
+function assertLmdb(path: string): void {
   if (!existsSync(path)) return;
   const file = openSync(path, 'r');
   try {
     const { size } = fstatSync(file);
     // New.
     if (size === 0) return;
-    const first = headOf(file, 0);
+    const first = readHead(file, 0);
     if (first === undefined) throw new Error(`${path} is no LMDB file`);
     const pageBytes = first.readUInt32LE(AT.pageBytes);
-    const second = headOf(file, pageBytes);
+    const second = readHead(file, pageBytes);
     const newest = second && commitOf(second) > commitOf(first) ? second : first;
     const endOf = (page: bigint) => (page === NO_PAGE ? 0 : (Number(page) + 1) * pageBytes);
     const needed = Math.max(...[AT.freeRoot, AT.root].map((at) => endOf(newest.readBigUInt64LE(at))));
@@ -243,7 +243,7 @@ function mustBeLmdb(path: string): void {
   }
 }
 
-function headOf(file: number, at: number): Buffer | undefined {
+function readHead(file: number, at: number): Buffer | undefined {
   const head = Buffer.alloc(AT.end);
   const isWhole = readSync(file, head, 0, head.length, at) === head.length;
   return isWhole && head.readUInt32LE(AT.magic) === MAGIC ? head : undefined;
@@ -284,10 +284,10 @@ export async function openStoreReadOnly(
     const linked = join(beside, 'data.mdb');
     await symlink(await realpath(path), linked);
     databases = openDatabases(linked, true);
-    const holder = ownerOf(databases.records);
+    const holder = readOwner(databases.records);
     if (holder !== undefined && (await owner.isAlive(holder))) throw locked(dataDir);
     if (databases.records.getBinary(KEYS.server) === undefined) throw unformatted(dataDir);
-    mustKnowAllRecords(databases);
+    assertKnownRecords(databases);
     return reader(new ReadOnlyStore(databases), close);
   } catch (error) {
     await close();
@@ -312,7 +312,7 @@ function reader(store: ReadOnlyStore, close: () => Promise<void>): StoreReader {
   const status = { ...server, incarnation: NO_INCARNATION, software: 'data directory' };
   return {
     status,
-    inventory: (query = {}) => inventoryOf(store, status, query),
+    inventory: (query = {}) => listInventory(store, status, query),
     read: async (request) => read(store, request),
     close,
   };

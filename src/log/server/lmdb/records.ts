@@ -166,7 +166,7 @@ export function decodeRecord<T>(key: string, stored: Buffer, schema: z.ZodType<T
  * Throws `UnknownVersion` if any intact record cannot be read. A server that started on such a store would appear to have
  * lost replicas, and a recovery could give up their entries. Damaged records are reported later, by the inventory.
  */
-export function mustKnowAllRecords({ records }: Databases): void {
+export function assertKnownRecords({ records }: Databases): void {
   const schemas: readonly (readonly [prefix: string, schema: z.ZodType])[] = [
     [KEYS.trim(''), logTrimSchema],
     [KEYS.loglet(''), logletRecordSchema],

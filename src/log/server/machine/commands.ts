@@ -104,16 +104,16 @@ export function enterData(view: View): Refusal | undefined {
 }
 
 export function stateOf(view: View, record: CheckedRecord): LogletState {
-  return { descriptor: mustBeThere(record, view.descriptor(record.logletId)), ...bareStateOf(record) };
+  return { descriptor: assertExists(record, view.descriptor(record.logletId)), ...toBareState(record) };
 }
 
 /** What a record says of its loglet, less the descriptor. */
-export function bareStateOf(record: CheckedRecord): Omit<LogletState, 'descriptor'> {
+export function toBareState(record: CheckedRecord): Omit<LogletState, 'descriptor'> {
   const { logletId: _, logId: __, copy: ___, start: ____, ...state } = record;
   return state;
 }
 
-export function mustBeThere<T>(record: LogletRecord, descriptor: T | undefined): T {
+export function assertExists<T>(record: LogletRecord, descriptor: T | undefined): T {
   if (descriptor === undefined)
     throw new PortError('corrupt', {
       subject: `loglet ${record.logletId}`,

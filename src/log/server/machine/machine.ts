@@ -8,7 +8,6 @@ import type { LogletRecord, View, Write } from '../store.ts';
 import { ignoreCorruption } from '../store.ts';
 import {
   answerFor,
-  bareStateOf,
   begun,
   type CommandKind,
   type Commands,
@@ -22,6 +21,7 @@ import {
   refuse,
   type Step,
   stateOf,
+  toBareState,
 } from './commands.ts';
 import { noteCorrupt, provisionCopy, repair, store } from './data.ts';
 import { servedLimit } from './read.ts';
@@ -109,13 +109,13 @@ function trim(view: View, command: Commands['trim']): Step<Replies['trim']> {
   // A damaged record keeps what it has; it must not keep the others from being trimmed.
   const records = [...view.logletsOf(logId)].flatMap((id) => ignoreCorruption(() => view.loglet(id)) ?? []);
   const held = view.trim(logId);
-  const isKept = held !== undefined && held.trimPoint >= trimPoint && !isOverruled(view, held, records);
-  const kept: LogTrim = isKept ? held : { logId, trimPoint, generation };
+  const isRetained = held !== undefined && held.trimPoint >= trimPoint && !isOverruled(view, held, records);
+  const retained: LogTrim = isRetained ? held : { logId, trimPoint, generation };
   const writes: Write[] = [...entered.writes];
-  if (!isKept) writes.push({ write: 'trim', trim: kept });
-  const below = sameGeneration(kept.generation, generation) ? kept.trimPoint : trimPoint;
+  if (!isRetained) writes.push({ write: 'trim', trim: retained });
+  const below = sameGeneration(retained.generation, generation) ? retained.trimPoint : trimPoint;
   for (const record of records) writes.push(...trimmed(record, below));
-  return done(kept, writes);
+  return done(retained, writes);
 }
 
 /** A later generation began a loglet below it. */
@@ -174,7 +174,7 @@ function provision(view: View, command: Commands['provision']): Step<Replies['pr
       return refuse({ code: 'descriptorDiffers', heldDigest: held.descriptorDigest }, writes);
     // The digest says that it is the one that was there: what was damaged is healed, and the copy is what it was.
     const healed: Write[] = soundDescriptor(view, held) ? [] : [{ write: 'descriptor', descriptor }];
-    return done({ ...bareStateOf(held), descriptor }, [...writes, ...healed]);
+    return done({ ...toBareState(held), descriptor }, [...writes, ...healed]);
   }
   // The store counts, not the server: on a replaced disk the nodeset's promise would be empty.
   const member = descriptor.nodeset.find((one) => one.serverId === server.serverId);

@@ -21,7 +21,7 @@ function heldLimit(held: LogletRecord): Position {
   return held.close === undefined ? held.localTail : smallest(held.localTail, held.close.end);
 }
 
-function copyOf(view: View, logletId: LogletId): LogletRecord | Refusal {
+function findCopy(view: View, logletId: LogletId): LogletRecord | Refusal {
   const { generation, storeId } = view.server();
   if (generation === undefined) return { code: 'noGeneration', storeId };
   return view.loglet(logletId) ?? notProvisioned(logletId);
@@ -35,7 +35,7 @@ function asOpen(held: LogletRecord): LogletRecord {
 }
 
 export function read(view: View, request: ReadRequest): ReadAnswer {
-  const copy = copyOf(view, request.logletId);
+  const copy = findCopy(view, request.logletId);
   if ('code' in copy) return { ok: false, refusal: copy };
   const held = request.givenUp === true ? asOpen(copy) : copy;
   const { knownCommitted } = held;
@@ -91,7 +91,7 @@ const BYTES = 4 * 1024 * 1024;
 /** Reads entries and holds each against its checksum, as a reader would; only their digest leaves the store. */
 export function digest(view: View, request: Parameters<LogServer['digest']>[0]): Answer<EntriesDigest> {
   const { logletId, from } = request;
-  const held = copyOf(view, logletId);
+  const held = findCopy(view, logletId);
   if ('code' in held) return { ok: false, refusal: held };
   const refusal = readRefusal(held, { ...request, uncommitted: true });
   if (refusal) return { ok: false, refusal };

@@ -9,7 +9,7 @@ import { newestPoint } from '../newestPoint.ts';
 import type { Assessment } from '../result.ts';
 import { findClusterLost } from './clusterLost.ts';
 import { nextStep } from './nextStep.ts';
-import { dataOf, reportOf } from './report.ts';
+import { assessData, buildReport } from './report.ts';
 import { withUnfinishedRestore } from './unfinishedRestore.ts';
 
 /**
@@ -22,34 +22,31 @@ export async function assess(cluster: Cluster): Promise<Assessment> {
   const seen = isDoubtful ? confirmed(first, await judge(cluster)) : first;
   const { sequencers } = seen;
   const { repository } = cluster.archive ?? {};
-  const { situation, findings: found } = await withUnfinishedRestore(
-    { situation: seen.situation, findings: await withRestore(cluster, seen) },
+  const { state, findings: found } = await withUnfinishedRestore(
+    { state: seen.state, findings: await withRestore(cluster, seen) },
     repository,
   );
   const takenAt = cluster.clock.now();
   const [data, point] = await Promise.all([
-    dataOf(cluster, situation),
+    assessData(cluster, state),
     newestPoint(repository, cluster.clusterId, takenAt),
   ]);
-  const findings = [...findClusterLost(situation, point.restorePoint), ...found];
-  const report = reportOf({
+  const findings = [...findClusterLost(state, point.restorePoint), ...found];
+  const report = buildReport({
     cluster: { id: cluster.clusterId, name: cluster.name },
     takenAt,
-    situation,
+    state,
     findings,
     sequencers,
     data,
-    next: nextStep(cluster, situation, findings),
+    next: nextStep(cluster, state, findings),
   });
   return { ...report, ...point };
 }
 
 /** What the repository has of lost positions, as the names there tell, is read back before anybody gives it up. */
-async function withRestore(
-  { archive }: Cluster,
-  { situation, findings }: Judged,
-): Promise<readonly Finding[]> {
-  const lost = situation.logs.flatMap(({ logId, register, rebuilt }) =>
+async function withRestore({ archive }: Cluster, { state, findings }: Judged): Promise<readonly Finding[]> {
+  const lost = state.logs.flatMap(({ logId, register, rebuilt }) =>
     rebuilt.segments.flatMap(({ logletId, missing }) => {
       // Only an ended segment is read from a repository.
       const isEnded = register?.segments.some((one) => one.logletId === logletId && one.end !== undefined);

@@ -1,12 +1,12 @@
 import { isRunningUnseen } from '../../../core/evidence.ts';
+import type { ClusterState } from '../../../core/findings/clusterState.ts';
 import type { Finding } from '../../../core/findings/finding.ts';
-import type { Situation } from '../../../core/findings/situation.ts';
 import { listed } from '../../../core/logNames.ts';
 import type { Assessment } from '../result.ts';
 
 /** Reports that the restore point is the way back if the MetaStore is empty and no server holds a loglet. */
 export function findClusterLost(
-  { observation, unreadable, servers }: Situation,
+  { observation, unreadable, servers }: ClusterState,
   point: Assessment['restorePoint'],
 ): Finding[] {
   if (point === undefined || !observation.registerReadable) return [];

@@ -4,9 +4,9 @@ import { canHostSuccessor } from '../../../core/durability.ts';
 import { commandFor, verbFor } from '../../../core/findings/causes.ts';
 import { isFull } from '../../../core/findings/checks/metaStore.ts';
 import { damagedDescriptors } from '../../../core/findings/checks/servers.ts';
+import type { ClusterState } from '../../../core/findings/clusterState.ts';
 import { EXPLAINED, type Finding } from '../../../core/findings/finding.ts';
-import { findingsOf, isUsable, severityOf } from '../../../core/findings/findings.ts';
-import type { Situation } from '../../../core/findings/situation.ts';
+import { isUsable, runChecks, severityOf } from '../../../core/findings/findings.ts';
 import { compareGenerations } from '../../../core/generation.ts';
 import { recoveryId, type ServerId } from '../../../core/ids.ts';
 import { byName } from '../../../core/logNames.ts';
@@ -23,7 +23,7 @@ interface Proposal {
   readonly command: NextCommand;
 }
 
-type HasWork = (cluster: Cluster, situation: Situation, proposal: Proposal) => boolean;
+type HasWork = (cluster: Cluster, state: ClusterState, proposal: Proposal) => boolean;
 
 /**
  * The commands in the order in which they help: each needs what those before it give back.
@@ -48,7 +48,7 @@ const ORDER: readonly (readonly [verb: string, hasWork: HasWork, flag?: string])
   ['admit', canAdmit],
   ['fence', (cluster, { observation }) => isToDo(planFence({ observation, clusterName: cluster.name }))],
   ['restore', always, '--to'],
-  ['repair', (_, situation) => damagedDescriptors(situation).length > 0],
+  ['repair', (_, state) => damagedDescriptors(state).length > 0],
   ['rebuild-metastore', canRebuild],
   ['seal', always],
   ['reconfigure', canReconfigure],
@@ -70,10 +70,10 @@ const BLOCK_ALL: ReadonlySet<Finding['code']> = new Set<Finding['code']>([
 /** `null` when no command helps now: servers must come back, or what is lost is lost. */
 export function nextStep(
   cluster: Cluster,
-  situation: Situation,
+  state: ClusterState,
   findings: readonly Finding[],
 ): Assessment['next'] {
-  if (isFull(situation.metaStore)) return null;
+  if (isFull(state.metaStore)) return null;
   const proposals = findings.flatMap((finding) => {
     const command = severityOf(finding) === 'info' ? null : commandFor(finding);
     return command === null ? [] : [{ finding, command }];
@@ -85,9 +85,9 @@ export function nextStep(
       if (command.verb !== verb || (flag !== undefined && !command.args.includes(flag))) continue;
       if (tried.has(command.args.join())) continue;
       tried.add(command.args.join());
-      if (hasWork(cluster, situation, proposal))
+      if (hasWork(cluster, state, proposal))
         return {
-          command: forAll(proposal, proposals, (one) => hasWork(cluster, situation, one)),
+          command: forAll(proposal, proposals, (one) => hasWork(cluster, state, one)),
           playbook: finding.playbook ?? EXPLAINED[finding.code].playbook ?? null,
           because: finding.code,
         };
@@ -118,7 +118,7 @@ function isToDo({ decision }: { readonly decision: string }): boolean {
   return decision === 'apply';
 }
 
-function canAdmit(cluster: Cluster, { observation }: Situation, { finding }: Proposal): boolean {
+function canAdmit(cluster: Cluster, { observation }: ClusterState, { finding }: Proposal): boolean {
   const [server] = finding.serverIds ?? [];
   const repositoryKnows = cluster.snapshots !== undefined && observation.repository === undefined;
   return (
@@ -128,20 +128,20 @@ function canAdmit(cluster: Cluster, { observation }: Situation, { finding }: Pro
 }
 
 /** By a register that is out of date, nothing is released and no loss is recorded. */
-function canRelease(_: Cluster, situation: Situation, { finding }: Proposal): boolean {
-  const log = situation.logs.find(({ logId }) => logId === finding.logId);
-  return log !== undefined && isUsable(log, findingsOf(situation));
+function canRelease(_: Cluster, state: ClusterState, { finding }: Proposal): boolean {
+  const log = state.logs.find(({ logId }) => logId === finding.logId);
+  return log !== undefined && isUsable(log, runChecks(state));
 }
 
 /** With the silent servers that the command names: their copies are made elsewhere. */
-function canRepair({ clusterId: id, name }: Cluster, look: Situation, { command }: Proposal): boolean {
+function canRepair({ clusterId: id, name }: Cluster, observed: ClusterState, { command }: Proposal): boolean {
   const replace = (command.args.find((_, index, args) => args[index - 1] === '--replace')?.split(',') ??
     []) as ServerId[];
-  return isToDo(planRepair({ cluster: { id, name }, look, replace }));
+  return isToDo(planRepair({ cluster: { id, name }, observed, replace }));
 }
 
 /** Also a refusal is worth reading: it says whose return, or which consent, would settle it. */
-function canRebuild(cluster: Cluster, { observation }: Situation, { command }: Proposal): boolean {
+function canRebuild(cluster: Cluster, { observation }: ClusterState, { command }: Proposal): boolean {
   const repositoryDestroyed = command.args.includes('--repository-destroyed');
   return isRebuildNeeded({
     observation,
@@ -157,7 +157,7 @@ function canRebuild(cluster: Cluster, { observation }: Situation, { command }: P
  */
 function canReconfigure(
   _: Cluster,
-  { logs, servers, generation, observation: { repository } }: Situation,
+  { logs, servers, generation, observation: { repository } }: ClusterState,
   { finding }: Proposal,
 ): boolean {
   const log = logs.find(({ logId }) => logId === finding.logId);

@@ -3,19 +3,19 @@ import { type Chain, versionsBehind } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
 import { describeDurability } from '../../../core/durability.ts';
 import { isRunningUnseen } from '../../../core/evidence.ts';
-import { causesOf, commandFor } from '../../../core/findings/causes.ts';
+import { commandFor, groupByCause } from '../../../core/findings/causes.ts';
+import {
+  type ClusterState,
+  findLaterCopies,
+  findResponders,
+  type LogState,
+  type ServerView,
+  withoutMetaStore,
+} from '../../../core/findings/clusterState.ts';
 import { EXPLAINED, type Finding } from '../../../core/findings/finding.ts';
 import { severityOf } from '../../../core/findings/findings.ts';
-import { type LastLoglet, type Margin, marginOf } from '../../../core/findings/lastLoglet.ts';
+import { computeMargin, type LastLoglet, type Margin } from '../../../core/findings/lastLoglet.ts';
 import { lossNow } from '../../../core/findings/service.ts';
-import {
-  type LogSituation,
-  laterCopiesOf,
-  respondersOf,
-  type ServerSituation,
-  type Situation,
-  withoutMetaStore,
-} from '../../../core/findings/situation.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
 import { chainsOf } from '../../../core/reconstruct/order.ts';
 import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
@@ -28,7 +28,7 @@ import type { AssessedLog, Assessment } from '../result.ts';
 interface ReportInput {
   readonly cluster: { readonly id: string; readonly name: string };
   readonly takenAt: number;
-  readonly situation: Situation;
+  readonly state: ClusterState;
   readonly findings: readonly Finding[];
   readonly sequencers: Sequencers;
   readonly next: Assessment['next'];
@@ -36,14 +36,14 @@ interface ReportInput {
 }
 
 /** A situation and its findings, as they are printed. Pure. */
-export function reportOf(input: ReportInput): Assessment {
-  const { situation, findings, takenAt } = input;
-  const logs = situation.logs.map((log) => reportLog(log, input));
+export function buildReport(input: ReportInput): Assessment {
+  const { state, findings, takenAt } = input;
+  const logs = state.logs.map((log) => reportLog(log, input));
   const hasLostLog = findings.some((finding) => finding.code === 'METASTORE_LOST');
-  const { problem, accessFailure: _, ...metaStore } = situation.metaStore;
+  const { problem, accessFailure: _, ...metaStore } = state.metaStore;
   const reported = findings.map(reportFinding);
   return {
-    cluster: { ...input.cluster, engine: 'native', generation: situation.generation ?? null },
+    cluster: { ...input.cluster, engine: 'native', generation: state.generation ?? null },
     takenAt,
     metaStore: {
       ...metaStore,
@@ -51,26 +51,26 @@ export function reportOf(input: ReportInput): Assessment {
       ...(hasLostLog && { health: 'lost' }),
       problem: problem ?? null,
     },
-    logServers: [...situation.servers.values()].map(reportServer),
+    logServers: [...state.servers.values()].map(reportServer),
     logs,
     backup: worstBackup(logs),
     findings: reported,
-    causes: causesOf(reported),
+    causes: groupByCause(reported),
     next: input.next,
-    verdict: verdictOf(situation, findings),
+    verdict: decideVerdict(state, findings),
   };
 }
 
-function verdictOf(situation: Situation, findings: readonly Finding[]): Assessment['verdict'] {
-  const heard = [...situation.servers.values()].some(
+function decideVerdict(state: ClusterState, findings: readonly Finding[]): Assessment['verdict'] {
+  const heard = [...state.servers.values()].some(
     ({ server, state }) => state !== 'unreachable' || isRunningUnseen(server),
   );
-  if (!heard && situation.metaStore.accessFailure === undefined && !situation.observation.registerReadable)
+  if (!heard && state.metaStore.accessFailure === undefined && !state.observation.registerReadable)
     return 'unreachable';
   return findings.some((finding) => severityOf(finding) !== 'info') ? 'attention' : 'ok';
 }
 
-function reportServer({ server, state }: ServerSituation): Assessment['logServers'][number] {
+function reportServer({ server, state }: ServerView): Assessment['logServers'][number] {
   const { answer, serverId, location } = server;
   const generation = answer.kind === 'silent' ? undefined : answer.status.generation;
   return {
@@ -82,9 +82,9 @@ function reportServer({ server, state }: ServerSituation): Assessment['logServer
   };
 }
 
-function reportLog(log: LogSituation, { sequencers, takenAt, situation, data }: ReportInput): AssessedLog {
+function reportLog(log: LogState, { sequencers, takenAt, state, data }: ReportInput): AssessedLog {
   const { logId, register, rebuilt, last } = log;
-  const blind = withoutMetaStore(situation, log);
+  const blind = withoutMetaStore(state, log);
   const tail = last && tailOf(last, sequencers);
   return {
     logId,
@@ -96,7 +96,7 @@ function reportLog(log: LogSituation, { sequencers, takenAt, situation, data }: 
     tailIfSealed: rebuilt.end?.last.state === 'sealed' ? rebuilt.end.last.tail : null,
     segments: rebuilt.segments.map((segment) => reportSegment(log, asItStands(log, segment))),
     writable: last?.taking === 'appends',
-    sequencer: last?.facts.descriptor?.sequencer.serverId ?? null,
+    sequencer: last?.info.descriptor?.sequencer.serverId ?? null,
     taking: last?.taking ?? 'nothing: its last loglet is not known',
     unsealableAfterLossOf: { servers: last?.margin.servers ?? [], zones: last?.margin.zones ?? [] },
     loss: lossNow(log, tail?.tail),
@@ -105,13 +105,13 @@ function reportLog(log: LogSituation, { sequencers, takenAt, situation, data }: 
       problems: blind.problems.map((problem) => problem.message),
       wouldSettle: blind.problems.flatMap((problem) => problem.wouldSettle ?? []),
     },
-    backup: reportBackup(log, takenAt, situation),
+    backup: reportBackup(log, takenAt, state),
     data: data?.get(logId) ?? null,
   };
 }
 
 /** The last segment as it is now, not as a recovery would leave it: nobody has ended it yet. */
-function asItStands({ last, rebuilt }: LogSituation, segment: SegmentVerdict): SegmentVerdict {
+function asItStands({ last, rebuilt }: LogState, segment: SegmentVerdict): SegmentVerdict {
   if (segment.logletId !== rebuilt.end?.tip.logletId || last === undefined || last.live.length === 0)
     return segment;
   const { end: _, ...rest } = segment;
@@ -119,14 +119,14 @@ function asItStands({ last, rebuilt }: LogSituation, segment: SegmentVerdict): S
   return { ...rest, state: isSealed ? 'sealed' : 'active', underReplicated: last.missing.length > 0 };
 }
 
-function reportSegment(log: LogSituation, segment: SegmentVerdict): AssessedLog['segments'][number] {
+function reportSegment(log: LogState, segment: SegmentVerdict): AssessedLog['segments'][number] {
   const { index, logletId, start, end, state, nodeset, durability, missing } = segment;
-  const responders = respondersOf(log, logletId);
-  const later = laterCopiesOf(log, logletId);
+  const responders = findResponders(log, logletId);
+  const later = findLaterCopies(log, logletId);
   const margin: Margin =
     durability === undefined
       ? { sealable: false, losses: 0, servers: [], zones: [] }
-      : marginOf({ nodeset, durability }, new Set(responders));
+      : computeMargin({ nodeset, durability }, new Set(responders));
   return {
     index,
     logletId,
@@ -144,7 +144,7 @@ function reportSegment(log: LogSituation, segment: SegmentVerdict): AssessedLog[
   };
 }
 
-function reportBackup(log: LogSituation, now: number, { observation }: Situation): AssessedLog['backup'] {
+function reportBackup(log: LogState, now: number, { observation }: ClusterState): AssessedLog['backup'] {
   const { register, snapshot } = log;
   const evidence = chainsOf(observation, log.logId).find(
     (one) => one.source === 'snapshot' && one.chain === snapshot,
@@ -193,7 +193,10 @@ interface DataStanding {
 const MAX_POSITION = (1n << 63n) - 1n;
 
 /** Of the logs that the repository has entries of. Nothing is read but names, of manifests and of one loglet's objects. */
-export async function dataOf(cluster: Cluster, { logs }: Situation): Promise<Map<LogId, DataStanding>> {
+export async function assessData(
+  cluster: Cluster,
+  { logs }: ClusterState,
+): Promise<Map<LogId, DataStanding>> {
   const { archive } = cluster;
   if (archive === undefined) return new Map();
   const found = await Promise.all(
@@ -208,14 +211,14 @@ export async function dataOf(cluster: Cluster, { logs }: Situation): Promise<Map
 /** A repository that fails, in whatever way, is a finding of its own. */
 async function standingOrNothing(archive: LogArchive, chain: Chain): Promise<DataStanding | undefined> {
   try {
-    const standing = await standingOf(archive, chain);
+    const standing = await assessArchive(archive, chain);
     return standing.whole === 0 && standing.upTo <= chain.trimPoint ? undefined : standing;
   } catch {
     return undefined;
   }
 }
 
-async function standingOf(archive: LogArchive, chain: Chain): Promise<DataStanding> {
+async function assessArchive(archive: LogArchive, chain: Chain): Promise<DataStanding> {
   const { logId, trimPoint, segments } = chain;
   const refs = await archive.segments(logId);
   let upTo: Position | undefined;
@@ -249,18 +252,18 @@ interface KnownTail {
 /** The tail of each log: what its sequencer has acknowledged, else what is known to be determined. */
 function tailOf(last: LastLoglet, { acknowledged }: Sequencers): KnownTail | undefined {
   // Without any copy, the start of the loglet would pass for its tail.
-  if (last.live.length === 0 && last.facts.segment?.loss === undefined) return undefined;
-  const tail = acknowledged.get(last.facts.logletId);
+  if (last.live.length === 0 && last.info.segment?.loss === undefined) return undefined;
+  const tail = acknowledged.get(last.info.logletId);
   return tail === undefined ? { tail: lowerBound(last), kind: 'lowerBound' } : { tail, kind: 'acknowledged' };
 }
 
 /** On a commit quorum of those who answer, or known by a store to have been acknowledged. */
-export function lowerBound({ facts, live }: LastLoglet): Position {
+export function lowerBound({ info, live }: LastLoglet): Position {
   const answers = live.map(({ serverId, state }) => tailAnswer(serverId, state));
-  const { durability } = facts;
+  const { durability } = info;
   const onQuorum =
-    durability === undefined ? facts.start : committedLowerBound({ ...facts, durability }, answers);
+    durability === undefined ? info.start : committedLowerBound({ ...info, durability }, answers);
   const bound = answers.map((answer) => answer.knownCommitted).reduce(largest, onQuorum);
-  const end = facts.segment?.loss?.from;
+  const end = info.segment?.loss?.from;
   return end !== undefined && end < bound ? end : bound;
 }

@@ -1,7 +1,7 @@
 import { nextCommand } from '../../../core/commandLine.ts';
 import { isPortError } from '../../../core/errors.ts';
+import type { ClusterState } from '../../../core/findings/clusterState.ts';
 import type { Finding, FindingCode } from '../../../core/findings/finding.ts';
-import type { Situation } from '../../../core/findings/situation.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
@@ -16,19 +16,19 @@ const HALF_DONE: ReadonlySet<FindingCode> = new Set(['LOG_STUCK_SEALED', 'LOG_NO
  * said beside it. While a server is silent nothing is said, for it may have the logs.
  */
 export async function withUnfinishedRestore(
-  seen: { readonly situation: Situation; readonly findings: readonly Finding[] },
+  seen: { readonly state: ClusterState; readonly findings: readonly Finding[] },
   repository: Repository | undefined,
 ): Promise<typeof seen> {
-  const { situation, findings } = seen;
-  const points = pointsIn(situation);
+  const { state, findings } = seen;
+  const points = pointsIn(state);
   if (repository === undefined || points.size === 0) return seen;
-  if ([...situation.servers.values()].some(({ state }) => state === 'unreachable')) return seen;
+  if ([...state.servers.values()].some(({ state }) => state === 'unreachable')) return seen;
   const open: Finding[] = [];
   const missing = new Set<LogId>();
   const mended = new Set<LogId>();
   for (const point of points) {
     const all = await logsOf(repository, point);
-    const logs = all.filter((logId) => !isThere(situation, point, logId));
+    const logs = all.filter((logId) => !isThere(state, point, logId));
     if (logs.length === 0) continue;
     for (const logId of logs) missing.add(logId);
     for (const logId of all) mended.add(logId);
@@ -42,11 +42,11 @@ export async function withUnfinishedRestore(
     ({ logId, code }) =>
       logId === undefined || !(missing.has(logId) || (mended.has(logId) && HALF_DONE.has(code))),
   );
-  const logs = situation.logs.filter(({ logId }) => !missing.has(logId));
-  return { situation: { ...situation, logs }, findings: [...open, ...others] };
+  const logs = state.logs.filter(({ logId }) => !missing.has(logId));
+  return { state: { ...state, logs }, findings: [...open, ...others] };
 }
 
-function pointsIn({ observation }: Situation): ReadonlySet<string> {
+function pointsIn({ observation }: ClusterState): ReadonlySet<string> {
   const points = new Set<string>();
   for (const { answer } of observation.servers) {
     if (answer.kind !== 'answered') continue;
@@ -57,7 +57,7 @@ function pointsIn({ observation }: Situation): ReadonlySet<string> {
 }
 
 /** A log that has gone on from there is not missing: its register is lost. */
-function isThere({ logs }: Situation, point: string, logId: LogId): boolean {
+function isThere({ logs }: ClusterState, point: string, logId: LogId): boolean {
   const log = logs.find((one) => one.logId === logId);
   if (log?.register !== undefined) return true;
   return log?.rebuilt.segments.some(({ logletId }) => !isRestoredFrom(point, logId, logletId)) ?? false;

@@ -32,15 +32,15 @@ interface Part extends Interval {
 export function chainFigure(log: AssessedLog): Markup {
   if (log.segments.length === 0) return html``;
   const rows = [
-    [log.chainFrom === 'register' ? 'In the MetaStore' : 'As the servers give it', partsOf(log)],
-    ['Missing now', lossesOf(log)],
+    [log.chainFrom === 'register' ? 'In the MetaStore' : 'As the servers give it', listParts(log)],
+    ['Missing now', listLosses(log)],
   ] as const;
   const parts = rows.flatMap(([, all]) => all);
   const positions = [...new Set(parts.flatMap(({ from, to }) => (to === undefined ? [from] : [from, to])))];
   positions.sort(ascending);
   // A column for each length between two positions. Three entries beside a million must still be seen: by their square root.
-  const columns = positions.map((position, place) => {
-    const length = Number((positions[place + 1] ?? position) - position);
+  const columns = positions.map((position, index) => {
+    const length = Number((positions[index + 1] ?? position) - position);
     return `minmax(max-content, ${Math.ceil(Math.sqrt(length)) + 1}fr)`;
   });
   const columnOf = (position = positions.at(-1)) => positions.indexOf(position ?? 0n) + 2;
@@ -67,11 +67,11 @@ export function chainFigure(log: AssessedLog): Markup {
 const MOST_PARTS = 12;
 const KEPT_AT_ENDS = 4;
 
-export function partsOf({ segments }: Pick<AssessedLog, 'segments'>): Part[] {
+export function listParts({ segments }: Pick<AssessedLog, 'segments'>): Part[] {
   const parts: Part[] = [];
   let first = 0;
-  for (const [place, { index, state, start: from, end: to }] of segments.entries()) {
-    const isBetween = place > 1 && place < segments.length - KEPT_AT_ENDS && segments.length > MOST_PARTS;
+  for (const [i, { index, state, start: from, end: to }] of segments.entries()) {
+    const isBetween = i > 1 && i < segments.length - KEPT_AT_ENDS && segments.length > MOST_PARTS;
     const before = parts.at(-1);
     const isFolded = isBetween && state === 'sealed' && before?.state === 'sealed';
     if (isFolded) parts.pop();
@@ -86,7 +86,7 @@ export function partsOf({ segments }: Pick<AssessedLog, 'segments'>): Part[] {
   return parts;
 }
 
-function lossesOf({ loss }: AssessedLog): Part[] {
+function listLosses({ loss }: AssessedLog): Part[] {
   return Object.entries(LOSSES).flatMap(([state, kind]) =>
     loss[kind].map((interval) => ({ name: state, state: state as State, ...interval })),
   );

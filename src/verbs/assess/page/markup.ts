@@ -11,7 +11,7 @@ type Part = string | number | Markup | readonly Markup[];
 
 /** A template whose values are escaped, in text and in quoted attributes alike, unless they are markup. */
 export function html(fixed: TemplateStringsArray, ...parts: readonly Part[]): Markup {
-  const text = fixed.map((piece, place) => piece + rendered(parts[place] ?? '')).join('');
+  const text = fixed.map((piece, index) => piece + rendered(parts[index] ?? '')).join('');
   return new Markup(text);
 }
 
@@ -46,8 +46,8 @@ export function inline(text: string): Markup {
   const pieces = text.split('`');
   // An odd one out is a character, not the start of code.
   if (pieces.length % 2 === 0) return words(text);
-  const parts = pieces.map((piece, place) =>
-    place % 2 === 1 ? html`<code>${code(piece)}</code>` : words(piece),
+  const parts = pieces.map((piece, index) =>
+    index % 2 === 1 ? html`<code>${code(piece)}</code>` : words(piece),
   );
   return html`${parts}`;
 }
@@ -68,5 +68,5 @@ function code(text: string): Markup {
 
 function breakable(word: string): Markup {
   const pieces = word.split(JOINTS).flatMap((piece) => piece.match(new RegExp(`.{1,${WHOLE}}`, 'gsu')) ?? []);
-  return html`${pieces.map((piece, place) => (place === 0 ? html`${piece}` : html`${new Markup('<wbr>')}${piece}`))}`;
+  return html`${pieces.map((piece, index) => (index === 0 ? html`${piece}` : html`${new Markup('<wbr>')}${piece}`))}`;
 }

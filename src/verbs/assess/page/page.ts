@@ -1,5 +1,5 @@
 import { durationText, momentText } from '../../../cli/text.ts';
-import { serviceOf } from '../../../core/findings/service.ts';
+import { describeService } from '../../../core/findings/service.ts';
 import { intervals, names, versionsText } from '../../../plans/text.ts';
 import { takingText } from '../logText.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
@@ -15,9 +15,9 @@ type Cell = string | Markup;
  */
 export function assessmentPage(assessment: Assessment): string {
   const { cluster, takenAt, causes, logs } = assessment;
-  const { tone, word } = verdictOf(assessment);
+  const { tone, word } = decideVerdict(assessment);
   const title = `Assessment of ${cluster.name}`;
-  const facts = {
+  const info = {
     Cluster: `${cluster.name} (${cluster.id})`,
     Taken: momentText(takenAt),
     Generation: cluster.generation === null ? 'not known' : String(cluster.generation.number),
@@ -37,8 +37,8 @@ export function assessmentPage(assessment: Assessment): string {
 <main>
 <header class="${tone}">
 <h1>${inline(title)}</h1>
-<p class="verdict"><strong class="word">${word}</strong> <span>${inline(serviceOf(assessment))}</span></p>
-<dl>${Object.entries(facts).map(([name, value]) => html`<div><dt>${name}</dt><dd>${inline(value)}</dd></div>`)}</dl>
+<p class="verdict"><strong class="word">${word}</strong> <span>${inline(describeService(assessment))}</span></p>
+<dl>${Object.entries(info).map(([name, value]) => html`<div><dt>${name}</dt><dd>${inline(value)}</dd></div>`)}</dl>
 </header>
 ${[
   section('What is wrong', findingsTable(causes.filter((one) => one.severity !== 'info'))),
@@ -59,7 +59,7 @@ ${[
 `.text;
 }
 
-function verdictOf({ verdict, causes }: Assessment): { readonly tone: Tone; readonly word: string } {
+function decideVerdict({ verdict, causes }: Assessment): { readonly tone: Tone; readonly word: string } {
   if (verdict === 'ok') return { tone: 'good', word: 'OK' };
   if (verdict === 'unreachable') return { tone: 'bad', word: 'UNKNOWN' };
   const isCritical = causes.some((one) => one.severity === 'critical');
@@ -218,8 +218,8 @@ function table(head: readonly string[], rows: readonly (readonly Cell[])[]): Mar
   if (rows.length === 0) return html``;
   const cells = (row: readonly Cell[]) =>
     row.map(
-      (cell, place) =>
-        html`<td data-label="${head[place] ?? ''}">${typeof cell === 'string' ? inline(cell) : cell}</td>`,
+      (cell, index) =>
+        html`<td data-label="${head[index] ?? ''}">${typeof cell === 'string' ? inline(cell) : cell}</td>`,
     );
   return html`<div class="wide"><table>
 <thead><tr>${head.map((title) => html`<th scope="col">${inline(title)}</th>`)}</tr></thead>

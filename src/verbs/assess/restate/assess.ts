@@ -1,27 +1,27 @@
 import { ignorePortError, isPortError } from '../../../core/errors.ts';
-import { causesOf } from '../../../core/findings/causes.ts';
+import { groupByCause } from '../../../core/findings/causes.ts';
 import { isFull } from '../../../core/findings/checks/metaStore.ts';
 import { logId as asLogId } from '../../../core/ids.ts';
-import { type RegisterSet, versionsOf } from '../../../core/registerSet.ts';
+import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { copiesIn, listGivenUp, mostCopies } from '../../../core/restate/endLog.ts';
 import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
 import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuildSet.ts';
 import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, type Chains, EPOCH_PREFIX, type Problem, serverIdOf } from '../../../core/restate/values.ts';
+import { CHAINS, type Chains, EPOCH_PREFIX, type Problem, toServerId } from '../../../core/restate/values.ts';
 import { judgeAppends, listRunning } from '../../../core/restate/workingCopies.ts';
-import { outdatedStore } from '../../../engines/restate/look.ts';
 import {
   observeRestate,
+  type RestateDeps,
   type RestateObservation,
-  type RestateParts,
 } from '../../../engines/restate/observe.ts';
+import { outdatedStore } from '../../../engines/restate/observeLogs.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { newestPoint } from '../newestPoint.ts';
 import type { Assessment, ReportedFinding } from '../result.ts';
-import { backupOf } from './backup.ts';
-import { assessCopies, type CopyFacts } from './copies.ts';
-import { findingsOf } from './findings.ts';
+import { assessBackup } from './backup.ts';
+import { assessCopies, type CopyInfo } from './copies.ts';
+import { runChecks } from './findings.ts';
 import { assessLog } from './logs.ts';
 import { assessNodes } from './servers.ts';
 
@@ -29,15 +29,15 @@ import { assessNodes } from './servers.ts';
 const PASSING_MS = 5_000;
 /** Of many logs, some log may be between two segments in every look. */
 const PATIENCE_MS = 20_000;
-const LOOK_AGAIN_MS = 250;
+const POLL_MS = 250;
 
 /** A read-only look at everything, also with most nodes dead. Nodes go by their names: people know them by nothing else. */
-export async function assessRestate(parts: RestateParts, clock: Clock): Promise<Assessment> {
+export async function assessRestate(deps: RestateDeps, clock: Clock): Promise<Assessment> {
   // Each finding has its own time: what is new in the last look is no more lasting than what was in the first.
   const firstSeenAt = new Map<string, number>();
   let deadline: number | undefined;
   for (;;) {
-    const seen = await lookOnce(parts, clock);
+    const seen = await assessOnce(deps, clock);
     const now = clock.now();
     const passing = new Map(
       seen.findings.filter((one) => mayPass(one, seen)).map((one) => [findingKey(one, seen), one]),
@@ -45,13 +45,13 @@ export async function assessRestate(parts: RestateParts, clock: Clock): Promise<
     for (const [key, finding] of passing) {
       if (firstSeenAt.has(key)) continue;
       firstSeenAt.set(key, now);
-      callIfSealed(parts, finding);
+      callIfSealed(deps, finding);
     }
     // From the end of the first look on, which can take longer than that where there are many logs.
     deadline ??= now + PATIENCE_MS;
     const haveLasted = [...passing.keys()].every((key) => now - (firstSeenAt.get(key) ?? now) > PASSING_MS);
     if (haveLasted || now > deadline) return seen;
-    await clock.sleep(LOOK_AGAIN_MS);
+    await clock.sleep(POLL_MS);
   }
 }
 
@@ -65,7 +65,7 @@ function findingKey({ code, logId, servers }: ReportedFinding, { logs, metaStore
  * Restate extends a sealed log with its next record: one to which nobody writes stays sealed, and is well. A call without effect makes a
  * record. Nobody waits for the answer: the next look shows what became of it.
  */
-function callIfSealed({ cluster }: RestateParts, { code, logId }: ReportedFinding): void {
+function callIfSealed({ cluster }: RestateDeps, { code, logId }: ReportedFinding): void {
   if (code === 'LOG_STUCK_SEALED') cluster.answers(Number(logId)).catch(() => undefined);
 }
 
@@ -82,41 +82,41 @@ function mayPass({ code, servers }: ReportedFinding, { logServers }: Assessment)
   );
 }
 
-async function lookOnce(parts: RestateParts, clock: Clock): Promise<Assessment> {
+async function assessOnce(deps: RestateDeps, clock: Clock): Promise<Assessment> {
   const extra = { useRepository: false, backups: [], dataDirs: [], stated: { nodes: [] } };
   const [observation, snapshotRepository, settings] = await Promise.all([
-    observeRestate(parts, extra),
-    parts.cluster.snapshotRepository(),
-    parts.cluster.settings(),
+    observeRestate(deps, extra),
+    deps.cluster.snapshotRepository(),
+    deps.cluster.settings(),
   ]);
   const { evidence, store } = observation;
   const rebuilt = rebuildSet(evidence);
-  const kept = await backupOf(parts.backups, rebuilt.identity, store.registers, clock.now());
-  const { lastVersion, behind, ageSeconds, last = null } = kept;
+  const saved = await assessBackup(deps.backups, rebuilt.identity, store.registers, clock.now());
+  const { lastVersion, behind, ageSeconds, last = null } = saved;
   const backup = { lastVersion, behind, ageSeconds, last };
   const fingerprint = rebuilt.identity?.fingerprint.toString();
-  const point = await newestPoint(parts.backups?.repository, fingerprint, clock.now());
-  const logs = await logsOf(parts.cluster, observation, rebuilt, backup);
-  const nodeFacts = await assessNodes(parts.cluster, observation, rebuilt, settings);
-  const copyFacts = await assessCopies({ parts, clock }, { observation, rebuilt, logs, settings });
-  const facts = {
+  const point = await newestPoint(deps.backups?.repository, fingerprint, clock.now());
+  const logs = await assessLogs(deps.cluster, observation, rebuilt, backup);
+  const nodeInfo = await assessNodes(deps.cluster, observation, rebuilt, settings);
+  const copyInfo = await assessCopies({ deps, clock }, { observation, rebuilt, logs, settings });
+  const state = {
     metaStore: {
       kind: store.kind === 'builtin' ? 'restate' : store.kind,
       health: store.state === 'serves' ? store.health.health : ('lost' as const),
       members: store.health.members,
       problem: store.detail ?? null,
-      registers: versionsOf(store.registers),
+      registers: listVersions(store.registers),
     },
-    logServers: nodeFacts.logServers,
+    logServers: nodeInfo.logServers,
     logs,
-    partitions: partitionsOf(observation, rebuilt, copyFacts),
+    partitions: assessPartitions(observation, rebuilt, copyInfo),
   };
   const chains = newestCopy(CHAINS, evidence.sets)?.set.chains;
-  const findings = findingsOf({
-    ...facts,
-    ...nodeFacts,
-    ...copyFacts,
-    kept,
+  const findings = runChecks({
+    ...state,
+    ...nodeInfo,
+    ...copyInfo,
+    saved,
     storeAccessFailure: store.accessFailure,
     givenUp: [...listGivenUp(rebuilt.nodes, chains)].map((id) => nameOf(rebuilt, id)),
     otherLoglets: rebuilt.logs.flatMap((log) => {
@@ -125,7 +125,7 @@ async function lookOnce(parts: RestateParts, clock: Clock): Promise<Assessment> 
     }),
     staleEpochs: findStaleEpochs(evidence),
     snapshotRepository,
-    outdated: await outdatedIn(parts.cluster, observation),
+    outdated: await outdatedIn(deps.cluster, observation),
     problems: [...rebuilt.problems.map(({ message }) => message), ...observation.damaged],
     appliedSchema: Math.max(0, ...(evidence.replicas ?? []).map(({ schemaVersion = 0 }) => schemaVersion)),
     isWithheld: chains?.isWithheld === true,
@@ -138,25 +138,25 @@ async function lookOnce(parts: RestateParts, clock: Clock): Promise<Assessment> 
   return {
     cluster: {
       id: rebuilt.identity?.fingerprint.toString() ?? 'unknown',
-      name: parts.name,
+      name: deps.name,
       engine: 'restate',
       generation: null,
     },
-    ...facts,
+    ...state,
     ...point,
     takenAt: clock.now(),
     backup,
     findings,
     snapshotRepository,
     causes: causesIn(findings),
-    next: isFull(facts.metaStore) ? null : nextOf(findings),
-    verdict: clusterVerdict(facts.logServers, findings),
+    next: isFull(state.metaStore) ? null : chooseNext(findings),
+    verdict: clusterVerdict(state.logServers, findings),
   };
 }
 
 /** Nodes go on learning while the store is read: what it lacks is asked for once more. */
 async function outdatedIn(
-  { registers }: RestateParts['cluster'],
+  { registers }: RestateDeps['cluster'],
   { store, nodes, evidence }: RestateObservation,
 ): Promise<string | undefined> {
   const { table } = evidence.sets.find(({ source }) => source === 'store') ?? {};
@@ -177,7 +177,7 @@ async function outdatedIn(
 }
 
 function versionsIn(registers: RegisterSet): ReadonlyMap<string, number> {
-  return new Map(Object.entries(versionsOf(registers)));
+  return new Map(Object.entries(listVersions(registers)));
 }
 
 const NOT_ON_LOG_SERVERS: Problem = {
@@ -186,8 +186,8 @@ const NOT_ON_LOG_SERVERS: Problem = {
     'The log has a loglet that is not on the log-servers, so only a backup or a running node can supply its chain.',
 };
 
-async function logsOf(
-  cluster: RestateParts['cluster'],
+async function assessLogs(
+  cluster: RestateDeps['cluster'],
   { nodes, evidence, store }: RestateObservation,
   rebuilt: RebuiltSet,
   backup: Assessment['backup'],
@@ -224,7 +224,7 @@ async function logsOf(
 }
 
 /** A reachable node finds the tail with the cluster's own connections, so it sees log-servers that this machine cannot reach. */
-async function isTailOpen(cluster: RestateParts['cluster'], logId: number): Promise<boolean> {
+async function isTailOpen(cluster: RestateDeps['cluster'], logId: number): Promise<boolean> {
   return (await ignorePortError(() => cluster.findTail(logId)))?.state === 'open';
 }
 
@@ -239,13 +239,13 @@ function findStaleEpochs(evidence: RestateObservation['evidence']): number[] {
 }
 
 function nameOf({ nodes }: RebuiltSet, id: number): string {
-  return nodes.find((node) => node.id === id)?.name ?? serverIdOf(id);
+  return nodes.find((node) => node.id === id)?.name ?? toServerId(id);
 }
 
-function partitionsOf(
+function assessPartitions(
   { evidence }: RestateObservation,
   rebuilt: RebuiltSet,
-  { partitionCopies }: CopyFacts,
+  { partitionCopies }: CopyInfo,
 ): NonNullable<Assessment['partitions']> {
   return (evidence.partitions ?? []).map(({ partitionId, leader, currentReplicaSet }) => {
     const own = (evidence.replicas ?? []).filter((one) => one.partitionId === partitionId);
@@ -276,19 +276,19 @@ function waitingCopies({ evidence }: RestateObservation, { nodes }: RebuiltSet, 
     const next = chains?.logs.get(partitionId)?.findLast(({ base }) => base <= appliedLsn + 1n);
     const mayBeGone = next === undefined || (next.kind === 'replicated' && next.nodeset.some(isLost));
     if (replay !== 'catching_up' || !mayBeGone) return [];
-    return { partitionId, node: byId.get(node.id)?.name ?? serverIdOf(node.id) };
+    return { partitionId, node: byId.get(node.id)?.name ?? toServerId(node.id) };
   });
 }
 
 /** Restate's `seal` and `reconfigure` take one log at a time: the first of them is named. */
 function causesIn(findings: Assessment['findings']): Assessment['causes'] {
-  return causesOf(findings).map((cause) => ({
+  return groupByCause(findings).map((cause) => ({
     ...cause,
     next: findings.find(({ code, next }) => code === cause.code && next !== null)?.next ?? null,
   }));
 }
 
-function nextOf(findings: Assessment['findings']): Assessment['next'] {
+function chooseNext(findings: Assessment['findings']): Assessment['next'] {
   // No other advice holds while the addresses lead to several clusters.
   const split = findings.filter(({ code }) => code === 'WRONG_CLUSTER');
   for (const { severity, code, playbook, next } of [...split, ...findings])

@@ -8,21 +8,21 @@ import type { SetBackups } from '../../../repository/registerSets.ts';
 import type { Assessment } from '../result.ts';
 
 /** How the newest backup stands to the registers. `lastVersion` and `behind` are of the chains and of all registers. */
-export interface KeptRegisters extends Readonly<Assessment['backup']> {
+export interface RegistersBackupState extends Readonly<Assessment['backup']> {
   /** Registers whose newest value is not in it. */
   readonly without: readonly string[];
   /** Why nothing is known of it. */
   readonly problem?: { readonly code: FindingCode; readonly message: string };
 }
 
-const NONE: KeptRegisters = { lastVersion: null, behind: null, ageSeconds: null, without: [] };
+const NONE: RegistersBackupState = { lastVersion: null, behind: null, ageSeconds: null, without: [] };
 
-export async function backupOf(
+export async function assessBackup(
   backups: SetBackups | undefined,
   identity: ClusterIdentity | undefined,
   registers: RegisterSet,
   now: number,
-): Promise<KeptRegisters> {
+): Promise<RegistersBackupState> {
   if (backups === undefined || identity === undefined) return NONE;
   try {
     const newest = await backups.find(identity.fingerprint);
@@ -57,6 +57,6 @@ export async function backupOf(
   }
 }
 
-function problem(code: FindingCode, message: string): KeptRegisters {
+function problem(code: FindingCode, message: string): RegistersBackupState {
   return { ...NONE, problem: { code, message } };
 }

@@ -3,7 +3,7 @@ import { configuredReplication, copiesIn } from '../../../core/restate/endLog.ts
 import type { NodeSettings } from '../../../core/restate/evidence.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, PARTITIONS, type Replication, serverIdOf } from '../../../core/restate/values.ts';
+import { CHAINS, PARTITIONS, type Replication, toServerId } from '../../../core/restate/values.ts';
 import { lastTrimmedLsn, listRunning, type StalledReplica } from '../../../core/restate/workingCopies.ts';
 import type { RestateContext, RestateObservation } from '../../../engines/restate/observe.ts';
 import { watchReplicas } from '../../../engines/restate/replicaProgress.ts';
@@ -21,7 +21,7 @@ export interface PartitionCopies {
   readonly trimmed: bigint;
 }
 
-export interface CopyFacts {
+export interface CopyInfo {
   /** Only partitions whose log takes records: the replicas of the others cannot advance. */
   readonly partitionCopies: readonly PartitionCopies[];
   readonly snapshots:
@@ -46,7 +46,7 @@ interface Observed {
 }
 
 /** Counts the copies that work, as opposed to the nodes that answer. */
-export async function assessCopies(context: RestateContext, observed: Observed): Promise<CopyFacts> {
+export async function assessCopies(context: RestateContext, observed: Observed): Promise<CopyInfo> {
   const { observation, rebuilt, settings } = observed;
   const { sets } = observation.evidence;
   const running = listRunning(observation.evidence);
@@ -85,9 +85,9 @@ async function countReplicas(
   const allStalled = await watchReplicas(context, { partitionIds, running });
   const setting = newestCopy(PARTITIONS, evidence.sets)?.set.table?.replication;
   const isMember = (id: number) => nodes.some((node) => node.id === id && node.storageState !== 'disabled');
-  const nameOf = (id: number) => nodes.find((node) => node.id === id)?.name ?? serverIdOf(id);
+  const nameOf = (id: number) => nodes.find((node) => node.id === id)?.name ?? toServerId(id);
   // Restate may have moved a partition while its replicas were watched.
-  const partitions = (await context.parts.cluster.partitions()) ?? evidence.partitions ?? [];
+  const partitions = (await context.deps.cluster.partitions()) ?? evidence.partitions ?? [];
   return partitions
     .filter(({ partitionId }) => partitionIds.includes(partitionId))
     .map(({ partitionId, currentReplicaSet: replicaSet }) => {
@@ -106,9 +106,9 @@ async function countReplicas(
 }
 
 async function checkSnapshots(
-  { parts: { partitionSnapshots: repository } }: RestateContext,
+  { deps: { partitionSnapshots: repository } }: RestateContext,
   trimmed: ReadonlyMap<number, bigint>,
-): Promise<CopyFacts['snapshots']> {
+): Promise<CopyInfo['snapshots']> {
   if (repository === undefined) return { state: 'not examined' };
   const { url } = repository;
   try {

@@ -4,15 +4,15 @@ import { listed } from '../../../core/logNames.ts';
 import { copiesIn } from '../../../core/restate/endLog.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { PartitionCopies } from './copies.ts';
-import type { Checks, Facts, Found } from './facts.ts';
 import { isDown, LOST_SERVERS } from './nodeFindings.ts';
+import type { Checks, Found, RestateState } from './state.ts';
 
 const REPAIR = nextCommand('repair');
 
 /** Findings about a cluster that works now, but has fewer working copies than it should. */
 export const COPY_CHECKS: Checks = {
-  PARTITION_UNDER_REPLICATED: (facts) =>
-    facts.partitionCopies
+  PARTITION_UNDER_REPLICATED: (state) =>
+    state.partitionCopies
       // An unreachable node has a finding of its own.
       .filter(
         ({ wanted, working, unreachable, stalled }) =>
@@ -20,7 +20,7 @@ export const COPY_CHECKS: Checks = {
       )
       .map((copies) => {
         const { partitionId, working, wanted, stalled } = copies;
-        const { message, ...advice } = explainShortfall(copies, facts);
+        const { message, ...advice } = explainShortfall(copies, state);
         return {
           logId: logId(String(partitionId)),
           servers: stalled.map(({ name }) => name),
@@ -56,10 +56,10 @@ export const COPY_CHECKS: Checks = {
     };
   },
 
-  REPLICATION_TOO_LOW: (facts) => {
-    const { actual, configured, nodes } = facts.replication;
-    const isAfterLoss = facts.givenUp.length > 0 && facts.copies.now < facts.copies.before;
-    if (actual === undefined || facts.isWithheld || isAfterLoss) return undefined;
+  REPLICATION_TOO_LOW: (state) => {
+    const { actual, configured, nodes } = state.replication;
+    const isAfterLoss = state.givenUp.length > 0 && state.copies.now < state.copies.before;
+    if (actual === undefined || state.isWithheld || isAfterLoss) return undefined;
     if (configured !== undefined && copiesIn(configured) > actual)
       return {
         message: `The cluster keeps ${actual === 1 ? 'a single copy' : `${actual} copies`} of its logs or partitions, although \`default-replication\` on its nodes is ${formatReplication(configured)}. Restate reads that setting only when a cluster is provisioned. The command raises the replication.`,
@@ -77,7 +77,7 @@ export const COPY_CHECKS: Checks = {
 /** Names a cause only if the evidence shows it. */
 function explainShortfall(
   { partitionId, working, stalled, trimmed }: PartitionCopies,
-  { snapshots, snapshotRepository, logServers }: Facts,
+  { snapshots, snapshotRepository, logServers }: RestateState,
 ): Found {
   const down = logServers
     .filter((server) => isDown(server) && server.node?.storage !== 'disabled')

@@ -10,15 +10,15 @@ import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';
 import { NO_LEADER } from '../../../engines/restate/observe.ts';
 import type { AssessedLog, ReportedFinding } from '../result.ts';
 import { COPY_CHECKS } from './copyFindings.ts';
-import type { Checks, Facts } from './facts.ts';
 import { isDown, LOST_SERVERS, NODE_CHECKS } from './nodeFindings.ts';
+import type { Checks, RestateState } from './state.ts';
 
 /** Every check is asked, whatever the others say; the worst comes first. */
-export function findingsOf(facts: Facts): ReportedFinding[] {
+export function runChecks(state: RestateState): ReportedFinding[] {
   const found = Object.entries({ ...CHECKS, ...NODE_CHECKS, ...COPY_CHECKS }).flatMap(([code, check]) =>
-    [check(facts) ?? []].flat().map((one) => ({ code: code as FindingCode, ...one })),
+    [check(state) ?? []].flat().map((one) => ({ code: code as FindingCode, ...one })),
   );
-  return [...found, ...[facts.kept.problem ?? []].flat()]
+  return [...found, ...[state.saved.problem ?? []].flat()]
     .map((one) => ({ severity: EXPLAINED[one.code].severity, playbook: null, next: null, ...one }))
     .sort(worstFirst);
 }
@@ -28,9 +28,9 @@ const BACKUP = nextCommand('backup', '--follow');
 const LOG_STUCK = 'restate-log-stuck';
 
 const CHECKS: Checks = {
-  METASTORE_LOST: (facts) => {
-    const { metaStore, logServers } = facts;
-    if (metaStore.health !== 'lost' || isStoreHidden(facts)) return undefined;
+  METASTORE_LOST: (state) => {
+    const { metaStore, logServers } = state;
+    if (metaStore.health !== 'lost' || isStoreHidden(state)) return undefined;
     const remembering = logServers.filter(({ node }) => Object.keys(node?.remembers ?? {}).length > 0);
     const [verb, them] = remembering.length === 1 ? ['remembers', 'it'] : ['remember', 'them'];
     const from =
@@ -94,14 +94,14 @@ const CHECKS: Checks = {
       }));
   },
 
-  LOGLET_UNSEALABLE: (facts) =>
-    withLast(facts)
+  LOGLET_UNSEALABLE: (state) =>
+    withLast(state)
       .filter(({ last }) => last.sealable === false)
       .map(({ logId, last }) => ({
         playbook: LOST_SERVERS,
         logId,
         servers: silentIn(last),
-        message: `Log ${logId} cannot be ended: ${whoAnswers(last)}. With replication ${last.durability}, records may be on the others alone. Bring one back. If they are gone for good, all logs can go on without them in one plan, which says what is lost.`,
+        message: `Log ${logId} cannot be ended: ${describeResponders(last)}. With replication ${last.durability}, records may be on the others alone. Bring one back. If they are gone for good, all logs can go on without them in one plan, which says what is lost.`,
         next: nextCommand('rebuild-metastore', '--without-silent'),
       })),
 
@@ -114,18 +114,18 @@ const CHECKS: Checks = {
         }
       : undefined,
 
-  LOG_STUCK_SEALED: (facts) =>
-    stuckLogs(facts, 'nothing: sealed').map(({ logId, segments }) => ({
+  LOG_STUCK_SEALED: (state) =>
+    stuckLogs(state, 'nothing: sealed').map(({ logId, segments }) => ({
       playbook: LOG_STUCK,
       logId,
       message: `Log ${logId} takes no records: its last loglet ${segments.at(-1)?.logletId ?? ''} is sealed, and its chain goes no further. No record is lost by it.`,
       next: nextCommand('reconfigure', logId),
     })),
 
-  LOG_NOT_WRITABLE: (facts) =>
-    stuckLogs(facts, 'nothing: members missing').map(({ logId, segments }) => {
+  LOG_NOT_WRITABLE: (state) =>
+    stuckLogs(state, 'nothing: members missing').map(({ logId, segments }) => {
       // One that waits for the store answers for what it holds, and takes nothing.
-      const find = (id: string) => facts.logServers.find((one) => one.id === id);
+      const find = (id: string) => state.logServers.find((one) => one.id === id);
       const nodeset = segments.at(-1)?.nodeset ?? [];
       const servers = nodeset.filter((id) => find(id)?.state !== 'ok' || find(id)?.node?.isStorageFailed);
       const failed = servers.find((id) => find(id)?.node?.isStorageFailed);
@@ -153,8 +153,8 @@ const CHECKS: Checks = {
       };
     }),
 
-  LOGLET_ONE_LOSS_FROM_UNSEALABLE: (facts) =>
-    withLast(facts)
+  LOGLET_ONE_LOSS_FROM_UNSEALABLE: (state) =>
+    withLast(state)
       .filter(({ last }) => last.lossesUntilUnsealable === 1)
       .map(({ logId, last }) => ({
         // With every node there it is what the replication was chosen to give.
@@ -222,7 +222,7 @@ const CHECKS: Checks = {
     };
   },
 
-  BACKUP_MISSING: ({ kept: { lastVersion, problem } }) =>
+  BACKUP_MISSING: ({ saved: { lastVersion, problem } }) =>
     lastVersion === null && problem === undefined
       ? {
           message: `There is no backup of the registers: ${SCHEMA} (your deployments) and the cluster's features are on no log-server, and cannot be recovered without one.`,
@@ -230,7 +230,7 @@ const CHECKS: Checks = {
         }
       : undefined,
 
-  BACKUP_BEHIND: ({ kept: { lastVersion, without, problem } }) =>
+  BACKUP_BEHIND: ({ saved: { lastVersion, without, problem } }) =>
     lastVersion !== null && problem === undefined && without.length > 0
       ? { message: `The newest backup is older than ${listed(registersIn(without))}.`, next: BACKUP }
       : undefined,
@@ -270,14 +270,14 @@ const CHECKS: Checks = {
 };
 
 /** Whether the store could not be read only because this machine was refused. */
-function isStoreHidden({ storeAccessFailure, logServers, metaStore }: Facts): boolean {
+function isStoreHidden({ storeAccessFailure, logServers, metaStore }: RestateState): boolean {
   if (metaStore.kind === 'etcd') return storeAccessFailure !== undefined;
   const isRefused = logServers.some(({ node }) => node?.accessFailure !== undefined);
   return isRefused && logServers.every(({ state }) => state === 'unreachable');
 }
 
 /** The logs whose last loglet can be judged. That of a log with a node that refuses us cannot. */
-function withLast({ logs, logServers }: Facts) {
+function withLast({ logs, logServers }: RestateState) {
   const refusing = logServers.filter(({ node }) => node?.accessFailure !== undefined).map(({ id }) => id);
   return logs.flatMap(({ logId, segments, taking }) => {
     const last = segments.at(-1);
@@ -296,8 +296,8 @@ function registersIn(keys: readonly string[]): string[] {
 
 /** `MEMBER` is the status that Restate's metadata server reports. */
 function serves(
-  { kind }: Facts['metaStore'],
-  { state, detail }: Facts['metaStore']['members'][number],
+  { kind }: RestateState['metaStore'],
+  { state, detail }: RestateState['metaStore']['members'][number],
 ): boolean {
   return state === 'ok' && (kind === 'etcd' || detail?.startsWith('MEMBER') === true);
 }
@@ -311,7 +311,7 @@ function playbookFor(kind: string, isRemembered: boolean): { readonly playbook?:
 }
 
 /** With the store lost, or segments withheld, there is one thing to do, and this is not it; nor where a log cannot be ended. */
-function stuckLogs({ logs, metaStore, outdated, isWithheld }: Facts, taking: string): AssessedLog[] {
+function stuckLogs({ logs, metaStore, outdated, isWithheld }: RestateState, taking: string): AssessedLog[] {
   if (metaStore.health === 'lost' || outdated !== undefined || isWithheld) return [];
   return logs.filter((log) => log.taking === taking && log.segments.at(-1)?.sealable !== false);
 }
@@ -320,7 +320,7 @@ function silentIn({ nodeset, responders }: AssessedLog['segments'][number]): str
   return nodeset.filter((id) => !responders.includes(id));
 }
 
-function whoAnswers({ nodeset, responders }: AssessedLog['segments'][number]): string {
+function describeResponders({ nodeset, responders }: AssessedLog['segments'][number]): string {
   const who = responders.length === 0 ? 'none' : `only ${listed(responders)}`;
   return `${who} of ${listed(nodeset)} ${responders.length < 2 ? 'answers' : 'answer'}`;
 }

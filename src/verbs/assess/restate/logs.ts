@@ -10,11 +10,11 @@ import {
 import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuiltLog.ts';
 import {
   type ClusterNode,
-  nodeIdOf,
+  decideVerdict,
   type Problem,
   type Segment,
-  serverIdOf,
-  verdictOf,
+  toNodeId,
+  toServerId,
 } from '../../../core/restate/values.ts';
 import type { judgeAppends } from '../../../core/restate/workingCopies.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
@@ -45,7 +45,7 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
     one.segment.kind === 'replicated' ? [{ ...one, segment: one.segment }] : [],
   );
   const [first, last] = [loglets[0], loglets.at(-1)];
-  const margin = last && marginOf(last.segment, context);
+  const margin = last && computeMargin(last.segment, context);
   const writable = context.appends === 'yes';
   const isSealed = log.last === 'sealed' || log.last === 'sealed in the chain';
   return {
@@ -55,7 +55,7 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
     writable,
     backup,
     data: null,
-    trimPoint: first === undefined ? 0n : first.segment.base + (first.look?.trimPoint ?? 0n),
+    trimPoint: first === undefined ? 0n : first.segment.base + (first.observed?.trimPoint ?? 0n),
     verdict: log.verdict,
     sealable: margin?.majority ?? 'no',
     ...tailOf(last, isSealed),
@@ -73,7 +73,7 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
       unknownOutcomeResolved: log.atRisk?.to === undefined ? [] : [log.atRisk],
     },
     ifMetaStoreLost: {
-      verdict: verdictOf(problems),
+      verdict: decideVerdict(problems),
       problems: problems.map(({ message }) => message),
       wouldSettle: problems.flatMap(({ wouldSettle = [] }) =>
         wouldSettle.map((set) => set.map((id) => nameIn(context, Number(id.slice(1))))),
@@ -92,12 +92,12 @@ function tailOf(
   last: RebuiltSegment | undefined,
   isSealed: boolean,
 ): Pick<AssessedLog, 'tail' | 'tailKind' | 'tailIfSealed'> {
-  const { segment, end, look } = last ?? {};
-  if (segment === undefined || (end === undefined && look === undefined))
+  const { segment, end, observed } = last ?? {};
+  if (segment === undefined || (end === undefined && observed === undefined))
     return { tail: null, tailKind: 'unknown', tailIfSealed: null };
-  if (end !== undefined || look === undefined)
+  if (end !== undefined || observed === undefined)
     return { tail: end ?? null, tailKind: 'lowerBound', tailIfSealed: end ?? null };
-  const { committed, reachable } = look.bounds;
+  const { committed, reachable } = observed.bounds;
   return {
     tail: segment.base + committed - 1n,
     tailKind: 'lowerBound',
@@ -106,35 +106,35 @@ function tailOf(
 }
 
 function assessSegment(
-  { segment, end, look }: RebuiltSegment & { readonly segment: Loglet },
+  { segment, end, observed }: RebuiltSegment & { readonly segment: Loglet },
   { lost }: RebuiltLog,
   context: LogContext,
 ): AssessedSegment {
   const { base, index, replication, nodeset } = segment;
-  const margin = marginOf(segment, context);
+  const margin = computeMargin(segment, context);
   const members = effectiveNodeset(membersOf(nodeset, context.nodes));
   return {
     index,
     logletId: logletName(segment.logletId),
     start: base,
     end: end ?? null,
-    state: end !== undefined || look?.state === 'sealed' ? 'sealed' : 'active',
+    state: end !== undefined || observed?.state === 'sealed' ? 'sealed' : 'active',
     durability: formatReplication(replication),
     nodeset: nodeset.map((id) => nameIn(context, id)),
     responders: nodeset.filter((id) => context.alive.has(id)).map((id) => nameIn(context, id)),
     sealable: margin.sealable,
     lossesUntilUnsealable: margin.losses ?? null,
-    underReplicated: members.some(({ serverId }) => !isUp(context, nodeIdOf(serverId))),
+    underReplicated: members.some(({ serverId }) => !isUp(context, toNodeId(serverId))),
     missing: lost.filter(({ from }) => from >= base && (end === undefined || from < end)),
   };
 }
 
-function marginOf(
+function computeMargin(
   { nodeset, replication }: Loglet,
   context: LogContext,
 ): Margin & { readonly majority: ReturnType<typeof fMajority> } {
   const members = membersOf(nodeset, context.nodes);
-  const answering = new Set<ServerId>(nodeset.filter((id) => isUp(context, id)).map(serverIdOf));
+  const answering = new Set<ServerId>(nodeset.filter((id) => isUp(context, id)).map(toServerId));
   const margin = marginIn(sealSystem(replication, members), members, answering);
   const majority = fMajority(replication, members, answering);
   return { ...margin, majority, sealable: majority !== 'no' };
@@ -145,5 +145,5 @@ function isUp({ alive, running }: LogContext, id: number): boolean {
 }
 
 function nameIn({ nodes }: LogContext, id: number): string {
-  return nodes.find((node) => node.id === id)?.name ?? serverIdOf(id);
+  return nodes.find((node) => node.id === id)?.name ?? toServerId(id);
 }

@@ -2,23 +2,23 @@ import { nextCommand } from '../../../core/commandLine.ts';
 import type { AccessFailure } from '../../../core/evidence.ts';
 import { listed } from '../../../core/logNames.ts';
 import type { AssessedServer } from '../result.ts';
-import type { Checks, Facts, Found } from './facts.ts';
+import type { Checks, Found, RestateState } from './state.ts';
 
 export const LOST_SERVERS = 'restate-logserver-lost';
 const DOCTOR = nextCommand('doctor');
 
 /** Findings about single nodes and their addresses. */
 export const NODE_CHECKS: Checks = {
-  WRONG_CLUSTER: (facts) => [
-    ...facts.logServers
+  WRONG_CLUSTER: (state) => [
+    ...state.logServers
       .filter(({ state }) => state === 'foreign')
       .map((server) => ({
         severity: 'critical' as const,
         servers: [server.id],
-        message: describeForeign(server, facts),
+        message: describeForeign(server, state),
         next: DOCTOR,
       })),
-    ...facts.foreignAddresses.map((address) => ({
+    ...state.foreignAddresses.map((address) => ({
       severity: 'critical' as const,
       servers: [address],
       message: `The nodes list ${address} in \`metadata-client.addresses\`, but another cluster with the same name answers there. A node that restarts may join it. Stop that cluster, or remove the address from the nodes' settings.`,
@@ -26,16 +26,16 @@ export const NODE_CHECKS: Checks = {
     })),
   ],
 
-  CREDENTIALS_REFUSED: (facts) =>
+  CREDENTIALS_REFUSED: (state) =>
     reportAccessFailures(
-      facts,
+      state,
       'credentials',
       (who) => `${who} refused the credentials of this machine. Correct them in the configuration.`,
     ),
 
-  TLS_FAILED: (facts) =>
+  TLS_FAILED: (state) =>
     reportAccessFailures(
-      facts,
+      state,
       'tls',
       (who) =>
         `The TLS handshake with ${who} failed. Check the address, \`caFile\`, \`certFile\` and \`keyFile\` in the configuration.`,
@@ -103,7 +103,7 @@ function describeDown({ id, node }: AssessedServer): Found {
   };
 }
 
-function describeForeign({ id, detail = '' }: AssessedServer, { renamed }: Facts): string {
+function describeForeign({ id, detail = '' }: AssessedServer, { renamed }: RestateState): string {
   const rename = renamed.find(({ name }) => name === id);
   if (rename === undefined)
     return `${id} is part of another cluster: ${detail}. If \`restatectl provision\` was run on lost metadata, stop that node now: it writes over its old log-store.`;
@@ -112,7 +112,7 @@ function describeForeign({ id, detail = '' }: AssessedServer, { renamed }: Facts
 }
 
 function reportAccessFailures(
-  { logServers, metaStore, storeAccessFailure }: Facts,
+  { logServers, metaStore, storeAccessFailure }: RestateState,
   kind: AccessFailure,
   describe: (who: string) => string,
 ): Found[] {

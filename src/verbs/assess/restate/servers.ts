@@ -1,18 +1,18 @@
-import { versionsOf } from '../../../core/registerSet.ts';
+import { listVersions } from '../../../core/registerSet.ts';
 import type { NodeEvidence, NodeSettings } from '../../../core/restate/evidence.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
 import { nodeIdAt, sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { describeSign, showsParticipation } from '../../../core/restate/signsOfLife.ts';
-import { NODES, serverIdOf } from '../../../core/restate/values.ts';
+import { NODES, toServerId } from '../../../core/restate/values.ts';
 import { awaitsMembership } from '../../../core/restate/workingCopies.ts';
 import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { formatIncarnation } from '../../../engines/restate/format/flexbuffers.ts';
-import { cachedNodes, lookAtMetadataAddresses } from '../../../engines/restate/identity.ts';
+import { cachedNodes, checkMetadataAddresses } from '../../../engines/restate/identity.ts';
 import type { RestateObservation } from '../../../engines/restate/observe.ts';
 import type { AssessedServer } from '../result.ts';
 
-export interface NodeFacts {
+export interface NodeInfo {
   readonly logServers: readonly AssessedServer[];
   /** Configured addresses that no node of the cluster uses any more. `movedTo` is absent if the node was removed. */
   readonly outdatedAddresses: readonly {
@@ -34,58 +34,59 @@ export async function assessNodes(
   observation: RestateObservation,
   rebuilt: RebuiltSet,
   settings: readonly NodeSettings[],
-): Promise<NodeFacts> {
+): Promise<NodeInfo> {
   const outdatedAddresses = observation.nodes.flatMap(
-    (look) => findOutdated(look, observation, rebuilt) ?? [],
+    (observed) => findOutdated(observed, observation, rebuilt) ?? [],
   );
-  const current = observation.nodes.filter((look) =>
-    outdatedAddresses.every(({ address }) => address !== look.address),
+  const current = observation.nodes.filter((observed) =>
+    outdatedAddresses.every(({ address }) => address !== observed.address),
   );
-  const others = await lookAtMetadataAddresses(cluster, {
-    looks: observation.nodes,
+  const others = await checkMetadataAddresses(cluster, {
+    observed: observation.nodes,
     nodes: rebuilt.nodes,
     settings,
   });
-  const isNamesake = (look: NodeEvidence) => cachedNodes(look)?.clusterName === rebuilt.identity?.name;
+  const isNamesake = (observed: NodeEvidence) =>
+    cachedNodes(observed)?.clusterName === rebuilt.identity?.name;
   return {
-    logServers: current.map((look) => assessServer(look, observation, rebuilt)),
+    logServers: current.map((observed) => assessServer(observed, observation, rebuilt)),
     outdatedAddresses,
     outsideStore: rebuilt.nodes
       .filter((node) =>
-        observation.evidence.looks.some(
+        observation.evidence.observed.some(
           ({ ident }) => ident && observation.store.kind === 'builtin' && awaitsMembership(ident, [node]),
         ),
       )
       .map(({ name }) => name),
     renamed: current
-      .filter((look) => isForeign(look, rebuilt))
-      .flatMap((look) => findRename(look, observation) ?? []),
+      .filter((observed) => isForeign(observed, rebuilt))
+      .flatMap((observed) => findRename(observed, observation) ?? []),
     foreignAddresses: others
-      .filter((look) => isForeign(look, rebuilt) && isNamesake(look))
+      .filter((observed) => isForeign(observed, rebuilt) && isNamesake(observed))
       .map(({ address }) => address),
   };
 }
 
-function isForeign(look: NodeEvidence, { identity }: RebuiltSet): boolean {
-  const own = cachedNodes(look)?.fingerprint;
+function isForeign(observed: NodeEvidence, { identity }: RebuiltSet): boolean {
+  const own = cachedNodes(observed)?.fingerprint;
   return own !== undefined && identity !== undefined && own !== identity.fingerprint;
 }
 
 function findOutdated(
   { address, answer }: NodeEvidence,
-  { evidence, nodes: looks, places }: RestateObservation,
+  { evidence, nodes: observed, locations }: RestateObservation,
   rebuilt: RebuiltSet,
-): NodeFacts['outdatedAddresses'][number] | undefined {
+): NodeInfo['outdatedAddresses'][number] | undefined {
   // Only the current nodes configuration of this very cluster can show that an address is no longer used.
   const listed = newestCopy(NODES, evidence.sets)?.set.nodes;
   if (answer.kind === 'answered' || answer.accessFailure !== undefined || listed === undefined)
     return undefined;
-  const joined = looks.flatMap((look) =>
-    look.answer.kind === 'answered' ? (look.answer.ident.node?.id ?? []) : [],
+  const joined = observed.flatMap((observed) =>
+    observed.answer.kind === 'answered' ? (observed.answer.ident.node?.id ?? []) : [],
   );
-  if (joined.length === 0 || looks.some((look) => isForeign(look, rebuilt))) return undefined;
+  if (joined.length === 0 || observed.some((observed) => isForeign(observed, rebuilt))) return undefined;
   if (listed.nodes.some((node) => sameAddress(node.address, address))) return undefined;
-  const name = places.find((place) => sameAddress(place.address, address))?.name ?? address;
+  const name = locations.find((node) => sameAddress(node.address, address))?.name ?? address;
   const id = nodeIdAt(evidence, listed.nodes, address);
   const owner = listed.nodes.find((node) => node.id === id || node.name === name);
   if (owner === undefined) return { name, address };
@@ -93,38 +94,38 @@ function findOutdated(
 }
 
 function findRename(
-  look: NodeEvidence,
-  { places }: RestateObservation,
-): NodeFacts['renamed'][number] | undefined {
-  const id = look.answer.kind === 'answered' ? look.answer.ident.node?.id : undefined;
-  const newName = cachedNodes(look)?.nodes.find((node) => node.id === id)?.name;
-  const place = places.find(({ address }) => sameAddress(address, look.address));
+  observed: NodeEvidence,
+  { locations }: RestateObservation,
+): NodeInfo['renamed'][number] | undefined {
+  const id = observed.answer.kind === 'answered' ? observed.answer.ident.node?.id : undefined;
+  const newName = cachedNodes(observed)?.nodes.find((node) => node.id === id)?.name;
+  const node = locations.find(({ address }) => sameAddress(address, observed.address));
   // Without `nodes` in the configuration, a place is named by its address.
-  if (newName === undefined || place === undefined || [newName, place.address].includes(place.name))
+  if (newName === undefined || node === undefined || [newName, node.address].includes(node.name))
     return undefined;
-  return { name: place.name, newName, ...(place.dataDir !== undefined && { dataDir: place.dataDir }) };
+  return { name: node.name, newName, ...(node.dataDir !== undefined && { dataDir: node.dataDir }) };
 }
 
 function assessServer(
-  look: NodeEvidence,
-  { evidence, places }: RestateObservation,
+  observed: NodeEvidence,
+  { evidence, locations }: RestateObservation,
   rebuilt: RebuiltSet,
 ): AssessedServer {
-  const { address, answer } = look;
+  const { address, answer } = observed;
   const id = nodeIdAt(evidence, rebuilt.nodes, address);
   const known = rebuilt.nodes.find((node) => node.id === id);
-  const configured = places.find((place) => place.address === address)?.name;
+  const configured = locations.find((node) => node.address === address)?.name;
   const head = {
     // The id of a foreign node means nothing in this cluster.
-    id: (isForeign(look, rebuilt) ? configured : undefined) ?? known?.name ?? configured ?? address,
+    id: (isForeign(observed, rebuilt) ? configured : undefined) ?? known?.name ?? configured ?? address,
     location: known?.location.replaceAll('.', '/') ?? '',
     generation: null,
   };
   const node = {
-    id: id === undefined ? null : serverIdOf(id),
+    id: id === undefined ? null : toServerId(id),
     address,
     storage: known?.storageState ?? null,
-    remembers: answer.kind === 'silent' ? {} : versionsOf(answer.caches),
+    remembers: answer.kind === 'silent' ? {} : listVersions(answer.caches),
   };
   if (answer.kind === 'silent') {
     const { reason: detail, accessFailure } = answer;
@@ -135,8 +136,8 @@ function assessServer(
     };
     return { ...head, state: 'unreachable', detail, node: { ...node, ...signs } };
   }
-  if (isForeign(look, rebuilt))
-    return { ...head, state: 'foreign', detail: `fingerprint ${cachedNodes(look)?.fingerprint}`, node };
+  if (isForeign(observed, rebuilt))
+    return { ...head, state: 'foreign', detail: `fingerprint ${cachedNodes(observed)?.fingerprint}`, node };
   const { ident } = answer;
   if (ident.node === undefined)
     return { ...head, state: 'waiting', detail: `${ident.status}, ${ident.metadataServer}`, node };

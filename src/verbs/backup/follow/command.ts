@@ -8,15 +8,15 @@ import { describeGeneration } from '../../../core/generation.ts';
 import { backupDeps, setBackupDeps } from '../../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../../engines/connection.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
-import { ownRepository, requirementsOf } from '../../../engines/native/ownRepository.ts';
-import { ownKeyOf, pointsOf } from '../../../engines/restorePoints.ts';
+import { ownRepository, readRequirements } from '../../../engines/native/ownRepository.ts';
+import { openPoints, ownClusterKey } from '../../../engines/restorePoints.ts';
 import { versionsText } from '../../../plans/text.ts';
 import type { RepositoryGuarantees } from '../../../repository/Repository.ts';
 import { openWebhook } from '../../assess/webhook.ts';
 import { createPoint } from '../../restore-point/create.ts';
 import { type BackupFollower, Follower } from './follow.ts';
 import type { Alarms } from './log.ts';
-import { metricsOf } from './metrics.ts';
+import { listMetrics } from './metrics.ts';
 import { PointKeeper } from './points.ts';
 import { SetFollower } from './restate.ts';
 import { backOff, FOLLOW_DEFAULTS, type FollowDeps, type FollowEvent } from './status.ts';
@@ -30,25 +30,25 @@ export type BackupApp = Cli & Files & Clusters & Endpoints & Servers;
 export async function follow(app: BackupApp, connection: AnyConnection, options: Options): Promise<ExitCode> {
   if (options.texts('log').length > 0) throw usageError('--follow follows every log; leave --log out.');
   const webhook = await openWebhook(app, options);
-  const tell = (event: FollowEvent) => {
-    app.out.line(event, lineOf(event));
+  const emit = (event: FollowEvent) => {
+    app.out.line(event, formatEvent(event));
     if (event.event === 'alarm' || event.event === 'cleared') webhook({ ...event, code: event.kind });
   };
   const begun =
     connection.engine === 'restate'
-      ? await beginRestate(app, connection, { options, tell })
-      : await beginNative(app, connection, { options, tell });
+      ? await beginRestate(app, connection, { options, emit })
+      : await beginNative(app, connection, { options, emit });
   if (begun === undefined) return EXIT.interrupted;
   const { follower, repositoryId, repository } = begun;
   const metrics = await serveMetrics(app, options, follower);
   const { problems, ...guarantees } = begun.guarantees;
-  tell({ event: 'started', repository, repositoryId, guarantees, problems, metrics });
-  const keeper = keeperOf(app, connection, { options, tell, alarms: follower.alarms });
+  emit({ event: 'started', repository, repositoryId, guarantees, problems, metrics });
+  const keeper = createKeeper(app, connection, { options, emit, alarms: follower.alarms });
   await Promise.all([
     follower.run(app.signal, heartbeat(app, options.text('heartbeatUrl'), follower)),
     keeper?.run(app.signal),
   ]);
-  return lastWord(follower, tell);
+  return lastWord(follower, emit);
 }
 
 interface Begun {
@@ -60,21 +60,21 @@ interface Begun {
 
 interface Asked {
   readonly options: Options;
-  readonly tell: (event: FollowEvent) => void;
+  readonly emit: (event: FollowEvent) => void;
 }
 
 async function beginNative(
   app: BackupApp,
   connection: Connection,
-  { options, tell }: Asked,
+  { options, emit }: Asked,
 ): Promise<Begun | undefined> {
   const { snapshots } = backupDeps(connection);
-  const deps: FollowDeps = { cluster: connection.cluster, snapshots, options: optionsOf(options), tell };
+  const deps: FollowDeps = { cluster: connection.cluster, snapshots, options: parseOptions(options), emit };
   const config = await app.readText(connection.config.file);
   // Transient failures are retried. Wrong credentials and a missing bucket fail at once.
   const prepared = await whenReady(deps.cluster, app.signal, async () => {
     const guarantees = await snapshots.repository.probe();
-    const repositoryId = await ownRepository(snapshots, await requirementsOf(deps.cluster));
+    const repositoryId = await ownRepository(snapshots, await readRequirements(deps.cluster));
     await snapshots.saveConfig(config);
     await deps.cluster.metaStore.list();
     return { guarantees, repositoryId };
@@ -87,24 +87,24 @@ async function beginNative(
 async function beginRestate(
   { signal }: BackupApp,
   connection: RestateConnection,
-  { options, tell }: Asked,
+  { options, emit }: Asked,
 ): Promise<Begun | undefined> {
   const deps = setBackupDeps(connection);
   const { repository } = deps.backups;
   const guarantees = await whenReady(connection, signal, () => repository.probe());
   if (guarantees === undefined) return undefined;
-  const { checkMs } = optionsOf(options);
-  const follower = new SetFollower({ ...deps, clock: connection.clock, checkMs, tell }, guarantees);
+  const { checkMs } = parseOptions(options);
+  const follower = new SetFollower({ ...deps, clock: connection.clock, checkMs, emit }, guarantees);
   return { follower, guarantees, repository: repository.url, repositoryId: null };
 }
 
 const POINTS = { keep: 100, keepMs: 86_400_000 } as const;
 
 /** `--restore-points`: one moment of the whole cluster at intervals, beside every version of the chains. */
-function keeperOf(
+function createKeeper(
   app: BackupApp,
   connection: AnyConnection,
-  { options, tell, alarms }: Asked & { readonly alarms: Alarms },
+  { options, emit, alarms }: Asked & { readonly alarms: Alarms },
 ): PointKeeper | undefined {
   const everyMs = options.duration('restorePoints');
   const keep = options.count('keepPoints', 1);
@@ -113,14 +113,14 @@ function keeperOf(
     if (keep === undefined && keepMs === undefined) return undefined;
     throw usageError('--keep-points and --keep-points-for belong to --restore-points.');
   }
-  const key = ownKeyOf(connection);
+  const key = ownClusterKey(connection);
   return new PointKeeper(
     {
-      points: pointsOf(connection),
+      points: openPoints(connection),
       clock: app.clock,
       reporter: app.reporter,
       alarms,
-      tell,
+      emit,
       ...(key !== undefined && { cluster: key }),
       make: () => createPoint(app, connection),
     },
@@ -128,7 +128,7 @@ function keeperOf(
   );
 }
 
-function optionsOf(options: Options): FollowDeps['options'] {
+function parseOptions(options: Options): FollowDeps['options'] {
   const [check, assess] = [options.count('checkEvery', 1), options.count('assessEvery')];
   return {
     ...FOLLOW_DEFAULTS,
@@ -148,7 +148,7 @@ async function serveMetrics(
   const server = await app.serveMetrics({
     host: options.text('metricsHost') ?? '127.0.0.1',
     port,
-    metrics: () => metricsOf(follower.status(), app.clock.now()),
+    metrics: () => listMetrics(follower.status(), app.clock.now()),
     isHealthy: () => follower.status().isBackedUp,
   });
   app.defer(() => server.stop());
@@ -171,11 +171,11 @@ function heartbeat(app: BackupApp, url: string | undefined, follower: BackupFoll
   };
 }
 
-function lastWord(follower: BackupFollower, tell: FollowDeps['tell']): ExitCode {
+function lastWord(follower: BackupFollower, emit: FollowDeps['emit']): ExitCode {
   const { logs, registers, alarms } = follower.status();
   const gaps = sumBy(logs, (log) => log.gaps);
   const ok = alarms.length === 0 && gaps === 0 && sumBy(logs, (log) => log.behind) === 0;
-  tell({
+  emit({
     event: 'ended',
     ok,
     logs: logs.length,
@@ -187,7 +187,7 @@ function lastWord(follower: BackupFollower, tell: FollowDeps['tell']): ExitCode 
   return ok ? EXIT.done : EXIT.attention;
 }
 
-function lineOf(event: FollowEvent): string {
+function formatEvent(event: FollowEvent): string {
   switch (event.event) {
     case 'started': {
       const metrics = event.metrics === null ? '' : `, metrics at ${event.metrics}`;
@@ -223,7 +223,7 @@ const PATIENCE_MS = 30_000;
 
 /** Tries again while it fails for what may pass. `undefined`: told to stop before. */
 async function whenReady<T>(
-  around: Pick<Cluster, 'clock' | 'random' | 'reporter'>,
+  context: Pick<Cluster, 'clock' | 'random' | 'reporter'>,
   signal: AbortSignal,
   begin: () => Promise<T>,
 ): Promise<T | undefined> {
@@ -232,8 +232,8 @@ async function whenReady<T>(
       return await begin();
     } catch (error) {
       if (!isPortError(error) || !error.isTransient) throw error;
-      around.reporter.warn(`Not following yet: ${error.message} It is tried again.`);
-      await backOff(around, { failures, mostMs: PATIENCE_MS }, signal);
+      context.reporter.warn(`Not following yet: ${error.message} It is tried again.`);
+      await backOff(context, { failures, mostMs: PATIENCE_MS }, signal);
     }
   }
   return undefined;

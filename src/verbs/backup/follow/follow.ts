@@ -2,7 +2,7 @@ import type { LogId } from '../../../core/ids.ts';
 import type { Room } from '../../../core/logletState.ts';
 import type { MetaStoreHealth } from '../../../log/MetaStore.ts';
 import type { RepositoryGuarantees } from '../../../repository/Repository.ts';
-import { Lanes } from '../../../system/lanes.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
 import { assess } from '../../assess/native/assess.ts';
 import { Alarms, LogFollower } from './log.ts';
@@ -48,7 +48,7 @@ export interface BackupFollower {
 }
 
 /** How soon after a register moved it is looked at; and so many times longer than it took to ask which did. */
-const LOOK = { ms: 50, times: 4 } as const;
+const POLL = { ms: 50, times: 4 } as const;
 
 /**
  * Follows every log of a cluster until it is told to stop: again and again each register is looked at, several at a time,
@@ -61,14 +61,14 @@ export class Follower implements BackupFollower {
   readonly #followers = new Map<LogId, LogFollower>();
   /** Taken right before the registers were looked at last. */
   #marks: ReadonlyMap<LogId, string> = new Map();
-  #lookMs: number = LOOK.ms;
+  #pollMs: number = POLL.ms;
   #metaStore: MetaStoreHealth['health'] | undefined;
   #room: Room | 'enough' | undefined;
   #knowsRepository = false;
 
   constructor(deps: FollowDeps, guarantees: RepositoryGuarantees) {
     this.#deps = deps;
-    this.alarms = new Alarms(deps.tell);
+    this.alarms = new Alarms(deps.emit);
     this.#guarantees = guarantees;
   }
 
@@ -108,7 +108,7 @@ export class Follower implements BackupFollower {
         await checked();
         allDueAt = clock.now() + options.checkMs;
       }
-      if (failures === 0) await rest(clock, Math.min(this.#lookMs, options.checkMs), signal);
+      if (failures === 0) await rest(clock, Math.min(this.#pollMs, options.checkMs), signal);
       else await backOff(cluster, { failures, mostMs: options.checkMs }, signal);
     }
   }
@@ -120,14 +120,14 @@ export class Follower implements BackupFollower {
       await this.#followKnown();
       const before = this.#marks;
       this.#marks = await this.#readMarks();
-      const lanes = new Lanes(options.uploads);
+      const pool = new TaskPool(options.uploads);
       let isWhole = true;
       for (const [logId, follower] of this.#followers)
         if (which === 'all' || this.#marks.get(logId) !== before.get(logId))
-          await lanes.begin(async () => {
+          await pool.begin(async () => {
             if (!signal.aborted) isWhole = (await follower.check(signal)) && isWhole;
           });
-      await lanes.end();
+      await pool.end();
       if (which === 'all') await this.#checkHealth();
       return isWhole;
     } catch (error) {
@@ -146,7 +146,7 @@ export class Follower implements BackupFollower {
     const { clock, metaStore } = this.#deps.cluster;
     const began = clock.now();
     const marks = await metaStore.marks();
-    this.#lookMs = Math.max(LOOK.ms, LOOK.times * (clock.now() - began));
+    this.#pollMs = Math.max(POLL.ms, POLL.times * (clock.now() - began));
     for (const logId of marks.keys()) this.#follow(logId);
     return marks;
   }

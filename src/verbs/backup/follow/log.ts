@@ -8,7 +8,7 @@ import type { SnapshotDocument } from '../../../repository/snapshots/format.ts';
 import { describeRef } from '../../../repository/snapshots/read.ts';
 import type { Snapshots } from '../../../repository/snapshots/Snapshots.ts';
 import type { Ensured } from '../../../repository/snapshots/write.ts';
-import { keepBeside, PastVersions, versionsInHistory } from '../versions.ts';
+import { PastVersions, saveBeside, versionsInHistory } from '../versions.ts';
 import {
   type Alarm,
   type AlarmKind,
@@ -37,11 +37,11 @@ export class LogFollower {
   #isResumed = false;
   #failures = 0;
 
-  constructor(deps: FollowDeps, parts: { status: LogStatus; alarms: Alarms; isUnsafe: boolean }) {
+  constructor(deps: FollowDeps, options: { status: LogStatus; alarms: Alarms; isUnsafe: boolean }) {
     this.#deps = deps;
-    this.status = parts.status;
-    this.#alarms = parts.alarms;
-    this.#isUnsafe = parts.isUnsafe;
+    this.status = options.status;
+    this.#alarms = options.alarms;
+    this.#isUnsafe = options.isUnsafe;
   }
 
   /** Answers whether it came through; what failed is tried again by the next one. Ends early when it is told to stop. */
@@ -72,7 +72,7 @@ export class LogFollower {
     const { status } = this;
     const { cluster, snapshots } = this.#deps;
     if (!this.#isResumed) await this.#resume();
-    if (this.#isUnsafe) await lookForSecondWriter(snapshots, this.#alarms, status);
+    if (this.#isUnsafe) await detectSecondWriter(snapshots, this.#alarms, status);
     const held = status.held?.chain;
     const cached = await cachedChain(cluster, status.logId);
     const register = await cluster.metaStore.get(status.logId);
@@ -104,7 +104,7 @@ export class LogFollower {
     if (newest !== undefined)
       this.status.held = 'document' in newest ? newest.document : await this.#deps.snapshots.read(newest.ref);
     if (!this.#isResumed)
-      this.#deps.tell({ event: 'following', logId, from: this.status.held?.chain.version ?? null });
+      this.#deps.emit({ event: 'following', logId, from: this.status.held?.chain.version ?? null });
     this.#isResumed = true;
   }
 
@@ -166,7 +166,7 @@ export class LogFollower {
     status.gaps += gaps.length;
     status.reconstructed += reconstructed.length;
     status.bytes += sizeBytes;
-    this.#deps.tell({
+    this.#deps.emit({
       event: 'snapshot',
       logId: chain.logId,
       generation: chain.generation,
@@ -220,7 +220,7 @@ export class LogFollower {
 
   /** Both histories are kept, and only the one that was here first is a backup. */
   async #keepBeside(chain: Chain, who?: string): Promise<void> {
-    this.#alarms.raise('diverged', chain.logId, await keepBeside(this.#deps.snapshots, chain, who));
+    this.#alarms.raise('diverged', chain.logId, await saveBeside(this.#deps.snapshots, chain, who));
   }
 }
 
@@ -239,7 +239,7 @@ function backwardsMessage(who: string, known: Chain | undefined, register: Chain
  * another one than was read there, or the bucket keeps both. The chain may be the same, and then nothing is lost;
  * that the place can be written twice is what a recovery must know.
  */
-async function lookForSecondWriter(snapshots: Snapshots, alarms: Alarms, log: LogStatus): Promise<void> {
+async function detectSecondWriter(snapshots: Snapshots, alarms: Alarms, log: LogStatus): Promise<void> {
   const held = log.held;
   if (held === undefined) return;
   const there = await snapshots.find(held);
@@ -271,10 +271,10 @@ function overwritten(held: SnapshotDocument, now: SnapshotDocument): string {
 /** What is wrong now, each said when it begins and when it ends. A message that only changes is not said again. */
 export class Alarms {
   readonly #standing = new Map<string, Alarm>();
-  readonly #tell: (event: FollowEvent) => void;
+  readonly #notify: (event: FollowEvent) => void;
 
-  constructor(tell: (event: FollowEvent) => void) {
-    this.#tell = tell;
+  constructor(emit: (event: FollowEvent) => void) {
+    this.#notify = emit;
   }
 
   raise(kind: AlarmKind, logId: LogId | null, message: string): void {
@@ -282,7 +282,7 @@ export class Alarms {
     if (this.#standing.has(key)) return;
     const alarm = { kind, logId, message };
     this.#standing.set(key, alarm);
-    this.#tell({ event: 'alarm', ...alarm });
+    this.#notify({ event: 'alarm', ...alarm });
   }
 
   clear(logId: LogId | null, ...kinds: readonly AlarmKind[]): void {
@@ -290,13 +290,13 @@ export class Alarms {
       const alarm = this.#standing.get(keyOf(kind, logId));
       if (alarm === undefined) continue;
       this.#standing.delete(keyOf(kind, logId));
-      this.#tell({ event: 'cleared', ...alarm });
+      this.#notify({ event: 'cleared', ...alarm });
     }
   }
 
   /** Something that happened, and that nothing can undo. */
   once(kind: AlarmKind, logId: LogId | null, message: string): void {
-    this.#tell({ event: 'alarm', kind, logId, message });
+    this.#notify({ event: 'alarm', kind, logId, message });
   }
 
   all(): Alarm[] {

@@ -57,7 +57,7 @@ const OF_LOG: readonly OfLog[] = [
 ];
 
 /** Everything that can be scraped. Pure. */
-export function metricsOf(status: FollowStatus, now: number): Metric[] {
+export function listMetrics(status: FollowStatus, now: number): Metric[] {
   return listOf(
     one(
       'backed_up',

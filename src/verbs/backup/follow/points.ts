@@ -20,7 +20,7 @@ interface KeeperDeps {
   readonly clock: Clock;
   readonly reporter: Pick<Reporter, 'warn'>;
   readonly alarms: Alarms;
-  readonly tell: (event: FollowEvent) => void;
+  readonly emit: (event: FollowEvent) => void;
   readonly make: () => Promise<PointCreated>;
 }
 
@@ -63,7 +63,7 @@ export class PointKeeper {
     try {
       const { id, at, pauseMs, tries } = await this.#deps.make();
       this.#deps.alarms.clear(null, 'restorePointFailing');
-      this.#deps.tell({ event: 'restorePoint', id, at, pauseMs, tries, deleted: await this.#prune(id) });
+      this.#deps.emit({ event: 'restorePoint', id, at, pauseMs, tries, deleted: await this.#prune(id) });
       return true;
     } catch (error) {
       if (signal.aborted) return false;

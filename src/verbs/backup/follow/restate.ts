@@ -1,5 +1,5 @@
 import { DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
-import { keepSet, type SetBackupDeps, type TakenSet, takeSet } from '../../../engines/restate/backup.ts';
+import { type SetBackupDeps, saveSet, type TakenSet, takeSet } from '../../../engines/restate/backup.ts';
 import type { MetaStoreHealth } from '../../../log/MetaStore.ts';
 import type { RepositoryGuarantees } from '../../../repository/Repository.ts';
 import type { Clock } from '../../../system/ports.ts';
@@ -10,7 +10,7 @@ import { type AlarmKind, type FollowEvent, rest } from './status.ts';
 interface FollowSetsDeps extends SetBackupDeps {
   readonly clock: Clock;
   readonly checkMs: number;
-  readonly tell: (event: FollowEvent) => void;
+  readonly emit: (event: FollowEvent) => void;
 }
 
 /**
@@ -29,7 +29,7 @@ export class SetFollower implements BackupFollower {
 
   constructor(deps: FollowSetsDeps, { problems }: Pick<RepositoryGuarantees, 'problems'>) {
     this.#deps = deps;
-    this.alarms = new Alarms(deps.tell);
+    this.alarms = new Alarms(deps.emit);
     this.#problems = problems;
   }
 
@@ -63,8 +63,8 @@ export class SetFollower implements BackupFollower {
 
   async #check(): Promise<void> {
     const seen = await ignorePortError(() => this.#deps.cluster.registers.versions());
-    const isKept = this.#standsNothingBut('repositoryUnsafe', 'restorePointFailing');
-    if (seen !== undefined && isKept && sameVersions(seen, this.#versions)) return;
+    const isRetained = this.#standsNothingBut('repositoryUnsafe', 'restorePointFailing');
+    if (seen !== undefined && isRetained && sameVersions(seen, this.#versions)) return;
     const taken = await this.#orAlarm('metaStoreFailing', () =>
       takeSet(this.#deps.cluster, this.#deps.expected),
     );
@@ -73,14 +73,14 @@ export class SetFollower implements BackupFollower {
       return;
     }
     this.#judge(taken);
-    const kept = await this.#orAlarm('repositoryFailing', () => keepSet(this.#deps, taken));
-    if (kept === undefined) return;
+    const saved = await this.#orAlarm('repositoryFailing', () => saveSet(this.#deps, taken));
+    if (saved === undefined) return;
     this.alarms.clear(null, 'repositoryFailing');
-    this.#versions = new Map(Object.entries(kept.versions));
+    this.#versions = new Map(Object.entries(saved.versions));
     this.#savedAt = this.#deps.clock.now();
-    if (kept.outcome === 'there') return;
+    if (saved.outcome === 'there') return;
     this.#snapshots += 1;
-    this.#deps.tell({ event: 'registers', ...kept });
+    this.#deps.emit({ event: 'registers', ...saved });
   }
 
   #judge({ source, because }: TakenSet): void {

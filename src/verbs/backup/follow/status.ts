@@ -159,7 +159,7 @@ export interface FollowDeps {
   readonly snapshots: Snapshots;
   readonly options: FollowOptions;
   /** Called in the order in which things happen; must not throw. */
-  readonly tell: (event: FollowEvent) => void;
+  readonly emit: (event: FollowEvent) => void;
 }
 
 export interface FollowOptions {

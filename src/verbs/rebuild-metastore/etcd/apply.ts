@@ -2,8 +2,8 @@ import type { z } from 'zod';
 import { DrError } from '../../../core/errors.ts';
 import type { Closable } from '../../../engines/etcd/options.ts';
 import {
-  type MemberLook,
-  type MemberPlace,
+  type MemberConfig,
+  type MemberStatus,
   type MetaStoreAdmin,
   type StartedMember,
   startedMemberSchema,
@@ -29,7 +29,7 @@ interface Filling<Context, Registers, T> {
 
 export interface NewEtcdResult<T> {
   readonly filled: T;
-  readonly serving: readonly MemberPlace[];
+  readonly serving: readonly MemberConfig[];
   readonly clusterId: string;
   /** Data directories that were moved aside: nothing is deleted. */
   readonly moved: readonly StartedMember[];
@@ -74,14 +74,14 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
             describe: `${start === 'survivor' ? 'Restore the copy into a new directory' : 'Start an empty etcd'} as a new cluster of one, on loopback ports that nobody knows, and in it:`,
             inner: filling.steps,
             run: (context) =>
-              context.admin.isolated(newClusterOf(context), (into) => filling.run(context, into)),
+              context.admin.isolated(toNewCluster(context), (into) => filling.run(context, into)),
           }),
       start !== 'running' &&
         opened.from({
           name: 'open to clients',
           describe: `Stop what is left on ${first?.name}, move its data aside, and start the new cluster at ${first?.clientUrl}.`,
           run: (context) =>
-            context.admin.open({ ...newClusterOf(context), clusterId: isolated.value.clusterId }),
+            context.admin.open({ ...toNewCluster(context), clusterId: isolated.value.clusterId }),
         }),
       ...added.map(({ member, started }, index) =>
         started.from<Context>({
@@ -115,7 +115,7 @@ export const VERIFY_MEMBERS = {
   describe: 'Ask every member, and prove that the registers can be written.',
 };
 
-function newClusterOf<Registers extends Closable>({ made, journal }: EtcdContext<Registers>) {
+function toNewCluster<Registers extends Closable>({ made, journal }: EtcdContext<Registers>) {
   const { first, token, survivors } = made;
   if (first === undefined) throw new Error('a new cluster has a first member');
   const from = survivors.find(({ chosen }) => chosen);
@@ -125,19 +125,19 @@ function newClusterOf<Registers extends Closable>({ made, journal }: EtcdContext
 
 /** Throws `E_UNREACHABLE` when one of them does not serve the new cluster. `strangers`: sentences on who else answers. */
 export async function membersThatServe(
-  admin: Pick<MetaStoreAdmin, 'look'>,
-  expected: { readonly serving: readonly MemberPlace[]; readonly clusterId: string },
-): Promise<{ readonly members: readonly MemberLook[]; readonly strangers: readonly string[] }> {
+  admin: Pick<MetaStoreAdmin, 'observe'>,
+  expected: { readonly serving: readonly MemberConfig[]; readonly clusterId: string },
+): Promise<{ readonly members: readonly MemberStatus[]; readonly strangers: readonly string[] }> {
   const names = new Set(expected.serving.map(({ name }) => name));
-  const looks = await admin.look();
-  const members = looks.filter(({ name }) => names.has(name));
+  const observed = await admin.observe();
+  const members = observed.filter(({ name }) => names.has(name));
   const ill = members.filter((one) => one.state !== 'serves' || one.clusterId !== expected.clusterId);
   if (ill.length > 0)
     throw new DrError('E_UNREACHABLE', {
       message: `${ill.map(({ name, detail }) => `${name}: ${detail ?? 'of another cluster'}`).join('; ')}. The new cluster holds the registers, and these members do not serve them.`,
       hint: 'Look at what they say, and resume the run: nothing is done twice.',
     });
-  const others = looks.filter((one) => one.state !== 'silent' && !names.has(one.name));
+  const others = observed.filter((one) => one.state !== 'silent' && !names.has(one.name));
   return {
     members,
     strangers: others.map(

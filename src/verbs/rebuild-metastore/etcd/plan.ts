@@ -1,9 +1,9 @@
 import { chooseMembers, isMajority } from '../../../core/placement/tolerance.ts';
 import {
-  type MemberLook,
-  type MemberPlace,
-  memberPlaceSchema,
-  type SurvivorPlace,
+  type MemberConfig,
+  type MemberStatus,
+  memberConfigSchema,
+  type SurvivorSource,
 } from '../../../engines/MetaStoreAdmin.ts';
 import type { FoundSet, FoundSurvivor } from '../../../engines/survivors.ts';
 import { OLD_METASTORE_DESTROYED } from '../../../plans/consent.ts';
@@ -13,59 +13,59 @@ import type { NewMetaStore, PlannedMember, PlannedRemains } from './schema.ts';
 /** Who is there, what the new cluster is made from, and how many members there shall be. */
 interface Standing {
   readonly engine: 'etcd' | 'file';
-  readonly members: readonly MemberLook[];
-  readonly serving: readonly MemberLook[];
-  readonly chosen: SurvivorPlace | undefined;
+  readonly members: readonly MemberStatus[];
+  readonly serving: readonly MemberStatus[];
+  readonly chosen: SurvivorSource | undefined;
   readonly growTo: number;
 }
 
-export type Places = Pick<NewMetaStore, 'serving' | 'additions'> &
+export type Placement = Pick<NewMetaStore, 'serving' | 'additions'> &
   Partial<Pick<NewMetaStore, 'first' | 'servingClusterId'>>;
 
 /** The chosen survivor's own place is where the new cluster begins; the others follow in the configuration's order. */
-export function placesOf(
+export function placeMembers(
   { members, serving, chosen, engine, growTo }: Standing,
   start: NewMetaStore['start'],
-): Places {
+): Placement {
   if (engine === 'file') return { serving: [], additions: [] };
-  const places = members.map(placeOf);
+  const configs = members.map(toMemberConfig);
   if (start === 'running') {
     const peers = new Set(serving.flatMap((one) => one.peers));
-    const strangers = places.filter(({ peerUrl }) => !peers.has(peerUrl));
+    const strangers = configs.filter(({ peerUrl }) => !peers.has(peerUrl));
     const clusterId = serving[0]?.clusterId;
-    const members = places.filter(({ peerUrl }) => peers.has(peerUrl));
+    const members = configs.filter(({ peerUrl }) => peers.has(peerUrl));
     return {
-      serving: serving.map(placeOf),
+      serving: serving.map(toMemberConfig),
       ...(clusterId !== undefined && { servingClusterId: clusterId }),
       additions: additionsTo(members, strangers, Math.max(0, growTo - peers.size)),
     };
   }
-  const own = chosen?.origin === 'member' ? places.find(({ name }) => name === chosen.name) : undefined;
-  const byData = places.find(({ dataDir }) => dataDir !== undefined && dataDir === chosen?.name);
-  const first = own ?? byData ?? places[0];
+  const own = chosen?.origin === 'member' ? configs.find(({ name }) => name === chosen.name) : undefined;
+  const byData = configs.find(({ dataDir }) => dataDir !== undefined && dataDir === chosen?.name);
+  const first = own ?? byData ?? configs[0];
   if (first === undefined) throw new Error('an etcd without a member');
-  const others = places.filter((one) => one !== first);
+  const others = configs.filter((one) => one !== first);
   return { first, serving: [], additions: additionsTo([first], others, growTo - 1) };
 }
 
 /** Spread over regions and zones; where these say nothing, in the order of the configuration. */
 function additionsTo(
-  members: readonly MemberPlace[],
-  candidates: readonly MemberPlace[],
+  members: readonly MemberConfig[],
+  candidates: readonly MemberConfig[],
   count: number,
-): MemberPlace[] {
+): MemberConfig[] {
   const placed = new Map([...members, ...candidates].map((place) => [place.name, place]));
-  const byName = (places: readonly MemberPlace[]) => places.map(placedMember);
+  const byName = (configs: readonly MemberConfig[]) => configs.map(placedMember);
   const chosen = chooseMembers(byName(candidates), members.length + count, byName(members));
   return chosen.slice(members.length).flatMap(({ id }) => placed.get(id) ?? []);
 }
 
-export function placedMember({ name: id, location }: MemberPlace): PlacedMember {
+export function placedMember({ name: id, location }: MemberConfig): PlacedMember {
   return { id, exists: true, ...(location !== undefined && { location }) };
 }
 
-function placeOf({ name, clientUrl, peerUrl, dataDir, location, tls }: MemberLook): MemberPlace {
-  return memberPlaceSchema.parse({
+function toMemberConfig({ name, clientUrl, peerUrl, dataDir, location, tls }: MemberStatus): MemberConfig {
+  return memberConfigSchema.parse({
     name,
     clientUrl,
     peerUrl,
@@ -75,11 +75,11 @@ function placeOf({ name, clientUrl, peerUrl, dataDir, location, tls }: MemberLoo
   });
 }
 
-export function describeMember(member: MemberLook, serving: readonly MemberLook[]): PlannedMember {
+export function describeMember(member: MemberStatus, serving: readonly MemberStatus[]): PlannedMember {
   const { state, clusterId, memberId, revision, detail, ended, peers } = member;
   const current = serving[0]?.clusterId;
   return {
-    ...placeOf(member),
+    ...toMemberConfig(member),
     state,
     old: current !== undefined && clusterId !== undefined && clusterId !== current,
     ...(clusterId !== undefined && { clusterId }),

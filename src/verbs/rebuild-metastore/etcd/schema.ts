@@ -1,9 +1,9 @@
 import { z } from 'zod';
 import type { Frozen } from '../../../core/codec/common.ts';
-import { type MemberPlace, memberPlaceSchema } from '../../../engines/MetaStoreAdmin.ts';
+import { type MemberConfig, memberConfigSchema } from '../../../engines/MetaStoreAdmin.ts';
 
 export const plannedMemberSchema = z.strictObject({
-  ...memberPlaceSchema.shape,
+  ...memberConfigSchema.shape,
   state: z.enum(['serves', 'alone', 'silent']),
   /** Of a member of another cluster than the one that serves: it came back, and is not listened to. */
   old: z.boolean(),
@@ -44,10 +44,10 @@ export interface NewMetaStore {
   readonly token: string;
   readonly members: readonly PlannedMember[];
   readonly survivors: readonly PlannedRemains[];
-  readonly first?: MemberPlace;
-  readonly serving: readonly MemberPlace[];
+  readonly first?: MemberConfig;
+  readonly serving: readonly MemberConfig[];
   readonly servingClusterId?: string;
-  readonly additions: readonly MemberPlace[];
+  readonly additions: readonly MemberConfig[];
 }
 
 export type PlannedMember = Frozen<z.infer<typeof plannedMemberSchema>>;

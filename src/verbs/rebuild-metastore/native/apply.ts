@@ -12,9 +12,9 @@ import type { MetaStore } from '../../../log/MetaStore.ts';
 import type { Applied, PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
-import { eitherOf } from '../../../plans/text.ts';
-import { Lanes } from '../../../system/lanes.ts';
-import { consentOf } from './consent.ts';
+import { anyOfText } from '../../../plans/text.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { readConsent } from './consent.ts';
 import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
 import { type ApplyInput, logSteps, otherSideStep } from './restoreLog.ts';
 import {
@@ -31,7 +31,7 @@ export const rebuildKind: PlanKind<RebuildPlan> = {
   steps: rebuildSteps,
   text: (plan, { isVerbose }) => rebuildText(plan, isVerbose),
   next: nextForRebuild,
-  exitOf: exitOfRebuild,
+  exitCode: exitOfRebuild,
   refuseUnlessApplicable,
   apply: async (plan, parts): Promise<Applied> => {
     await proveRegisters(plan, parts.into);
@@ -57,7 +57,7 @@ export async function proveRegisters({ logs }: RebuildPlan, into: MetaStore): Pr
   const written = logs.filter(({ decision }) => decision === 'install');
   const missing = written.find(({ registerBefore }) => registerBefore === null);
   const proven = written.filter((log) => log.registerBefore !== null || log === missing);
-  await Lanes.each(proven, AT_A_TIME, (log) => proveRegister(into, log));
+  await TaskPool.each(proven, AT_A_TIME, (log) => proveRegister(into, log));
 }
 
 async function proveRegister(into: MetaStore, { logId, registerBefore }: LogPlan): Promise<void> {
@@ -91,7 +91,7 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
       {
         name: 'check the plan',
         describe: 'Check that nothing has changed since this was planned.',
-        run: mustStillHold,
+        run: assertPlanHolds,
       },
       ...forks.map(({ log, file }) => otherSideStep(log, file)),
       {
@@ -160,7 +160,7 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
 }
 
 function whyRefused(log: LogPlan): string {
-  const settle = eitherOf(log.wouldSettle);
+  const settle = anyOfText(log.wouldSettle);
   const reasons = log.problems.map((problem) => problem.message).join(' ');
   return `Log ${log.logId} is ${log.verdict}: ${reasons}${settle === '' ? '' : ` Any of these would settle it: ${settle}.`}`;
 }
@@ -174,7 +174,7 @@ function contradiction(log: LogPlan): DrError {
   });
 }
 
-async function mustStillHold(input: ApplyInput): Promise<void> {
+async function assertPlanHolds(input: ApplyInput): Promise<void> {
   const { plan } = input;
   // Registers that are right by now are planned too: their values are not those that the plan was made from.
   const again = await planAgain(input, { renew: true });
@@ -195,7 +195,7 @@ async function planAgain(
   return planRebuild({
     observation: await observe(cluster, extra, into),
     clusterName: plan.cluster.name,
-    consent: consentOf(plan),
+    consent: readConsent(plan),
     recoveryId: recoveryId(plan.generation.recoveryId),
     reconfigure: plan.reconfigure === true,
     ...now,
@@ -203,9 +203,9 @@ async function planAgain(
   });
 }
 
-function outOfDate(plan: RebuildPlan, again: RebuildPlan, truth: string): DrError {
+function outOfDate(plan: RebuildPlan, again: RebuildPlan, effect: string): DrError {
   return new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `What plan ${plan.planId.slice(0, 12)} rests on has changed since: ${whatChanged(plan, again)}. ${truth}`,
+    message: `What plan ${plan.planId.slice(0, 12)} rests on has changed since: ${whatChanged(plan, again)}. ${effect}`,
     context: { planId: plan.planId },
   });
 }
@@ -259,13 +259,13 @@ async function claimGeneration(cluster: Cluster, { generation, logs }: RebuildPl
 export async function raiseFence(cluster: Cluster, plan: RebuildPlan): Promise<void> {
   const wanted = plan.servers.filter((server) => server.state === 'answered').map((server) => server.id);
   const replies = await askAll(cluster.logServers, wanted, (server) => server.adopt(plan.generation));
-  const refused = replies.filter((reply) => reply.said === 'no' && reply.refusal.code === 'staleGeneration');
+  const refused = replies.filter((reply) => reply.kind === 'no' && reply.refusal.code === 'staleGeneration');
   if (refused.length > 0) {
     throw new DrError('E_STALE_GENERATION', {
       message: `${describeReplies(refused)}: another recovery holds the cluster. Servers that took generation ${describeGeneration(plan.generation)} keep it; no log and no register was changed.`,
     });
   }
-  const missing = replies.filter((reply) => reply.said !== 'yes');
+  const missing = replies.filter((reply) => reply.kind !== 'yes');
   if (missing.length > 0) {
     throw new DrError('E_UNREACHABLE', {
       message: `${describeReplies(missing)}: the plan counts on these servers, and they were not fenced. No log and no register was changed; appends go on.`,
@@ -279,8 +279,8 @@ async function planBehindFence(input: ApplyInput): Promise<RebuildPlan> {
   const stood = greatestGeneration(plan.servers.flatMap(({ generation }) => generation ?? []));
   const again = await planAgain(input, { generation: plan.generation, ...(stood && { stood }) });
   if (fingerprintOf(again, plan) === fingerprintOf(plan)) return again;
-  const truth = `Generation ${describeGeneration(plan.generation)} is raised on the servers; no log and no register was changed, and appends go on. Until it is rebuilt, a register of an earlier generation cannot be changed.`;
-  throw outOfDate(plan, again, truth);
+  const effect = `Generation ${describeGeneration(plan.generation)} is raised on the servers; no log and no register was changed, and appends go on. Until it is rebuilt, a register of an earlier generation cannot be changed.`;
+  throw outOfDate(plan, again, effect);
 }
 
 /** Log by log: one that fails does not keep the others without a register. Throws where none could be rebuilt. */
@@ -295,7 +295,7 @@ async function restoreEach(
     try {
       return await runProcedure(logSteps(log, otherSides.get(log.logId)), input);
     } catch (error) {
-      await mustGoOn(input, log, error);
+      await assertCanContinue(input, log, error);
       failures.push(error);
       const code = error instanceof DrError ? { code: error.code } : {};
       const { logId, verdict } = log;
@@ -303,7 +303,7 @@ async function restoreEach(
     }
   };
   try {
-    const results = await Lanes.each(logs, AT_A_TIME, restore, (count) =>
+    const results = await TaskPool.each(logs, AT_A_TIME, restore, (count) =>
       stage.update(`${count} of ${logs.length}`),
     );
     if (failures.length > 0 && failures.length === results.length) throw failures[0];
@@ -316,7 +316,7 @@ async function restoreEach(
 }
 
 /** With the MetaStore down, or behind another recovery's fence, each further log would be sealed and get no register. */
-async function mustGoOn({ into }: ApplyInput, log: LogPlan, error: unknown): Promise<void> {
+async function assertCanContinue({ into }: ApplyInput, log: LogPlan, error: unknown): Promise<void> {
   const isOfLog = isPortError(error) || (error instanceof DrError && !OVERTAKEN.has(error.code));
   if (!isOfLog) throw error;
   await proveRegister(into, log);

@@ -6,7 +6,7 @@ import { listed } from '../../../core/logNames.ts';
 import { storesNamed, storesRetired } from '../../../core/membership.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import type { EndOfChain } from '../../../core/reconstruct/end.ts';
-import { type InstallEvidence, successorTerms } from '../../../core/reconstruct/facts.ts';
+import { type InstallEvidence, successorTerms } from '../../../core/reconstruct/logletInfo.ts';
 import { chainsOf, once } from '../../../core/reconstruct/order.ts';
 import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
 import { joined, type SegmentVerdict } from '../../../core/reconstruct/segments.ts';
@@ -52,8 +52,8 @@ function oldControlPlaneCouldExtend(
   if (proof.kind === 'unsealed on a commit quorum' || proof.kind === 'repository fence') return false;
   if (proof.kind === 'none' && (proof.undecided.length > 0 || proof.beyond.length > 0)) return true;
   // The old register may hold what we drop: it would extend that, under that one's rules.
-  return [tip, ...dropped].some((facts) => {
-    const rules = successorTerms(facts, chains)?.nextRules;
+  return [tip, ...dropped].some((info) => {
+    const rules = successorTerms(info, chains)?.nextRules;
     return rules === undefined ? unfenced.length > 0 : canHostSuccessor(rules, unfenced);
   });
 }
@@ -66,7 +66,7 @@ export function isGiven(flag: string, consent: Consent): boolean {
 }
 
 /** What was consented to when the plan was made. */
-export function consentOf(plan: RebuildPlan): Consent {
+export function readConsent(plan: RebuildPlan): Consent {
   return {
     acceptLoss: new Set(plan.consent.acceptLoss),
     acceptUnproven: new Set(plan.consent.acceptUnproven),
@@ -192,7 +192,7 @@ function repositoryIsCurrent(logs: readonly LogPlan[], { chains }: Observation):
   const named = logs.slice(0, LOGS_NAMED).flatMap(({ logId }) => {
     const ofLog = chains.filter(({ source, chain }) => source === 'snapshot' && chain.logId === logId);
     const newest = ofLog.sort((a, b) => compareMoments(a.chain, b.chain)).at(-1);
-    const written = newest?.takenAt === undefined ? '' : `, written ${minuteOf(newest.takenAt)}`;
+    const written = newest?.takenAt === undefined ? '' : `, written ${formatMinute(newest.takenAt)}`;
     return newest === undefined ? [] : [`of log ${logId} is version ${newest.chain.version}${written}`];
   });
   const more = logs.length > LOGS_NAMED ? `; and of ${logs.length - LOGS_NAMED} more logs` : '';
@@ -201,7 +201,7 @@ function repositoryIsCurrent(logs: readonly LogPlan[], { chains }: Observation):
   ];
 }
 
-function minuteOf(milliseconds: number): string {
+function formatMinute(milliseconds: number): string {
   return `${new Date(milliseconds).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 }
 

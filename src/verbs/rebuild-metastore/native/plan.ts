@@ -6,8 +6,8 @@ import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../
 import type { LogId, RecoveryId } from '../../../core/ids.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import { isDeadOnArrival, liveMembers } from '../../../core/reconstruct/end.ts';
-import type { LogletFacts } from '../../../core/reconstruct/facts.ts';
-import { sidesOf } from '../../../core/reconstruct/holdings.ts';
+import { listSides } from '../../../core/reconstruct/holdings.ts';
+import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
 import { registerOf } from '../../../core/reconstruct/order.ts';
 import { logsIn, type Reconstruction, reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import type { Draft } from '../../../plans/plan.ts';
@@ -141,7 +141,7 @@ function planEach(input: PlanInput, generation: Generation, forks: readonly LogP
         plan.decision === 'refuse' &&
         plan.registerBefore === null &&
         plan.repositoryMissing === undefined &&
-        gistOf(rebuilt) === gistOf(reconstructLog(later, logId, consent, next)),
+        fingerprintLog(rebuilt) === fingerprintLog(reconstructLog(later, logId, consent, next)),
       isForked: plan.sides.length > 0 || rebuilt.isForkedOnServers,
       trusted: trustedTrim(rebuilt),
       stale: staleRepository(rebuilt),
@@ -158,7 +158,7 @@ function behindFence(observation: Observation, generation: Generation): Observat
 }
 
 /** What a rebuild finds of a log, as far as a later generation could change it. */
-function gistOf({ verdict, problems, segments, end, trimPoint }: Reconstruction): string {
+function fingerprintLog({ verdict, problems, segments, end, trimPoint }: Reconstruction): string {
   return digestOf({
     verdict,
     problems: problems.map(({ kind }) => kind),
@@ -209,7 +209,7 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
     ...(ruled?.missing !== undefined && { repositoryMissing: ruled.missing }),
     needs,
     ...setAside(rebuilt),
-    ...forkOf(rebuilt, generation, input),
+    ...describeFork(rebuilt, generation, input),
     registerBefore: before === undefined ? null : identityOf(before),
     ...(chain && { chain }),
   };
@@ -280,7 +280,7 @@ function registerIsRight(rebuilt: Reconstruction, observation: Observation): boo
 }
 
 /** The sides of a fork. The file's name has the recovery's own id: nothing else can be there. */
-function forkOf(
+function describeFork(
   { logId, branching, end, isForkedOnServers, chain }: Reconstruction,
   { recoveryId }: Generation,
   { setAsideDir, reconfigure = false }: PlanInput,
@@ -290,7 +290,7 @@ function forkOf(
   const hasEnded = last !== undefined && endOfSegment(last) !== undefined;
   const goesOn = isForkedOnServers || reconfigure || hasEnded;
   return {
-    sides: sidesOf(branching),
+    sides: listSides(branching),
     ...(isChosen && { setAsideIn: `${setAsideDir ?? '.'}/log-${logId}-${recoveryId}.jsonl` }),
     ...(goesOn && end?.last.state === 'active' && { extend: true as const }),
   };
@@ -299,18 +299,18 @@ function forkOf(
 function setAside(rebuilt: Reconstruction): Pick<LogPlan, 'orphans' | 'abandoned'> {
   const { branching, end } = rebuilt;
   const undecided = end?.proof.kind === 'none' ? end.proof.undecided : [];
-  const left = [...branching.orphans, ...(end?.dropped ?? [])].map((facts) => ({
-    ...named(facts),
-    because: isDeadOnArrival(facts) ? ('never activated' as const) : ('ruled out' as const),
+  const left = [...branching.orphans, ...(end?.dropped ?? [])].map((info) => ({
+    ...named(info),
+    because: isDeadOnArrival(info) ? ('never activated' as const) : ('ruled out' as const),
   }));
   return {
-    orphans: [...left, ...undecided.map((facts) => ({ ...named(facts), because: 'undecided' as const }))],
+    orphans: [...left, ...undecided.map((info) => ({ ...named(info), because: 'undecided' as const }))],
     abandoned: branching.abandoned.map(named),
   };
 }
 
-function named(facts: LogletFacts) {
-  return { logletId: facts.logletId, servers: liveMembers(facts).map((copy) => copy.serverId) };
+function named(info: LogletInfo) {
+  return { logletId: info.logletId, servers: liveMembers(info).map((copy) => copy.serverId) };
 }
 
 /**
@@ -319,10 +319,13 @@ function named(facts: LogletFacts) {
  */
 export function fingerprintOf(plan: RebuildPlan, reviewed = plan): string {
   const renewed = new Set(reviewed.logs.flatMap((log) => (log.renewed ? log.logId : [])));
-  return digestOf({ generation: plan.generation, logs: plan.logs.map((log) => gistOfPlan(log, renewed)) });
+  return digestOf({
+    generation: plan.generation,
+    logs: plan.logs.map((log) => fingerprintPlan(log, renewed)),
+  });
 }
 
-function gistOfPlan(log: LogPlan, renewed: ReadonlySet<LogId>) {
+function fingerprintPlan(log: LogPlan, renewed: ReadonlySet<LogId>) {
   const { logId, verdict, decision, lastSegment, endProof, needs } = log;
   if (decision === 'left out') return { logId };
   const always = { logId, verdict, decision, lastSegment, endProof, needs, lost: log.loss.lost };

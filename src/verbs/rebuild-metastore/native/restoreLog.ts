@@ -5,7 +5,7 @@ import { compareGenerations, sameGeneration } from '../../../core/generation.ts'
 import type { LogId, Position, ServerId } from '../../../core/ids.ts';
 import type { LogletState } from '../../../core/logletState.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
-import { type Holding, sidesOf } from '../../../core/reconstruct/holdings.ts';
+import { type Holding, listSides } from '../../../core/reconstruct/holdings.ts';
 import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import { type Contradiction, contradictionText, inferTail, tailAnswer } from '../../../core/tail.ts';
 import {
@@ -19,7 +19,7 @@ import { heldLines, type Written } from '../../../engines/native/heldEntries.ts'
 import { type ExtraEvidence, observe } from '../../../engines/native/observe.ts';
 import { describeReplies, type Reply } from '../../../log/client/askAll.ts';
 import { sealOn } from '../../../log/client/loglets/loglet.ts';
-import { logletOf } from '../../../log/client/loglets/loglets.ts';
+import { openLoglet } from '../../../log/client/loglets/loglets.ts';
 import type { MetaStore } from '../../../log/MetaStore.ts';
 import type { Applying, WriteLines } from '../../../plans/flow.ts';
 import {
@@ -30,7 +30,7 @@ import {
   type Steps,
   stepResult,
 } from '../../../plans/steps.ts';
-import { consentOf } from './consent.ts';
+import { readConsent } from './consent.ts';
 import {
   extendedStepSchema,
   type LogPlan,
@@ -196,7 +196,7 @@ function isTrimOf({ generation, segments }: Chain, current: Chain): boolean {
 
 /** Completes an activation that was left half done, under the new version. Appends that go on are not touched. */
 async function activate({ cluster }: ApplyInput, chain: Chain): Promise<{ chain: Chain; writable: boolean }> {
-  const loglet = logletOf(lastSegment(chain), cluster.logServers);
+  const loglet = openLoglet(lastSegment(chain), cluster.logServers);
   const { copies } = await loglet.states();
   if (copies.some((copy) => copy.state.activatedAt === undefined))
     await loglet.activate(chain.generation, chain.version);
@@ -219,7 +219,7 @@ async function sealTip(
 ): Promise<{ tail: Position; sealedOn: ServerId[] }> {
   if (log.chain === undefined) throw new Error(`log ${log.logId} has no chain to seal`);
   const segment = lastSegment(log.chain);
-  const loglet = logletOf(segment, cluster.logServers);
+  const loglet = openLoglet(segment, cluster.logServers);
   const { copies } = await loglet.seal(plan.generation);
   const sealedOn = copies.map((copy) => copy.serverId);
   if (segment.loss !== undefined) {
@@ -257,7 +257,7 @@ async function setAside({ cluster, plan }: ApplyInput, log: LogPlan): Promise<vo
     const copy = { generation: plan.generation, logletId: orphan.logletId };
     const replies = await sealOn(cluster.logServers, orphan.servers, copy);
     if (orphan.because !== 'never activated') continue;
-    const alive = replies.find((reply) => reply.said === 'yes' && tookAppends(reply.value));
+    const alive = replies.find((reply) => reply.kind === 'yes' && tookAppends(reply.value));
     if (alive !== undefined)
       throw new DrError('E_PLAN_OUT_OF_DATE', {
         message: `Loglet ${orphan.logletId} was planned as never activated and turned out active on ${alive.serverId}. It is sealed there; its register was not changed.`,
@@ -273,9 +273,9 @@ async function setAside({ cluster, plan }: ApplyInput, log: LogPlan): Promise<vo
 /** A server that dropped its copy cannot activate it any more. */
 function isSetAside(replies: readonly Reply<LogletState>[]): boolean {
   const out = replies.filter(
-    (reply) => reply.said === 'yes' || (reply.said === 'no' && reply.refusal.code === 'notProvisioned'),
+    (reply) => reply.kind === 'yes' || (reply.kind === 'no' && reply.refusal.code === 'notProvisioned'),
   );
-  const sealed = out.flatMap((reply) => (reply.said === 'yes' ? [reply.value.descriptor] : []));
+  const sealed = out.flatMap((reply) => (reply.kind === 'yes' ? [reply.value.descriptor] : []));
   const [descriptor] = sealed;
   if (descriptor === undefined) return out.length === replies.length;
   const system = quorumSystem(descriptor.durability, descriptor.nodeset);
@@ -310,8 +310,8 @@ async function sealOtherSide(
 ): Promise<WrittenFile> {
   for (const holding of setAsideLoglets(log)) await seal(input, log.logId, holding);
   const observation = await observe(input.cluster, input.extra, input.into);
-  const now = reconstructLog(observation, log.logId, consentOf(input.plan));
-  const left = leftIn(sidesOf(now.branching));
+  const now = reconstructLog(observation, log.logId, readConsent(input.plan));
+  const left = leftIn(listSides(now.branching));
   return before !== undefined && isWhole(before, left) ? before : write(input, log, left);
 }
 

@@ -10,8 +10,8 @@ import { logsText } from '../../../core/logNames.ts';
 import { appendCommand } from '../../../core/reconstruct/holdings.ts';
 import {
   actionsText,
+  anyOfText,
   byLogs,
-  eitherOf,
   holdingText,
   interval,
   intervals,
@@ -19,7 +19,7 @@ import {
   MOST_IN_FULL,
   names,
   nodesetText,
-  someOf,
+  truncateLines,
 } from '../../../plans/text.ts';
 import type { LogPlan, LogResult, RebuildPlan, WrittenFile } from './schema.ts';
 
@@ -36,7 +36,7 @@ export function rebuildLines(plan: RebuildPlan, isVerbose = false): string[] {
   const isIdle = plan.logs.every(({ decision }) => decision !== 'install' && decision !== 'refuse');
   return [
     ...serversText(plan),
-    ...someOf(plan.rejectedEvidence.map((line) => `Not used: ${line}`)),
+    ...truncateLines(plan.rejectedEvidence.map((line) => `Not used: ${line}`)),
     ...(isVerbose || plan.logs.length <= MOST_IN_FULL
       ? plan.logs.flatMap((log) => logText(log, isVerbose))
       : ['', ...byLogs(plan.logs.map((log) => ({ logId: log.logId, text: briefText(log) })))]),
@@ -74,7 +74,7 @@ function logText(log: LogPlan, isVerbose: boolean): string[] {
         `  ${problem.weighs === 'contradiction' ? 'CONTRADICTION' : 'UNPROVEN'}: ${problem.message}`,
     ),
     log.wouldSettle.length > 0 &&
-      `  The return of any of these would settle it: ${eitherOf(log.wouldSettle)}`,
+      `  The return of any of these would settle it: ${anyOfText(log.wouldSettle)}`,
     ...log.changes.map((change) => `  ${change}`),
     log.needs.length > 0 && `  Applied only with: ${log.needs.join(' ')}`,
   );
@@ -95,7 +95,7 @@ function briefText(log: LogPlan): string {
   return listOf(
     `${log.verdict.toUpperCase()}, ${what}.`,
     lost !== undefined && `Some of its entries are ${lost}; \`--verbose\` says which.`,
-    wouldSettle.length > 0 && `The return of any of these would settle it: ${eitherOf(wouldSettle)}.`,
+    wouldSettle.length > 0 && `The return of any of these would settle it: ${anyOfText(wouldSettle)}.`,
     needs.length > 0 && `Needs ${needs.map((flag) => flag.replace(` ${log.logId}`, '')).join(', ')}.`,
   ).join(' ');
 }
@@ -131,8 +131,8 @@ function segmentsText(segments: readonly Segment[], isVerbose: boolean): string[
       lines.push(`  … ${hidden} sealed ${hidden === 1 ? 'segment' : 'segments'}, whole and proven`);
     hidden = 0;
   };
-  segments.forEach((segment, place) => {
-    const isEnd = place === 0 || place === segments.length - 1;
+  segments.forEach((segment, index) => {
+    const isEnd = index === 0 || index === segments.length - 1;
     const isPlain = segment.state === 'sealed' && segment.missing.length === 0 && !segment.underReplicated;
     if (!isEnd && isPlain && segments.length > 4) {
       hidden += 1;
@@ -191,11 +191,11 @@ function ended(all: readonly Interval[]) {
 }
 
 function lossText(log: LogPlan): string[] {
-  const { safe, unknownOutcomeResolved: kept } = log.loss;
+  const { safe, unknownOutcomeResolved: retained } = log.loss;
   const { gone, silent, unknown } = lossesOf(log);
   return listOf(
     safe.length > 0 && `  Safe: ${intervals(safe)}`,
-    kept.length > 0 && `  Stored, perhaps never acknowledged, kept: ${intervals(kept)}`,
+    retained.length > 0 && `  Stored, perhaps never acknowledged, kept: ${intervals(retained)}`,
     unknown.length > 0 && `  POSSIBLY LOST: ${intervals(unknown)}`,
     silent.length > 0 && `  LOST unless silent servers return: ${intervals(silent)}`,
     gone.length > 0 && `  LOST: ${intervals(gone)}`,
@@ -275,9 +275,9 @@ export function nextAfterRebuild({ logs, consent }: RebuildPlan): string {
 
 /** Both sides of a fork: enough to decide which one an application has read and acted on. */
 function sidesText({ logId, sides, setAsideIn }: LogPlan): string[] {
-  return sides.flatMap((side, place) =>
+  return sides.flatMap((side, index) =>
     listOf(
-      `  Side ${place + 1}, ${side.logletId}${side.kept === undefined ? '' : side.kept ? ': KEPT' : ': set aside'}`,
+      `  Side ${index + 1}, ${side.logletId}${side.kept === undefined ? '' : side.kept ? ': KEPT' : ': set aside'}`,
       ...side.loglets.map((one) => `     ${holdingText(one)}`),
       side.kept === undefined && `     to keep it: --choose-side ${logId}=${side.logletId}`,
       side.kept === false && `     its entries go to ${setAsideIn}`,

@@ -10,7 +10,6 @@ import {
 import type { Draft } from '../../../plans/plan.ts';
 import { StepResult, type Steps, stepResult } from '../../../plans/steps.ts';
 import { retry } from '../../../system/retry.ts';
-import type { KeptInput, RegistersApplyInput } from './again.ts';
 import {
   append,
   checkMessages,
@@ -19,6 +18,7 @@ import {
   removeProbes,
   sendProbes,
 } from './messages.ts';
+import type { RegistersApplyInput, SavedInput } from './replan.ts';
 import {
   type ApplicationResult,
   applicationResultSchema,
@@ -32,7 +32,7 @@ import {
 /** Checks that the application works once every partition answers calls, and repairs what it can. */
 export function applicationSteps(
   plan: Draft<RegistersPlan>,
-  current: (context: RegistersApplyInput) => KeptInput,
+  current: (context: RegistersApplyInput) => SavedInput,
   isServing: () => boolean,
 ): { readonly steps: Steps<RegistersApplyInput>; result(context: RegistersApplyInput): ApplicationResult } {
   const messages = stepResult(messagesStepSchema);
@@ -72,9 +72,9 @@ export function applicationSteps(
 const QUERYING = { forMs: 20_000, everyMs: 500 };
 
 async function checkInvocations(messaging: Messaging): Promise<ApplicationResult> {
-  const { parts, clock, plan } = messaging;
+  const { deps, clock, plan } = messaging;
   try {
-    const pinned = await retry(clock, QUERYING, () => listPinnedToLostDeployments(parts.cluster));
+    const pinned = await retry(clock, QUERYING, () => listPinnedToLostDeployments(deps.cluster));
     const calls = hasFillers(plan) ? await settleCalls(messaging) : { resent: 0, unanswered: [] };
     if (hasFillers(plan)) await removeProbes(messaging);
     const stuck = [
@@ -109,13 +109,13 @@ function describeStuck(id: string, target: string, reason: string): StuckInvocat
 async function settleCalls(
   messaging: Messaging,
 ): Promise<{ readonly resent: number; readonly unanswered: readonly PendingCall[] }> {
-  const { parts, clock, partitions } = messaging;
+  const { deps, clock, partitions } = messaging;
   const listPending = (): Promise<PendingCall[]> =>
-    retry(clock, QUERYING, () => listPendingCalls(parts.cluster));
+    retry(clock, QUERYING, () => listPendingCalls(deps.cluster));
   const pending = await listPending();
   await flush(messaging, pending, 'requests');
   const callees = pending.map(({ calleeId }) => calleeId);
-  const statuses = await retry(clock, QUERYING, () => readStatuses(parts.cluster, callees));
+  const statuses = await retry(clock, QUERYING, () => readStatuses(deps.cluster, callees));
   const ended = pending.filter(({ calleeId }) => (statuses.get(calleeId) ?? 'completed') === 'completed');
   if (ended.length === 0) return { resent: 0, unanswered: [] };
   await flush(messaging, ended, 'responses');

@@ -9,12 +9,18 @@ import {
   StepResult,
   type Steps,
 } from '../../../plans/steps.ts';
-import { type KeptPlan, liveNodes, lookAgainAndKeep, type RegistersApplyInput, withKept } from './again.ts';
 import { inspectionSteps } from './inspect.ts';
 import { etcdSteps } from './newEtcd.ts';
 import { disableLostNodes } from './patch.ts';
 import { draftRegisters, type RegistersPlanInput } from './plan.ts';
-import { keptStepSchema, type RegistersPlan } from './schema.ts';
+import {
+  liveNodes,
+  type RegistersApplyInput,
+  replanAndSave,
+  type SavedRebuild,
+  withSaved,
+} from './replan.ts';
+import { type RegistersPlan, savedStepSchema } from './schema.ts';
 import { type RegistersApplied, restartSteps, settleSteps } from './settle.ts';
 import { describeFill, fillSteps, prepareStoreSteps } from './write.ts';
 
@@ -25,16 +31,16 @@ import { describeFill, fillSteps, prepareStoreSteps } from './write.ts';
  * The first step plans again, and the cluster may have moved on. Steps that the new plan can call for are listed as "if needed".
  */
 export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersApplyInput, RegistersApplied> {
-  const kept = new StepResult<KeptPlan>(keptStepSchema);
-  const { steps, result } = settleSteps(plan, kept);
+  const saved = new StepResult<SavedRebuild>(savedStepSchema);
+  const { steps, result } = settleSteps(plan, saved);
   return {
     steps: [
-      kept.from({
+      saved.from({
         name: 'keep',
         describe: `Look at everything again, continue only if the plan still holds, and keep all ${plan.registers.length} registers in a file that only you can read.`,
-        run: (input) => lookAgainAndKeep(input),
+        run: (input) => replanAndSave(input),
       }),
-      ...(plan.newEtcd === undefined ? inPlaceSteps(plan, kept) : etcdSteps(plan, plan.newEtcd, kept)),
+      ...(plan.newEtcd === undefined ? inPlaceSteps(plan, saved) : etcdSteps(plan, plan.newEtcd, saved)),
       ...steps,
     ],
     result,
@@ -42,36 +48,39 @@ export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersA
 }
 
 /** Writes the registers into the store that the cluster has. A cluster that gives up nodes may be inspected first. */
-function inPlaceSteps(plan: Draft<RegistersPlan>, kept: StepResult<KeptPlan>): Steps<RegistersApplyInput> {
+function inPlaceSteps(
+  plan: Draft<RegistersPlan>,
+  saved: StepResult<SavedRebuild>,
+): Steps<RegistersApplyInput> {
   const givesUpNodes = plan.stated.lost !== undefined;
   // Fillers can be stored only on nodes that have joined, so a store that does not serve always needs the inspection.
   const mustInspect = plan.inspection !== undefined && plan.store.state !== 'serves';
   let wasInspected = mustInspect;
   const inspectOrPrepare = (): Steps<RegistersApplyInput> => {
-    if (mustInspect) return inspectionSteps(plan, kept);
+    if (mustInspect) return inspectionSteps(plan, saved);
     // An inspection replaces the plan in `kept`, so the decision is remembered.
     const isInspected = (): boolean => {
-      wasInspected ||= kept.value.plan.inspection !== undefined;
+      wasInspected ||= saved.value.plan.inspection !== undefined;
       return wasInspected;
     };
     return [
-      ...ifNeeded(isInspected, inspectionSteps(plan, kept)),
+      ...ifNeeded(isInspected, inspectionSteps(plan, saved)),
       ...ifNeeded(() => !wasInspected, prepareStoreSteps(plan)),
     ];
   };
   const isRestarted = (name: string): boolean =>
-    kept.value.plan.nodes.some((node) => node.name === name && node.restart);
+    saved.value.plan.nodes.some((node) => node.name === name && node.restart);
   const fillers = plan.logs.reduce((sum, log) => sum + (log.fillers?.count ?? 0n), 0n);
   return [
     ...(givesUpNodes ? liveNodes(plan) : []).map(
       ({ name, address }): Step<RegistersApplyInput> => ({
         name: `flush ${name}`,
         describe: `Have ${name} write to its disk what its partitions have applied: it is restarted, and the records that they would read again may be lost.`,
-        run: ({ parts }) => parts.cluster.flushPartitions(address),
+        run: ({ deps }) => deps.cluster.flushPartitions(address),
       }),
     ),
     ...(givesUpNodes ? inspectOrPrepare() : prepareStoreSteps(plan)),
-    ...fillSteps(kept, {
+    ...fillSteps(saved, {
       describe: plan.inspection
         ? 'Write the registers that end the logs and let the partitions elect leaders.'
         : describeFill(plan),
@@ -88,7 +97,7 @@ function inPlaceSteps(plan: Draft<RegistersPlan>, kept: StepResult<KeptPlan>): S
       name: 'disable the lost nodes',
       describe: 'Disable the lost nodes in the nodes configuration.',
       isNeeded: () => wasInspected,
-      run: (input) => disableLostNodes(withKept(input, kept)),
+      run: (input) => disableLostNodes(withSaved(input, saved)),
     },
   ];
 }

@@ -3,15 +3,15 @@ import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
-import { type RestateConnection, restateParts } from '../../../engines/connection.ts';
+import { type RestateConnection, restateDeps } from '../../../engines/connection.ts';
 import { observeRestate } from '../../../engines/restate/observe.ts';
 import type { EtcdRemains } from '../../../engines/survivors.ts';
 import { evidenceFrom } from '../../../plans/evidence.ts';
 import { finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import { runProcedure } from '../../../plans/steps.ts';
 import {
+  anyOfText,
   byLogs,
-  eitherOf,
   endingText,
   intervals,
   listOf,
@@ -45,7 +45,7 @@ export async function rebuildRegisters(
   const evidence = evidenceFrom(app, options);
   const stage = app.reporter.stage('asking every node what it knows');
   const observation = await observeRestate(
-    restateParts(connection),
+    restateDeps(connection),
     { ...evidence, stated },
     newEtcd && remains,
   );
@@ -85,7 +85,7 @@ export const registersKind: PlanKind<RegistersPlan> = {
   steps: registersSteps,
   text: (plan, { isVerbose }) => registersText(plan, isVerbose),
   // What survived and cannot be used is to be heard of before saying yes.
-  exitOf: (plan) =>
+  exitCode: (plan) =>
     isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,
   refuseUnlessApplicable,
   apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
@@ -118,11 +118,14 @@ function isClear({ decision, verdict, unknowns }: RegistersPlan): boolean {
 }
 
 function refuseUnlessApplicable(plan: RegistersPlan): void {
-  const said = `${plan.problems.join(' ')} Nothing was changed.`;
+  const message = `${plan.problems.join(' ')} Nothing was changed.`;
   if (plan.verdict === 'contradiction')
-    throw new DrError('E_CONTRADICTION', { message: said, hint: 'Give what is asked for, and plan again.' });
+    throw new DrError('E_CONTRADICTION', {
+      message: message,
+      hint: 'Give what is asked for, and plan again.',
+    });
   if (plan.newEtcd === undefined && plan.store.kind !== 'builtin' && plan.store.state === 'lost')
-    throw new DrError('E_METASTORE_UNAVAILABLE', { message: said });
+    throw new DrError('E_METASTORE_UNAVAILABLE', { message: message });
   refuseByDecision(plan);
 }
 
@@ -233,7 +236,7 @@ function logText(log: RestateLogPlan, segments = log.segments): string[] {
     log.loss.possiblyLost.length > 0 &&
       `  Stored at the end, perhaps never acknowledged, kept: ${intervals(log.loss.possiblyLost)}`,
     log.wouldSettle.length > 0 &&
-      `  The return of any of these would settle it: ${eitherOf(log.wouldSettle)}`,
+      `  The return of any of these would settle it: ${anyOfText(log.wouldSettle)}`,
   );
 }
 

@@ -4,7 +4,7 @@ import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
 import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuiltLog.ts';
 import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, NODES, serverIdOf } from '../../../core/restate/values.ts';
+import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { RestateObservation } from '../../../engines/restate/observe.ts';
 import { listOf } from '../../../plans/text.ts';
@@ -77,7 +77,7 @@ export function isGiven(
   if (name === '--accept-unproven')
     return acceptUnproven.has(what) || (what !== 'cluster' && acceptUnproven.has('all'));
   if (name === '--lost')
-    return nodes.some((node) => node.name === what && (lost?.has(what) || lost?.has(serverIdOf(node.id))));
+    return nodes.some((node) => node.name === what && (lost?.has(what) || lost?.has(toServerId(node.id))));
   return oldMetaStoreDestroyed;
 }
 
@@ -113,24 +113,29 @@ const ORIGINS: Readonly<Record<RebuiltSegment['from'], string>> = {
   fillers: 'written by this recovery to advance sequence numbers',
 };
 
-function describeSegment({ segment, end, from, look }: RebuiltSegment): RestateLogPlan['segments'][number] {
+function describeSegment({
+  segment,
+  end,
+  from,
+  observed,
+}: RebuiltSegment): RestateLogPlan['segments'][number] {
   const isReplicated = segment.kind === 'replicated';
-  const evidence = listOf(ORIGINS[from], look !== undefined && tailText(look));
+  const evidence = listOf(ORIGINS[from], observed !== undefined && tailText(observed));
   return {
     index: segment.index,
     logletId: isReplicated ? logletName(segment.logletId) : '',
     start: segment.base,
     ...(end !== undefined && { end }),
     kind: segment.kind,
-    nodeset: isReplicated ? segment.nodeset.map(serverIdOf) : [],
+    nodeset: isReplicated ? segment.nodeset.map(toServerId) : [],
     ...(isReplicated && { replication: formatReplication(segment.replication) }),
-    sealedOn: [...(look?.sealedOn ?? [])],
-    responders: [...(look?.answering ?? [])],
+    sealedOn: [...(observed?.sealedOn ?? [])],
+    responders: [...(observed?.answering ?? [])],
     evidence,
   };
 }
 
-function tailText({ bounds, highestLocal, trimPoint }: NonNullable<RebuiltSegment['look']>): string {
+function tailText({ bounds, highestLocal, trimPoint }: NonNullable<RebuiltSegment['observed']>): string {
   const trimmed = trimPoint > 0n ? `, trimmed up to ${trimPoint}` : '';
   return `offsets: global tail ${bounds.told}, highest local tail ${highestLocal}${trimmed}`;
 }

@@ -1,23 +1,23 @@
 import type { EtcdRemains, FoundSet } from '../../../engines/survivors.ts';
-import { describeMember, describeSurvivor, placesOf } from '../etcd/plan.ts';
+import { describeMember, describeSurvivor, placeMembers } from '../etcd/plan.ts';
 import type { NewEtcd } from './schema.ts';
 
 /** How an etcd with a majority is made of what is left of one. `undefined`: it has one, and all its members. */
-export function newEtcdOf(
+export function planNewEtcd(
   remains: EtcdRemains,
   { growTo, token }: { readonly growTo: number; readonly token: string },
 ): NewEtcd | undefined {
   const { members, serving, survivors, chosen } = remains;
   const start = serving.length > 0 ? 'running' : chosen === undefined ? 'empty' : 'survivor';
-  const places = placesOf({ engine: 'etcd', members, serving, chosen, growTo }, start);
-  if (start === 'running' && places.additions.length === 0) return undefined;
+  const placement = placeMembers({ engine: 'etcd', members, serving, chosen, growTo }, start);
+  if (start === 'running' && placement.additions.length === 0) return undefined;
   return {
     start,
     token,
     growTo,
     members: members.map((member) => describeMember(member, serving)),
     survivors: survivors.map((one) => describeSurvivor(one, versionsIn(one), one === chosen)),
-    ...places,
+    ...placement,
   };
 }
 
@@ -26,7 +26,7 @@ function versionsIn({ contents }: FoundSet): Record<string, number> {
 }
 
 /** What the plan rests on, printed with it. */
-export function etcdAssumptionsOf({ start }: NewEtcd): string[] {
+export function etcdAssumptions({ start }: NewEtcd): string[] {
   if (start === 'running') return [];
   return [
     'Members of the old etcd cluster that return are stopped: they cannot join the new one, but nodes would ask them too.',

@@ -1,8 +1,8 @@
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
-import type { NodeEvidence, PartitionLook } from '../../../core/restate/evidence.ts';
+import type { NodeEvidence, PartitionStatus } from '../../../core/restate/evidence.ts';
 import { CHAINS, EPOCH_PREFIX, inFillOrder, type PartitionEpoch } from '../../../core/restate/values.ts';
-import type { NodePlace, RestateCluster } from '../../../engines/restate/Cluster.ts';
+import type { NodeLocation, RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { decodeEpoch } from '../../../engines/restate/format/decode.ts';
 import { awaitNodesJoined, identAt, pollNodes } from '../../../engines/restate/nodeControl.ts';
 import { mayPassWhileFilling, rereadEpochs } from '../../../engines/restate/patch.ts';
@@ -10,12 +10,12 @@ import { awaitHeard, findTail } from '../../../engines/restate/tails.ts';
 import type { RegisterStore } from '../../../log/RegisterStore.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
-import { liveNodes, type RegistersApplyInput } from './again.ts';
 import { chainsVersion } from './plan.ts';
+import { liveNodes, type RegistersApplyInput } from './replan.ts';
 import type { RegistersPlan, RestateLogResult } from './schema.ts';
 
 /** A booting node that finds one address of its list dead stops, and a live one fails every other change. */
-export async function mustAnswerEverywhere(store: RegisterStore): Promise<void> {
+export async function assertAllReachable(store: RegisterStore): Promise<void> {
   const { members } = await store.health();
   const silent = members.filter(({ state }) => state !== 'ok');
   if (silent.length === 0) return;
@@ -46,7 +46,7 @@ export async function replaceEpochsOfNodes(
   const epochs = new Map([...values].filter(([key]) => key.startsWith(EPOCH_PREFIX)));
   await fillStore(cluster.registers, { plan, values: epochs, clock });
   if (plan.nodes.every(({ state }) => state !== 'ALIVE')) return;
-  const isKnown = ({ partitionId, currentVersion }: PartitionLook) => {
+  const isKnown = ({ partitionId, currentVersion }: PartitionStatus) => {
     const key = `${EPOCH_PREFIX}${partitionId}`;
     return currentVersion >= (decodedEpoch(key, epochs.get(key))?.currentVersion ?? 0);
   };
@@ -116,7 +116,10 @@ function decodedEpoch(key: string, value: RegisterValue | undefined): PartitionE
 }
 
 /** Until each of these, and at least one node, waits for a store to be provisioned. One that waits is enough to go on. */
-export async function awaitWaiting(input: RegistersApplyInput, started: readonly NodePlace[]): Promise<void> {
+export async function awaitWaiting(
+  input: RegistersApplyInput,
+  started: readonly NodeLocation[],
+): Promise<void> {
   const isWaiting = (nodes: readonly NodeEvidence[], { address }: { readonly address: string }) =>
     identAt(nodes, address)?.metadataServer === 'AWAITING_PROVISIONING';
   const isAnyWaiting = (nodes: readonly NodeEvidence[]) => nodes.some((node) => isWaiting(nodes, node));

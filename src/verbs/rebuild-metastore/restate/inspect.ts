@@ -1,21 +1,21 @@
 import { largest } from '../../../core/compare.ts';
-import type { ReplicaLook } from '../../../core/restate/evidence.ts';
+import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
 import type { Chains } from '../../../core/restate/values.ts';
-import { decodeSet, observeLoglets } from '../../../engines/restate/look.ts';
+import { decodeSet, observeLoglets } from '../../../engines/restate/observeLogs.ts';
 import { holdLogs, rereadEpochs } from '../../../engines/restate/patch.ts';
 import { nodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Step, StepResult } from '../../../plans/steps.ts';
-import {
-  type KeptInput,
-  type KeptPlan,
-  liveNodes,
-  lookAgainAndKeep,
-  type RegistersApplyInput,
-  withKept,
-} from './again.ts';
 import { awaitJoined } from './fill.ts';
-import { keptStepSchema, type RegistersPlan } from './schema.ts';
+import {
+  liveNodes,
+  type RegistersApplyInput,
+  replanAndSave,
+  type SavedInput,
+  type SavedRebuild,
+  withSaved,
+} from './replan.ts';
+import { type RegistersPlan, savedStepSchema } from './schema.ts';
 import { fillSteps, prepareStoreSteps } from './write.ts';
 
 /**
@@ -24,9 +24,9 @@ import { fillSteps, prepareStoreSteps } from './write.ts';
  */
 export function inspectionSteps(
   plan: Draft<RegistersPlan>,
-  kept: StepResult<KeptPlan>,
+  saved: StepResult<SavedRebuild>,
 ): Step<RegistersApplyInput>[] {
-  const holding = new StepResult<KeptPlan>(keptStepSchema);
+  const holding = new StepResult<SavedRebuild>(savedStepSchema);
   // A controller remembers whom it has made a leader, even if the election is frozen. So all survivors have to be down at once,
   // unless setting their parts of the store aside has already seen to that.
   const stopped = liveNodes(plan).every(({ setAside }) => setAside) ? [] : liveNodes(plan);
@@ -37,48 +37,53 @@ export function inspectionSteps(
       describe:
         'Prepare registers under which the affected partitions elect no leader. They give up no node and no record.',
       run: (input) =>
-        lookAgainAndKeep({ ...withKept(input, kept), extra: { ...input.extra, isInspection: true } }),
+        replanAndSave({ ...withSaved(input, saved), extra: { ...input.extra, isInspection: true } }),
     }),
     ...prepareStoreSteps(plan),
     ...fillSteps(holding, { describe: 'Write those registers.', isInspection: true }),
     ...stopped.map(({ name }) =>
-      nodeStep(name, `stop ${name}`, `Stop ${name}, so that none of its partitions leads.`, (hands, place) =>
-        hands.stop(place, 'in order'),
+      nodeStep(
+        name,
+        `stop ${name}`,
+        `Stop ${name}, so that none of its partitions leads.`,
+        (processControl, node) => processControl.stop(node, 'in order'),
       ),
     ),
     ...stopped.map(({ name }) =>
-      nodeStep(name, `start ${name} again`, `Start ${name}.`, (hands, place) => hands.start(place)),
+      nodeStep(name, `start ${name} again`, `Start ${name}.`, (processControl, node) =>
+        processControl.start(node),
+      ),
     ),
     {
       name: 'hold the logs',
       describe: 'Hold the affected logs with a temporary seal, so that their partitions can start.',
       run: async (input) => {
-        await awaitJoined(withKept(input, holding));
+        await awaitJoined(withSaved(input, holding));
         await holdLogs(input, holding.value.plan.inspection?.heldLogs ?? []);
       },
     },
     {
       name: 'await the state',
       describe: `Wait until the surviving nodes show how far their partitions have come.${partitions.length > 0 ? ` Each of them looks for an old state or a snapshot of partition ${partitions.join(', ')}.` : ''}`,
-      run: (input) => awaitState(withKept(input, holding)),
+      run: (input) => awaitState(withSaved(input, holding)),
     },
   ];
   return [
     ...steps.map((step) => ({ ...step, name: `inspection: ${step.name}` })),
-    kept.from({
+    saved.from({
       name: 'plan again',
       describe: 'Plan again with that state, and continue only if no more is lost than this plan says.',
-      run: (input) => planAgain(withKept(input, kept)),
+      run: (input) => planAgain(withSaved(input, saved)),
     }),
   ];
 }
 
-function planAgain(input: KeptInput): Promise<KeptPlan> {
+function planAgain(input: SavedInput): Promise<SavedRebuild> {
   const { clock, extra, plan } = input;
   // The final registers must be above those of the inspection, and must not run ahead of the clock.
   const stated = { ...plan.stated, plannedAt: Math.floor(clock.now() / 1_000) };
   const reviewed = { ...plan, stated, store: { kind: plan.store.kind, state: 'serves' as const } };
-  return lookAgainAndKeep(
+  return replanAndSave(
     { ...input, plan: reviewed, extra: { ...extra, stated } },
     'The metadata store serves, and no record was given up. The logs are held until `vlog-dr rebuild-metastore` is applied again.',
   );
@@ -88,14 +93,14 @@ function planAgain(input: KeptInput): Promise<KeptPlan> {
 const STATE_MS = 5 * 60_000;
 const POLL_MS = 250;
 
-async function awaitState(input: KeptInput): Promise<void> {
-  const { parts, clock, keep, keptAs } = input;
-  const { cluster } = parts;
+async function awaitState(input: SavedInput): Promise<void> {
+  const { deps, clock, keep, keptAs } = input;
+  const { cluster } = deps;
   const { epochs, chains } = decodeSet('store', 'the run', await keep.load(keptAs)).set;
   // A worker whose state is below the trim point shows it for a moment, and then replaces it with a snapshot.
   const trimmed =
     (await cluster.snapshotRepository()) === 'none' ? undefined : await findTrimPoints(input, chains);
-  const isFinal = ({ partitionId, replay, appliedLsn, broken }: ReplicaLook): boolean =>
+  const isFinal = ({ partitionId, replay, appliedLsn, broken }: ReplicaStatus): boolean =>
     broken !== undefined || (replay !== 'starting' && appliedLsn >= (trimmed?.get(partitionId) ?? 0n));
   const deadline = clock.now() + STATE_MS;
   for (;;) {
@@ -111,7 +116,7 @@ async function awaitState(input: KeptInput): Promise<void> {
 
 /** The last trimmed LSN of each log. */
 async function findTrimPoints(
-  { parts, plan }: KeptInput,
+  { deps, plan }: SavedInput,
   chains: Chains | undefined,
 ): Promise<Map<number, bigint>> {
   const logs = [...(chains?.logs ?? [])].map(([logId, segments]) => ({
@@ -122,7 +127,7 @@ async function findTrimPoints(
   const known = logs.flatMap(({ loglets }) => loglets.map(({ logletId }) => logletId));
   const addresses = liveNodes(plan).map(({ address }) => address);
   const copies = [
-    ...(await observeLoglets(parts.cluster, addresses, { known, isWhole: false })).values(),
+    ...(await observeLoglets(deps.cluster, addresses, { known, isWhole: false })).values(),
   ].flat();
   const trimmed = copies.filter(({ trimPoint }) => trimPoint > 0n);
   return new Map(

@@ -3,16 +3,16 @@ import { isPortError, PortError } from '../../../core/errors.ts';
 import { findOwner, formatInvocationId } from '../../../core/restate/invocationId.ts';
 import { logletNamed } from '../../../core/restate/loglets.ts';
 import type { NewRecord } from '../../../core/restate/records.ts';
-import { CHAINS, PARTITIONS, type PartitionTable, serverIdOf } from '../../../core/restate/values.ts';
+import { CHAINS, PARTITIONS, type PartitionTable, toServerId } from '../../../core/restate/values.ts';
 import { encodeFiller, encodeProbe, encodeProbeRemoval } from '../../../engines/restate/format/commands.ts';
 import { listProbes, readStatuses } from '../../../engines/restate/invocations.ts';
-import { decodeSet } from '../../../engines/restate/look.ts';
+import { decodeSet } from '../../../engines/restate/observeLogs.ts';
 import { retry } from '../../../system/retry.ts';
-import type { KeptInput } from './again.ts';
+import type { SavedInput } from './replan.ts';
 import type { MessageCheck } from './schema.ts';
 
 /**
- * Keeps a partition that was rolled back from reusing the sequence numbers of its messages (see `LossSurvey`).
+ * Keeps a partition that was rolled back from reusing the sequence numbers of its messages (see `LossScan`).
  *
  * The fillers go into a loglet of their own, before any chain names it. The partition therefore applies them before it has a leader,
  * and so before it can send anything new. The loglet ends with one probe for each partition. If a probe is accepted, then every later
@@ -22,11 +22,11 @@ import type { MessageCheck } from './schema.ts';
 type Partition = PartitionTable['partitions'][number];
 
 /** The partitions of the cluster under recovery, and the means to write to them. */
-export interface Messaging extends Pick<KeptInput, 'parts' | 'clock' | 'plan'> {
+export interface Messaging extends Pick<SavedInput, 'deps' | 'clock' | 'plan'> {
   readonly partitions: readonly Partition[];
 }
 
-export async function openMessaging(input: KeptInput): Promise<Messaging> {
+export async function openMessaging(input: SavedInput): Promise<Messaging> {
   const { table } = decodeSet('store', 'the run', await input.keep.load(input.keptAs)).set;
   if (table === undefined) throw new Error(`the run has no ${PARTITIONS}`);
   return { ...input, partitions: table.partitions };
@@ -36,8 +36,8 @@ const BATCH = 2_000n;
 const RETRYING = { forMs: 60_000, everyMs: 250 };
 
 /** Stores the fillers and probes on every surviving log-server, and seals their loglets. Storing them again is harmless. */
-export async function storeFillers(input: KeptInput): Promise<void> {
-  const { plan, parts, clock, keep, keptAs } = input;
+export async function storeFillers(input: SavedInput): Promise<void> {
+  const { plan, deps, clock, keep, keptAs } = input;
   const { partitions } = await openMessaging(input);
   const { chains } = decodeSet('store', 'the run', await keep.load(keptAs)).set;
   const round = BigInt(plan.stated.plannedAt ?? 0) * 1_000n;
@@ -50,9 +50,9 @@ export async function storeFillers(input: KeptInput): Promise<void> {
     if (sender === undefined || loglet?.kind !== 'replicated')
       throw new Error(`the run's ${CHAINS} has no ${fillers.logletId}`);
     const probes = partitions.map((receiver) => encodeProbe(sender.from, probeId(round, sender, receiver)));
-    const holders = plan.nodes.filter(({ id }) => loglet.nodeset.some((member) => serverIdOf(member) === id));
+    const holders = plan.nodes.filter(({ id }) => loglet.nodeset.some((member) => toServerId(member) === id));
     for (const { address } of holders) {
-      const { records: access } = parts.cluster;
+      const { records: access } = deps.cluster;
       let firstOffset = 1n;
       try {
         for (const records of [...fillerBatches(sender, fillers.count), probes]) {
@@ -150,7 +150,7 @@ interface ProbeRound {
 
 /** A partition always accepts its own probe. That distinguishes a probe that was dropped from one that has not been sent yet. */
 async function awaitProbes(
-  { parts, clock }: Messaging,
+  { deps, clock }: Messaging,
   { round, sender, receivers, backlog }: ProbeRound,
 ): Promise<Partition[]> {
   const idOf = (receiver: Partition): string => probeId(round, sender, receiver);
@@ -158,7 +158,7 @@ async function awaitProbes(
   let deadline = clock.now() + PROBE_MS + Number(backlog) * MS_PER_FILLER;
   let isSent = false;
   for (;;) {
-    const arrived = await retry(clock, RETRYING, () => readStatuses(parts.cluster, ids));
+    const arrived = await retry(clock, RETRYING, () => readStatuses(deps.cluster, ids));
     if (!isSent && arrived.has(idOf(sender))) [isSent, deadline] = [true, clock.now() + STRAGGLER_MS];
     if (arrived.size === ids.length || (isSent && clock.now() > deadline))
       return receivers.filter((receiver) => !arrived.has(idOf(receiver)));
@@ -173,7 +173,7 @@ async function awaitProbes(
 
 /** Also removes the probes of an earlier recovery that was interrupted. */
 export async function removeProbes(messaging: Messaging): Promise<void> {
-  const probes = await listProbes(messaging.parts.cluster);
+  const probes = await listProbes(messaging.deps.cluster);
   for (const partition of messaging.partitions) {
     const own = probes.filter((id) => findOwner([partition], id) !== undefined);
     if (own.length > 0) await append(messaging, partition, own.map(encodeProbeRemoval));
@@ -182,22 +182,22 @@ export async function removeProbes(messaging: Messaging): Promise<void> {
 
 /** Appends through the partition's current leader. Every record that a recovery writes may be appended twice. */
 export async function append(
-  { parts, clock, plan }: Messaging,
+  { deps, clock, plan }: Messaging,
   partition: Partition,
   records: readonly NewRecord[],
 ): Promise<void> {
   await retry(clock, RETRYING, async () => {
-    const leader = (await parts.cluster.replicas())?.find(
+    const leader = (await deps.cluster.replicas())?.find(
       ({ partitionId, leads }) => partitionId === partition.id && leads,
     );
     const address = plan.nodes.find(
-      ({ id }) => leader !== undefined && id === serverIdOf(leader.node.id),
+      ({ id }) => leader !== undefined && id === toServerId(leader.node.id),
     )?.address;
     if (address === undefined)
       throw new PortError('unavailable', {
         subject: `restate partition ${partition.id}`,
         message: 'it has no leader',
       });
-    await parts.cluster.records.append(address, partition.id, records);
+    await deps.cluster.records.append(address, partition.id, records);
   });
 }

@@ -8,19 +8,19 @@ import type { Draft } from '../../../plans/plan.ts';
 import { runSteps, type Step, type StepResult, type Steps } from '../../../plans/steps.ts';
 import { silentReporter } from '../../../system/ports.ts';
 import { copyStep, type EtcdContext, membersThatServe, newEtcdSteps, VERIFY_MEMBERS } from '../etcd/apply.ts';
-import { type KeptInput, type KeptPlan, type RegistersApplyInput, withKept } from './again.ts';
-import { fillStore, mustAnswerEverywhere } from './fill.ts';
+import { assertAllReachable, fillStore } from './fill.ts';
+import { type RegistersApplyInput, type SavedInput, type SavedRebuild, withSaved } from './replan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 import { describeFill } from './write.ts';
 
-type NewEtcdApply = KeptInput &
+type NewEtcdApply = SavedInput &
   EtcdContext<RegisterStore> & { readonly admin: RegisterStoreAdmin; readonly made: NewEtcd };
 
 /** Makes an etcd with a majority again. The nodes live through it on their caches, and see either none of its registers or all. */
 export function etcdSteps(
   plan: Draft<RegistersPlan>,
   made: NewEtcd,
-  kept: StepResult<KeptPlan>,
+  saved: StepResult<SavedRebuild>,
 ): Steps<RegistersApplyInput> {
   const fill: Step<NewEtcdApply & { readonly into: RegisterStore }> = {
     name: 'fill',
@@ -35,8 +35,8 @@ export function etcdSteps(
   });
   const verify = async (input: NewEtcdApply): Promise<void> => {
     await membersThatServe(input.admin, etcd.result(input));
-    await mustAnswerEverywhere(input.parts.cluster.registers);
-    await input.parts.cluster.registers.proveWritable();
+    await assertAllReachable(input.deps.cluster.registers);
+    await input.deps.cluster.registers.proveWritable();
   };
   const steps = [copyStep(made, copySurvivors), ...etcd.steps, { ...VERIFY_MEMBERS, run: verify }];
   const run = async (input: RegistersApplyInput): Promise<void> => {
@@ -46,10 +46,10 @@ export function etcdSteps(
         'This plan makes a new etcd, but the configuration names no etcd members. Nothing was changed.',
       );
     await runSteps(steps, {
-      ...withKept(input, kept),
+      ...withSaved(input, saved),
       admin,
       reporter,
-      made: kept.value.plan.newEtcd ?? made,
+      made: saved.value.plan.newEtcd ?? made,
     });
   };
   return [{ inner: steps, run }];

@@ -6,11 +6,11 @@ import { patchFeatures, patchNodes } from '../../../engines/restate/format/encod
 import { detectIdempotentSharding } from '../../../engines/restate/invocations.ts';
 import { patchRegister } from '../../../engines/restate/patch.ts';
 import { retry } from '../../../system/retry.ts';
-import type { KeptInput } from './again.ts';
+import type { SavedInput } from './replan.ts';
 import type { FeatureCheck } from './schema.ts';
 
 /** Disables the nodes that the run's own nodes configuration has disabled. */
-export async function disableLostNodes(input: KeptInput): Promise<void> {
+export async function disableLostNodes(input: SavedInput): Promise<void> {
   const planned = (await input.keep.load(input.keptAs)).get(NODES);
   const decoded = planned && decodeNodes(planned.bytes);
   if (planned === undefined || decoded?.ok !== true) throw new Error(`the run has no ${NODES}`);
@@ -20,13 +20,13 @@ export async function disableLostNodes(input: KeptInput): Promise<void> {
 }
 
 /** Compares the guessed features with stored invocations. After a correction the nodes must be restarted: they read features only at start. */
-export async function checkFeatures(input: KeptInput): Promise<FeatureCheck> {
-  const { parts, clock, plan } = input;
+export async function checkFeatures(input: SavedInput): Promise<FeatureCheck> {
+  const { deps, clock, plan } = input;
   const guessed = plan.guessedFeatures ?? [];
   let isSharded: boolean | undefined;
   try {
     isSharded = await retry(clock, { forMs: 20_000, everyMs: 500 }, () =>
-      detectIdempotentSharding(parts.cluster),
+      detectIdempotentSharding(deps.cluster),
     );
   } catch (error) {
     if (!isPortError(error)) throw error;

@@ -7,14 +7,14 @@ import { type RebuiltSet, rebuildSet, verdictOfSet } from '../../../core/restate
 import { guessedSequencers } from '../../../core/restate/sequencers.ts';
 import { findLiftedFreezes, nodeIdAt, sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, NODES, serverIdOf } from '../../../core/restate/values.ts';
+import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { listOf, unsignedAssumption } from '../../../plans/text.ts';
 import { problemsOfMaking } from '../etcd/plan.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
-import { etcdAssumptionsOf } from './etcdPlan.ts';
+import { etcdAssumptions } from './etcdPlan.ts';
 import type { NewEtcd, PlannedRegister, RegistersPlan } from './schema.ts';
 
 export interface RegistersPlanInput {
@@ -59,10 +59,10 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     },
     verdict,
     store: { kind, state, ...(detail !== undefined && { detail }) },
-    hands: observation.hands,
+    hands: observation.controlledBy,
     registers,
     logs: rebuilt.logs.map((log) => describeLog(log, registers)),
-    nodes: nodesOf(observation, rebuilt),
+    nodes: planNodes(observation, rebuilt),
     ...(guessed.length > 0 && { guessedSequencers: guessed.map(logletName) }),
     ...planExtraSteps(rebuilt, observation),
     unknowns: rebuilt.unknowns,
@@ -73,11 +73,11 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   };
   const decision = decide(body);
   const problems = [
-    ...problemsOf(rebuilt, observation, decision, newEtcd),
+    ...findProblems(rebuilt, observation, decision, newEtcd),
     ...(newEtcd === undefined ? [] : problemsOfMaking(newEtcd, given)),
   ];
   const decided = { ...body, decision, problems };
-  return { plan: { ...decided, assumptions: assumptionsOf(decided, observation) }, values };
+  return { plan: { ...decided, assumptions: listAssumptions(decided, observation) }, values };
 }
 
 /** The fields of a plan that call for steps beyond writing the registers. */
@@ -144,7 +144,7 @@ function decide(plan: {
   return plan.registers.every(({ action }) => action === 'keep') ? 'nothing to do' : 'apply';
 }
 
-function problemsOf(
+function findProblems(
   rebuilt: RebuiltSet,
   { store, damaged }: RestateObservation,
   decision: RegistersPlan['decision'],
@@ -174,17 +174,18 @@ export function chainsVersion({ registers }: Pick<RegistersPlan, 'registers'>): 
 type Body = Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions'>;
 
 /** The nodes as they answered, and which of them must give up their part of a lost built-in store. */
-function nodesOf(observation: RestateObservation, rebuilt: RebuiltSet): RegistersPlan['nodes'] {
-  const { nodes, evidence, places, store, hands } = observation;
+function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): RegistersPlan['nodes'] {
+  const { nodes, evidence, locations, store, controlledBy } = observation;
   const isAnew = store.kind === 'builtin' && store.state === 'lost';
   return nodes.map(({ address, answer }) => {
     const id = nodeIdAt(evidence, rebuilt.nodes, address);
     const known = rebuilt.nodes.find((node) => node.id === id);
-    const place = places.find((one) => sameAddress(one.address, address));
+    const node = locations.find((one) => sameAddress(one.address, address));
     const isWaiting = answer.kind === 'answered' && answer.ident.metadataServer === 'AWAITING_PROVISIONING';
     // A silent node's directory is put aside where this machine holds it: it must not come back with the old store.
-    const look = evidence.looks.find((one) => sameAddress(one.address, address));
-    const isWithinReach = answer.kind === 'answered' || (hands === 'tool' && look?.marker !== undefined);
+    const observed = evidence.observed.find((one) => sameAddress(one.address, address));
+    const isWithinReach =
+      answer.kind === 'answered' || (controlledBy === 'tool' && observed?.marker !== undefined);
     // One that holds no part of the store goes on: it serves calls, and its cache is gone when it stops.
     const roles = answer.kind === 'answered' ? answer.ident.roles : known?.roles;
     const holdsPart = roles === undefined || roles.includes('metadata-server');
@@ -194,8 +195,8 @@ function nodesOf(observation: RestateObservation, rebuilt: RebuiltSet): Register
       (evidence.stated.lost !== undefined || releasesHeldLogs(observation)) && answer.kind === 'answered';
     const isRestarted = id !== undefined && (rebuilt.passedOver.has(id) || isShortened);
     return {
-      ...(id !== undefined && { id: serverIdOf(id) }),
-      name: place?.name ?? known?.name ?? address,
+      ...(id !== undefined && { id: toServerId(id) }),
+      name: node?.name ?? known?.name ?? address,
       address,
       state: answer.kind === 'answered' ? answer.ident.status : 'silent',
       setAside,
@@ -205,7 +206,7 @@ function nodesOf(observation: RestateObservation, rebuilt: RebuiltSet): Register
 }
 
 /** What the plan rests on, printed with it. */
-function assumptionsOf(plan: Body, { evidence, usesUnsigned }: RestateObservation): string[] {
+function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservation): string[] {
   const names = plan.nodes.map(({ name }) => name).join(', ');
   const completed = plan.logs.some((log) => log.completed > 0);
   const { replication } = evidence.stated;
@@ -218,7 +219,7 @@ function assumptionsOf(plan: Body, { evidence, usesUnsigned }: RestateObservatio
     completed &&
       replication !== undefined &&
       'The replication that was stated is the one that these loglets had.',
-    ...(plan.newEtcd === undefined ? [] : etcdAssumptionsOf(plan.newEtcd)),
+    ...(plan.newEtcd === undefined ? [] : etcdAssumptions(plan.newEtcd)),
     plan.newEtcd === undefined &&
       plan.given.includes('--old-metastore-destroyed') &&
       'The silent nodes never come back with their part of the old store: it is set aside before they are started.',

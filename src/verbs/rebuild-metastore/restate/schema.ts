@@ -9,7 +9,7 @@ import {
 } from '../../../core/codec/common.ts';
 import { STORE_KINDS } from '../../../core/restate/evidence.ts';
 import { UNKNOWN_CODES } from '../../../core/restate/rebuildSet.ts';
-import { memberPlaceSchema } from '../../../engines/MetaStoreAdmin.ts';
+import { memberConfigSchema } from '../../../engines/MetaStoreAdmin.ts';
 import { replicationSchema, restateHead } from '../../../plans/plan.ts';
 import { plannedMemberSchema, survivorShape } from '../etcd/schema.ts';
 
@@ -95,11 +95,11 @@ const newEtcdSchema = z.strictObject({
   members: z.array(plannedMemberSchema),
   survivors: z.array(setSurvivorSchema),
   /** Absent where members serve already. */
-  first: memberPlaceSchema.exactOptional(),
-  serving: z.array(memberPlaceSchema),
+  first: memberConfigSchema.exactOptional(),
+  serving: z.array(memberConfigSchema),
   servingClusterId: z.string().exactOptional(),
   /** Added one after the other. */
-  additions: z.array(memberPlaceSchema),
+  additions: z.array(memberConfigSchema),
 });
 export type NewEtcd = Frozen<z.infer<typeof newEtcdSchema>>;
 
@@ -225,7 +225,7 @@ export type ApplicationResult = Frozen<z.infer<typeof applicationResultSchema>>;
 
 /** Results of steps, as a journal keeps them. */
 export const messagesStepSchema = z.array(messageCheckSchema);
-export const keptStepSchema = z.strictObject({ plan: registersPlanSchema, keptAs: z.string() });
+export const savedStepSchema = z.strictObject({ plan: registersPlanSchema, keptAs: z.string() });
 /** The version of the chains with the right ones. */
 export const sequencersStepSchema = z.number().int().nullable();
 export const tailsStepSchema = z.array(restateLogResultSchema);

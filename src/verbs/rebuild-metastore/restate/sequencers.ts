@@ -1,31 +1,31 @@
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
-import type { SequencerLook } from '../../../core/restate/evidence.ts';
+import type { SequencerStatus } from '../../../core/restate/evidence.ts';
 import { logletNamed } from '../../../core/restate/loglets.ts';
 import { sameSequencers, sequencersToCorrect, withSequencers } from '../../../core/restate/sequencers.ts';
-import { CHAINS, type Chains, serverIdOf } from '../../../core/restate/values.ts';
+import { CHAINS, type Chains, toServerId } from '../../../core/restate/values.ts';
 import { decodeChains } from '../../../engines/restate/format/decode.ts';
 import { patchChains } from '../../../engines/restate/format/encode.ts';
-import { thoseWhoTell } from '../../../engines/restate/look.ts';
-import type { KeptInput, RegistersApplyInput } from './again.ts';
+import { findResponders } from '../../../engines/restate/observeLogs.ts';
 import { TRY_AGAIN_MS } from './fill.ts';
+import type { RegistersApplyInput, SavedInput } from './replan.ts';
 
 /** Other writers, the cluster's controller among them, change the chains too. */
 const PATIENCE_MS = 60_000;
 
 /** The version of the chains that nodes must be restarted for; `null`: they have the right ones. */
-export async function correctSequencers(input: KeptInput, names: readonly string[]): Promise<number | null> {
-  const { parts, keep, keptAs, clock } = input;
-  const { registers } = parts.cluster;
+export async function correctSequencers(input: SavedInput, names: readonly string[]): Promise<number | null> {
+  const { deps, keep, keptAs, clock } = input;
+  const { registers } = deps.cluster;
   const loglets = new Set(names.map(logletNamed));
-  const looks = await askSequencers(input, [...loglets]);
+  const observed = await askSequencers(input, [...loglets]);
   const written = chainsIn((await keep.load(keptAs)).get(CHAINS));
   const deadline = clock.now() + PATIENCE_MS;
   for (;;) {
     try {
       const current = await registers.get(CHAINS);
       const chains = chainsIn(current);
-      const corrections = sequencersToCorrect(chains, looks, loglets);
+      const corrections = sequencersToCorrect(chains, observed, loglets);
       // Our own write may be there already, of a run that was killed right after it.
       if (current === undefined || corrections.size === 0)
         return sameSequencers(written, chains, loglets) ? null : chains.version;
@@ -43,18 +43,18 @@ export async function correctSequencers(input: KeptInput, names: readonly string
 async function askSequencers(
   input: RegistersApplyInput,
   loglets: readonly bigint[],
-): Promise<readonly SequencerLook[]> {
-  const { parts, clock } = input;
+): Promise<readonly SequencerStatus[]> {
+  const { deps, clock } = input;
   const nodes = input.plan.nodes.flatMap(({ id, address, state }) =>
     id === undefined || state === 'silent' ? [] : [{ id, address }],
   );
   const deadline = clock.now() + PATIENCE_MS;
   for (;;) {
-    const asked = await thoseWhoTell(parts.cluster, nodes, loglets);
-    const looks = (await parts.cluster.sequencers()) ?? [];
-    const told = new Set(looks.map(({ logletId, nodeId }) => `${logletId} ${serverIdOf(nodeId)}`));
-    const isWhole = loglets.every((logletId) => asked.every((id) => told.has(`${logletId} ${id}`)));
-    if (isWhole || clock.now() > deadline) return looks;
+    const asked = await findResponders(deps.cluster, nodes, loglets);
+    const observed = (await deps.cluster.sequencers()) ?? [];
+    const reported = new Set(observed.map(({ logletId, nodeId }) => `${logletId} ${toServerId(nodeId)}`));
+    const isWhole = loglets.every((logletId) => asked.every((id) => reported.has(`${logletId} ${id}`)));
+    if (isWhole || clock.now() > deadline) return observed;
     await clock.sleep(TRY_AGAIN_MS);
   }
 }

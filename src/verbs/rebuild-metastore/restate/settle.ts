@@ -12,18 +12,18 @@ import {
   type Steps,
   stepResult,
 } from '../../../plans/steps.ts';
-import {
-  consentOf,
-  type KeptInput,
-  type KeptPlan,
-  liveNodes,
-  type RegistersApplyInput,
-  withKept,
-} from './again.ts';
 import { applicationSteps } from './application.ts';
 import { awaitJoined, findTails, replaceAll } from './fill.ts';
 import { checkFeatures } from './patch.ts';
 import { draftRegisters } from './plan.ts';
+import {
+  liveNodes,
+  type RegistersApplyInput,
+  readConsent,
+  type SavedInput,
+  type SavedRebuild,
+  withSaved,
+} from './replan.ts';
 import {
   type ApplicationResult,
   featuresStepSchema,
@@ -56,12 +56,12 @@ const ELECTION_MS = 20_000;
  */
 export function settleSteps(
   plan: Draft<RegistersPlan>,
-  kept: StepResult<KeptPlan>,
+  saved: StepResult<SavedRebuild>,
 ): Procedure<RegistersApplyInput, RegistersApplied> {
   const [missing, toRestart] = [stepResult(missingStepSchema), stepResult(missingStepSchema)];
   const [corrected, features] = [stepResult(sequencersStepSchema), stepResult(featuresStepSchema)];
   const tails = stepResult(tailsStepSchema);
-  const now = (input: RegistersApplyInput): KeptInput => withKept(input, kept);
+  const now = (input: RegistersApplyInput): SavedInput => withSaved(input, saved);
   const failed = (): number[] =>
     tails.value.flatMap(({ logId, writable }) => (writable ? [] : [Number(logId)]));
   const verifyAgain = (name: string) =>
@@ -85,8 +85,8 @@ export function settleSteps(
           corrected.from<RegistersApplyInput>({
             name: 'sequencers',
             describe: `Ask the nodes that joined who wrote ${plan.guessedSequencers?.join(', ') ?? 'the segments that were found'}: not every record there is on enough nodes, and log-servers take the missing copies in the name of its sequencer only. If the guess is wrong, write the chains again.`,
-            isNeeded: () => kept.value.plan.guessedSequencers !== undefined,
-            run: (input) => correctSequencers(now(input), kept.value.plan.guessedSequencers ?? []),
+            isNeeded: () => saved.value.plan.guessedSequencers !== undefined,
+            run: (input) => correctSequencers(now(input), saved.value.plan.guessedSequencers ?? []),
           }),
           ...ifNeeded<RegistersApplyInput>(
             () => typeof corrected.optional === 'number',
@@ -108,7 +108,7 @@ export function settleSteps(
       run: (input) =>
         findTails(
           now(input),
-          plan.stated.lost === undefined ? ELECTION_MS : TAIL_MS + fillerMs(kept.value.plan),
+          plan.stated.lost === undefined ? ELECTION_MS : TAIL_MS + fillerMs(saved.value.plan),
         ),
     }),
     toRestart.from({
@@ -133,7 +133,7 @@ export function settleSteps(
             name: 'check the features',
             describe:
               'Compare the features with the invocations that the partitions have stored, and correct them if they differ.',
-            isNeeded: () => failed().length === 0 && kept.value.plan.guessedFeatures !== undefined,
+            isNeeded: () => failed().length === 0 && saved.value.plan.guessedFeatures !== undefined,
             run: (input) => checkFeatures(now(input)),
           }),
           ...ifNeeded(
@@ -147,15 +147,15 @@ export function settleSteps(
     plan.frozenElections && {
       name: 'freeze elections',
       describe: `Freeze the leader election of partition ${plan.frozenElections.map(({ partitionId }) => partitionId).join(', ')} again. It is unfrozen until then, so that a leader can be elected.`,
-      run: (input) => freezeElections(input, kept.value.plan.frozenElections ?? []),
+      run: (input) => freezeElections(input, saved.value.plan.frozenElections ?? []),
     },
     ...application.steps,
   ];
   const result = async (input: RegistersApplyInput): Promise<RegistersApplied> => ({
-    ...kept.value,
+    ...saved.value,
     results: tails.value,
     missing: missing.value,
-    ...(kept.value.plan.guessedFeatures && { features: features.optional ?? 'unchecked' }),
+    ...(saved.value.plan.guessedFeatures && { features: features.optional ?? 'unchecked' }),
     ...application.result(input),
   });
   return { steps, result };
@@ -173,7 +173,7 @@ export function restartSteps(
     name: `restart ${name}${suffix}`,
     describe: `Restart ${nodes.join(', ')}${nodes.length > 1 ? ', one at a time,' : ''} ${why}.`,
     ...(isNeeded && { isNeeded: () => isNeeded(name) }),
-    run: ({ parts }) => restartNode(parts.hands, name),
+    run: ({ deps }) => restartNode(deps.processControl, name),
   }));
 }
 
@@ -186,17 +186,17 @@ function fillerMs({ logs }: RegistersPlan): number {
  * A node that lived on tells the last leaders that it heard of. Nodes that were started know later ones, from the logs, once they have
  * joined; and their partitions keep to those. Answers which nodes go on with an epoch that is passed over.
  */
-async function raiseEpochs(input: KeptInput, unverified: readonly number[]): Promise<string[]> {
-  const { parts, extra, clock, plan: written } = input;
+async function raiseEpochs(input: SavedInput, unverified: readonly number[]): Promise<string[]> {
+  const { deps, extra, clock, plan: written } = input;
   // Lost nodes are given up by now: what is left is an ordinary cluster.
   const { lost: _, ...rest } = extra.stated;
   // Raised from the plan's second once more, versions would run ahead of the clock, and the next recovery would stay below them.
   const stated = { ...rest, plannedAt: Math.floor(clock.now() / 1_000) };
-  const observed = await observeRestate(parts, { ...extra, stated });
+  const observed = await observeRestate(deps, { ...extra, stated });
   const observation = { ...observed, evidence: { ...observed.evidence, unverified } };
-  const request = { observation, consent: consentOf(written), stated: written.stated };
+  const request = { observation, consent: readConsent(written), stated: written.stated };
   const { plan, values } = draftRegisters({ ...request, command: 'rebuild-metastore' });
   const registers = plan.registers.filter(({ key }) => key.startsWith(EPOCH_PREFIX));
-  await replaceAll(parts.cluster.registers, { registers }, values);
+  await replaceAll(deps.cluster.registers, { registers }, values);
   return plan.nodes.flatMap(({ name, restart }) => (restart ? [name] : []));
 }

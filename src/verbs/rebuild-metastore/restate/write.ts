@@ -1,19 +1,19 @@
 import { DrError } from '../../../core/errors.ts';
-import { placeOf } from '../../../engines/restate/nodeControl.ts';
+import { locateNode } from '../../../engines/restate/nodeControl.ts';
 import { nodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Step, type StepResult } from '../../../plans/steps.ts';
 import { listOf } from '../../../plans/text.ts';
-import {
-  type KeptInput,
-  type KeptPlan,
-  liveNodes,
-  lookAgainAndKeep,
-  type RegistersApplyInput,
-  withKept,
-} from './again.ts';
-import { awaitWaiting, fillStore, mustAnswerEverywhere, replaceEpochsOfNodes } from './fill.ts';
+import { assertAllReachable, awaitWaiting, fillStore, replaceEpochsOfNodes } from './fill.ts';
 import { storeFillers } from './messages.ts';
+import {
+  liveNodes,
+  type RegistersApplyInput,
+  replanAndSave,
+  type SavedInput,
+  type SavedRebuild,
+  withSaved,
+} from './replan.ts';
 import { hasFillers, type RegistersPlan } from './schema.ts';
 
 type WriteStep = Step<RegistersApplyInput>;
@@ -29,7 +29,7 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
       {
         name: 'every endpoint',
         describe: 'Make sure that every address of the etcd answers, before anything depends on it.',
-        run: ({ parts }) => mustAnswerEverywhere(parts.cluster.registers),
+        run: ({ deps }) => assertAllReachable(deps.cluster.registers),
       },
     ];
   if (!isProvisioned(plan)) return [];
@@ -42,16 +42,16 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
           name,
           `set aside ${name}`,
           `Stop ${name}, copy its part of the lost store, and take it out of its place.`,
-          async (hands, place, runId) => {
+          async (processControl, node, runId) => {
             // If nodes are lost, no other node has this one's state, so it must shut down cleanly.
-            await hands.stop(place, plan.stated.lost === undefined ? 'at once' : 'in order');
-            await hands.setMetadataAside(place, runId);
+            await processControl.stop(node, plan.stated.lost === undefined ? 'at once' : 'in order');
+            await processControl.setMetadataAside(node, runId);
           },
         ),
       ),
     ...started.map(({ name }) =>
-      nodeStep(name, `start ${name}`, `Start ${name}: it waits for a store.`, (hands, place) =>
-        hands.start(place),
+      nodeStep(name, `start ${name}`, `Start ${name}: it waits for a store.`, (processControl, node) =>
+        processControl.start(node),
       ),
     ),
     {
@@ -60,7 +60,7 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
       run: (input) =>
         awaitWaiting(
           input,
-          started.map(({ name }) => placeOf(input.parts.hands.places, name)),
+          started.map(({ name }) => locateNode(input.deps.processControl.locations, name)),
         ),
     },
   ];
@@ -85,9 +85,9 @@ interface FillOptions {
  * Writes the saved registers. If a node has written one since they were planned, everything is planned and written again: a leader
  * that extends its log must not stop a recovery halfway. `kept` then holds the plan that was written.
  */
-export function fillSteps(kept: StepResult<KeptPlan>, options: FillOptions): WriteStep[] {
-  const now = (input: RegistersApplyInput): KeptInput => {
-    const current = withKept(input, kept);
+export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions): WriteStep[] {
+  const now = (input: RegistersApplyInput): SavedInput => {
+    const current = withSaved(input, saved);
     return { ...current, extra: { ...current.extra, ...(options.isInspection && { isInspection: true }) } };
   };
   let conflicts = 0;
@@ -97,16 +97,15 @@ export function fillSteps(kept: StepResult<KeptPlan>, options: FillOptions): Wri
       turn > 1 && 'If a node has written a register meanwhile, plan again and write what is right then.';
     return listOf<WriteStep>(
       retrying &&
-        kept.from({
+        saved.from({
           name: `keep${suffix}`,
           describe: retrying,
-          run: (input) =>
-            lookAgainAndKeep(now(input), 'Some registers were written; each is right by itself.'),
+          run: (input) => replanAndSave(now(input), 'Some registers were written; each is right by itself.'),
         }),
       options.describeFillers !== undefined && {
         name: `store fillers${suffix}`,
         describe: retrying || options.describeFillers,
-        isNeeded: () => hasFillers(kept.value.plan),
+        isNeeded: () => hasFillers(saved.value.plan),
         run: (input) => storeFillers(now(input)),
       },
       {
@@ -128,12 +127,12 @@ export function fillSteps(kept: StepResult<KeptPlan>, options: FillOptions): Wri
 }
 
 async function fill(
-  { keep, keptAs, plan, parts, clock }: KeptInput,
+  { keep, keptAs, plan, deps, clock }: SavedInput,
   postponed: string | undefined,
 ): Promise<void> {
   const values = new Map([...(await keep.load(keptAs))].filter(([key]) => key !== postponed));
-  await replaceEpochsOfNodes(parts.cluster, { plan, values, clock });
-  await fillStore(parts.cluster.registers, { plan, values, clock });
+  await replaceEpochsOfNodes(deps.cluster, { plan, values, clock });
+  await fillStore(deps.cluster.registers, { plan, values, clock });
 }
 
 export function describeFill(plan: Draft<RegistersPlan>): string {

@@ -5,10 +5,10 @@ import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
-import { lookAt } from '../../../engines/native/clusterState.ts';
+import { observeCluster } from '../../../engines/native/clusterState.ts';
 import { askAll, describeReplies } from '../../../log/client/askAll.ts';
 import { stopIfFenced } from '../../../log/client/loglets/loglet.ts';
-import { logletOf } from '../../../log/client/loglets/loglets.ts';
+import { openLoglet } from '../../../log/client/loglets/loglets.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import {
@@ -20,14 +20,14 @@ import {
   type StepResult,
   stepResult,
 } from '../../../plans/steps.ts';
-import { endingText, listOf, names, someOf, titleOf } from '../../../plans/text.ts';
+import { endingText, listOf, names, titleOf, truncateLines } from '../../../plans/text.ts';
 import { copyEntries, deliver, descriptorFrom, Pace, recordCopies } from './copies.ts';
 import { draftRepair } from './plan.ts';
 import {
   type CopyRepair,
   type DescriptorRepair,
-  deliveriesOf,
   type LogRepair,
+  listDeliveries,
   type Repaired,
   type RepairPlan,
   repairStepSchema,
@@ -80,7 +80,7 @@ function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
       const done = results.flatMap(({ optional }) => (optional as Amount | undefined) ?? []);
       const after = draftRepair({
         cluster: plan.cluster,
-        look: await lookAt(cluster),
+        observed: await observeCluster(cluster),
         replace: plan.replace,
       });
       return {
@@ -120,7 +120,7 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
         ),
       ),
     ]),
-    ...deliveriesOf(log).map((delivery) =>
+    ...listDeliveries(log).map((delivery) =>
       copyStep(
         `log ${logId}: copy to ${delivery.to.serverId}`,
         `Copy ${listed(delivery.copies.map(({ segment }) => segment))} of log ${logId} to ${delivery.to.serverId}.`,
@@ -159,8 +159,8 @@ async function closeCopies({ cluster, chain }: LogInput, segment: SegmentRepair)
   const { close } = segment;
   const inChain = segmentIn(chain, segment);
   if (close === undefined || inChain === undefined) return;
-  const { replies } = await logletOf(inChain, cluster.logServers).close(chain.generation, close.record);
-  const refused = replies.filter((reply) => reply.said !== 'yes' && close.servers.includes(reply.serverId));
+  const { replies } = await openLoglet(inChain, cluster.logServers).close(chain.generation, close.record);
+  const refused = replies.filter((reply) => reply.kind !== 'yes' && close.servers.includes(reply.serverId));
   if (refused.length > 0)
     throw new PortError('unavailable', { subject: 'close', message: describeReplies(refused) });
 }
@@ -209,7 +209,7 @@ async function giveDescriptor(
   const known = await descriptorFrom(logServers, sources, logletId);
   const given = await askAll(logServers, [server], (target) => target.provision(generation, known));
   stopIfFenced(generation, given);
-  if (given.every((reply) => reply.said === 'yes')) return;
+  if (given.every((reply) => reply.kind === 'yes')) return;
   throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(given) });
 }
 
@@ -244,7 +244,7 @@ function repairedText(result: Repaired): string {
   const { added, healed, failed, left } = result;
   return [
     `${failed.length === 0 ? 'OK' : 'WARN'}: ${added} entries added, ${healed} damaged entries replaced.`,
-    ...someOf(failed.map(({ step, message }) => `  WARN ${step}: ${message}`)),
+    ...truncateLines(failed.map(({ step, message }) => `  WARN ${step}: ${message}`)),
     ...leftText(left),
   ].join('\n');
 }
@@ -270,7 +270,7 @@ function leftText(left: RepairPlan['left']): string[] {
 export const repairKind: PlanKind<RepairPlan> = {
   steps: repairSteps,
   text: repairText,
-  exitOf,
+  exitCode: chooseExit,
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_CONTRADICTION'),
   apply: async (plan, { cluster, journal }) => {
     const result = await applyRepair({ cluster, plan, journal });
@@ -285,7 +285,7 @@ export const repairKind: PlanKind<RepairPlan> = {
 };
 
 /** What cannot be made whole now needs attention, also when the rest can. */
-function exitOf(plan: RepairPlan): ExitCode {
+function chooseExit(plan: RepairPlan): ExitCode {
   return plan.problems.length + plan.left.length > 0 ? EXIT.attention : EXIT.done;
 }
 

@@ -27,26 +27,26 @@ export async function deliver(
 ): Promise<{ added: number; healed: number }> {
   let added = 0;
   const failed: string[] = [];
-  for (const [place, { segment, copy }] of copies.entries()) {
+  for (const [index, { segment, copy }] of copies.entries()) {
     const { logletId, end } = segment;
     try {
       const from = await begin(logServers, generation, { logletId, copy });
       const task = { generation, logletId, target: to.serverId, sources: copy.sources, pace };
       await copyEntries(logServers, task, { from, to: end });
-      await mustBeEqual(logServers, generation, { segment, copy });
+      await assertEqual(logServers, generation, { segment, copy });
       added += Number(end - from);
     } catch (error) {
       if (!isPortError(error)) throw error;
       failed.push(`segment ${segment.index}: ${error.message}`);
     }
-    progress(`${place + 1} of ${copies.length} segments, ${added} entries, ${pace.rate}`);
+    progress(`${index + 1} of ${copies.length} segments, ${added} entries, ${pace.rate}`);
   }
   if (failed.length === 0) return { added, healed: 0 };
   throw new PortError('unavailable', { subject: `copying to ${to.serverId}`, message: failed.join('; ') });
 }
 
 /** Every byte that the new disk reads back, by digests. A copy that is not what its source is must not stay. */
-async function mustBeEqual(
+async function assertEqual(
   servers: Cluster['logServers'],
   generation: Generation,
   { segment: { logletId, end }, copy }: Delivery['copies'][number],
@@ -71,7 +71,7 @@ export async function descriptorFrom(
   logletId: LogletId,
 ): Promise<Descriptor> {
   const replies = await askStates(servers, sources, logletId);
-  for (const reply of replies) if (reply.said === 'yes') return reply.value.descriptor;
+  for (const reply of replies) if (reply.kind === 'yes') return reply.value.descriptor;
   throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(replies) });
 }
 
@@ -88,7 +88,7 @@ async function begin(
   );
   stopIfFenced(generation, begun);
   const [reply] = begun;
-  if (reply?.said === 'yes') return reply.value.localTail;
+  if (reply?.kind === 'yes') return reply.value.localTail;
   throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(begun) });
 }
 
@@ -103,13 +103,13 @@ export async function recordCopies(
   const due = segments.filter((segment) => segment.laterCopies !== undefined);
   const sound = await soundCopies(cluster, due);
   await changeChain(cluster, logId, {
-    truth: 'The new copies are there, and are not read yet.',
+    effect: 'The new copies are there, and are not read yet.',
     next: (chain) => {
       const changed = chain.segments.map((segment) => {
         const planned = due.find(({ logletId, end }) => logletId === segment.logletId && end === segment.end);
         return planned === undefined ? segment : withCopies(chain, segment, { planned, sound });
       });
-      const isSame = changed.every((segment, place) => segment === chain.segments[place]);
+      const isSame = changed.every((segment, index) => segment === chain.segments[index]);
       return isSame ? undefined : { ...chain, segments: changed };
     },
   });
@@ -131,7 +131,7 @@ async function soundCopies({ logServers }: Cluster, due: readonly SegmentRepair[
     return { ok: true, value: { storeId, states } };
   });
   return new Map(
-    replies.flatMap((reply) => (reply.said === 'yes' ? [[reply.serverId, reply.value] as const] : [])),
+    replies.flatMap((reply) => (reply.kind === 'yes' ? [[reply.serverId, reply.value] as const] : [])),
   );
 }
 
@@ -142,7 +142,7 @@ function withCopies(
 ): Segment {
   const { copies: listed = [], ...rest } = segment;
   const from = segment.start > trimPoint ? segment.start : trimPoint;
-  const kept = (planned.laterCopies ?? []).filter(({ serverId, storeId }) => {
+  const retained = (planned.laterCopies ?? []).filter(({ serverId, storeId }) => {
     const found = sound.get(serverId);
     const isListed = listed.some((one) => one.storeId === storeId);
     if (found === undefined) return isListed;
@@ -151,9 +151,10 @@ function withCopies(
     return found.storeId === storeId && isComplete && (isListed || !lacksMore(state, segment));
   });
   const isSame =
-    kept.length === listed.length && kept.every((one) => listed.some((l) => l.storeId === one.storeId));
+    retained.length === listed.length &&
+    retained.every((one) => listed.some((l) => l.storeId === one.storeId));
   if (isSame) return segment;
-  return kept.length === 0 ? rest : { ...rest, copies: kept };
+  return retained.length === 0 ? rest : { ...rest, copies: retained };
 }
 
 /** Than what an operator gave up. */
@@ -192,8 +193,8 @@ export async function copyEntries(
     );
     stopIfFenced(task.generation, replies);
     const [reply] = replies;
-    if (reply?.said === 'no') throw refused(task, reply.refusal);
-    if (reply?.said !== 'yes')
+    if (reply?.kind === 'no') throw refused(task, reply.refusal);
+    if (reply?.kind !== 'yes')
       throw new PortError('unavailable', {
         subject: `repair of ${task.logletId}`,
         message: `${task.target} does not answer`,

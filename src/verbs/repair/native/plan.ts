@@ -1,23 +1,23 @@
 import type { Chain } from '../../../core/chain.ts';
 import type { NodesetMember } from '../../../core/durability.ts';
 import { damagedDescriptors } from '../../../core/findings/checks/servers.ts';
-import { barred, findingsOf, isUsable } from '../../../core/findings/findings.ts';
-import { becomesWhole, type Redundancy, redundancyOf } from '../../../core/findings/redundancy.ts';
 import {
-  type LogSituation,
-  type Look,
-  type Situation,
-  situationOf,
-} from '../../../core/findings/situation.ts';
+  type ClusterObservation,
+  type ClusterState,
+  deriveState,
+  type LogState,
+} from '../../../core/findings/clusterState.ts';
+import { barred, isUsable, runChecks } from '../../../core/findings/findings.ts';
+import { becomesWhole, planRedundancy, type Redundancy } from '../../../core/findings/redundancy.ts';
 import type { ClusterId, ServerId } from '../../../core/ids.ts';
 import { liveMembers } from '../../../core/reconstruct/candidates.ts';
-import type { LogletFacts } from '../../../core/reconstruct/facts.ts';
+import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import type { CopyRepair, NewCopy, RepairPlan, SegmentRepair } from './schema.ts';
 
 interface RepairInput {
   readonly cluster: { readonly id: ClusterId; readonly name: string };
-  readonly look: Look;
+  readonly observed: ClusterObservation;
   /** Servers whose copies are made again elsewhere, though they may return. */
   readonly replace?: readonly ServerId[];
   readonly bandwidthMiB?: number;
@@ -28,17 +28,22 @@ interface RepairInput {
  * no acknowledgement). Only below ends that are final: what lies above an end that may still move must not be copied
  * about. Pure.
  */
-export function draftRepair({ cluster, look, replace = [], bandwidthMiB }: RepairInput): Draft<RepairPlan> {
-  const situation = situationOf(look);
-  const findings = findingsOf(situation);
-  const unknown = replace.filter((id) => !situation.servers.has(id));
+export function draftRepair({
+  cluster,
+  observed,
+  replace = [],
+  bandwidthMiB,
+}: RepairInput): Draft<RepairPlan> {
+  const state = deriveState(observed);
+  const findings = runChecks(state);
+  const unknown = replace.filter((id) => !state.servers.has(id));
   const problems = [
-    ...barred(situation, findings),
+    ...barred(state, findings),
     ...unknown.map((id) => `There is no server ${id}: neither the configuration nor any loglet names it.`),
   ];
-  const usable = situation.logs.filter((log) => isUsable(log, findings));
-  const planned = usable.map((log) => ({ log, segments: redundancyOf(situation, log, new Set(replace)) }));
-  const descriptors = damagedDescriptors(situation).map(({ sources, server, record }) => ({
+  const usable = state.logs.filter((log) => isUsable(log, findings));
+  const planned = usable.map((log) => ({ log, segments: planRedundancy(state, log, new Set(replace)) }));
+  const descriptors = damagedDescriptors(state).map(({ sources, server, record }) => ({
     server: server.serverId,
     logletId: record.logletId,
     generation: server.generation,
@@ -62,20 +67,22 @@ export function draftRepair({ cluster, look, replace = [], bandwidthMiB }: Repai
     ...(bandwidthMiB !== undefined && { bandwidthMiB }),
     descriptors,
     logs,
-    left: planned.flatMap(({ log, segments }) => segments.flatMap((one) => leftOf(log, one, situation))),
+    left: planned.flatMap(({ log, segments }) =>
+      segments.flatMap((one) => explainShortfall(log, one, state)),
+    ),
   };
 }
 
-function planLog({ logId, register }: LogSituation, all: readonly Redundancy[]): RepairPlan['logs'] {
+function planLog({ logId, register }: LogState, all: readonly Redundancy[]): RepairPlan['logs'] {
   if (register === undefined) return [];
-  const segments = all.flatMap((one) => repairOf(one, register));
+  const segments = all.flatMap((one) => planSegment(one, register));
   if (segments.length === 0) return [];
   return [{ logId, version: register.version, generation: register.generation, segments }];
 }
 
-function repairOf(segment: Redundancy, register: Chain): SegmentRepair[] {
-  const { facts, end, live, completions, record } = segment;
-  const { index, logletId } = facts;
+function planSegment(segment: Redundancy, register: Chain): SegmentRepair[] {
+  const { info, end, live, completions, record } = segment;
+  const { index, logletId } = info;
   const inRegister = register.segments.find((one) => one.logletId === logletId);
   // What knows of more than the end refuses it, unless an operator gave that up.
   const unaware = live
@@ -90,7 +97,7 @@ function repairOf(segment: Redundancy, register: Chain): SegmentRepair[] {
       sources: live.filter((one) => one !== copy).map((one) => one.serverId),
     }),
   );
-  const newCopies = newCopiesOf(segment);
+  const newCopies = listNewCopies(segment);
   const listed = inRegister?.copies ?? [];
   const isListed = sameStores(listed, segment.laterCopies);
   if (copies.length + newCopies.length === 0 && close === undefined && isListed) return [];
@@ -98,7 +105,7 @@ function repairOf(segment: Redundancy, register: Chain): SegmentRepair[] {
   return [{ index, logletId, end, copies, newCopies, ...(close && { close }), ...later }];
 }
 
-function newCopiesOf({ newCopies, live, from, lost, record: close }: Redundancy): NewCopy[] {
+function listNewCopies({ newCopies, live, from, lost, record: close }: Redundancy): NewCopy[] {
   if (close === undefined) return [];
   const sources = live.map((copy) => copy.serverId);
   return newCopies.map((to) => ({ to, from, close, ...(lost.length > 0 && { lost }), sources }));
@@ -110,17 +117,17 @@ function sameStores(a: readonly NodesetMember[], b: readonly NodesetMember[]): b
 }
 
 /** Why a segment stays short of copies whatever is done now. Nothing, where later copies make up for its members. */
-function leftOf({ logId }: LogSituation, segment: Redundancy, situation: Situation): RepairPlan['left'] {
-  const { facts, end, live, short } = segment;
-  if (facts.start >= end || short === 0) return [];
-  const { index, logletId } = facts;
+function explainShortfall({ logId }: LogState, segment: Redundancy, state: ClusterState): RepairPlan['left'] {
+  const { info, end, live, short } = segment;
+  if (info.start >= end || short === 0) return [];
+  const { index, logletId } = info;
   const beyondHelp = live
     .filter((copy) => !becomesWhole(copy, segment))
     .map(({ serverId }) => ({
       server: serverId,
       because: 'no server that answers has what it lacks' as const,
     }));
-  return [...absentMembers(facts, situation), ...beyondHelp].map((one) => ({
+  return [...absentMembers(info, state), ...beyondHelp].map((one) => ({
     logId,
     index,
     logletId,
@@ -130,9 +137,9 @@ function leftOf({ logId }: LogSituation, segment: Redundancy, situation: Situati
 
 type Left = Pick<RepairPlan['left'][number], 'server' | 'because'>;
 
-function absentMembers(facts: LogletFacts, { servers }: Situation): Left[] {
-  const live = new Set(liveMembers(facts).map((copy) => copy.serverId));
-  return facts.nodeset
+function absentMembers(info: LogletInfo, { servers }: ClusterState): Left[] {
+  const live = new Set(liveMembers(info).map((copy) => copy.serverId));
+  return info.nodeset
     .filter(({ serverId }) => !live.has(serverId))
     .map(({ serverId, storeId }) => {
       const seen = servers.get(serverId);

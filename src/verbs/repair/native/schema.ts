@@ -147,7 +147,7 @@ export interface Delivery {
   readonly copies: readonly { readonly segment: SegmentRepair; readonly copy: NewCopy }[];
 }
 
-export function deliveriesOf({ segments }: LogRepair): Delivery[] {
+export function listDeliveries({ segments }: LogRepair): Delivery[] {
   const byServer = new Map<ServerId, { to: NodesetMember; copies: Delivery['copies'][number][] }>();
   for (const segment of segments)
     for (const copy of segment.newCopies) {

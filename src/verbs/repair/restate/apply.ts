@@ -54,7 +54,7 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
         describe: `Set the replication of logs and partitions to ${formatReplication(replication)}. Restate makes the copies.`,
         run: (input) =>
           keepTrying(input, () =>
-            input.parts.cluster.setReplication({ log: replication, partition: replication }),
+            input.deps.cluster.setReplication({ log: replication, partition: replication }),
           ),
       },
       drain.length > 0 && drainStep(drain),
@@ -77,7 +77,7 @@ function snapshotStep(partitionId: number, advancesLog: boolean): Step<RepairInp
     name: `snapshot ${partitionId}`,
     describe: `Take a snapshot of partition ${partitionId}, from which a new replica can start.`,
     run: async (input) => {
-      const { cluster } = input.parts;
+      const { cluster } = input.deps;
       if (advancesLog) await cluster.answers(partitionId);
       await keepTrying(input, () => cluster.snapshotPartition(partitionId));
     },

@@ -1,7 +1,7 @@
 import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
-import { CHAINS, type Chains, nodeIdOf } from '../../../core/restate/values.ts';
+import { CHAINS, type Chains, toNodeId } from '../../../core/restate/values.ts';
 import type { ExtendRequest, RestateCluster } from '../../../engines/restate/Cluster.ts';
-import { mustTakeChains } from '../../../engines/restate/extend.ts';
+import { assertTakesChains } from '../../../engines/restate/extend.ts';
 import { patchChains } from '../../../engines/restate/format/encode.ts';
 import { listOf } from '../../../plans/text.ts';
 import {
@@ -15,11 +15,11 @@ import {
   withoutThin,
 } from './copies.ts';
 import type { RepairInput } from './nodeSteps.ts';
-import { type CopiesSituation, findStalled, lookAtCopies } from './observe.ts';
+import { type CopiesState, findStalled, observeCopies } from './observe.ts';
 
 /** A large state takes long to copy. The cluster works meanwhile, and finishes the copy by itself after this time. */
 const COPIES_MS = 5 * 60_000;
-const LOOK_AGAIN_MS = 250;
+const POLL_MS = 250;
 /** A node that has just become the controller accepts a trim and does nothing. */
 const TRIMS = 5;
 const CHANGE_AGAIN_MS = 1_000;
@@ -29,34 +29,31 @@ const CHANGE_AGAIN_MS = 1_000;
  * record that is gone, and restarts from a snapshot once that record is trimmed.
  */
 export async function awaitCopies(input: RepairInput): Promise<readonly CopiesResult[]> {
-  const { plan, parts, clock } = input;
-  const { cluster } = parts;
-  const leaving = (plan.drain ?? []).map(({ id }) => nodeIdOf(id));
-  const count = (situation: CopiesSituation) =>
-    plan.partitions.map((id) => copiesOf(situation, id, plan.replication));
+  const { plan, deps, clock } = input;
+  const { cluster } = deps;
+  const leaving = (plan.drain ?? []).map(({ id }) => toNodeId(id));
+  const count = (state: CopiesState) => plan.partitions.map((id) => copiesOf(state, id, plan.replication));
   const deadline = clock.now() + COPIES_MS;
   const trims = new Map<number, number>();
   const covered = new Map<number, bigint>();
   let failed = new Map<number, string>();
   for (;;) {
-    const situation = withoutNodes(await lookAtCopies(input, { isPatient: false }), leaving);
-    const thin = plan.snapshots ? thinLogs(situation, covered) : [];
-    const seemsDone = thin.length === 0 && count(situation).every(({ isWhole }) => isWhole);
+    const state = withoutNodes(await observeCopies(input, { isPatient: false }), leaving);
+    const thin = plan.snapshots ? thinLogs(state, covered) : [];
+    const seemsDone = thin.length === 0 && count(state).every(({ isWhole }) => isWhole);
     // A replica that is listed as active may still be stalled.
-    const copies = count(
-      seemsDone ? { ...situation, stalled: await findStalled(input, situation) } : situation,
-    );
+    const copies = count(seemsDone ? { ...state, stalled: await findStalled(input, state) } : state);
     if ((seemsDone && copies.every(({ isWhole }) => isWhole)) || clock.now() > deadline) {
-      if (leaving.length > 0) assertDrained(situation, copies);
+      if (leaving.length > 0) assertDrained(state, copies);
       return copies.map((one) => ({
         ...one,
         problems: listOf(...one.problems, !one.isWhole && (failed.get(one.partition) ?? false)),
       }));
     }
-    const moves = newSegments(situation, plan.replication);
+    const moves = newSegments(state, plan.replication);
     failed = await extend(cluster, moves);
     const refused = thin.filter(({ logId }) => (trims.get(logId) ?? 0) >= TRIMS);
-    await ignorePortError(() => dropFromChains(cluster, situation.chains, refused));
+    await ignorePortError(() => dropFromChains(cluster, state.chains, refused));
     for (const { logId, end, archived } of thin) {
       if (archived + 1n >= end) {
         trims.set(logId, (trims.get(logId) ?? 0) + 1);
@@ -65,14 +62,14 @@ export async function awaitCopies(input: RepairInput): Promise<readonly CopiesRe
         covered.set(logId, end - 1n);
       }
     }
-    await clock.sleep(thin.length + moves.length > 0 ? CHANGE_AGAIN_MS : LOOK_AGAIN_MS);
+    await clock.sleep(thin.length + moves.length > 0 ? CHANGE_AGAIN_MS : POLL_MS);
   }
 }
 
 /** The next steps stop the nodes, so the run must not continue while they are still needed. */
-function assertDrained(situation: CopiesSituation, copies: readonly CopiesResult[]): void {
+function assertDrained(state: CopiesState, copies: readonly CopiesResult[]): void {
   const needed = new Set([
-    ...listLogsAtRisk(situation),
+    ...listLogsAtRisk(state),
     ...copies.filter(({ isWhole }) => !isWhole).map(({ partition }) => partition),
   ]);
   if (needed.size === 0) return;
@@ -93,7 +90,7 @@ async function dropFromChains(
 ): Promise<void> {
   const shorter = withoutThin(seen, thin);
   if (shorter.size === 0) return;
-  await mustTakeChains(cluster);
+  await assertTakesChains(cluster);
   const current = await cluster.registers.get(CHAINS);
   if (current?.version !== seen.version) return;
   const version = current.version + 1;
@@ -108,7 +105,7 @@ async function extend(
 ): Promise<Map<number, string>> {
   let done = 0;
   const failure = await attempt(async () => {
-    if (requests.length > 0) await mustTakeChains(cluster);
+    if (requests.length > 0) await assertTakesChains(cluster);
     for (const request of requests) {
       await cluster.sealAndExtend(request);
       done += 1;

@@ -2,19 +2,19 @@ import { z } from 'zod';
 import { type Frozen, serverIdSchema } from '../../../core/codec/common.ts';
 import { largest } from '../../../core/compare.ts';
 import { canExtend, copiesIn, listGivenUp } from '../../../core/restate/endLog.ts';
-import type { ReplicaLook } from '../../../core/restate/evidence.ts';
+import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
 import { fMajority, membersOf } from '../../../core/restate/loglets.ts';
 import {
   type Chains,
   type Loglet,
   type Replication,
   type Segment,
-  serverIdOf,
+  toServerId,
 } from '../../../core/restate/values.ts';
 import type { ExtendRequest } from '../../../engines/restate/Cluster.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import { listOf } from '../../../plans/text.ts';
-import type { CopiesSituation } from './observe.ts';
+import type { CopiesState } from './observe.ts';
 
 export const copiesResultSchema = z.object({
   partition: z.number(),
@@ -29,32 +29,28 @@ export const copiesResultSchema = z.object({
 export type CopiesResult = Frozen<z.infer<typeof copiesResultSchema>>;
 
 /** Compares the working copies of a partition and of its log with those that they should have. */
-export function copiesOf(
-  situation: CopiesSituation,
-  partition: number,
-  replication: Replication,
-): CopiesResult {
-  const { chains, nodes } = situation;
+export function copiesOf(state: CopiesState, partition: number, replication: Replication): CopiesResult {
+  const { chains, nodes } = state;
   const last = (chains.logs.get(partition) ?? []).findLast(isReplicated);
-  const nodeset = (last?.nodeset ?? []).filter((id) => isStoring(situation, id));
-  const holders = listWorkingReplicas(situation, partition);
+  const nodeset = (last?.nodeset ?? []).filter((id) => isStoring(state, id));
+  const holders = listWorkingReplicas(state, partition);
   const problems = listOf(
-    last !== undefined && (whyMove(last, situation, replication) ?? false),
+    last !== undefined && (whyMove(last, state, replication) ?? false),
     !canExtend(replication, nodeset, nodes) && 'Too few nodes of its log answer and take records.',
     !canExtend(replication, holders, nodes) &&
-      `Too few working nodes have its state: ${holders.map(serverIdOf).join(', ') || 'none'}.`,
+      `Too few working nodes have its state: ${holders.map(toServerId).join(', ') || 'none'}.`,
   );
   return {
     partition,
     copies: holders.length,
-    nodeset: nodeset.map(serverIdOf),
+    nodeset: nodeset.map(toServerId),
     isWhole: problems.length === 0,
     problems,
   };
 }
 
 export function listWorkingReplicas(
-  { replicas, answering, stalled = [] }: CopiesSituation,
+  { replicas, answering, stalled = [] }: CopiesState,
   partition: number,
 ): number[] {
   return replicas
@@ -66,18 +62,16 @@ export function listWorkingReplicas(
     .filter((id) => !stalled.some(({ partitionId, nodeId }) => partitionId === partition && nodeId === id));
 }
 
-export function isStoring({ answering, storageFailed }: CopiesSituation, id: number): boolean {
+export function isStoring({ answering, storageFailed }: CopiesState, id: number): boolean {
   return answering.has(id) && storageFailed?.has(id) !== true;
 }
 
 /** The cluster as it would be if these nodes had been given up. */
-export function withoutNodes(situation: CopiesSituation, ids: readonly number[]): CopiesSituation {
+export function withoutNodes(state: CopiesState, ids: readonly number[]): CopiesState {
   return {
-    ...situation,
-    nodes: situation.nodes.map((node) =>
-      ids.includes(node.id) ? { ...node, storageState: 'disabled' } : node,
-    ),
-    answering: new Set([...situation.answering].filter((id) => !ids.includes(id))),
+    ...state,
+    nodes: state.nodes.map((node) => (ids.includes(node.id) ? { ...node, storageState: 'disabled' } : node)),
+    answering: new Set([...state.answering].filter((id) => !ids.includes(id))),
   };
 }
 
@@ -95,7 +89,7 @@ export interface ThinLog {
  * retains, which can stay behind for a long time.
  */
 export function thinLogs(
-  { chains, nodes, replicas }: CopiesSituation,
+  { chains, nodes, replicas }: CopiesState,
   covered?: ReadonlyMap<number, bigint>,
 ): ThinLog[] {
   const lost = listGivenUp(nodes, chains);
@@ -113,9 +107,9 @@ export function thinLogs(
 export function withoutThin({ logs }: Chains, thin: readonly ThinLog[]): Map<number, Segment[]> {
   return new Map(
     thin.flatMap(({ logId, end, archived }) => {
-      const kept = (logs.get(logId) ?? []).filter(({ base }) => base >= end);
+      const retained = (logs.get(logId) ?? []).filter(({ base }) => base >= end);
       // A new segment is modelled on the last loglet, so a chain must keep one.
-      return archived + 1n >= end && kept.some(isReplicated) ? [[logId, kept]] : [];
+      return archived + 1n >= end && retained.some(isReplicated) ? [[logId, retained]] : [];
     }),
   );
 }
@@ -124,17 +118,17 @@ export function withoutThin({ logs }: Chains, thin: readonly ThinLog[]): Map<num
  * New segments for logs that count on a node that was given up, or that have another replication than they should.
  * Restate may move them itself, but never to fewer nodes, and not at all without a leader or with `disable-auto-improvement`.
  */
-export function newSegments(situation: CopiesSituation, replication: Replication): ExtendRequest[] {
-  const { chains, nodes, answering } = situation;
+export function newSegments(state: CopiesState, replication: Replication): ExtendRequest[] {
+  const { chains, nodes, answering } = state;
   const here = nodes.flatMap(({ id, storageState }) =>
-    storageState === 'read-write' && isStoring(situation, id) ? id : [],
+    storageState === 'read-write' && isStoring(state, id) ? id : [],
   );
   const [first] = here;
   if (first === undefined || !canExtend(replication, here, nodes)) return [];
   return [...chains.logs].flatMap(([logId, segments]) => {
     const [last, end] = [segments.findLast(isReplicated), segments.at(-1)];
     const isClosed = end?.kind === 'other' || (end?.kind === 'sealed' && end.permanent);
-    if (last === undefined || isClosed || whyMove(last, situation, replication) === undefined) return [];
+    if (last === undefined || isClosed || whyMove(last, state, replication) === undefined) return [];
     // Each log begins at another spare node, so that they share the load. The minimum size is Restate's own.
     const spare = here.filter((id) => !last.nodeset.includes(id));
     const rotated = [...spare.splice(logId % spare.length), ...spare];
@@ -146,7 +140,7 @@ export function newSegments(situation: CopiesSituation, replication: Replication
   });
 }
 
-function whyMove(last: Loglet, { nodes }: CopiesSituation, replication: Replication): string | undefined {
+function whyMove(last: Loglet, { nodes }: CopiesState, replication: Replication): string | undefined {
   const lost = membersOf(last.nodeset, nodes).filter(({ state }) => state === 'disabled');
   if (lost.length > 0) return `Its log still counts on ${lost.map(({ serverId }) => serverId).join(', ')}.`;
   const has = formatReplication(last.replication);
@@ -154,33 +148,33 @@ function whyMove(last: Loglet, { nodes }: CopiesSituation, replication: Replicat
 }
 
 /** The logs of which the running nodes may lack records that a snapshot taken now would not cover. */
-export function listLogsAtRisk(situation: CopiesSituation): number[] {
-  return [...situation.chains.logs]
-    .filter(([logId, segments]) => !isHeld(unapplied(logId, segments, situation), situation))
+export function listLogsAtRisk(state: CopiesState): number[] {
+  return [...state.chains.logs]
+    .filter(([logId, segments]) => !isHeld(unapplied(logId, segments, state), state))
     .map(([logId]) => logId);
 }
 
 /** The logs that a replica without a snapshot could not read from their beginning. */
-export function listIncompleteLogs(situation: CopiesSituation): number[] {
+export function listIncompleteLogs(state: CopiesState): number[] {
   const isComplete = (logId: number, segments: readonly Segment[]): boolean =>
-    segments[0]?.base === 1n && !situation.trimmed?.get(logId) && isHeld(segments, situation);
-  return [...situation.chains.logs]
+    segments[0]?.base === 1n && !state.trimmed?.get(logId) && isHeld(segments, state);
+  return [...state.chains.logs]
     .filter(([logId, segments]) => !isComplete(logId, segments))
     .map(([logId]) => logId);
 }
 
 /** The segments that a snapshot taken now would not cover. */
-function unapplied(logId: number, segments: readonly Segment[], situation: CopiesSituation): Segment[] {
-  if (situation.snapshots !== 'configured') return [...segments];
-  const applied = highest(situation.replicas, logId, (one) =>
-    one.replay === 'active' && situation.answering.has(one.node.id) ? one.appliedLsn : undefined,
+function unapplied(logId: number, segments: readonly Segment[], state: CopiesState): Segment[] {
+  if (state.snapshots !== 'configured') return [...segments];
+  const applied = highest(state.replicas, logId, (one) =>
+    one.replay === 'active' && state.answering.has(one.node.id) ? one.appliedLsn : undefined,
   );
   return segments.filter((_, at) => (segments[at + 1]?.base ?? applied + 2n) > applied + 1n);
 }
 
 /** Whether the running nodes have every record. A node that was disabled or removed since may have held the only copy of some. */
-function isHeld(segments: readonly Segment[], { nodes, answering }: CopiesSituation): boolean {
-  const here = new Set([...answering].map(serverIdOf));
+function isHeld(segments: readonly Segment[], { nodes, answering }: CopiesState): boolean {
+  const here = new Set([...answering].map(toServerId));
   return segments.filter(isReplicated).every(({ replication, nodeset }) => {
     const asWritten = membersOf(nodeset, nodes).map((member) => ({
       ...member,
@@ -191,9 +185,9 @@ function isHeld(segments: readonly Segment[], { nodes, answering }: CopiesSituat
 }
 
 function highest(
-  replicas: readonly ReplicaLook[],
+  replicas: readonly ReplicaStatus[],
   partitionId: number,
-  lsnOf: (one: ReplicaLook) => bigint | undefined,
+  lsnOf: (one: ReplicaStatus) => bigint | undefined,
 ): bigint {
   return replicas
     .filter((one) => one.partitionId === partitionId)

@@ -1,8 +1,8 @@
 import { objectToGivingUp } from '../../../core/restate/signsOfLife.ts';
-import { type ClusterNode, serverIdOf } from '../../../core/restate/values.ts';
+import { type ClusterNode, toServerId } from '../../../core/restate/values.ts';
 import { listOf } from '../../../plans/text.ts';
 import { listIncompleteLogs, listLogsAtRisk, listWorkingReplicas, withoutNodes } from './copies.ts';
-import type { CopiesSituation } from './observe.ts';
+import type { CopiesState } from './observe.ts';
 
 /** The nodes that the operator has named, each by its name or its id. */
 export interface NodeRequest {
@@ -30,11 +30,11 @@ export interface NodeChanges {
 }
 
 /** Resolves the names of a request to node ids, and finds the reasons to refuse it. Pure. */
-export function planNodeChanges(situation: CopiesSituation, request: NodeRequest): NodeChanges {
-  const { nodes, addresses, places = [], hands } = situation;
+export function planNodeChanges(state: CopiesState, request: NodeRequest): NodeChanges {
+  const { nodes, addresses, locations = [], controlledBy } = state;
   const { replace, remove = [], rejoin = [], restart = [], resetPartitions = [] } = request;
   const find = (names: readonly string[]) =>
-    nodes.filter(({ id, name }) => names.includes(name) || names.includes(serverIdOf(id)));
+    nodes.filter(({ id, name }) => names.includes(name) || names.includes(toServerId(id)));
   const locate = ({ id, name, address }: ClusterNode): NodeProcess => ({
     name,
     address: addresses?.get(id) ?? address,
@@ -42,12 +42,12 @@ export function planNodeChanges(situation: CopiesSituation, request: NodeRequest
   const running = find(remove).filter(({ id }) => addresses?.has(id));
   const lost = find([...replace, ...remove, ...rejoin]).filter((node) => !running.includes(node));
   // A node that was removed earlier is known only to the configuration.
-  const removed = places.filter(({ name }) => nodes.every((node) => node.name !== name));
+  const removed = locations.filter(({ name }) => nodes.every((node) => node.name !== name));
   const rejoining = [
     // A node that found its log-store empty needs no new directory. It may also join by itself before an operator has moved the old one.
     ...find(rejoin).map((node) => ({
       ...locate(node),
-      setAside: hands === 'tool' || node.storageState !== 'data-loss',
+      setAside: controlledBy === 'tool' || node.storageState !== 'data-loss',
     })),
     ...removed
       .filter(({ name }) => rejoin.includes(name))
@@ -57,7 +57,7 @@ export function planNodeChanges(situation: CopiesSituation, request: NodeRequest
   const controlled = [...running, ...rejoining, ...restarted].map(({ name }) => name);
   const wasRemoved = (name: string): boolean =>
     removed.some((place) => place.name === name) ||
-    (situation.removedIds ?? []).some((id) => serverIdOf(id) === name);
+    (state.removedIds ?? []).some((id) => toServerId(id) === name);
   const unknown = [
     ...[...replace, ...remove].filter((name) => !wasRemoved(name)),
     ...rejoin.filter((name) => removed.every((place) => place.name !== name)),
@@ -70,9 +70,9 @@ export function planNodeChanges(situation: CopiesSituation, request: NodeRequest
     ...nodes
       .filter((node) => lists.filter((list) => list.includes(node)).length > 1)
       .map(({ name }) => `${name} is named in more than one option.`),
-    ...objectToLoss(situation, lost),
+    ...objectToLoss(state, lost),
     ...restarted
-      .filter(({ id }) => situation.signsOfLife?.some(({ nodeId }) => nodeId === id))
+      .filter(({ id }) => state.signsOfLife?.some(({ nodeId }) => nodeId === id))
       .map(
         ({ name, address }) =>
           `${name} cannot be restarted, because this machine cannot see at ${address} when it has stopped.`,
@@ -81,11 +81,11 @@ export function planNodeChanges(situation: CopiesSituation, request: NodeRequest
       .filter(({ storageState }) => storageState === 'disabled' || storageState === 'data-loss')
       .map(({ name }) => `Restate will not start ${name} under its old id. Use \`--rejoin ${name}\`.`),
     ...controlled
-      .filter((name) => hands === 'tool' && places.every((place) => place.name !== name))
+      .filter((name) => controlledBy === 'tool' && locations.every((place) => place.name !== name))
       .map(
         (name) => `${name} must be stopped or started, but \`nodes\` in the configuration does not list it.`,
       ),
-    resetPartitions.length > 0 && findUnrecoverablePartitions(situation),
+    resetPartitions.length > 0 && findUnrecoverablePartitions(state),
   );
   return {
     lost,
@@ -98,8 +98,8 @@ export function planNodeChanges(situation: CopiesSituation, request: NodeRequest
 }
 
 /** The reasons why these nodes must not be given up: they are running, or they may hold the only copy of a record. */
-export function objectToLoss(situation: CopiesSituation, lost: readonly ClusterNode[]): string[] {
-  const { answering, signsOfLife = [] } = situation;
+export function objectToLoss(state: CopiesState, lost: readonly ClusterNode[]): string[] {
+  const { answering, signsOfLife = [] } = state;
   const reachable = lost.filter(
     ({ id }) => answering.has(id) && signsOfLife.every(({ nodeId }) => nodeId !== id),
   );
@@ -107,7 +107,7 @@ export function objectToLoss(situation: CopiesSituation, lost: readonly ClusterN
   const atRisk = isNewLoss
     ? listLogsAtRisk(
         withoutNodes(
-          situation,
+          state,
           lost.map(({ id }) => id),
         ),
       )
@@ -125,9 +125,9 @@ export function objectToLoss(situation: CopiesSituation, lost: readonly ClusterN
 }
 
 /** A partition store can be rebuilt from the whole log, or from a snapshot that a working replica takes first. */
-function findUnrecoverablePartitions(situation: CopiesSituation): string | false {
+function findUnrecoverablePartitions(state: CopiesState): string | false {
   // Without a snapshot repository, the plan is refused for every incomplete log anyway.
-  const stuck = listIncompleteLogs(situation).filter((id) => listWorkingReplicas(situation, id).length === 0);
+  const stuck = listIncompleteLogs(state).filter((id) => listWorkingReplicas(state, id).length === 0);
   return (
     stuck.length > 0 &&
     `Partition ${stuck.join(', ')} has no working replica that could take a snapshot, and its log is incomplete. The partition store that would be set aside may hold its only state.`

@@ -1,22 +1,22 @@
 import { DrError } from '../../../core/errors.ts';
-import { NODES, nodeIdOf } from '../../../core/restate/values.ts';
+import { NODES, toNodeId } from '../../../core/restate/values.ts';
 import { awaitsMembership } from '../../../core/restate/workingCopies.ts';
-import type { NodePlace } from '../../../engines/restate/Cluster.ts';
+import type { NodeLocation } from '../../../engines/restate/Cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { type NodeChange, patchNodes, removeNodes } from '../../../engines/restate/format/encode.ts';
 import { awaitNodesJoined } from '../../../engines/restate/nodeControl.ts';
-import { storeKindOf } from '../../../engines/restate/observe.ts';
+import { detectStoreKind } from '../../../engines/restate/observe.ts';
 import { patchRegister } from '../../../engines/restate/patch.ts';
 import type { RestateApplying } from '../../../plans/flow.ts';
 import type { Step } from '../../../plans/steps.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import { objectToLoss } from './nodeChanges.ts';
-import { lookAtCopies } from './observe.ts';
+import { observeCopies } from './observe.ts';
 import type { RestateRepairPlan } from './plan.ts';
 
 export type RepairInput = RestateApplying<RestateRepairPlan>;
 type NamedNode = RestateRepairPlan['replace'][number];
-type NodeProcess = Pick<NodePlace, 'name' | 'address'>;
+type NodeProcess = Pick<NodeLocation, 'name' | 'address'>;
 
 const RETRYING = { forMs: 60_000, everyMs: 250 };
 const JOINING_STORE = { forMs: 15_000, everyMs: 250 };
@@ -49,7 +49,7 @@ export function forgetStep({ id, name }: NamedNode): Step<RepairInput> {
   return {
     name: `forget ${id}`,
     describe: `Take ${name} out of the metadata store, where it would otherwise still count towards the majority.`,
-    run: (input) => keepTrying(input, () => input.parts.cluster.removeFromStore(nodeIdOf(id))),
+    run: (input) => keepTrying(input, () => input.deps.cluster.removeFromStore(toNodeId(id))),
   };
 }
 
@@ -59,7 +59,7 @@ export function removeStep(node: NamedNode): Step<RepairInput> {
     describe: `Remove ${node.name} (${node.id}) from the cluster. A node with an empty directory can then join under that name.`,
     run: async (input) => {
       await assertStillLost(input, [node]);
-      await patchRegister(input, NODES, (bytes, version) => removeNodes(bytes, version, [nodeIdOf(node.id)]));
+      await patchRegister(input, NODES, (bytes, version) => removeNodes(bytes, version, [toNodeId(node.id)]));
     },
   };
 }
@@ -68,7 +68,7 @@ export function stopStep(node: NodeProcess): Step<RepairInput> {
   return {
     name: `stop ${node.name}`,
     describe: `Stop ${node.name}, if it is running.`,
-    run: (input) => input.parts.hands.stop(findPlace(input, node), 'in order'),
+    run: (input) => input.deps.processControl.stop(findLocation(input, node), 'in order'),
   };
 }
 
@@ -76,7 +76,8 @@ export function setPartitionsAsideStep(node: NodeProcess): Step<RepairInput> {
   return {
     name: `set aside the partitions of ${node.name}`,
     describe: `Move the partition store of ${node.name} aside, without deleting it. The node rebuilds it from snapshots and logs.`,
-    run: (input) => input.parts.hands.setPartitionsAside(findPlace(input, node), input.journal.runId),
+    run: (input) =>
+      input.deps.processControl.setPartitionsAside(findLocation(input, node), input.journal.runId),
   };
 }
 
@@ -84,7 +85,7 @@ export function setDataAsideStep(node: NodeProcess): Step<RepairInput> {
   return {
     name: `set aside the data of ${node.name}`,
     describe: `Move all data of ${node.name} aside, without deleting it. Restate refuses a directory that belongs to another node id.`,
-    run: (input) => input.parts.hands.setDataAside(findPlace(input, node), input.journal.runId),
+    run: (input) => input.deps.processControl.setDataAside(findLocation(input, node), input.journal.runId),
   };
 }
 
@@ -93,8 +94,8 @@ export function startStep(node: NodeProcess): Step<RepairInput> {
     name: `start ${node.name}`,
     describe: `Start ${node.name}, and wait until it has joined the cluster.`,
     run: async (input) => {
-      const place = findPlace(input, node);
-      await input.parts.hands.start(place);
+      const place = findLocation(input, node);
+      await input.deps.processControl.start(place);
       if ((await awaitNodesJoined(input, [place], () => true)).length === 0) return;
       throw new DrError('E_UNREACHABLE', {
         message: `${node.name} was started, but has not joined the cluster. The steps before this one are done.`,
@@ -111,7 +112,7 @@ export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
     run: async (input) => {
       if (!(await staysOutsideStore(input, node))) return;
       await stopStep(node).run(input);
-      await input.parts.hands.setMetadataAside(findPlace(input, node), input.journal.runId);
+      await input.deps.processControl.setMetadataAside(findLocation(input, node), input.journal.runId);
       await startStep(node).run(input);
       if (!(await staysOutsideStore(input, node))) return;
       throw new DrError('E_UNREACHABLE', {
@@ -124,10 +125,10 @@ export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
 
 /** Reads the store itself, and not a cache: the directory of a node that has just become a member must stay in place. */
 async function staysOutsideStore(input: RepairInput, { address }: NodeProcess): Promise<boolean> {
-  const { cluster } = input.parts;
-  if (storeKindOf(cluster.registers) !== 'builtin') return false;
+  const { cluster } = input.deps;
+  if (detectStoreKind(cluster.registers) !== 'builtin') return false;
   const isOutside = async (): Promise<boolean> => {
-    const { answer } = await cluster.lookAt(address);
+    const { answer } = await cluster.observeNode(address);
     const register = await keepTrying(input, () => cluster.registers.get(NODES));
     const nodes = decodedOrUndefined(register, decodeNodes)?.nodes ?? [];
     return answer.kind === 'answered' && awaitsMembership(answer.ident, nodes);
@@ -137,9 +138,9 @@ async function staysOutsideStore(input: RepairInput, { address }: NodeProcess): 
 
 /** A plan may be applied long after it was made, and a node may have returned since. */
 async function assertStillLost(input: RepairInput, named: readonly NamedNode[]): Promise<void> {
-  const situation = await lookAtCopies(input);
-  const lost = situation.nodes.filter((node) => named.some(({ id }) => nodeIdOf(id) === node.id));
-  const objections = objectToLoss(situation, lost);
+  const state = await observeCopies(input);
+  const lost = state.nodes.filter((node) => named.some(({ id }) => toNodeId(id) === node.id));
+  const objections = objectToLoss(state, lost);
   if (objections.length === 0) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
     message: `${objections.join(' ')} This step changed nothing.`,
@@ -148,13 +149,13 @@ async function assertStillLost(input: RepairInput, named: readonly NamedNode[]):
 }
 
 function changeNodes(input: RepairInput, nodes: readonly NamedNode[], change: NodeChange): Promise<void> {
-  const changes = new Map(nodes.map(({ id }) => [nodeIdOf(id), change]));
+  const changes = new Map(nodes.map(({ id }) => [toNodeId(id), change]));
   return patchRegister(input, NODES, (bytes, version) => patchNodes(bytes, version, changes));
 }
 
 /** The plan has the node's current address, which the configuration may not have. */
-function findPlace({ parts }: RepairInput, { name, address }: NodeProcess): NodePlace {
-  return { ...parts.hands.places.find((place) => place.name === name), name, address };
+function findLocation({ deps }: RepairInput, { name, address }: NodeProcess): NodeLocation {
+  return { ...deps.processControl.locations.find((place) => place.name === name), name, address };
 }
 
 function listNames(nodes: readonly NamedNode[]): string {

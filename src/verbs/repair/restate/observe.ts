@@ -1,17 +1,17 @@
 import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
-import type { NodeSettings, ReplicaLook, StoreKind } from '../../../core/restate/evidence.ts';
+import type { NodeSettings, ReplicaStatus, StoreKind } from '../../../core/restate/evidence.ts';
 import { type SignOfLife, showsParticipation } from '../../../core/restate/signsOfLife.ts';
 import type { Chains, ClusterNode, PartitionTable } from '../../../core/restate/values.ts';
 import { lastTrimmedLsn, type StalledReplica } from '../../../core/restate/workingCopies.ts';
-import type { NodeHands, NodePlace, RestateCluster } from '../../../engines/restate/Cluster.ts';
+import type { NodeControl, NodeLocation, RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { assertOneRestateCluster } from '../../../engines/restate/identity.ts';
-import { decodeSet } from '../../../engines/restate/look.ts';
-import { type RestateContext, storeKindOf } from '../../../engines/restate/observe.ts';
+import { detectStoreKind, type RestateContext } from '../../../engines/restate/observe.ts';
+import { decodeSet } from '../../../engines/restate/observeLogs.ts';
 import { watchReplicas } from '../../../engines/restate/replicaProgress.ts';
 import { findSnapshotDefects, type SnapshotDefect } from '../../../engines/restate/snapshotHealth.ts';
 import { pollUntil } from '../../../system/retry.ts';
 
-export interface CopiesSituation {
+export interface CopiesState {
   readonly cluster: { readonly id: string; readonly name: string };
   readonly nodes: readonly ClusterNode[];
   readonly removedIds?: readonly number[];
@@ -23,12 +23,12 @@ export interface CopiesSituation {
   readonly storageFailed?: ReadonlySet<number>;
   readonly chains: Chains;
   readonly table: PartitionTable;
-  readonly replicas: readonly ReplicaLook[];
+  readonly replicas: readonly ReplicaStatus[];
   readonly stalled?: readonly StalledReplica[];
   readonly snapshots: 'configured' | 'none' | 'unknown';
   readonly store: StoreKind;
-  readonly hands?: NodeHands['hands'];
-  readonly places?: readonly NodePlace[];
+  readonly controlledBy?: NodeControl['controlledBy'];
+  readonly locations?: readonly NodeLocation[];
   /** The last trimmed LSN of each log. This and the following fields are observed only for a plan. */
   readonly trimmed?: ReadonlyMap<number, bigint>;
   readonly snapshotDefects?: readonly SnapshotDefect[];
@@ -39,14 +39,14 @@ export interface CopiesSituation {
 const PATIENCE = { forMs: 20_000, everyMs: 500 };
 
 /** Which copies the logs and partitions have, and which they should have. Changes nothing. */
-export async function lookAtCopies(
-  { parts, clock }: RestateContext,
+export async function observeCopies(
+  { deps, clock }: RestateContext,
   { isPatient = true } = {},
-): Promise<CopiesSituation> {
-  const { cluster, name, hands } = parts;
-  const [registers, looks, [replicas, snapshots]] = await Promise.all([
+): Promise<CopiesState> {
+  const { cluster, name, processControl } = deps;
+  const [registers, observed, [replicas, snapshots]] = await Promise.all([
     attempt(() => cluster.registers.readAll()),
-    cluster.look(),
+    cluster.observe(),
     pollUntil(
       clock,
       PATIENCE,
@@ -54,7 +54,7 @@ export async function lookAtCopies(
       ([found, repository]) => !isPatient || (found !== undefined && repository !== 'unknown'),
     ),
   ]);
-  assertOneRestateCluster(looks);
+  assertOneRestateCluster(observed);
   if (isPortError(registers)) throw storeUnavailable(registers.message);
   const { nodes, chains, table } = decodeSet('store', 'the store', registers).set;
   if (nodes === undefined || chains === undefined || table === undefined)
@@ -62,14 +62,14 @@ export async function lookAtCopies(
   // A node that has lost its data holds no copy. It is visible for a moment whenever it is restarted, and then stops itself.
   const hasData = (id: number): boolean =>
     nodes.nodes.some((node) => node.id === id && node.storageState !== 'data-loss');
-  const joined = looks
+  const joined = observed
     .flatMap(({ address, answer }) =>
       answer.kind === 'answered' && answer.ident.node !== undefined
         ? { id: answer.ident.node.id, address, isStorageFailed: answer.ident.isStorageFailed }
         : [],
     )
     .filter(({ id }) => hasData(id));
-  const signsOfLife = (await cluster.signsOfLife(looks)).filter(({ nodeId }) => hasData(nodeId));
+  const signsOfLife = (await cluster.signsOfLife(observed)).filter(({ nodeId }) => hasData(nodeId));
   return {
     cluster: { id: nodes.fingerprint.toString(), name },
     nodes: nodes.nodes,
@@ -85,36 +85,36 @@ export async function lookAtCopies(
     table,
     replicas: replicas ?? [],
     snapshots,
-    store: storeKindOf(cluster.registers),
-    hands: hands.hands,
-    places: hands.places,
+    store: detectStoreKind(cluster.registers),
+    controlledBy: processControl.controlledBy,
+    locations: processControl.locations,
   };
 }
 
 /** Also finds the copies that exist and do not work. That takes ten seconds if a replica is stalled. */
-export async function examineCopies(context: RestateContext): Promise<CopiesSituation> {
-  const { cluster, partitionSnapshots: repository } = context.parts;
-  const situation = await lookAtCopies(context);
+export async function examineCopies(context: RestateContext): Promise<CopiesState> {
+  const { cluster, partitionSnapshots: repository } = context.deps;
+  const state = await observeCopies(context);
   const [stalled, trimmed, settings] = await Promise.all([
-    findStalled(context, situation),
-    findTrimPoints(cluster, situation),
+    findStalled(context, state),
+    findTrimPoints(cluster, state),
     cluster.settings(),
   ]);
   const snapshotDefects =
     repository && (await ignorePortError(() => findSnapshotDefects(repository, trimmed)));
-  return { ...situation, stalled, trimmed, settings, snapshotDefects: snapshotDefects ?? [] };
+  return { ...state, stalled, trimmed, settings, snapshotDefects: snapshotDefects ?? [] };
 }
 
 export function findStalled(
   context: RestateContext,
-  { table, answering }: CopiesSituation,
+  { table, answering }: CopiesState,
 ): Promise<StalledReplica[]> {
   return watchReplicas(context, { partitionIds: table.partitions.map(({ id }) => id), running: answering });
 }
 
 async function findTrimPoints(
   cluster: RestateCluster,
-  { chains, addresses = new Map() }: CopiesSituation,
+  { chains, addresses = new Map() }: CopiesState,
 ): Promise<Map<number, bigint>> {
   const logletIds = [...chains.logs.values()]
     .flat()
@@ -129,7 +129,7 @@ async function findTrimPoints(
         { segment },
         ...trimmedCopies
           .filter(({ logletId }) => segment.kind === 'replicated' && segment.logletId === logletId)
-          .map((look) => ({ segment, look })),
+          .map((observed) => ({ segment, observed })),
       ]);
       return [logId, lastTrimmedLsn({ segments })];
     }),

@@ -1,13 +1,13 @@
 import { z } from 'zod';
 import { type Frozen, serverIdSchema } from '../../../core/codec/common.ts';
 import { canExtend, configuredReplication, copiesIn, mostCopies } from '../../../core/restate/endLog.ts';
-import { type ClusterNode, type Replication, serverIdOf } from '../../../core/restate/values.ts';
+import { type ClusterNode, type Replication, toServerId } from '../../../core/restate/values.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../plans/plan.ts';
 import { listOf } from '../../../plans/text.ts';
 import { copiesOf, copiesResultSchema, isStoring, listIncompleteLogs, withoutNodes } from './copies.ts';
 import { type NodeChanges, type NodeRequest, planNodeChanges } from './nodeChanges.ts';
-import type { CopiesSituation } from './observe.ts';
+import type { CopiesState } from './observe.ts';
 
 const nodeSchema = z.strictObject({ id: serverIdSchema, name: z.string() });
 const processSchema = z.strictObject({ name: z.string(), address: z.string() });
@@ -50,19 +50,19 @@ export interface RepairRequest extends NodeRequest {
 }
 
 /** Pure. */
-export function draftCopies(observed: CopiesSituation, request: RepairRequest): Draft<RestateRepairPlan> {
+export function draftCopies(observed: CopiesState, request: RepairRequest): Draft<RestateRepairPlan> {
   const changes = planNodeChanges(observed, request);
   const { lost, drain, rejoin, restart, resetPartitions } = changes;
-  const situation = withoutNodes(
+  const state = withoutNodes(
     observed,
     drain.map(({ id }) => id),
   );
-  const { nodes, answering, chains, table, cluster, snapshots } = situation;
-  const replication = request.replication ?? chooseReplication(situation);
+  const { nodes, answering, chains, table, cluster, snapshots } = state;
+  const replication = request.replication ?? chooseReplication(state);
   const replaced = lost.filter(({ storageState }) => storageState !== 'disabled');
   const gone = observed.nodes.filter(
     (node) =>
-      situation.store === 'builtin' &&
+      state.store === 'builtin' &&
       !observed.answering.has(node.id) &&
       (node.storageState === 'disabled' || lost.includes(node)),
   );
@@ -70,12 +70,12 @@ export function draftCopies(observed: CopiesSituation, request: RepairRequest): 
     (now) => now !== undefined && formatReplication(now) !== formatReplication(replication),
   );
   const partitions = table.partitions.map(({ id }) => id);
-  const isShort = partitions.some((id) => !copiesOf(situation, id, replication).isWhole);
+  const isShort = partitions.some((id) => !copiesOf(state, id, replication).isWhole);
   const movesCopies = replaced.length + drain.length + rejoin.length + resetPartitions.length > 0;
-  const lacksSnapshots = (situation.snapshotDefects ?? []).length > 0;
+  const lacksSnapshots = (state.snapshotDefects ?? []).length > 0;
   const needsCopies = changesSettings || isShort || movesCopies || lacksSnapshots;
   const isDone = !needsCopies && lost.length + restart.length === 0;
-  const holders = listFutureHolders(situation, changes);
+  const holders = listFutureHolders(state, changes);
   const fits = canExtend(
     replication,
     holders.map(({ id }) => id),
@@ -85,8 +85,8 @@ export function draftCopies(observed: CopiesSituation, request: RepairRequest): 
   const onlyRemoves =
     (request.remove ?? []).length > 0 && drain.length + rejoin.length + resetPartitions.length === 0;
   const skipsCopies = !isDone && (!needsCopies || onlyRestarts || (onlyRemoves && !fits));
-  const incomplete = listIncompleteLogs(situation);
-  const failed = nodes.filter(({ id }) => answering.has(id) && !isStoring(situation, id));
+  const incomplete = listIncompleteLogs(state);
+  const failed = nodes.filter(({ id }) => answering.has(id) && !isStoring(state, id));
   const problems = listOf(
     ...changes.problems,
     ...(isDone || (!fits && !skipsCopies) ? failed.map(describeFailedStorage) : []),
@@ -102,12 +102,12 @@ export function draftCopies(observed: CopiesSituation, request: RepairRequest): 
       lacksSnapshots &&
       'The configuration names `partitionSnapshots`, but the nodes have no `worker.snapshots.destination`, so they cannot take snapshots.',
   );
-  const named = (all: readonly ClusterNode[]) => all.map(({ id, name }) => ({ id: serverIdOf(id), name }));
+  const named = (all: readonly ClusterNode[]) => all.map(({ id, name }) => ({ id: toServerId(id), name }));
   const drained = drain.map(({ id, name, address, metadataState }) => ({
-    id: serverIdOf(id),
+    id: toServerId(id),
     name,
     address,
-    isStoreMember: situation.store === 'builtin' && metadataState === 'member',
+    isStoreMember: state.store === 'builtin' && metadataState === 'member',
   }));
   return {
     schemaVersion: 1,
@@ -135,7 +135,7 @@ export function draftCopies(observed: CopiesSituation, request: RepairRequest): 
 }
 
 /** The most copies that the cluster has had, or that the configuration files of its nodes ask for. */
-function chooseReplication({ chains, table, nodes, answering, settings = [] }: CopiesSituation): Replication {
+function chooseReplication({ chains, table, nodes, answering, settings = [] }: CopiesState): Replication {
   const before = mostCopies(chains, table);
   const configured = configuredReplication(
     settings,
@@ -146,17 +146,17 @@ function chooseReplication({ chains, table, nodes, answering, settings = [] }: C
 
 /** The nodes that will store records once the plan has started and restarted its nodes. */
 function listFutureHolders(
-  situation: CopiesSituation,
+  state: CopiesState,
   { lost, rejoin, restart, resetPartitions }: NodeChanges,
 ): ClusterNode[] {
   const restarted = [...restart, ...resetPartitions].map(({ name }) => name);
-  const staying = situation.nodes.filter(
+  const staying = state.nodes.filter(
     (node) =>
       node.storageState === 'read-write' &&
       !lost.includes(node) &&
-      (isStoring(situation, node.id) || restarted.includes(node.name)),
+      (isStoring(state, node.id) || restarted.includes(node.name)),
   );
-  const highestId = Math.max(0, ...situation.nodes.map(({ id }) => id));
+  const highestId = Math.max(0, ...state.nodes.map(({ id }) => id));
   const joining = rejoin.map(
     ({ name, address }, index): ClusterNode => ({
       id: highestId + 1 + index,

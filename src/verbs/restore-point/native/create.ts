@@ -4,22 +4,22 @@ import { attempt, DrError, isPortError, NotOffered } from '../../../core/errors.
 import type { Observation } from '../../../core/evidence.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
-import { type Cut, cutOf, type LookAfter, successorsOf } from '../../../core/restorePoint.ts';
+import { type Cut, findCut, listSuccessors, type StateAfter } from '../../../core/restorePoint.ts';
 import { backupData } from '../../../engines/native/backupData.ts';
-import { type Cluster, logContext, registerOf } from '../../../engines/native/cluster.ts';
-import { mustBeCurrent } from '../../../engines/native/currentRegister.ts';
+import { type Cluster, logContext, requireRegister } from '../../../engines/native/cluster.ts';
+import { assertCurrent } from '../../../engines/native/currentRegister.ts';
 import { observe } from '../../../engines/native/observe.ts';
 import { askAll } from '../../../log/client/askAll.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
-import { logletOf } from '../../../log/client/loglets/loglets.ts';
-import { surveyServers } from '../../../log/client/reconfigure/provision.ts';
+import { openLoglet } from '../../../log/client/loglets/loglets.ts';
+import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import type { LogServer, PausedLoglet } from '../../../log/LogServer.ts';
 import { type SegmentRef, segmentKey } from '../../../repository/data/format.ts';
 import type { LogArchive } from '../../../repository/data/LogArchive.ts';
 import type { NativePoint } from '../../../repository/snapshots/restorePoint.ts';
 import type { NewPoint, RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
-import { inLanes, registersOf } from '../../restore/native/observe.ts';
+import { mapLimit, readAllRegisters } from '../../restore/native/observe.ts';
 
 interface PointDeps {
   readonly cluster: Cluster;
@@ -58,15 +58,15 @@ interface Moment {
 export async function createNativePoint(deps: PointDeps, name?: string): Promise<CreatedPoint> {
   const { cluster, points, writtenBy } = deps;
   const seen = await observe(cluster, { useRepository: false });
-  await mustBeCurrent(cluster, { seen });
-  mustHaveAll(seen);
+  await assertCurrent(cluster, { seen });
+  assertAllRegisters(seen);
   const { ends, at, pauseMs, tries } = await untilShown(cluster);
   const logIds = [...ends.keys()];
   const copied = await backupData(deps, logIds);
   const warnings: string[] = [];
   const logs: NativePoint['logs'][number][] = [];
   for (const [logId, end] of ends) {
-    const chain = await registerOf(cluster, logId);
+    const chain = await requireRegister(cluster, logId);
     const held = await heldBefore(deps.archive, chain, end);
     const hole = held.missing;
     if (hole !== undefined && hole.loss === undefined)
@@ -94,7 +94,7 @@ export async function createNativePoint(deps: PointDeps, name?: string): Promise
 }
 
 /** A log whose register was lost would be missing in the point, and the newest point is what everybody restores. */
-function mustHaveAll({ registers, servers }: Observation): void {
+function assertAllRegisters({ registers, servers }: Observation): void {
   const known = new Set(registers.map(({ logId }) => logId));
   const loglets = servers.flatMap(({ answer }) => (answer.kind === 'answered' ? answer.loglets : []));
   const lost = new Set(
@@ -112,7 +112,7 @@ async function untilShown(cluster: Cluster): Promise<Moment> {
   const stage = cluster.reporter.stage('letting all logs stand still');
   let refused: ReadonlySet<LogletId> = new Set();
   for (let tries = 1; ; tries += 1) {
-    const { cut, pauseMs, ...barrier } = await standStill(cluster, refused);
+    const { cut, pauseMs, ...barrier } = await pauseLogs(cluster, refused);
     refused = barrier.refused;
     const at = cluster.clock.now();
     if (cut.shown) {
@@ -146,7 +146,7 @@ async function heldBefore(archive: LogArchive, chain: Chain, end: Position): Pro
   for (const segment of chain.segments.toReversed()) {
     const first = segment.start > trimPoint ? segment.start : trimPoint;
     if (first >= from) continue;
-    const manifest = await manifestOf(archive, chain, segment, { from: first, to: from }, refs);
+    const manifest = await ensureManifest(archive, chain, segment, { from: first, to: from }, refs);
     if (manifest === undefined) return { from, segments, missing: segment };
     segments.unshift({ logletId: segment.logletId, from: first, to: from, manifest });
     from = first;
@@ -155,7 +155,7 @@ async function heldBefore(archive: LogArchive, chain: Chain, end: Position): Pro
 }
 
 /** That of the whole segment, or one for the point: the last segment of a log has no end yet. */
-async function manifestOf(
+async function ensureManifest(
   archive: LogArchive,
   { logId }: Chain,
   segment: Segment,
@@ -196,26 +196,26 @@ const LONGEST_PAUSE_MS = 1_500;
  *
  * `refused`: of the try before. Their logs go on in a new loglet first, as they would with their next append.
  */
-export async function standStill(
+export async function pauseLogs(
   cluster: Cluster,
   refused: ReadonlySet<LogletId> = new Set(),
 ): Promise<Barrier> {
   const chains = await withSequencers(cluster, refused);
   const { tails, ...barrier } = await pauseAll(cluster, chains.map(lastSegment));
-  const after = await lookAfter(cluster, chains);
+  const after = await observeAfter(cluster, chains);
   const paused = chains.map((chain) => ({ chain, tail: tails.get(idOf(lastSegment(chain))) }));
-  return { cut: cutOf(paused, after), ...barrier };
+  return { cut: findCut(paused, after), ...barrier };
 }
 
 /** All chains, each with a sequencer that runs. */
 async function withSequencers(cluster: Cluster, refused: ReadonlySet<LogletId>): Promise<Chain[]> {
   const [registers, live] = await Promise.all([
     readRegisters(cluster),
-    surveyServers(cluster, cluster.clusterId),
+    probeServers(cluster, cluster.clusterId),
   ]);
   const running = new Set(live.candidates.map(({ incarnation }) => incarnation));
   const chains = [...registers.values()].filter((chain) => chain !== undefined);
-  return await inLanes(chains, async (chain) => {
+  return await mapLimit(chains, async (chain) => {
     const last = lastSegment(chain);
     const { logletId, sequencer } = last;
     const hasEnded = endOfSegment(last) !== undefined;
@@ -235,8 +235,8 @@ async function pauseAll({ clock, logServers, random }: Cluster, loglets: readonl
     });
     // Retrying cannot help if a server is too old to pause.
     for (const reply of replies)
-      if (reply.said === 'nothing' && reply.error instanceof NotOffered) throw reply.error;
-    return replies.flatMap((reply) => (reply.said === 'yes' ? reply.value : []));
+      if (reply.kind === 'nothing' && reply.error instanceof NotOffered) throw reply.error;
+    return replies.flatMap((reply) => (reply.kind === 'yes' ? reply.value : []));
   };
   const startedAt = clock.now();
   const paused = await askEach((server, own) => server.pause(pauseId, own, LONGEST_PAUSE_MS));
@@ -253,15 +253,15 @@ async function pauseAll({ clock, logServers, random }: Cluster, loglets: readonl
   return { tails, refused, pauseMs };
 }
 
-async function lookAfter(cluster: Cluster, chains: readonly Chain[]): Promise<LookAfter> {
+async function observeAfter(cluster: Cluster, chains: readonly Chain[]): Promise<StateAfter> {
   const registers = await readRegisters(cluster);
   const successors = chains.flatMap((chain) => {
     const register = registers.get(chain.logId);
-    return (register && successorsOf(register, idOf(lastSegment(chain)))) ?? [];
+    return (register && listSuccessors(register, idOf(lastSegment(chain)))) ?? [];
   });
   const idle = await Promise.all(
     successors.map(async (segment): Promise<[LogletId, Set<ServerId>]> => {
-      const { copies } = await logletOf(segment, cluster.logServers).states();
+      const { copies } = await openLoglet(segment, cluster.logServers).states();
       const sleeping = copies.filter(({ state }) => state.activatedAt === undefined);
       return [segment.logletId, new Set(sleeping.map(({ serverId }) => serverId))];
     }),
@@ -270,7 +270,7 @@ async function lookAfter(cluster: Cluster, chains: readonly Chain[]): Promise<Lo
 }
 
 async function readRegisters(cluster: Cluster): Promise<ReadonlyMap<LogId, Chain | undefined>> {
-  const registers = await attempt(() => registersOf(cluster));
+  const registers = await attempt(() => readAllRegisters(cluster));
   if (isPortError(registers)) throw metaStoreFailed(registers, 'No restore point was made.');
   return registers;
 }

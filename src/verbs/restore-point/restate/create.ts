@@ -1,10 +1,10 @@
 import { DrError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
-import { type ExpectedOwner, keepSet, takeSet } from '../../../engines/restate/backup.ts';
-import { type BarrierDeps, standStill } from '../../../engines/restate/barrier.ts';
-import { decodeSet } from '../../../engines/restate/look.ts';
-import { newestOf } from '../../../engines/restate/partitionSnapshots.ts';
+import { type ExpectedOwner, saveSet, takeSet } from '../../../engines/restate/backup.ts';
+import { type BarrierDeps, pauseLogs } from '../../../engines/restate/barrier.ts';
+import { decodeSet } from '../../../engines/restate/observeLogs.ts';
+import { readNewest } from '../../../engines/restate/partitionSnapshots.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import { encodeRegisters } from '../../../repository/registerSet.ts';
 import type { SetBackups } from '../../../repository/registerSets.ts';
@@ -44,8 +44,8 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
   const tryPoint = async () => {
     const { partitionSnapshots, warnings } = await snapshotsBefore(deps, request, taken.set);
     // A repository that takes nothing shows before logs stand still.
-    await keepSet({ cluster, backups, expected }, taken);
-    const { at, ends, pauseMs, registers, tries } = await standStill(deps);
+    await saveSet({ cluster, backups, expected }, taken);
+    const { at, ends, pauseMs, registers, tries } = await pauseLogs(deps);
     const point: UnwrittenPoint = {
       schemaVersion: 1,
       kind: 'restore-point',
@@ -95,19 +95,19 @@ async function snapshotsBefore(
   { partitionSnapshots: repository }: CreateRequest,
   registers: RegisterSet,
 ): Promise<{ partitionSnapshots?: RestatePoint['partitionSnapshots']; warnings: string[] }> {
-  const kept = repository === undefined ? await keepsSnapshots(deps) : 'configured';
-  if (repository === undefined && kept === 'configured')
+  const retained = repository === undefined ? await keepsSnapshots(deps) : 'configured';
+  if (repository === undefined && retained === 'configured')
     throw new DrError('E_CONFIG', {
       message:
         'Restate keeps snapshots of its partitions, and the configuration does not say where. A restored partition would begin with the newest one, later than the point. No log was sealed.',
       hint: 'Add `partitionSnapshots: {url: s3://bucket/prefix}`, as `worker.snapshots.destination` in Restate’s own configuration.',
     });
-  if (repository === undefined) return { warnings: kept === 'none' ? [] : [UNKNOWN_SNAPSHOTS] };
+  if (repository === undefined) return { warnings: retained === 'none' ? [] : [UNKNOWN_SNAPSHOTS] };
   // The store names them all. Nodes that are busy tell of none, and a point without them cannot be restored.
   const { table } = decodeSet('store', 'the store', registers).set;
   const partitionSnapshots = await Promise.all(
     (table?.partitions ?? []).map(async ({ id: partitionId }) => {
-      const newest = await newestOf(repository, partitionId);
+      const newest = await readNewest(repository, partitionId);
       return { partitionId, ...(newest !== undefined && { newest }) };
     }),
   );
@@ -122,8 +122,8 @@ const ASK_AGAIN_MS = 500;
 
 async function keepsSnapshots({ cluster, clock }: BarrierDeps): Promise<'configured' | 'none' | 'unknown'> {
   for (let tries = 1; ; tries += 1) {
-    const kept = await cluster.snapshotRepository();
-    if (kept !== 'unknown' || tries === TRIES) return kept;
+    const retained = await cluster.snapshotRepository();
+    if (retained !== 'unknown' || tries === TRIES) return retained;
     await clock.sleep(ASK_AGAIN_MS);
   }
 }

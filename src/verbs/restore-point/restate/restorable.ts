@@ -2,7 +2,7 @@ import { DrError } from '../../../core/errors.ts';
 import { copiesIn } from '../../../core/restate/endLog.ts';
 import type { NodeSettings } from '../../../core/restate/evidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { serverIdOf } from '../../../core/restate/values.ts';
+import { toServerId } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { askForCopies, lackingText, setOf, type UnwrittenPoint } from '../../restore/restate/copies.ts';
 
@@ -17,7 +17,7 @@ const SNAPSHOTS_NEEDED =
 /** Refuses a cluster whose settings discard the records that a point needs. Returns warnings about the other settings. */
 export function checkSettings(settings: readonly NodeSettings[], set: FoundSet): string[] {
   const nameOf = ({ nodeId }: NodeSettings): string =>
-    set.nodes?.nodes.find(({ id }) => id === nodeId)?.name ?? serverIdOf(nodeId);
+    set.nodes?.nodes.find(({ id }) => id === nodeId)?.name ?? toServerId(nodeId);
   const inMemory = settings.filter(({ isLogInMemory }) => isLogInMemory).map(nameOf);
   if (inMemory.length > 0)
     throw new DrError('E_NOT_RESTORABLE', {
@@ -50,9 +50,9 @@ function trimsWithoutSnapshots(settings: readonly NodeSettings[], { nodes, table
 
 /** The records that this point needs and that no running node holds, as `log 0: 12 to 40`. */
 export async function findMissingRecords(cluster: RestateCluster, point: UnwrittenPoint): Promise<string[]> {
-  const copies = (await cluster.look()).flatMap(({ address, answer }) =>
+  const copies = (await cluster.observe()).flatMap(({ address, answer }) =>
     answer.kind === 'answered' && answer.ident.node !== undefined && answer.ident.roles.includes('log-server')
-      ? [{ id: serverIdOf(answer.ident.node.id), address }]
+      ? [{ id: toServerId(answer.ident.node.id), address }]
       : [],
   );
   const logs = point.logs.map(({ logId }) => {
@@ -64,7 +64,7 @@ export async function findMissingRecords(cluster: RestateCluster, point: Unwritt
   // Listing every record takes long on a large log. Apart from trimming, records go missing only with a node that lost its data.
   const { nodes, chains } = setOf(point);
   const isIntact = (id: number): boolean =>
-    copies.some((copy) => copy.id === serverIdOf(id)) &&
+    copies.some((copy) => copy.id === toServerId(id)) &&
     nodes?.nodes.some((node) => node.id === id && node.storageState !== 'data-loss') === true;
   const toList = [...(chains?.logs.values() ?? [])]
     .flat()

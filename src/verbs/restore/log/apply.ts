@@ -6,11 +6,11 @@ import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import { sameGeneration } from '../../../core/generation.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
-import { logContext, registerOf } from '../../../engines/native/cluster.ts';
+import { logContext, requireRegister } from '../../../engines/native/cluster.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import type { LogContext } from '../../../log/client/context.ts';
-import { logletOf } from '../../../log/client/loglets/loglets.ts';
+import { openLoglet } from '../../../log/client/loglets/loglets.ts';
 import { read } from '../../../log/client/read.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
@@ -54,7 +54,7 @@ function restoreSteps({
       last && {
         name: 'go on in a new loglet',
         describe: `Go on in a new loglet from ${last.end} on.`,
-        run: (input) => goOn(input, last),
+        run: (input) => continueLog(input, last),
       },
       ...manifests.map(([segment, manifest]) =>
         manifest.from<RestoreInput>({
@@ -85,7 +85,7 @@ export function applyRestore(input: RestoreInput): Promise<{ version: number; ex
 
 async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promise<void> {
   const { logletId, end } = segment;
-  await mustStillBeLost(input, segment);
+  await assertStillLost(input, segment);
   await change(input, 'No loss was recorded; nothing was changed.', (chain) => {
     const last = lastSegment(chain);
     if (last.logletId !== logletId) {
@@ -95,26 +95,26 @@ async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promis
     }
     if (last.loss?.from === end) return undefined;
     if (last.loss !== undefined) throw outOfDate(input.plan, `a loss from ${last.loss.from} on is on record`);
-    return withSegment(chain, { ...last, loss: lossOf(input.plan, logletId, end) });
+    return withSegment(chain, { ...last, loss: toAcceptedLoss(input.plan, logletId, end) });
   });
 }
 
 /** Servers that returned since the plan may have acknowledged entries behind the end that it gives the log. */
-async function mustStillBeLost(
+async function assertStillLost(
   { cluster, plan }: RestoreInput,
   { logletId, end }: RestoredSegment,
 ): Promise<void> {
-  const last = lastSegment(await registerOf(cluster, plan.logId));
+  const last = lastSegment(await requireRegister(cluster, plan.logId));
   if (last.logletId !== logletId || last.loss !== undefined) return;
   await assertNotAlive(cluster, last.nodeset);
-  const { copies } = await logletOf(last, cluster.logServers).states();
+  const { copies } = await openLoglet(last, cluster.logServers).states();
   const answering = new Set(copies.map(({ serverId }) => serverId));
   const isSealable = isSealQuorum(quorumSystem(last.durability, last.nodeset), answering);
   if (isSealable || copies.some(({ state }) => state.localTail > end))
     throw outOfDate(plan, `${[...answering].join(', ')} answer again, and less has to be given up`);
 }
 
-async function goOn({ cluster, plan }: RestoreInput, { logletId, end }: RestoredSegment) {
+async function continueLog({ cluster, plan }: RestoreInput, { logletId, end }: RestoredSegment) {
   const { chain } = await reconfigure(logContext(cluster, plan.logId), {
     suspect: logletId,
     isEndDecided: true,
@@ -149,8 +149,8 @@ async function install(
   input: RestoreInput,
   digests: ReadonlyMap<string, string>,
 ): Promise<{ version: number }> {
-  const truth = 'The repository is as it was, and the segments are read as before.';
-  const chain = await change(input, truth, (held) => {
+  const effect = 'The repository is as it was, and the segments are read as before.';
+  const chain = await change(input, effect, (held) => {
     const changed = input.plan.segments.reduce(
       (sum, segment) => archived(input.plan, sum, segment, digests),
       held,
@@ -179,7 +179,7 @@ function archived(
     kind: 'archive',
     archive: { repositoryId: plan.repository.repositoryId, manifest, spans: planned.held },
     ...(first !== undefined &&
-      segment.loss === undefined && { loss: lossOf(plan, planned.logletId, first.from) }),
+      segment.loss === undefined && { loss: toAcceptedLoss(plan, planned.logletId, first.from) }),
     // What a silent server may still have is waited for.
     ...(first !== undefined &&
       planned.silent.length === 0 && { lost: union([...(segment.lost ?? []), ...left]) }),
@@ -190,11 +190,11 @@ function archived(
 /** `undefined`: it is so already. */
 function change(
   { cluster, plan }: RestoreInput,
-  truth: string,
+  effect: string,
   next: (chain: Chain) => Chain | undefined,
 ): Promise<Chain> {
   return changeChain(cluster, plan.logId, {
-    truth,
+    effect,
     next: (chain) => {
       if (!sameGeneration(chain.generation, plan.generation))
         throw outOfDate(plan, 'a recovery has raised its generation');
@@ -208,7 +208,7 @@ function withSegment(chain: Chain, segment: Segment): Chain {
   return { ...chain, segments };
 }
 
-function lossOf(plan: RestorePlan, logletId: string, from: bigint): AcceptedLoss {
+function toAcceptedLoss(plan: RestorePlan, logletId: string, from: bigint): AcceptedLoss {
   const silent = plan.segments.find((segment) => segment.logletId === logletId)?.silent ?? [];
   return { from, fencedOutside: silent, reason: 'not in the backup; loss accepted by the operator' };
 }
@@ -226,13 +226,13 @@ async function readBack({ cluster, plan }: RestoreInput): Promise<void> {
   const { trimPoint } = await ctx.view.fromRegister();
   for (const { held } of plan.segments) {
     for (const span of held.flatMap((one) => without(one, [{ from: 0n, to: trimPoint }]))) {
-      await mustRead(ctx, { from: span.from, to: span.from + 1n });
-      await mustRead(ctx, { from: span.to - 1n, to: span.to });
+      await assertReadable(ctx, { from: span.from, to: span.from + 1n });
+      await assertReadable(ctx, { from: span.to - 1n, to: span.to });
     }
   }
 }
 
-async function mustRead(ctx: LogContext, span: Span): Promise<void> {
+async function assertReadable(ctx: LogContext, span: Span): Promise<void> {
   for await (const entry of read(ctx, span)) if (entry.position === span.from) return;
   throw new DrError('E_CONTRADICTION', {
     message: `Position ${span.from} of log ${ctx.logId} was restored, and the log does not give it. The chain names the archive; the repository is as it was.`,
@@ -243,7 +243,7 @@ async function mustRead(ctx: LogContext, span: Span): Promise<void> {
 export const restoreKind: PlanKind<RestorePlan> = {
   steps: restoreSteps,
   text: restoreText,
-  exitOf: ({ decision, verdict }) =>
+  exitCode: ({ decision, verdict }) =>
     decision === 'nothing to do' || (decision === 'apply' && verdict === 'whole')
       ? EXIT.done
       : EXIT.attention,

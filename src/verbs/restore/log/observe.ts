@@ -1,23 +1,23 @@
 import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../core/archive.ts';
 import type { Chain } from '../../../core/chain.ts';
 import { DrError } from '../../../core/errors.ts';
-import { barred, findingsOf } from '../../../core/findings/findings.ts';
+import { deriveState, findLoglet, type LogState } from '../../../core/findings/clusterState.ts';
+import { barred, runChecks } from '../../../core/findings/findings.ts';
 import { endedSegments } from '../../../core/findings/redundancy.ts';
-import { factsOf, type LogSituation, situationOf } from '../../../core/findings/situation.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import { liveMembers } from '../../../core/reconstruct/candidates.ts';
 import { uncovered } from '../../../core/reconstruct/segments.ts';
 import type { DataBackupDeps } from '../../../engines/native/backupData.ts';
-import { type Cluster, registerOf } from '../../../engines/native/cluster.ts';
-import { lookAt } from '../../../engines/native/clusterState.ts';
+import { type Cluster, requireRegister } from '../../../engines/native/cluster.ts';
+import { observeCluster } from '../../../engines/native/clusterState.ts';
 import { objectKey } from '../../../repository/data/format.ts';
 import type { LogArchive } from '../../../repository/data/LogArchive.ts';
 import { repositoryIdentity } from '../../../repository/snapshots/identity.ts';
-import { Lanes } from '../../../system/lanes.ts';
-import { lookAtReconfigure } from '../../reconfigure/observe.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { observeReconfigure } from '../../reconfigure/observe.ts';
 import { planRestore } from './apply.ts';
 import { namesDigest, readSound } from './objects.ts';
-import type { RestorePlan, RestoreSituation, SegmentInNeed } from './plan.ts';
+import type { RestorePlan, RestoreState, SegmentInNeed } from './plan.ts';
 
 /**
  * Loglets whose end cannot move any more: servers say so now, or a manifest does, which is written only where that was
@@ -28,7 +28,7 @@ async function finalLoglets(
   { logId, segments }: Chain,
   ended: ReturnType<typeof endedSegments>,
 ): Promise<Set<LogletId>> {
-  const seen = new Set(ended.map(({ facts }) => facts.logletId));
+  const seen = new Set(ended.map(({ info }) => info.logletId));
   const manifests = await archive.segments(logId);
   const last = segments.findLastIndex(
     ({ logletId, end }) =>
@@ -38,15 +38,15 @@ async function finalLoglets(
 }
 
 /** Looks at the log, its servers and the repository, and plans. Reads only. */
-export async function restorePlanOf(
+export async function observeAndPlan(
   { cluster, archive }: DataBackupDeps,
   logId: LogId,
   acceptLoss: ReadonlySet<LogId>,
 ): Promise<RestorePlan> {
-  const register = await registerOf(cluster, logId);
-  const situation = situationOf(await lookAt(cluster));
-  const findings = findingsOf(situation).filter((one) => one.logId === undefined || one.logId === logId);
-  const log = situation.logs.find((one) => one.logId === logId);
+  const register = await requireRegister(cluster, logId);
+  const state = deriveState(await observeCluster(cluster));
+  const findings = runChecks(state).filter((one) => one.logId === undefined || one.logId === logId);
+  const log = state.logs.find((one) => one.logId === logId);
   if (log === undefined)
     throw new DrError('E_UNKNOWN_LOG', { message: `There is no log ${logId}. Nothing was changed.` });
   const repositoryId = await repositoryIdentity(archive.repository);
@@ -57,30 +57,30 @@ export async function restorePlanOf(
     });
   return planRestore({
     cluster: { id: cluster.clusterId, name: cluster.name },
-    situation: await lookAtRestore({ archive, cluster, repositoryId }, { ...log, register }),
+    state: await observeRestore({ archive, cluster, repositoryId }, { ...log, register }),
     final: await finalLoglets(archive, register, endedSegments(log, register)),
-    barred: barred(situation, findings),
+    barred: barred(state, findings),
     acceptLoss,
   });
 }
 
 /** Reads only: the servers' copies by what they say, the repository's by every byte, because a verdict rests on it. */
-async function lookAtRestore(
+async function observeRestore(
   deps: { readonly archive: LogArchive; readonly cluster: Cluster; readonly repositoryId: string },
-  log: LogSituation & { readonly register: Chain },
-): Promise<RestoreSituation> {
+  log: LogState & { readonly register: Chain },
+): Promise<RestoreState> {
   const { archive, cluster, repositoryId } = deps;
   const { reporter } = cluster;
   const { register: chain, logId } = log;
   const segments: SegmentInNeed[] = [];
-  for (const need of needsOf(log)) {
+  for (const need of listNeeds(log)) {
     const stage = reporter.stage(`reading segment ${need.segment.index} from the repository`);
-    const held = await heldOf(archive, logId, need, (bytes) => stage.update(`${bytes} bytes`));
+    const held = await readHeld(archive, logId, need, (bytes) => stage.update(`${bytes} bytes`));
     stage.done(`${held.objects} objects, ${held.bytes} bytes`);
     segments.push({ ...need, ...held });
   }
   const endsLast = segments.some(({ place }) => place === 'last');
-  const noPlace = endsLast ? (await lookAtReconfigure(cluster, logId, {})).problem : undefined;
+  const noPlace = endsLast ? (await observeReconfigure(cluster, logId, {})).problem : undefined;
   const repository = { url: archive.repository.url, repositoryId };
   const isSigned = archive.repository.signed !== undefined;
   return { chain, repository, isSigned, segments, ...(noPlace !== undefined && { noPlace }) };
@@ -89,7 +89,7 @@ async function lookAtRestore(
 type Found = Pick<SegmentInNeed, 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'differs'>;
 type Need = Omit<SegmentInNeed, keyof Found>;
 
-function needsOf(log: LogSituation & { readonly register: Chain }): Need[] {
+function listNeeds(log: LogState & { readonly register: Chain }): Need[] {
   const { register, rebuilt } = log;
   return register.segments.flatMap((segment): Need[] => {
     const from = segment.start > register.trimPoint ? segment.start : register.trimPoint;
@@ -102,8 +102,8 @@ function needsOf(log: LogSituation & { readonly register: Chain }): Need[] {
     const last = rebuilt.end?.last;
     if (last?.state !== 'unsealable') return [];
     const reached = last.tailAcceptingLoss;
-    const facts = factsOf(log, segment.logletId);
-    const copies = facts === undefined ? [] : liveMembers(facts);
+    const info = findLoglet(log, segment.logletId);
+    const copies = info === undefined ? [] : liveMembers(info);
     const answering = new Set(copies.map(({ serverId }) => serverId));
     const missing = reached > from ? uncovered({ from, to: reached }, copies) : [];
     const absent = segment.nodeset.map(({ serverId }) => serverId).filter((id) => !answering.has(id));
@@ -116,7 +116,7 @@ const READS = 4;
 const MAX_POSITION = (1n << 63n) - 1n;
 
 /** What sound objects hold. One that fails its digest is left out, and whatever else has those positions is used. */
-async function heldOf(
+async function readHeld(
   archive: LogArchive,
   logId: LogId,
   { segment, from }: Need,
@@ -151,7 +151,7 @@ async function soundObjects(
     const unchecked = used.filter((object) => !sound.includes(object));
     if (unchecked.length === 0) return { sound: used, damaged: damaged.sort() };
     const bad = new Set<DataObject>();
-    await Lanes.each(unchecked, READS, async (object) => {
+    await TaskPool.each(unchecked, READS, async (object) => {
       if (await readSound(archive, { logId, logletId, object })) sound.push(object);
       else bad.add(object);
       bytes += object.sizeBytes;

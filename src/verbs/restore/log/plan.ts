@@ -88,7 +88,7 @@ export interface SegmentInNeed
 }
 
 /** What `look.ts` saw. */
-export interface RestoreSituation {
+export interface RestoreState {
   readonly chain: Chain;
   readonly repository: { readonly url: string; readonly repositoryId: string };
   readonly isSigned: boolean;
@@ -99,7 +99,7 @@ export interface RestoreSituation {
 
 interface RestorePlanInput {
   readonly cluster: { readonly id: ClusterId; readonly name: string };
-  readonly situation: RestoreSituation;
+  readonly state: RestoreState;
   /** Loglets whose end cannot move any more. */
   readonly final: ReadonlySet<LogletId>;
   /** What stands in the way whatever is held. */
@@ -113,16 +113,16 @@ interface RestorePlanInput {
  * that this restore makes so. Pure.
  */
 export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
-  const { cluster, situation, final, barred, acceptLoss } = input;
-  const { chain, repository, noPlace } = situation;
+  const { cluster, state, final, barred, acceptLoss } = input;
+  const { chain, repository, noPlace } = state;
   const { logId } = chain;
-  const segments = situation.segments.map((need) => restored(chain, need));
+  const segments = state.segments.map((need) => restored(chain, need));
   const canGoOn = noPlace === undefined;
   const helped = segments.filter((one) => isHelped(one) && (one.place === 'ended' || canGoOn));
   const endsLast = helped.some(({ place }) => place === 'last');
   const problems = [
     ...barred,
-    ...situation.segments.flatMap(differenceOf),
+    ...state.segments.flatMap(describeDifference),
     ...(segments.some(isHelped) || segments.length === 0 ? [] : [nothingHeld(logId, segments)]),
     ...(helped.length === 0 && noPlace !== undefined ? [noPlace] : []),
     ...helped
@@ -144,13 +144,13 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
     decision: segments.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
     problems: [
       ...problems,
-      ...(problems.length > 0 ? [] : losing.map(lossOf)),
-      ...segments.flatMap(damageOf),
-      ...laterOf(segments, noPlace),
+      ...(problems.length > 0 ? [] : losing.map(describeLoss)),
+      ...segments.flatMap(describeDamage),
+      ...describeDeferred(segments, noPlace),
     ],
     needs,
     given,
-    assumptions: assumptionsOf(helped, situation),
+    assumptions: listAssumptions(helped, state),
     logId,
     version: chain.version,
     generation: chain.generation,
@@ -162,7 +162,7 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
 
 function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
   const { segment, place, from, objects, bytes, objectsRead, damaged, silent } = need;
-  const end = segment.end ?? endOf(chain, need);
+  const end = segment.end ?? chooseEnd(chain, need);
   const wanted = { from, to: end };
   const held = from < end ? within(wanted, need.held) : [];
   // Of the last loglet, what nobody who answers has up to where the repository reaches is missing as well.
@@ -192,7 +192,7 @@ function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
  * Where the last loglet is ended: behind everything that anybody has of it. What the repository holds was committed, so
  * the log must not go on below it; an end that was put on record before stays.
  */
-function endOf(chain: Chain, { segment, held, reached }: SegmentInNeed): Position {
+function chooseEnd(chain: Chain, { segment, held, reached }: SegmentInNeed): Position {
   if (segment.loss !== undefined) return segment.loss.from;
   return endAfterLoss(reached ?? segment.start, chain.trimPoint, ...held.map(({ to }) => to));
 }
@@ -205,11 +205,11 @@ function nothingHeld(logId: LogId, segments: readonly RestoredSegment[]): string
   const missing = union(segments.flatMap((segment) => segment.missing));
   const where = segments.map(({ index }) => index).join(', ');
   const isLost = segments.every(({ place, silent }) => place === 'ended' && silent.length === 0);
-  const goOn = ` If no old disk has it either: \`vlog-dr verify --apply --accept-loss ${logId}\`.`;
-  return `The repository holds nothing of what is missing in segment ${where}: ${ranges(missing) || 'how much is not known'}.${isLost ? goOn : ''}`;
+  const continueLog = ` If no old disk has it either: \`vlog-dr verify --apply --accept-loss ${logId}\`.`;
+  return `The repository holds nothing of what is missing in segment ${where}: ${ranges(missing) || 'how much is not known'}.${isLost ? continueLog : ''}`;
 }
 
-function lossOf({ index, place, left, end, silent }: RestoredSegment): string {
+function describeLoss({ index, place, left, end, silent }: RestoredSegment): string {
   const gaps = left.length > 0 ? [`positions ${ranges(left)} (exclusive) were not backed up`] : [];
   const open =
     place === 'last' ? [`what was acknowledged from ${end} on, after the last backup, is not known`] : [];
@@ -219,7 +219,7 @@ function lossOf({ index, place, left, end, silent }: RestoredSegment): string {
 }
 
 /** The ended segments need not wait for it. */
-function laterOf(segments: readonly RestoredSegment[], noPlace: string | undefined): string[] {
+function describeDeferred(segments: readonly RestoredSegment[], noPlace: string | undefined): string[] {
   const last = segments.find((one) => one.place === 'last' && isHelped(one));
   return listOf(
     last !== undefined &&
@@ -228,23 +228,23 @@ function laterOf(segments: readonly RestoredSegment[], noPlace: string | undefin
   );
 }
 
-function differenceOf({ segment, differs }: SegmentInNeed): string[] {
+function describeDifference({ segment, differs }: SegmentInNeed): string[] {
   return listOf(
     differs !== undefined &&
       `Two objects in the repository hold different entries at position ${differs} of segment ${segment.index}. One of them is forged, and nothing tells which: bring a server of the segment back, or delete the object that no backup wrote.`,
   );
 }
 
-function damageOf({ index, damaged }: RestoredSegment): string[] {
+function describeDamage({ index, damaged }: RestoredSegment): string[] {
   return listOf(
     damaged.length > 0 &&
       `Of segment ${index}, ${damaged.length} objects are damaged or gone and not used: ${damaged.join(', ')}.`,
   );
 }
 
-function assumptionsOf(
+function listAssumptions(
   helped: readonly RestoredSegment[],
-  { repository: { url }, isSigned }: Pick<RestoreSituation, 'repository' | 'isSigned'>,
+  { repository: { url }, isSigned }: Pick<RestoreState, 'repository' | 'isSigned'>,
 ): string[] {
   if (helped.length === 0) return [];
   const positions = positionsIn(helped.flatMap(({ held }) => held));

@@ -3,30 +3,30 @@ import { momentText } from '../../../cli/text.ts';
 import type { Chain, Entry } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { smallest } from '../../../core/compare.ts';
-import { type Descriptor, segmentOf } from '../../../core/descriptor.ts';
+import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId, Position, ServerId } from '../../../core/ids.ts';
 import { isRestoredFrom, MOST_TRIES, restoredLoglet } from '../../../core/restorePoint.ts';
 import { type Cluster, logContext } from '../../../engines/native/cluster.ts';
-import { mustBeNative } from '../../../engines/restorePoints.ts';
+import { requireNative } from '../../../engines/restorePoints.ts';
 import { agreed, askAll, describeReplies } from '../../../log/client/askAll.ts';
 import type { LogContext } from '../../../log/client/context.ts';
 import { firstChain, firstDescriptor, provisionFirst } from '../../../log/client/createLog.ts';
 import { type Copy, stopIfFenced } from '../../../log/client/loglets/loglet.ts';
-import { logletOf } from '../../../log/client/loglets/loglets.ts';
+import { openLoglet } from '../../../log/client/loglets/loglets.ts';
 import { replaceChain } from '../../../log/client/reconfigure/install.ts';
-import { surveyServers } from '../../../log/client/reconfigure/provision.ts';
+import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, runSteps, type Step } from '../../../plans/steps.ts';
-import { endingText, listOf, pointTitle, someOf, titleOf } from '../../../plans/text.ts';
+import { endingText, listOf, pointTitle, titleOf, truncateLines } from '../../../plans/text.ts';
 import { LogArchive } from '../../../repository/data/LogArchive.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import type { NativePoint } from '../../../repository/snapshots/restorePoint.ts';
 import { RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
-import { Lanes } from '../../../system/lanes.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import { draftRestorePoint, type RestorePointPlan } from './plan.ts';
 
 interface PointApply extends Applying<RestorePointPlan> {
@@ -82,7 +82,7 @@ function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, 
       bytes += more;
       stage.update(`${done} done, ${bytes} bytes written`);
     };
-    await Lanes.each(steps, AT_A_TIME, async (step) => {
+    await TaskPool.each(steps, AT_A_TIME, async (step) => {
       await runSteps([step], { ...input, archive, progress });
       done += 1;
     });
@@ -116,23 +116,23 @@ async function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
   const { cluster, log, pointId } = refill;
   const ctx = logContext(cluster, log.logId);
   const there = await cluster.metaStore.get(log.logId);
-  if (there !== undefined) return await goOn(ctx, mustBeOurs(there, pointId), log.end);
+  if (there !== undefined) return await continueLog(ctx, assertRestoredFrom(there, pointId), log.end);
   const descriptor = await begin(refill, ctx);
-  const { copies, replies } = await logletOf(segmentOf(descriptor), cluster.logServers).seal(
+  const { copies, replies } = await openLoglet(toSegment(descriptor), cluster.logServers).seal(
     descriptor.generation,
   );
   if (copies.length < descriptor.nodeset.length) throw notEverywhere(log.logId, describeReplies(replies));
   await fill(refill, descriptor, copies);
   const to = firstChain(descriptor);
-  const truth = 'Its entries are on the servers; the log does not exist yet.';
-  const { current } = await replaceChain(ctx, { from: undefined, to, truth });
-  return await goOn(ctx, mustBeOurs(current, pointId), log.end);
+  const effect = 'Its entries are on the servers; the log does not exist yet.';
+  const { current } = await replaceChain(ctx, { from: undefined, to, effect });
+  return await continueLog(ctx, assertRestoredFrom(current, pointId), log.end);
 }
 
 /** What an earlier run began, unless a store of it is gone: then another loglet takes its place. */
 async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promise<Descriptor> {
   const { clusterId, logServers } = cluster;
-  const live = await surveyServers(ctx, clusterId);
+  const live = await probeServers(ctx, clusterId);
   const stores = new Set(live.candidates.map(({ storeId }) => storeId));
   for (let tries = 0; tries < MOST_TRIES; tries += 1) {
     const logletId = restoredLoglet(pointId, log.logId, tries);
@@ -140,7 +140,7 @@ async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promis
       const [state] = await server.states([logletId]);
       return state?.answer ?? { ok: false, refusal: { code: 'notProvisioned', logletId } };
     });
-    const held = replies.flatMap((reply) => (reply.said === 'yes' ? [reply.value.descriptor] : []))[0];
+    const held = replies.flatMap((reply) => (reply.kind === 'yes' ? [reply.value.descriptor] : []))[0];
     if (held !== undefined && !held.nodeset.every(({ storeId }) => stores.has(storeId))) continue;
     const restored = { point: pointId, end: log.end };
     const request = { clusterId, start: log.from, logletId, restored };
@@ -155,7 +155,7 @@ async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promis
 async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Copy[]): Promise<void> {
   const { cluster, log } = refill;
   const tails = new Map(copies.map(({ serverId, state }) => [serverId, state.localTail]));
-  for await (const entries of chunksOf(refill, [...tails.values()].reduce(smallest, log.end))) {
+  for await (const entries of readChunks(refill, [...tails.values()].reduce(smallest, log.end))) {
     const last = entries.at(-1)?.position ?? log.from;
     const lagging = [...tails].filter(([, tail]) => tail <= last).map(([serverId]) => serverId);
     const replies = await askAll(cluster.logServers, lagging, (server) =>
@@ -163,7 +163,7 @@ async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Cop
     );
     stopIfFenced(descriptor.generation, replies);
     if (agreed(replies).size < lagging.length) throw notEverywhere(log.logId, describeReplies(replies));
-    for (const reply of replies) if (reply.said === 'yes') tails.set(reply.serverId, reply.value.localTail);
+    for (const reply of replies) if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
     refill.progress(entries.reduce((sum, { payload }) => sum + payload.length, 0));
   }
   const short = [...tails].filter(([, tail]) => tail !== log.end).map(([id]: [ServerId, Position]) => id);
@@ -174,7 +174,7 @@ async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Cop
 const CHUNK = { bytes: 4 * 1024 * 1024, entries: 8_192 };
 
 /** The entries from a position on, checked by every digest on the way, in pieces that a server takes. */
-async function* chunksOf({ archive, log }: Refill, from: Position): AsyncGenerator<readonly Entry[]> {
+async function* readChunks({ archive, log }: Refill, from: Position): AsyncGenerator<readonly Entry[]> {
   let next = from;
   for (const { logletId, to, manifest } of log.segments) {
     if (to <= next) continue;
@@ -183,13 +183,13 @@ async function* chunksOf({ archive, log }: Refill, from: Position): AsyncGenerat
       if (object.to <= next || object.from >= to) continue;
       const entries = await archive.readObject(log.logId, logletId, object);
       const wanted = entries.filter(({ position }) => position >= next && position < to);
-      yield* piecesOf(wanted);
+      yield* toPieces(wanted);
       next = object.to < to ? object.to : to;
     }
   }
 }
 
-function* piecesOf(entries: readonly Entry[]): Generator<readonly Entry[]> {
+function* toPieces(entries: readonly Entry[]): Generator<readonly Entry[]> {
   let piece: Entry[] = [];
   let bytes = 0;
   for (const entry of entries) {
@@ -204,7 +204,11 @@ function* piecesOf(entries: readonly Entry[]): Generator<readonly Entry[]> {
 }
 
 /** Nobody can have appended to the first loglet: it ends where it was filled to, whoever lets the log go on. */
-async function goOn(ctx: LogContext, chain: Chain, end: Position): Promise<{ readonly end: Position }> {
+async function continueLog(
+  ctx: LogContext,
+  chain: Chain,
+  end: Position,
+): Promise<{ readonly end: Position }> {
   const [first] = chain.segments;
   const after = first && (await reconfigure(ctx, { suspect: first.logletId })).chain;
   if (after?.segments[0]?.end === end) return { end };
@@ -213,7 +217,7 @@ async function goOn(ctx: LogContext, chain: Chain, end: Position): Promise<{ rea
   });
 }
 
-function mustBeOurs(chain: Chain, pointId: string): Chain {
+function assertRestoredFrom(chain: Chain, pointId: string): Chain {
   const { logId, segments } = chain;
   if (segments[0] !== undefined && isRestoredFrom(pointId, logId, segments[0].logletId)) return chain;
   throw new DrError('E_EXISTS', {
@@ -237,7 +241,7 @@ export const restorePointKind: PlanKind<RestorePointPlan> = {
     const repository = cluster.archive?.repository;
     if (repository === undefined)
       throw new DrError('E_CONFIG', { message: 'No repository is configured. Nothing was changed.' });
-    const point = mustBeNative(await new RestorePoints(repository).find(plan.point.id));
+    const point = requireNative(await new RestorePoints(repository).find(plan.point.id));
     await applyRestorePoint({ cluster, repository, point, plan, journal });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
     return {
@@ -261,7 +265,7 @@ function restorePointText(plan: RestorePointPlan, { table }: Output): string {
     `The point was made on ${momentText(point.at)}. What was appended later does not come back.`,
     table(['log', 'from', 'end', 'bytes', 'later than the point'], rows),
     createdLater.length > 0 && `GONE: logs created after the point: ${createdLater.join(', ')}`,
-    ...endingText({ ...plan, actions: [], problems: someOf(plan.problems) }),
+    ...endingText({ ...plan, actions: [], problems: truncateLines(plan.problems) }),
   ).join('\n');
 }
 

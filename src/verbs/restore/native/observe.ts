@@ -4,13 +4,13 @@ import { isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
-import { surveyServers } from '../../../log/client/reconfigure/provision.ts';
+import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { LogArchive } from '../../../repository/data/LogArchive.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import { loggedIds } from '../../../repository/snapshots/read.ts';
 import type { NativePoint } from '../../../repository/snapshots/restorePoint.ts';
 import type { PointItem, PointRef, RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
-import { Lanes } from '../../../system/lanes.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import type { Reporter } from '../../../system/ports.ts';
 
 /** One log of a point, as the repository holds it. */
@@ -24,7 +24,7 @@ export interface HeldLog {
   readonly heldTo: Position;
 }
 
-export interface PointLook {
+export interface PointState {
   readonly cluster: Pick<Cluster, 'clusterId' | 'name'>;
   readonly repository: string;
   readonly isSigned: boolean;
@@ -42,22 +42,22 @@ export interface PointLook {
 }
 
 /** Logs looked at side by side. */
-const LANES = 8;
+const CONCURRENCY = 8;
 
 /** Reads only: the names of objects, and every manifest. Bytes are checked where they are used. */
-export async function lookAtPoint(
+export async function observePoint(
   cluster: Cluster,
   repository: Repository,
   point: NativePoint,
-): Promise<PointLook> {
+): Promise<PointState> {
   const archive = new LogArchive({ repository, clusterId: point.cluster.id });
   const stage = cluster.reporter.stage('looking at what the repository holds');
-  const logs = await inLanes(point.logs, (log) => heldLog(archive, log));
+  const logs = await mapLimit(point.logs, (log) => heldLog(archive, log));
   const knownLogs: LogId[] = [];
   for await (const logId of loggedIds({ repository, clusterId: point.cluster.id })) knownLogs.push(logId);
   stage.done(`${logs.length} logs`);
-  const registers = [...(await registersOf(cluster))];
-  const live = await surveyServers(cluster, cluster.clusterId);
+  const registers = [...(await readAllRegisters(cluster))];
+  const live = await probeServers(cluster, cluster.clusterId);
   return {
     cluster,
     repository: repository.url,
@@ -73,10 +73,12 @@ export async function lookAtPoint(
 }
 
 /** Of every log that has one. */
-export async function registersOf({
+export async function readAllRegisters({
   metaStore,
 }: Pick<Cluster, 'metaStore'>): Promise<ReadonlyMap<LogId, Chain | undefined>> {
-  return new Map(await inLanes(await metaStore.list(), async (id) => [id, await metaStore.get(id)] as const));
+  return new Map(
+    await mapLimit(await metaStore.list(), async (id) => [id, await metaStore.get(id)] as const),
+  );
 }
 
 /** What of one log is there, by names; a manifest must be sound, and its objects must be there. */
@@ -111,7 +113,7 @@ export async function heldLog(archive: LogArchive, log: NativePoint['logs'][numb
 async function heldOn(
   { logServers }: Cluster,
   point: NativePoint,
-): Promise<Pick<PointLook, 'strangers' | 'activeOn'>> {
+): Promise<Pick<PointState, 'strangers' | 'activeOn'>> {
   const wanted = new Set(point.logs.map(({ logId }) => logId));
   const activeOn = new Map<LogletId, Set<ServerId>>();
   const strangers = await Promise.all(
@@ -136,8 +138,8 @@ async function heldOn(
   return { strangers: strangers.flat(), activeOn };
 }
 
-export function inLanes<T, R>(all: readonly T[], work: (one: T) => Promise<R>): Promise<R[]> {
-  return Lanes.each(all, LANES, work);
+export function mapLimit<T, R>(all: readonly T[], work: (one: T) => Promise<R>): Promise<R[]> {
+  return TaskPool.each(all, CONCURRENCY, work);
 }
 
 export interface VerifiedPoint extends Pick<PointRef, 'id' | 'name' | 'at'> {
@@ -169,7 +171,7 @@ async function verifyItem(
   const { point } = item;
   if (point.engine !== 'native') return { bytes: 0, problems: ['It is of a Restate cluster.'] };
   const archive = new LogArchive({ repository, clusterId: point.cluster.id });
-  const logs = await inLanes(point.logs, (log) => verifyLog(archive, log));
+  const logs = await mapLimit(point.logs, (log) => verifyLog(archive, log));
   return {
     bytes: logs.reduce((sum, { bytes }) => sum + bytes, 0),
     problems: logs.flatMap(({ problems }) => problems),

@@ -13,7 +13,7 @@ import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 import { listOf, unsignedAssumption } from '../../../plans/text.ts';
 import { pointNameSchema } from '../../../repository/snapshots/restorePoint.ts';
-import type { HeldLog, PointLook } from './observe.ts';
+import type { HeldLog, PointState } from './observe.ts';
 
 const plannedLogSchema = z.strictObject({
   logId: logIdSchema,
@@ -52,10 +52,10 @@ export const restorePointResultSchema = plannedResult(restorePointPlanSchema.sha
 });
 
 /** Pure. All logs come back, or none: without one of them the others would lack causes of what they hold. */
-export function draftRestorePoint(look: PointLook): Draft<RestorePointPlan> {
-  const { cluster, point, repository, servers } = look;
-  const logs = look.logs.map((held) => plannedLog(look, held));
-  const problems = problemsOf(look);
+export function draftRestorePoint(observed: PointState): Draft<RestorePointPlan> {
+  const { cluster, point, repository, servers } = observed;
+  const logs = observed.logs.map((held) => plannedLog(observed, held));
+  const problems = findProblems(observed);
   const open = logs.filter(({ state }) => state !== 'there');
   const decision = problems.length > 0 ? 'refuse' : open.length > 0 ? 'apply' : 'nothing to do';
   const held = new Set(point.logs.map(({ logId }) => logId));
@@ -68,7 +68,7 @@ export function draftRestorePoint(look: PointLook): Draft<RestorePointPlan> {
     problems,
     needs: [],
     given: [],
-    assumptions: decision === 'apply' ? [...ASSUMPTIONS, ...unsignedAssumption(look)] : [],
+    assumptions: decision === 'apply' ? [...ASSUMPTIONS, ...unsignedAssumption(observed)] : [],
     repository,
     point: {
       id: point.id,
@@ -78,7 +78,7 @@ export function draftRestorePoint(look: PointLook): Draft<RestorePointPlan> {
     },
     servers: [...servers],
     logs,
-    createdLater: look.knownLogs.filter((logId) => !held.has(logId)),
+    createdLater: observed.knownLogs.filter((logId) => !held.has(logId)),
   };
 }
 
@@ -87,14 +87,14 @@ const ASSUMPTIONS = [
   'What applications keep outside the logs (snapshots, databases) is not later than the point.',
 ];
 
-function plannedLog(look: PointLook, held: HeldLog): RestorePointPlan['logs'][number] {
+function plannedLog(observed: PointState, held: HeldLog): RestorePointPlan['logs'][number] {
   const { log, objects, bytes, heldTo } = held;
   const { logId, from, end } = log;
-  const state = stateOf(look, logId);
+  const state = stateOf(observed, logId);
   return { logId, from, end, objects, bytes, state, ...(heldTo > end && { laterTo: heldTo }) };
 }
 
-function stateOf({ registers, point, activeOn }: PointLook, logId: LogId) {
+function stateOf({ registers, point, activeOn }: PointState, logId: LogId) {
   const chain = registers.get(logId);
   const first = chain?.segments[0];
   if (chain === undefined || first?.end === undefined || !isRestoredFrom(point.id, logId, first.logletId))
@@ -107,8 +107,8 @@ function stateOf({ registers, point, activeOn }: PointLook, logId: LogId) {
   return isActive ? 'there' : 'to go on';
 }
 
-function problemsOf(look: PointLook): string[] {
-  const { cluster, point, logs, registers, strangers, servers, complaints } = look;
+function findProblems(observed: PointState): string[] {
+  const { cluster, point, logs, registers, strangers, servers, complaints } = observed;
   if (cluster.clusterId === point.cluster.id)
     return [
       'The configuration is of the cluster that the point was made of. A restored cluster is a new one, with an id of its own: servers and clients of the lost one that return must not mix with it.',

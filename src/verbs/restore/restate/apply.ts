@@ -4,7 +4,7 @@ import { DrError } from '../../../core/errors.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { registersAtPoint } from '../../../core/restate/atPoint.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
-import { keepSet, takeSet } from '../../../engines/restate/backup.ts';
+import { saveSet, takeSet } from '../../../engines/restate/backup.ts';
 import type { RegisterKeep } from '../../../engines/restate/Cluster.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
 import {
@@ -33,10 +33,10 @@ import {
   type HeldLog,
   hasCopy,
   isPart,
-  keptAsStepSchema,
   type Restored,
   type RestoreRegistersPlan,
   restoredLogsStepSchema,
+  savedAsStepSchema,
 } from './plan.ts';
 
 interface RestoreInput extends RestateApplying<RestoreRegistersPlan> {
@@ -61,18 +61,18 @@ const FILLING = { forMs: 120_000, everyMs: 250 };
  */
 function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput, Restored> {
   const { nodes, point, store, hasSnapshots } = plan;
-  const [held, kept] = [stepResult(copiesStepSchema), stepResult(keptAsStepSchema)];
+  const [held, retained] = [stepResult(copiesStepSchema), stepResult(savedAsStepSchema)];
   const [missing, tails] = [stepResult(missingStepSchema), stepResult(restoredLogsStepSchema)];
   return {
     steps: [
       {
         name: 'look again',
         describe: 'Go on only if no node serves calls that did not when this was planned.',
-        run: mustServeNobodyElse,
+        run: assertNoOtherCluster,
       },
       ...nodes.map(({ name }) =>
-        nodeStep(name, `stop ${name}`, `Stop ${name}, if it runs.`, (hands, place) =>
-          hands.stop(place, 'at once'),
+        nodeStep(name, `stop ${name}`, `Stop ${name}, if it runs.`, (processControl, node) =>
+          processControl.stop(node, 'at once'),
         ),
       ),
       ...nodes.filter(hasCopy).map(({ name }) =>
@@ -80,17 +80,20 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
           name,
           `set aside ${name}`,
           `Take ${store === 'builtin' ? 'the metadata store and ' : ''}the state of partitions out of the copy of ${name}, and keep them beside it. Its logs stay.`,
-          async (hands, place, runId) => {
-            await hands.setMetadataAside(place, runId);
-            await hands.setPartitionsAside(place, runId);
+          async (processControl, node, runId) => {
+            await processControl.setMetadataAside(node, runId);
+            await processControl.setPartitionsAside(node, runId);
           },
         ),
       ),
       ...nodes
         .filter(isPart)
         .map(({ name }) =>
-          nodeStep(name, `start ${name}`, `Start ${name}: it waits for a metadata store.`, (hands, place) =>
-            hands.start(place),
+          nodeStep(
+            name,
+            `start ${name}`,
+            `Start ${name}: it waits for a metadata store.`,
+            (processControl, node) => processControl.start(node),
           ),
         ),
       held.from({
@@ -104,15 +107,15 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
           'Have Restate begin its partitions with the snapshots from before the point, and keep its lists of now beside them. Nothing is deleted.',
         run: beginWithSnapshots,
       },
-      kept.from({
+      retained.from({
         name: 'keep',
         describe: 'Keep the registers to be written in a file that only you can read.',
-        run: (input) => keepRegisters(input, held.value),
+        run: (input) => saveRegisters(input, held.value),
       }),
       {
         name: 'fill',
         describe: `Write the registers of ${momentText(point.at)}. Each log ends where it ended then, and goes on in a new segment.`,
-        run: (input) => fill(input, kept.value),
+        run: (input) => fill(input, retained.value),
       },
       missing.from({
         name: 'await the nodes',
@@ -144,19 +147,19 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
         ...(tails.value.find(({ logId }) => logId === log.logId) ?? { writable: false }),
       })),
       missing: missing.value,
-      keptAs: kept.value,
+      keptAs: retained.value,
     }),
   };
 }
 
-async function fill({ keep, clock, parts }: RestoreInput, keptAs: string): Promise<void> {
+async function fill({ keep, clock, deps }: RestoreInput, keptAs: string): Promise<void> {
   const values = await keep.load(keptAs);
   // A store that was provisioned a moment ago has no leader yet. Each write is idempotent.
-  await retry(clock, FILLING, () => parts.cluster.registers.fill(values), mayPassWhileFilling);
+  await retry(clock, FILLING, () => deps.cluster.registers.fill(values), mayPassWhileFilling);
 }
 
-async function mustServeNobodyElse({ parts, plan }: RestoreInput): Promise<void> {
-  const nodes = await parts.cluster.look();
+async function assertNoOtherCluster({ deps, plan }: RestoreInput): Promise<void> {
+  const nodes = await deps.cluster.observe();
   const serving = plan.nodes.filter(
     ({ address, state }) => state !== 'serves' && identAt(nodes, address)?.node !== undefined,
   );
@@ -172,10 +175,10 @@ const MOST_TRIES = 3;
 
 /** Every copy that is there is asked: one that does not answer may hold the only copy of a record. */
 async function checkCopies(input: RestoreInput): Promise<readonly HeldLog[]> {
-  const { parts, plan, point } = input;
+  const { deps, plan, point } = input;
   const copies = plan.nodes.filter(hasCopy);
   await pollNodes(input, (nodes) => copies.every(({ address }) => identAt(nodes, address) !== undefined));
-  const ask = () => askForCopies(parts.cluster, { point, copies, logs: plan.logs });
+  const ask = () => askForCopies(deps.cluster, { point, copies, logs: plan.logs });
   let { logs, silent } = await ask();
   for (let tries = 1; silent.length > 0 && tries < MOST_TRIES; tries += 1) ({ logs, silent } = await ask());
   const names = copies.filter(({ address }) => silent.includes(address)).map(({ name }) => name);
@@ -205,13 +208,13 @@ async function beginWithSnapshots({ plan, partitionSnapshots, journal }: Restore
   );
 }
 
-async function keepRegisters({ plan, point, parts, keep, journal }: RestoreInput, held: readonly HeldLog[]) {
+async function saveRegisters({ plan, point, deps, keep, journal }: RestoreInput, held: readonly HeldLog[]) {
   const set = setOf(point);
   const evidence = {
-    configured: { name: parts.name, fingerprint: BigInt(point.cluster.fingerprint) },
+    configured: { name: deps.name, fingerprint: BigInt(point.cluster.fingerprint) },
     sets: [set],
     markers: [],
-    looks: [],
+    observed: [],
     stored: new Map(),
     stated: { plannedAt: plan.plannedAt },
   };
@@ -220,11 +223,11 @@ async function keepRegisters({ plan, point, parts, keep, journal }: RestoreInput
   return await keep.save(journal.runId, values);
 }
 
-async function backUp({ parts }: RestoreInput): Promise<void> {
-  const { cluster, backups, name, fingerprint } = parts;
+async function backUp({ deps }: RestoreInput): Promise<void> {
+  const { cluster, backups, name, fingerprint } = deps;
   if (backups === undefined) return;
   const expected = { name, ...(fingerprint !== undefined && { fingerprint }) };
-  await keepSet({ cluster, backups, expected }, await takeSet(cluster, expected));
+  await saveSet({ cluster, backups, expected }, await takeSet(cluster, expected));
 }
 
 export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
@@ -232,9 +235,9 @@ export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
   text: restoreRegistersText,
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE'),
-  apply: async (plan, { connection, journal, keep, parts, clock }) => {
+  apply: async (plan, { connection, journal, keep, deps, clock }) => {
     const { repository: _, ...found } = await restatePoint(connection, plan.point.id);
-    const restored = await runProcedure(restoreSteps(plan), { ...found, plan, journal, keep, parts, clock });
+    const restored = await runProcedure(restoreSteps(plan), { ...found, plan, journal, keep, deps, clock });
     const isWhole = restored.missing.length === 0 && restored.logs.every(({ writable }) => writable);
     return {
       results: restored,

@@ -2,9 +2,9 @@ import { logId } from '../../../core/ids.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import { logsAtPoint } from '../../../core/restate/atPoint.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { nodeIdOf } from '../../../core/restate/values.ts';
+import { toNodeId } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
-import { decodeSet, observeLoglets } from '../../../engines/restate/look.ts';
+import { decodeSet, observeLoglets } from '../../../engines/restate/observeLogs.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
 import type { HeldLog, PlannedNode, RestoreRegistersPlan } from './plan.ts';
 
@@ -43,7 +43,7 @@ export async function askForCopies(
   const stored = new Map(
     copies.flatMap(({ id, address }) => {
       const answer = answers.get(address);
-      return answer === undefined ? [] : [[nodeIdOf(id), answer]];
+      return answer === undefined ? [] : [[toNodeId(id), answer]];
     }),
   );
   const from = new Map(logs.map((log) => [Number(log.logId), log.from]));

@@ -3,25 +3,25 @@ import { DrError, isPortError } from '../../../core/errors.ts';
 import { standstill } from '../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
-import { type ClusterNode, serverIdOf } from '../../../core/restate/values.ts';
-import type { NodeHands, NodePlace } from '../../../engines/restate/Cluster.ts';
+import { type ClusterNode, toServerId } from '../../../core/restate/values.ts';
+import type { NodeControl, NodeLocation } from '../../../engines/restate/Cluster.ts';
 import type { PartitionSnapshot } from '../../../engines/restate/format/partitionSnapshots.ts';
-import { decodeSet } from '../../../engines/restate/look.ts';
-import { isOfAnother, type RestateParts, storeKindOf } from '../../../engines/restate/observe.ts';
+import { detectStoreKind, isOfAnother, type RestateDeps } from '../../../engines/restate/observe.ts';
+import { decodeSet } from '../../../engines/restate/observeLogs.ts';
 import { isThere } from '../../../engines/restate/partitionSnapshots.ts';
 import type { FoundPoint } from '../../../engines/restorePoints.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
 import { planRestore } from './apply.ts';
 import { askForCopies, lackingText, registersOf } from './copies.ts';
-import { type PlannedNode, type RestoreLook, trimmedIn } from './plan.ts';
+import { type PlannedNode, type RestoreState, trimmedIn } from './plan.ts';
 
 /** The point, and what lies where its nodes were. Changes nothing, and starts nothing. */
-export async function lookForRestore(
-  { cluster, hands, name, fingerprint, backups }: RestateParts,
+export async function observeForRestore(
+  { cluster, processControl, name, fingerprint, backups }: RestateDeps,
   { point, repository, partitionSnapshots }: FoundPoint,
   lost: readonly string[],
-): Promise<RestoreLook> {
+): Promise<RestoreState> {
   if (
     point.cluster.name !== name ||
     BigInt(point.cluster.fingerprint) !== (fingerprint ?? BigInt(point.cluster.fingerprint))
@@ -34,34 +34,35 @@ export async function lookForRestore(
     throw new DrError('E_BAD_SNAPSHOT', {
       message: `Restore point ${point.id} cannot be used. ${damaged.join(' ')} Nothing was changed.`,
     });
-  const known = set.nodes.nodes.flatMap(({ id, name }) => [name, serverIdOf(id)]);
+  const known = set.nodes.nodes.flatMap(({ id, name }) => [name, toServerId(id)]);
   const [unknown] = lost.filter((name) => !known.includes(name));
   if (unknown !== undefined)
     throw usageError(`--lost ${unknown}: the cluster had no such node at the point.`);
-  const looks = await cluster.look();
+  const observed = await cluster.observe();
   const nodes = await Promise.all(
     set.nodes.nodes.map(async (node) => {
-      const place = hands.places.find((one) => one.name === node.name);
-      const address = place?.address ?? node.address.replace(/\/+$/, '');
-      const isLost = lost.includes(node.name) || lost.includes(serverIdOf(node.id));
-      const marker = isLost || place === undefined ? undefined : await markerOf(hands, place);
+      const location = processControl.locations.find((one) => one.name === node.name);
+      const address = location?.address ?? node.address.replace(/\/+$/, '');
+      const isLost = lost.includes(node.name) || lost.includes(toServerId(node.id));
+      const marker =
+        isLost || location === undefined ? undefined : await readMarker(processControl, location);
       return {
         node,
         address,
-        hasPlace: place !== undefined,
-        state: stateOf(looks, address),
-        copy: marker !== undefined ? 'found' : isLost ? 'missing' : withoutMarker(hands, node),
+        hasPlace: location !== undefined,
+        state: stateOf(observed, address),
+        copy: marker !== undefined ? 'found' : isLost ? 'missing' : withoutMarker(processControl, node),
         ...(marker !== undefined && { marker }),
       } as const;
     }),
   );
-  const kind = storeKindOf(cluster.registers);
+  const kind = detectStoreKind(cluster.registers);
   return {
     point,
     repository,
     set,
     nodes,
-    hands: hands.hands,
+    controlledBy: processControl.controlledBy,
     isSigned: backups?.repository.signed !== undefined,
     snapshots: await snapshotsLeft(point, partitionSnapshots),
     hasSnapshots: partitionSnapshots !== undefined,
@@ -87,29 +88,32 @@ async function snapshotsLeft(
   return new Map((await Promise.all(left)).flat());
 }
 
-function withoutMarker({ hands }: NodeHands, { roles }: ClusterNode): PlannedNode['copy'] {
-  if (hands === 'operator') return 'told';
+function withoutMarker({ controlledBy }: NodeControl, { roles }: ClusterNode): PlannedNode['copy'] {
+  if (controlledBy === 'operator') return 'told';
   return roles.includes('log-server') ? 'missing' : 'not needed';
 }
 
-async function markerOf(hands: NodeHands, { name, dataDir }: NodePlace): Promise<OfflineMarker | undefined> {
+async function readMarker(
+  processControl: NodeControl,
+  { name, dataDir }: NodeLocation,
+): Promise<OfflineMarker | undefined> {
   if (dataDir === undefined) return undefined;
   try {
-    const marker = await hands.marker(dataDir, name);
-    return isOfAnother(marker, name, hands.places) ? undefined : marker;
+    const marker = await processControl.marker(dataDir, name);
+    return isOfAnother(marker, name, processControl.locations) ? undefined : marker;
   } catch (error) {
     if (error instanceof DrError && error.code === 'E_USAGE') return undefined;
     throw error;
   }
 }
 
-function stateOf(looks: readonly NodeEvidence[], address: string): PlannedNode['state'] {
-  const answer = looks.find((look) => sameAddress(look.address, address))?.answer;
+function stateOf(observed: readonly NodeEvidence[], address: string): PlannedNode['state'] {
+  const answer = observed.find((observed) => sameAddress(observed.address, address))?.answer;
   if (answer?.kind !== 'answered') return 'silent';
   return answer.ident.node === undefined ? 'waits' : 'serves';
 }
 
-async function isEmpty(registers: RestateParts['cluster']['registers']): Promise<boolean> {
+async function isEmpty(registers: RestateDeps['cluster']['registers']): Promise<boolean> {
   try {
     return (await registers.readAll()).size === 0;
   } catch (error) {
@@ -119,16 +123,16 @@ async function isEmpty(registers: RestateParts['cluster']['registers']): Promise
 }
 
 /** Whether the point could be restored from copies of the volumes that are taken now. */
-export async function verifyRestatePoint(parts: RestateParts, found: FoundPoint): Promise<PointCheck> {
-  const look = await lookForRestore(parts, found, []);
-  const { point, set } = look;
+export async function verifyRestatePoint(deps: RestateDeps, found: FoundPoint): Promise<PointCheck> {
+  const observed = await observeForRestore(deps, found, []);
+  const { point, set } = observed;
   const ends = set.chains && standstill(set.chains);
   const isMoment = point.logs.every(({ logId, end }) => ends?.get(Number(logId)) === end);
   if (!isMoment) return { problems: ['Its chains do not show a moment at which all logs stood still.'] };
-  const trimmed = trimmedIn(look);
+  const trimmed = trimmedIn(observed);
   if (trimmed.length > 0) return { problems: trimmed };
-  const { nodes, logs } = planRestore(look, { plannedAt: 0, acceptLoss: new Set() });
-  const logServers = look.nodes.filter(
+  const { nodes, logs } = planRestore(observed, { plannedAt: 0, acceptLoss: new Set() });
+  const logServers = observed.nodes.filter(
     ({ node }) => node.roles.includes('log-server') && node.storageState !== 'disabled',
   );
   const copies = nodes.filter(
@@ -139,7 +143,7 @@ export async function verifyRestatePoint(parts: RestateParts, found: FoundPoint)
       problems: [],
       unchecked: `No node serves, so no log was read. \`vlog-dr restore --to ${point.id} --apply\` checks the copies of the volumes before it writes anything.`,
     };
-  const held = await askForCopies(parts.cluster, { point, copies, logs });
+  const held = await askForCopies(deps.cluster, { point, copies, logs });
   const lacking = lackingText(held.logs);
   if (lacking.length === 0) return { problems: [] };
   const silent = logServers.filter(

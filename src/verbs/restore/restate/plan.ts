@@ -10,8 +10,8 @@ import {
 import { canExtend } from '../../../core/restate/endLog.ts';
 import { type OfflineMarker, STORE_KINDS, type StoreKind } from '../../../core/restate/evidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { type ClusterNode, serverIdOf } from '../../../core/restate/values.ts';
-import type { NodeHands } from '../../../engines/restate/Cluster.ts';
+import { type ClusterNode, toServerId } from '../../../core/restate/values.ts';
+import type { NodeControl } from '../../../engines/restate/Cluster.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { PartitionSnapshot } from '../../../engines/restate/format/partitionSnapshots.ts';
 import { type Draft, restateHead } from '../../../plans/plan.ts';
@@ -63,7 +63,7 @@ export const restoreRegistersPlanSchema = z.strictObject({
 export type RestoreRegistersPlan = Frozen<z.infer<typeof restoreRegistersPlanSchema>>;
 
 /** Where the registers lie that were written. */
-export const keptAsStepSchema = z.string();
+export const savedAsStepSchema = z.string();
 
 /** What the copies turned out to hold, as a journal keeps it. */
 export const copiesStepSchema = z.array(
@@ -94,12 +94,12 @@ export interface Restored {
 
 export type PlannedNode = RestoreRegistersPlan['nodes'][number];
 
-export interface RestoreLook {
+export interface RestoreState {
   readonly point: RestatePoint;
   readonly repository: string;
   readonly isSigned: boolean;
   readonly set: FoundSet;
-  readonly hands: NodeHands['hands'];
+  readonly controlledBy: NodeControl['controlledBy'];
   readonly nodes: readonly {
     readonly node: ClusterNode;
     /** Where it is now: a volume may come back on another host. */
@@ -117,18 +117,18 @@ export interface RestoreLook {
 
 /** What it takes to begin again at a point. Pure. */
 export function draftRestore(
-  look: RestoreLook,
+  observed: RestoreState,
   { plannedAt, acceptLoss }: { readonly plannedAt: number; readonly acceptLoss: ReadonlySet<string> },
 ): Draft<RestoreRegistersPlan> {
-  const { point, repository, hands, store } = look;
+  const { point, repository, controlledBy, store } = observed;
   const problems = [
-    ...unplacedIn(look),
-    ...strangersIn(look),
-    ...tooFewIn(look),
-    ...trimmedIn(look),
-    ...takenIn(look),
+    ...unplacedIn(observed),
+    ...strangersIn(observed),
+    ...tooFewIn(observed),
+    ...trimmedIn(observed),
+    ...takenIn(observed),
   ];
-  const serving = look.nodes.filter(({ state }) => state === 'serves').map(({ node }) => node.name);
+  const serving = observed.nodes.filter(({ state }) => state === 'serves').map(({ node }) => node.name);
   const needs = serving.length > 0 ? ['--accept-loss all'] : [];
   const given = needs.filter(() => acceptLoss.has('all'));
   return {
@@ -137,34 +137,34 @@ export function draftRestore(
     cluster: { id: point.cluster.fingerprint, name: point.cluster.name },
     point: { id: point.id, ...(point.name !== undefined && { name: point.name }), at: point.at, repository },
     store: store.kind,
-    hands,
+    hands: controlledBy,
     plannedAt,
     needs,
     given,
-    nodes: look.nodes.map(({ node: { id, name }, address, copy, state }) => ({
-      id: serverIdOf(id),
+    nodes: observed.nodes.map(({ node: { id, name }, address, copy, state }) => ({
+      id: toServerId(id),
       name,
       address,
       copy,
       state,
     })),
     logs: point.logs.map(({ logId, end }) => {
-      const snapshot = look.snapshots.get(Number(logId));
+      const snapshot = observed.snapshots.get(Number(logId));
       if (snapshot === undefined) return { logId, end, from: 1n };
       return { logId, end, from: snapshot.lsn + 1n, snapshot };
     }),
-    hasSnapshots: look.hasSnapshots,
+    hasSnapshots: observed.hasSnapshots,
     decision: problems.length > 0 || needs.length > given.length ? 'refuse' : 'apply',
     problems: listOf(
       ...problems,
       serving.length > 0 &&
         `${serving.join(', ')} ${serving.length === 1 ? 'serves' : 'serve'} calls now. What the cluster has taken since the point would be gone.`,
     ),
-    assumptions: assumptionsOf(look),
+    assumptions: listAssumptions(observed),
   };
 }
 
-function unplacedIn({ nodes }: RestoreLook): string[] {
+function unplacedIn({ nodes }: RestoreState): string[] {
   const unplaced = nodes.filter(({ hasPlace }) => !hasPlace).map(({ node }) => node.name);
   return listOf(
     unplaced.length > 0 &&
@@ -172,7 +172,7 @@ function unplacedIn({ nodes }: RestoreLook): string[] {
   );
 }
 
-function strangersIn({ nodes, point }: RestoreLook): string[] {
+function strangersIn({ nodes, point }: RestoreState): string[] {
   return nodes.flatMap(({ node, marker }) => {
     if (marker === undefined) return [];
     const { nodeId, fingerprint } = marker;
@@ -186,7 +186,7 @@ function strangersIn({ nodes, point }: RestoreLook): string[] {
   });
 }
 
-function tooFewIn({ nodes, set }: RestoreLook): string[] {
+function tooFewIn({ nodes, set }: RestoreState): string[] {
   const replication = set.chains?.defaultReplication ?? { node: 1 };
   const all = nodes.map(({ node }) => node);
   const there = nodes
@@ -200,7 +200,7 @@ function tooFewIn({ nodes, set }: RestoreLook): string[] {
 }
 
 /** What was trimmed is in snapshots of the partition only. */
-export function trimmedIn({ set, snapshots }: RestoreLook): string[] {
+export function trimmedIn({ set, snapshots }: RestoreState): string[] {
   const trimmed = [...(set.chains?.logs ?? [])].flatMap(([logId, segments]) => {
     const begins = segments[0]?.base ?? 1n;
     return begins > (snapshots.get(logId)?.lsn ?? 0n) + 1n ? [`log ${logId} begins at ${begins}`] : [];
@@ -211,7 +211,7 @@ export function trimmedIn({ set, snapshots }: RestoreLook): string[] {
   );
 }
 
-function takenIn({ store }: RestoreLook): string[] {
+function takenIn({ store }: RestoreState): string[] {
   if (store.kind === 'builtin' || store.isEmpty) return [];
   return [
     store.kind === 'etcd'
@@ -220,7 +220,7 @@ function takenIn({ store }: RestoreLook): string[] {
   ];
 }
 
-function assumptionsOf({ nodes, isSigned }: RestoreLook): string[] {
+function listAssumptions({ nodes, isSigned }: RestoreState): string[] {
   const missing = nodes.filter(({ copy }) => copy === 'missing').map(({ node }) => node.name);
   return listOf(
     'Every copy is of one moment of its volume, as snapshots of volumes are. Nothing is written before the copies were found to hold every record up to the point.',

@@ -9,20 +9,20 @@ import { logContext } from '../../../engines/native/cluster.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
-import { logletOf } from '../../../log/client/loglets/loglets.ts';
+import { openLoglet } from '../../../log/client/loglets/loglets.ts';
 import { sealLast } from '../../../log/client/reconfigure/seal.ts';
 import { isLossAccepted, missingFlags } from '../../../plans/consent.ts';
 import { type Applying, exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import type { LogVerb } from '../../../plans/severalLogs/flow.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
-import { eitherOf, names } from '../../../plans/text.ts';
-import { lookAtSeal } from './observe.ts';
+import { anyOfText, names } from '../../../plans/text.ts';
+import { observeSeal } from './observe.ts';
 import {
   draftSeal,
   placeText,
-  type SealLook,
   type SealPlan,
+  type SealState,
   type SealStep,
   sealedText,
   sealStepSchema,
@@ -85,21 +85,21 @@ async function prove({ cluster, plan }: Applying<SealPlan>): Promise<void> {
 }
 
 /** The loglet as it stands now; refuses when it is not what the plan was made for. */
-async function lookAgain({ cluster, plan }: Applying<SealPlan>): Promise<SealLook> {
+async function observeAgain({ cluster, plan }: Applying<SealPlan>): Promise<SealState> {
   const { logId, logletId } = plan;
-  const look = await lookAtSeal(cluster, { logId, logletId });
-  if (look.place === plan.place && compareGenerations(look.chain.generation, plan.generation) === 0)
-    return look;
+  const observed = await observeSeal(cluster, { logId, logletId });
+  if (observed.place === plan.place && compareGenerations(observed.chain.generation, plan.generation) === 0)
+    return observed;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `When it was planned, loglet ${logletId} was ${placeText(plan)} of log ${logId}, generation ${plan.generation.number}; now it is ${placeText(look)}, generation ${look.chain.generation.number}. Nothing was sealed by this plan.`,
+    message: `When it was planned, loglet ${logletId} was ${placeText(plan)} of log ${logId}, generation ${plan.generation.number}; now it is ${placeText(observed)}, generation ${observed.chain.generation.number}. Nothing was sealed by this plan.`,
   });
 }
 
 async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   const { cluster, plan } = input;
-  const { chain, segment, place } = await lookAgain(input);
+  const { chain, segment, place } = await observeAgain(input);
   if (isLossAccepted(plan) && segment.loss === undefined) await assertNotAlive(cluster, segment.nodeset);
-  const { copies } = await logletOf(segment, cluster.logServers).seal(chain.generation);
+  const { copies } = await openLoglet(segment, cluster.logServers).seal(chain.generation);
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const whole = answers.map((answer) => answer.serverId);
   const inferred = inferTail(segment, answers);
@@ -110,16 +110,16 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   if (inferred.kind === 'tail') return { ...base, tail: inferred.tail, committed: inferred.committed };
   if (!isLossAccepted(plan))
     throw new DrError('E_UNSEALABLE', {
-      message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(whole)}; that is no seal quorum, so entries may have been acknowledged on the silent servers alone. No entry and no register was changed. Any of these would settle it: ${eitherOf(inferred.wouldSettle)}.`,
+      message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(whole)}; that is no seal quorum, so entries may have been acknowledged on the silent servers alone. No entry and no register was changed. Any of these would settle it: ${anyOfText(inferred.wouldSettle)}.`,
       context: { logletId: plan.logletId, wouldSettle: inferred.wouldSettle },
     });
-  mustLoseNoMore(plan, whole);
+  assertNoNewLoss(plan, whole);
   const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers), chain.trimPoint);
   return { ...base, tail: lossFrom, lossFrom };
 }
 
 /** What was accepted is the loss of what the servers had that were silent then. */
-function mustLoseNoMore({ members, logletId }: SealPlan, sealedOn: readonly ServerId[]): void {
+function assertNoNewLoss({ members, logletId }: SealPlan, sealedOn: readonly ServerId[]): void {
   const gone = members.filter(({ id, localTail }) => localTail !== undefined && !sealedOn.includes(id));
   if (gone.length === 0) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
@@ -133,9 +133,9 @@ async function recordLoss(
   { tail: from, whole: sealedOn }: SealStep,
 ): Promise<void> {
   await changeChain(cluster, plan.logId, {
-    truth: 'The loglet is sealed on those who answered; no loss was recorded.',
+    effect: 'The loglet is sealed on those who answered; no loss was recorded.',
     next: (chain) => {
-      const last = mustBeLast(chain, plan);
+      const last = assertLast(chain, plan);
       if (last.loss !== undefined) return undefined;
       const silent = last.nodeset.map(({ serverId }) => serverId).filter((id) => !sealedOn.includes(id));
       const loss = { from, fencedOutside: silent, reason: 'loss accepted by the operator' };
@@ -144,7 +144,7 @@ async function recordLoss(
   });
 }
 
-function mustBeLast(chain: Chain, { logId, logletId }: SealPlan): Segment {
+function assertLast(chain: Chain, { logId, logletId }: SealPlan): Segment {
   const last = lastSegment(chain);
   if (last.logletId === logletId) return last;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
@@ -153,7 +153,7 @@ function mustBeLast(chain: Chain, { logId, logletId }: SealPlan): Segment {
 }
 
 async function completeTail(input: Applying<SealPlan>): Promise<SealStep> {
-  const { chain } = await lookAgain(input);
+  const { chain } = await observeAgain(input);
   const sealed = await sealLast(logContext(input.cluster, input.plan.logId), chain);
   if (sealed.sealed === 'closed')
     throw new DrError('E_STALE_REGISTER', {
@@ -169,7 +169,7 @@ export const sealKind: LogVerb<SealPlan, SealStep> = {
   summary: sealSummary,
   isClean,
   text: sealText,
-  exitOf: (plan) => (plan.sealable ? exitByDecision(plan) : EXIT.attention),
+  exitCode: (plan) => (plan.sealable ? exitByDecision(plan) : EXIT.attention),
   refuseUnlessApplicable,
   apply: async (plan, { cluster, journal }) => {
     const result = await applySeal({ cluster, plan, journal });

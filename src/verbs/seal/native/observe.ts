@@ -1,5 +1,5 @@
 import { type Chain, lastSegment } from '../../../core/chain.ts';
-import { segmentOf } from '../../../core/descriptor.ts';
+import { toSegment } from '../../../core/descriptor.ts';
 import { canHostSuccessor } from '../../../core/durability.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { Observation } from '../../../core/evidence.ts';
@@ -9,9 +9,9 @@ import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { currentRegister } from '../../../engines/native/currentRegister.ts';
 import { observe } from '../../../engines/native/observe.ts';
-import { logletOf } from '../../../log/client/loglets/loglets.ts';
-import { surveyServers } from '../../../log/client/reconfigure/provision.ts';
-import type { SealLook } from './plan.ts';
+import { openLoglet } from '../../../log/client/loglets/loglets.ts';
+import { probeServers } from '../../../log/client/reconfigure/provision.ts';
+import type { SealState } from './plan.ts';
 
 interface SealRequest {
   readonly logId: LogId;
@@ -20,20 +20,20 @@ interface SealRequest {
 }
 
 /** Reads only. Works with the MetaStore down: then the chain is what the loglets and caches tell. */
-export async function lookAtSeal(cluster: Cluster, request: SealRequest): Promise<SealLook> {
+export async function observeSeal(cluster: Cluster, request: SealRequest): Promise<SealState> {
   const metaStore = await provenWritable(cluster, request.logId);
   const found = await chainFor(cluster, request, metaStore.writable);
-  const target = await targetOf(cluster, request, found.chain);
-  const { replies } = await logletOf(target.segment, cluster.logServers).states();
-  const members = replies.map((reply): SealLook['members'][number] => {
+  const target = await findTarget(cluster, request, found.chain);
+  const { replies } = await openLoglet(target.segment, cluster.logServers).states();
+  const members = replies.map((reply): SealState['members'][number] => {
     const id = reply.serverId;
-    if (reply.said === 'nothing') return { id, state: 'silent' };
-    if (reply.said === 'no') return { id, state: 'without a copy' };
+    if (reply.kind === 'nothing') return { id, state: 'silent' };
+    if (reply.kind === 'no') return { id, state: 'without a copy' };
     const { sealed, localTail, tailAtSeal, knownCommitted } = reply.value;
     const state = sealed ? 'sealed' : 'open';
     return { id, state, localTail, knownCommitted, ...(tailAtSeal !== undefined && { tailAtSeal }) };
   });
-  const { candidates } = await surveyServers(cluster, found.chain.clusterId);
+  const { candidates } = await probeServers(cluster, found.chain.clusterId);
   const canGoOn = canHostSuccessor(
     found.chain.nextRules,
     candidates.filter(({ storeId }) => !found.chain.retired.includes(storeId)),
@@ -41,7 +41,7 @@ export async function lookAtSeal(cluster: Cluster, request: SealRequest): Promis
   return { ...found, ...target, metaStore, members, canGoOn };
 }
 
-async function provenWritable(cluster: Cluster, logId: LogId): Promise<SealLook['metaStore']> {
+async function provenWritable(cluster: Cluster, logId: LogId): Promise<SealState['metaStore']> {
   try {
     await cluster.metaStore.proveWritable(logId);
     return { writable: true };
@@ -55,7 +55,7 @@ async function chainFor(
   cluster: Cluster,
   request: SealRequest,
   isWritable: boolean,
-): Promise<Pick<SealLook, 'chain' | 'from' | 'doubts'>> {
+): Promise<Pick<SealState, 'chain' | 'from' | 'doubts'>> {
   try {
     return { chain: await currentRegister(cluster, request.logId), from: 'the register', doubts: [] };
   } catch (error) {
@@ -65,7 +65,7 @@ async function chainFor(
   }
 }
 
-function fromEvidence(logId: LogId, observation: Observation): Pick<SealLook, 'chain' | 'from' | 'doubts'> {
+function fromEvidence(logId: LogId, observation: Observation): Pick<SealState, 'chain' | 'from' | 'doubts'> {
   const consent = {
     acceptLoss: new Set([logId]),
     acceptUnproven: new Set([logId]),
@@ -96,11 +96,11 @@ function fromEvidence(logId: LogId, observation: Observation): Pick<SealLook, 'c
   };
 }
 
-async function targetOf(
+async function findTarget(
   cluster: Cluster,
   { logId, logletId }: SealRequest,
   chain: Chain,
-): Promise<Pick<SealLook, 'segment' | 'place'>> {
+): Promise<Pick<SealState, 'segment' | 'place'>> {
   const last = lastSegment(chain);
   if (logletId === undefined || logletId === last.logletId) return { segment: last, place: 'last' };
   const listed = chain.segments.find((segment) => segment.logletId === logletId);
@@ -110,7 +110,7 @@ async function targetOf(
     if (answer.kind !== 'answered') continue;
     const found = answer.loglets.find((state) => state.descriptor.logletId === logletId);
     if (found?.descriptor.logId === logId)
-      return { segment: segmentOf(found.descriptor), place: 'not in the chain' };
+      return { segment: toSegment(found.descriptor), place: 'not in the chain' };
   }
   throw new DrError('E_USAGE', {
     message: `Log ${logId} has no loglet ${logletId} that the register or any server knows. Nothing was changed.`,

@@ -31,7 +31,7 @@ import {
   tailAnswer,
 } from '../../../core/tail.ts';
 import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
-import { eitherOf, endingText, listOf, names, settleText, titleOf } from '../../../plans/text.ts';
+import { anyOfText, endingText, listOf, names, settleText, titleOf } from '../../../plans/text.ts';
 
 /** `seal LOG`: ends appends to one loglet with the servers that answer. */
 export const sealPlanSchema = z.strictObject({
@@ -97,7 +97,7 @@ export const sealResultSchema = plannedResult(sealPlanSchema.shape, {
 });
 
 /** What is to be sealed, and how it stands. Values only: planning is a function of this. */
-export interface SealLook extends Pick<SealPlan, 'place' | 'metaStore' | 'members'> {
+export interface SealState extends Pick<SealPlan, 'place' | 'metaStore' | 'members'> {
   readonly chain: Chain;
   readonly from: SealPlan['chain']['from'];
   readonly segment: Segment;
@@ -114,15 +114,15 @@ export interface SealConsent {
 
 interface SealPlanInput {
   readonly cluster: { readonly id: ClusterId; readonly name: string };
-  readonly situation: SealLook;
+  readonly state: SealState;
   readonly consent: SealConsent;
 }
 
 /** What sealing a loglet with the servers that answer would do (protocol §3, §4). Pure. */
-export function draftSeal({ cluster, situation, consent }: SealPlanInput): Draft<SealPlan> {
-  const { chain, segment, place, metaStore, members } = situation;
-  const facts = factsOf(situation);
-  const needs = needsOf(situation, facts);
+export function draftSeal({ cluster, state, consent }: SealPlanInput): Draft<SealPlan> {
+  const { chain, segment, place, metaStore, members } = state;
+  const analysis = analyze(state);
+  const needs = listNeeds(state, analysis);
   const given = needs.filter((flag) =>
     flag === '--metastore-down' ? consent.metaStoreDown : consent.acceptLoss.has(chain.logId),
   );
@@ -130,11 +130,11 @@ export function draftSeal({ cluster, situation, consent }: SealPlanInput): Draft
     schemaVersion: 1,
     kind: 'seal',
     cluster,
-    decision: decide(situation, facts, given.length === needs.length),
-    problems: problemsOf(situation, facts, consent),
+    decision: decide(state, analysis, given.length === needs.length),
+    problems: findProblems(state, analysis, consent),
     needs,
     given,
-    assumptions: assumptionsOf(situation, facts),
+    assumptions: listAssumptions(state, analysis),
     logId: chain.logId,
     logletId: segment.logletId,
     place,
@@ -143,24 +143,24 @@ export function draftSeal({ cluster, situation, consent }: SealPlanInput): Draft
     nodeset: segment.nodeset,
     durability: segment.durability,
     generation: chain.generation,
-    chain: { version: chain.version, from: situation.from },
+    chain: { version: chain.version, from: state.from },
     metaStore,
     members,
-    sealable: facts.sealable,
-    ...(facts.losses !== undefined && { lossesUntilUnsealable: facts.losses }),
-    wouldSettle: facts.wouldSettle,
-    tail: facts.tail,
-    committed: facts.committed,
+    sealable: analysis.sealable,
+    ...(analysis.losses !== undefined && { lossesUntilUnsealable: analysis.losses }),
+    wouldSettle: analysis.wouldSettle,
+    tail: analysis.tail,
+    committed: analysis.committed,
   };
 }
 
-interface Facts extends Pick<SealPlan, 'sealable' | 'wouldSettle' | 'tail' | 'committed'> {
+interface Analysis extends Pick<SealPlan, 'sealable' | 'wouldSettle' | 'tail' | 'committed'> {
   readonly answers: readonly TailAnswer[];
   readonly losses: number | undefined;
   readonly contradiction: string | undefined;
 }
 
-function factsOf({ chain, segment, members }: SealLook): Facts {
+function analyze({ chain, segment, members }: SealState): Analysis {
   const answers = members.flatMap(({ id, localTail, knownCommitted, tailAtSeal }) =>
     localTail === undefined || knownCommitted === undefined
       ? []
@@ -188,45 +188,44 @@ function factsOf({ chain, segment, members }: SealLook): Facts {
 }
 
 /** Beyond quorum the loss must be on record before a successor can start there. */
-function isBeyondQuorum({ place, segment }: SealLook, facts: Facts): boolean {
-  return place === 'last' && !facts.sealable && segment.loss === undefined;
+function isBeyondQuorum({ place, segment }: SealState, analysis: Analysis): boolean {
+  return place === 'last' && !analysis.sealable && segment.loss === undefined;
 }
 
-function needsOf(situation: SealLook, facts: Facts): string[] {
+function listNeeds(state: SealState, analysis: Analysis): string[] {
   return listOf(
-    situation.place === 'last' && !situation.metaStore.writable && '--metastore-down',
+    state.place === 'last' && !state.metaStore.writable && '--metastore-down',
     // Where the log could not go on after it, there is no reason to give anything up.
-    isBeyondQuorum(situation, facts) && situation.canGoOn && `--accept-loss ${situation.chain.logId}`,
+    isBeyondQuorum(state, analysis) && state.canGoOn && `--accept-loss ${state.chain.logId}`,
   );
 }
 
-function decide(situation: SealLook, facts: Facts, isConsented: boolean): SealPlan['decision'] {
-  if (facts.contradiction !== undefined && situation.place === 'last') return 'refuse';
-  if (facts.answers.length === 0 || !isConsented) return 'refuse';
-  if (isBeyondQuorum(situation, facts))
-    return situation.metaStore.writable && situation.canGoOn ? 'apply' : 'refuse';
+function decide(state: SealState, analysis: Analysis, isConsented: boolean): SealPlan['decision'] {
+  if (analysis.contradiction !== undefined && state.place === 'last') return 'refuse';
+  if (analysis.answers.length === 0 || !isConsented) return 'refuse';
+  if (isBeyondQuorum(state, analysis)) return state.metaStore.writable && state.canGoOn ? 'apply' : 'refuse';
   const isWhole =
-    situation.place !== 'last' || facts.answers.every((answer) => answer.localTail >= facts.tail);
-  const isSealed = situation.members.every((member) => member.state !== 'open');
+    state.place !== 'last' || analysis.answers.every((answer) => answer.localTail >= analysis.tail);
+  const isSealed = state.members.every((member) => member.state !== 'open');
   return isSealed && isWhole ? 'nothing to do' : 'apply';
 }
 
-function problemsOf(situation: SealLook, facts: Facts, consent: SealConsent): string[] {
-  const { chain, segment, place, metaStore, doubts } = situation;
+function findProblems(state: SealState, analysis: Analysis, consent: SealConsent): string[] {
+  const { chain, segment, place, metaStore, doubts } = state;
   const detail = metaStore.detail === undefined ? '' : ` (${metaStore.detail})`;
   return listOf(
-    facts.contradiction,
-    facts.answers.length === 0 && `No server that answers has a copy of loglet ${segment.logletId}.`,
-    !facts.sealable &&
+    analysis.contradiction,
+    analysis.answers.length === 0 && `No server that answers has a copy of loglet ${segment.logletId}.`,
+    !analysis.sealable &&
       segment.loss === undefined &&
-      `Loglet ${segment.logletId} cannot be sealed: entries may have been acknowledged on silent servers alone. The return of any of these would settle it: ${eitherOf(facts.wouldSettle)}.`,
-    isBeyondQuorum(situation, facts) &&
-      !situation.canGoOn &&
+      `Loglet ${segment.logletId} cannot be sealed: entries may have been acknowledged on silent servers alone. The return of any of these would settle it: ${anyOfText(analysis.wouldSettle)}.`,
+    isBeyondQuorum(state, analysis) &&
+      !state.canGoOn &&
       `To accept a loss would not help: too few servers answer for the next loglet (${chain.nextRules.map(describeRule).join(', or ')}). Start more servers first.`,
     place === 'last' &&
       !metaStore.writable &&
       `The MetaStore takes no writes${detail}: once sealed, the log takes no appends until the MetaStore is back and the log is reconfigured.`,
-    isBeyondQuorum(situation, facts) &&
+    isBeyondQuorum(state, analysis) &&
       !metaStore.writable &&
       consent.acceptLoss.size > 0 &&
       'A loss that is accepted must be recorded in the register, and it cannot be written.',
@@ -234,9 +233,9 @@ function problemsOf(situation: SealLook, facts: Facts, consent: SealConsent): st
   );
 }
 
-function assumptionsOf(situation: SealLook, facts: Facts): string[] {
-  if (!isBeyondQuorum(situation, facts)) return [];
-  const silent = situation.members.filter(({ localTail }) => localTail === undefined).map(({ id }) => id);
+function listAssumptions(state: SealState, analysis: Analysis): string[] {
+  if (!isBeyondQuorum(state, analysis)) return [];
+  const silent = state.members.filter(({ localTail }) => localTail === undefined).map(({ id }) => id);
   return [
     `${silent.join(', ')} are cut off for good: they could go on acknowledging entries that this log will never have.`,
   ];

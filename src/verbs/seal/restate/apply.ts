@@ -1,13 +1,13 @@
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
-import { nodeIdOf } from '../../../core/restate/values.ts';
-import { extendBehind, mustTakeChains } from '../../../engines/restate/extend.ts';
+import { toNodeId } from '../../../core/restate/values.ts';
+import { assertTakesChains, extendBehind } from '../../../engines/restate/extend.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import { findTail, type LogTail, logTailSchema } from '../../../engines/restate/tails.ts';
 import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
-import { eitherOf, endingText, listOf, names, titleOf } from '../../../plans/text.ts';
+import { anyOfText, endingText, listOf, names, titleOf } from '../../../plans/text.ts';
 import { draftEndLog, type EndLogPlan, endedStepSchema } from './plan.ts';
 
 /**
@@ -24,25 +24,25 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
       extension?.changesSettings && {
         name: 'change the settings',
         describe: `Set the replication of logs and partitions to ${formatReplication(extension.replication)}: Restate would end the new segment again if it could not have what its settings ask for.`,
-        run: ({ parts }) =>
-          parts.cluster.setReplication({ log: extension.replication, partition: extension.replication }),
+        run: ({ deps }) =>
+          deps.cluster.setReplication({ log: extension.replication, partition: extension.replication }),
       },
       !last.sealedInChain &&
         command === 'seal' &&
         sealed.from({
           name: 'seal',
           describe: `Seal loglet ${last.logletId}: log ${logId} ends there. Restate lets it go on in a new segment with its next record.`,
-          run: ({ parts }) => parts.cluster.seal({ logId: Number(logId), reason: 'vlog-dr' }),
+          run: ({ deps }) => deps.cluster.seal({ logId: Number(logId), reason: 'vlog-dr' }),
         }),
       extension && {
         name: 'extend',
         describe: `Put a new segment behind it, on ${extension.nodeset.join(', ')} with ${formatReplication(extension.replication)}.`,
-        run: ({ parts }) =>
-          extendBehind(parts.cluster, last.index, {
+        run: ({ deps }) =>
+          extendBehind(deps.cluster, last.index, {
             logId: Number(logId),
             replication: extension.replication,
-            nodeset: extension.nodeset.map(nodeIdOf),
-            sequencer: nodeIdOf(extension.sequencer),
+            nodeset: extension.nodeset.map(toNodeId),
+            sequencer: toNodeId(extension.sequencer),
           }),
       },
       extension &&
@@ -57,9 +57,9 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
   };
 }
 
-async function prove({ parts }: RestateApplying<EndLogPlan>): Promise<void> {
+async function prove({ deps }: RestateApplying<EndLogPlan>): Promise<void> {
   try {
-    await mustTakeChains(parts.cluster);
+    await assertTakesChains(deps.cluster);
   } catch (error) {
     if (!isPortError(error)) throw error;
     throw new DrError('E_METASTORE_UNAVAILABLE', {
@@ -104,7 +104,7 @@ function endLogText(plan: EndLogPlan): string {
     `Its last loglet is ${last.logletId}, segment ${last.index}, from ${last.start} on, on ${names(last.nodeset)} ${last.replication}${last.sealedInChain ? '; the chain marks it as sealed' : ''}.`,
     `Answering: ${names(last.responders)}: ${majority[last.majority]}.${last.silent.length > 0 ? ` Silent: ${names(last.silent)}.` : ''}`,
     last.wouldSettle.length > 0 &&
-      `The return of any of these would settle it: ${eitherOf(last.wouldSettle)}`,
+      `The return of any of these would settle it: ${anyOfText(last.wouldSettle)}`,
     extension !== undefined &&
       `It goes on, on ${names(extension.nodeset)} with ${formatReplication(extension.replication)}.`,
     `Metadata store: ${store.state === 'serves' ? 'serves' : 'DOES NOT SERVE'}`,

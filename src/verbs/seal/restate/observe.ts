@@ -3,19 +3,19 @@ import { endOfLog } from '../../../core/restate/endLog.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, NODES, serverIdOf } from '../../../core/restate/values.ts';
+import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { assertOneRestateCluster } from '../../../engines/restate/identity.ts';
-import { decodeSet, outdatedStore, thoseWhoTell } from '../../../engines/restate/look.ts';
-import type { RestateParts } from '../../../engines/restate/observe.ts';
-import type { EndLogSituation } from './plan.ts';
+import type { RestateDeps } from '../../../engines/restate/observe.ts';
+import { decodeSet, findResponders, outdatedStore } from '../../../engines/restate/observeLogs.ts';
+import type { EndLogState } from './plan.ts';
 
 /** How one log ends now, as the store and the log-servers that answer tell. Changes nothing. */
-export async function lookAtEnd({ cluster, name }: RestateParts, logId: number): Promise<EndLogSituation> {
-  const looks = await cluster.look();
-  assertOneRestateCluster(looks);
-  const store = await readStore(cluster, looks);
-  const caches = looks.flatMap(({ address, answer }) =>
+export async function observeEnd({ cluster, name }: RestateDeps, logId: number): Promise<EndLogState> {
+  const observed = await cluster.observe();
+  assertOneRestateCluster(observed);
+  const store = await readStore(cluster, observed);
+  const caches = observed.flatMap(({ address, answer }) =>
     answer.kind === 'answered' ? [decodeSet('cache', address, answer.caches).set] : [],
   );
   const sets = [decodeSet('store', 'the store', store.registers).set, ...caches];
@@ -31,7 +31,7 @@ export async function lookAtEnd({ cluster, name }: RestateParts, logId: number):
     throw new DrError('E_UNKNOWN_LOG', { message: `The chains have no log ${logId}. Nothing was changed.` });
   // By the id that it tells: people reach a node at other addresses than it advertises.
   const there = new Map(
-    looks.flatMap(({ address, answer }) => {
+    observed.flatMap(({ address, answer }) => {
       if (answer.kind === 'silent') return [];
       const known = nodes.nodes.find((node) => sameAddress(node.address, address));
       const id = answer.ident.node?.id ?? known?.id;
@@ -47,7 +47,7 @@ export async function lookAtEnd({ cluster, name }: RestateParts, logId: number):
   const partitions = await cluster.partitions();
   const partition = partitions?.find((one) => one.partitionId === logId);
   const asked = [...there].flatMap(([id, address]) =>
-    last.nodeset.includes(id) ? [{ id: serverIdOf(id), address }] : [],
+    last.nodeset.includes(id) ? [{ id: toServerId(id), address }] : [],
   );
   return {
     logId,
@@ -57,7 +57,7 @@ export async function lookAtEnd({ cluster, name }: RestateParts, logId: number):
     last,
     end: endOfLog(last, {
       nodes: nodes.nodes,
-      answering: new Set(await thoseWhoTell(cluster, asked, [last.logletId])),
+      answering: new Set(await findResponders(cluster, asked, [last.logletId])),
     }),
     store: { state: store.state, ...(store.detail !== undefined && { detail: store.detail }) },
     fingerprint: nodes.fingerprint,
@@ -66,10 +66,10 @@ export async function lookAtEnd({ cluster, name }: RestateParts, logId: number):
   };
 }
 
-async function readStore({ registers }: RestateCluster, looks: readonly NodeEvidence[]) {
+async function readStore({ registers }: RestateCluster, observed: readonly NodeEvidence[]) {
   try {
     const set = await registers.readAll();
-    const detail = outdatedStore(new Map([...set].map(([key, { version }]) => [key, version])), looks);
+    const detail = outdatedStore(new Map([...set].map(([key, { version }]) => [key, version])), observed);
     if (detail !== undefined && set.size > 0) return { state: 'lost' as const, registers: set, detail };
     return { state: set.size === 0 ? ('empty' as const) : ('serves' as const), registers: set };
   } catch (error) {

@@ -2,19 +2,19 @@ import { z } from 'zod';
 import { type Frozen, logIdSchema, positionSchema, serverIdSchema } from '../../../core/codec/common.ts';
 import { logId as asLogId } from '../../../core/ids.ts';
 import { canExtend, type EndOfLog } from '../../../core/restate/endLog.ts';
-import type { PartitionLook } from '../../../core/restate/evidence.ts';
+import type { PartitionStatus } from '../../../core/restate/evidence.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
 import {
   type Chains,
   type ClusterNode,
-  nodeIdOf,
   type Replication,
   type Segment,
-  serverIdOf,
+  toNodeId,
+  toServerId,
 } from '../../../core/restate/values.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import { type Draft, replicationSchema, restateHead } from '../../../plans/plan.ts';
-import { eitherOf, listOf } from '../../../plans/text.ts';
+import { anyOfText, listOf } from '../../../plans/text.ts';
 
 export const endLogPlanSchema = z.strictObject({
   ...restateHead,
@@ -52,7 +52,7 @@ export type EndLogPlan = Frozen<z.infer<typeof endLogPlanSchema>>;
 export const endedStepSchema = z.object({ lsn: positionSchema });
 export type Loglet = Extract<Segment, { readonly kind: 'replicated' }>;
 
-export interface EndLogSituation {
+export interface EndLogState {
   readonly logId: number;
   readonly store: EndLogPlan['store'];
   readonly fingerprint: bigint;
@@ -63,10 +63,10 @@ export interface EndLogSituation {
   /** The last loglet, whether a seal mark stands behind it or not. */
   readonly last: Loglet;
   readonly end: EndOfLog;
-  readonly partition?: PartitionLook;
+  readonly partition?: PartitionStatus;
 }
 
-export interface EndLogWish {
+export interface EndLogRequest {
   readonly replication?: Replication;
   /** Exactly these nodes. */
   readonly servers?: readonly string[];
@@ -75,32 +75,32 @@ export interface EndLogWish {
 interface EndLogPlanInput {
   readonly command: EndLogPlan['command'];
   readonly cluster: { readonly name: string };
-  readonly situation: EndLogSituation;
-  readonly wish: EndLogWish;
+  readonly state: EndLogState;
+  readonly request: EndLogRequest;
 }
 
 /** How a log of Restate is ended, and goes on. Pure. */
 export function draftEndLog(input: EndLogPlanInput): Draft<EndLogPlan> {
-  const { situation, command, cluster } = input;
-  const { logId, end, last, segments } = situation;
+  const { state, command, cluster } = input;
+  const { logId, end, last, segments } = state;
   const extension = command === 'reconfigure' ? extensionIn(input) : undefined;
-  const problems = problemsOf(input, extension);
+  const problems = findProblems(input, extension);
   const isMarked = segments.at(-1)?.kind === 'sealed';
   return {
     schemaVersion: 1,
     kind: 'end-log',
     command,
-    cluster: { id: situation.fingerprint.toString(), name: cluster.name },
+    cluster: { id: state.fingerprint.toString(), name: cluster.name },
     logId: asLogId(String(logId)),
-    store: situation.store,
+    store: state.store,
     last: {
       index: last.index,
       logletId: logletName(last.logletId),
       start: last.base,
       sealedInChain: isMarked,
-      nodeset: last.nodeset.map(serverIdOf),
+      nodeset: last.nodeset.map(toServerId),
       replication: formatReplication(last.replication),
-      responders: last.nodeset.filter((id) => situation.answering.has(id)).map(serverIdOf),
+      responders: last.nodeset.filter((id) => state.answering.has(id)).map(toServerId),
       silent: [...end.silent],
       majority: end.majority,
       wouldSettle: end.wouldSettle.map((set) => [...set]),
@@ -115,42 +115,44 @@ export function draftEndLog(input: EndLogPlanInput): Draft<EndLogPlan> {
 }
 
 function extensionIn(input: EndLogPlanInput): EndLogPlan['extension'] {
-  const { situation, wish } = input;
+  const { state, request } = input;
   const wanted = (node: ClusterNode) =>
-    wish.servers === undefined || wish.servers.includes(node.name) || wish.servers.includes(`N${node.id}`);
-  const nodeset = situation.nodes
+    request.servers === undefined ||
+    request.servers.includes(node.name) ||
+    request.servers.includes(`N${node.id}`);
+  const nodeset = state.nodes
     .filter((node) => node.roles.includes('log-server') && node.storageState === 'read-write' && wanted(node))
     .map(({ id }) => id)
-    .filter((id) => situation.answering.has(id));
-  const usual = situation.chains.defaultReplication ?? situation.last.replication;
-  const leader = situation.partition?.leader?.id;
-  const sequencer = leader !== undefined && situation.answering.has(leader) ? leader : nodeset[0];
+    .filter((id) => state.answering.has(id));
+  const usual = state.chains.defaultReplication ?? state.last.replication;
+  const leader = state.partition?.leader?.id;
+  const sequencer = leader !== undefined && state.answering.has(leader) ? leader : nodeset[0];
   if (sequencer === undefined) return undefined;
   // Restate ends a segment again at once that has less than its settings ask for.
-  const isTooMuch = !canExtend(usual, nodeset, situation.nodes);
+  const isTooMuch = !canExtend(usual, nodeset, state.nodes);
   return {
-    nodeset: nodeset.map(serverIdOf),
-    replication: wish.replication ?? usual,
-    sequencer: serverIdOf(sequencer),
-    changesSettings: wish.replication !== undefined && isTooMuch,
+    nodeset: nodeset.map(toServerId),
+    replication: request.replication ?? usual,
+    sequencer: toServerId(sequencer),
+    changesSettings: request.replication !== undefined && isTooMuch,
   };
 }
 
 /** Whatever is named here refuses the plan. */
-function problemsOf(input: EndLogPlanInput, extension: EndLogPlan['extension']): string[] {
-  const { situation, command, wish } = input;
-  const { end, store, last, nodes } = situation;
+function findProblems(input: EndLogPlanInput, extension: EndLogPlan['extension']): string[] {
+  const { state, command, request } = input;
+  const { end, store, last, nodes } = state;
   const { nodeset = [], replication = {} } = extension ?? {};
-  const taken = nodes.filter(({ id }) => nodeset.includes(serverIdOf(id)));
-  const without = (wish.servers ?? []).filter(
-    (name) => !taken.some((node) => node.name === name || serverIdOf(node.id) === name),
+  const taken = nodes.filter(({ id }) => nodeset.includes(toServerId(id)));
+  const without = (request.servers ?? []).filter(
+    (name) => !taken.some((node) => node.name === name || toServerId(node.id) === name),
   );
   const isExtended = command === 'reconfigure';
   return listOf(
     store.state !== 'serves' &&
-      `The metadata store ${store.state === 'empty' ? 'is empty' : `does not serve (${store.detail ?? 'no answer'})`}. Restate seals on the log-servers first and writes the chain second: sealed now, log ${situation.logId} would take no records until the store is back. Run \`vlog-dr rebuild-metastore\` first.`,
+      `The metadata store ${store.state === 'empty' ? 'is empty' : `does not serve (${store.detail ?? 'no answer'})`}. Restate seals on the log-servers first and writes the chain second: sealed now, log ${state.logId} would take no records until the store is back. Run \`vlog-dr rebuild-metastore\` first.`,
     end.majority === 'no' &&
-      `Without ${end.silent.join(', ')} no f-majority of loglet ${logletName(last.logletId)} answers: they may have acknowledged records alone. The return of any of these would settle it: ${eitherOf(end.wouldSettle)}. If they are gone for good, \`vlog-dr rebuild-metastore --without-silent\` has one plan for all logs, and says what is lost.`,
+      `Without ${end.silent.join(', ')} no f-majority of loglet ${logletName(last.logletId)} answers: they may have acknowledged records alone. The return of any of these would settle it: ${anyOfText(end.wouldSettle)}. If they are gone for good, \`vlog-dr rebuild-metastore --without-silent\` has one plan for all logs, and says what is lost.`,
     isExtended &&
       nodeset.length === 0 &&
       'No log-server that may have the new segment answers: start one, or name others.',
@@ -160,7 +162,7 @@ function problemsOf(input: EndLogPlanInput, extension: EndLogPlan['extension']):
       `${without.join(', ')} cannot have the new segment: no log-server of that name answers and takes records.`,
     isExtended &&
       nodeset.length > 0 &&
-      !canExtend(replication, nodeset.map(nodeIdOf), nodes) &&
+      !canExtend(replication, nodeset.map(toNodeId), nodes) &&
       `${nodeset.join(', ')} cannot hold ${formatReplication(replication)}: start more log-servers, or lower it with \`--replication\`.`,
   );
 }

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { type NextCommand, nextCommand } from '../../../../src/core/commandLine.ts';
-import { causesOf, verbFor } from '../../../../src/core/findings/causes.ts';
+import { groupByCause, verbFor } from '../../../../src/core/findings/causes.ts';
 
-type Reported = Parameters<typeof causesOf>[0][number];
+type Reported = Parameters<typeof groupByCause>[0][number];
 
 const reported = (difference: Partial<Reported>): Reported => ({
   severity: 'warning',
@@ -15,7 +15,7 @@ const reported = (difference: Partial<Reported>): Reported => ({
 
 test('findings of one code and one severity are one cause, with all that they touch', () => {
   const advice = { playbook: 'entries-corrupt', next: nextCommand('repair') };
-  const causes = causesOf([
+  const causes = groupByCause([
     reported({ severity: 'critical', logId: '7' }),
     reported({ ...advice, logId: '1', servers: ['s3', 's2'] }),
     reported({ code: 'METASTORE_FILLING' }),
@@ -61,7 +61,7 @@ describe('the message of a cause', () => {
       more(1),
     ],
   ])('%s', (_, findings, message) => {
-    expect(causesOf(findings.map(reported))).toMatchObject([{ message }]);
+    expect(groupByCause(findings.map(reported))).toMatchObject([{ message }]);
   });
 });
 
@@ -90,7 +90,7 @@ describe('the command of a cause', () => {
     ],
   ])('%s', (_, commands, next) => {
     const findings = commands.map((command, log) => reported({ logId: `${log}`, next: command }));
-    expect(causesOf(findings)).toMatchObject([{ next }]);
+    expect(groupByCause(findings)).toMatchObject([{ next }]);
   });
 
   test('has a verb to share only where it is about the log of its finding', () => {

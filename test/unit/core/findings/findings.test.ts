@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { deriveState } from '../../../../src/core/findings/clusterState.ts';
 import type { Finding, FindingCode } from '../../../../src/core/findings/finding.ts';
 import { barred, isUsable, worstFirst } from '../../../../src/core/findings/findings.ts';
-import { situationOf } from '../../../../src/core/findings/situation.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import { healthyWorld, LOG, type World } from '../../../support/evidence.ts';
 import { look, observing, wrong } from './look.ts';
@@ -32,7 +32,7 @@ describe('work on the data of a log', () => {
     message: `${code} of ${log}.`,
   });
   const usable = (world: World, findings: Finding[]) =>
-    situationOf(look(world)).logs.map((log) => isUsable(log, findings));
+    deriveState(look(world)).logs.map((log) => isUsable(log, findings));
 
   test.each([
     'METASTORE_LOST',
@@ -44,7 +44,7 @@ describe('work on the data of a log', () => {
   ] as const)('is barred by %s, which is given as the reason', (code) => {
     const findings = [about('SEGMENT_LOST'), about(code)];
     expect(usable(healthyWorld(), findings)).toEqual([false]);
-    expect(barred(situationOf(look(healthyWorld())), findings)).toEqual([`${code} of orders.`]);
+    expect(barred(deriveState(look(healthyWorld())), findings)).toEqual([`${code} of orders.`]);
   });
 
   test('is barred neither by lost entries nor by the fork of another log', () => {
@@ -54,8 +54,8 @@ describe('work on the data of a log', () => {
   test('is barred while the MetaStore does not answer', () => {
     const world = healthyWorld();
     world.register = undefined;
-    const situation = situationOf(look(world, observing(world, { registerReadable: false })));
+    const state = deriveState(look(world, observing(world, { registerReadable: false })));
     expect(usable(world, [])).toEqual([false]);
-    expect(barred(situation, [])).toEqual([expect.stringContaining('The MetaStore does not answer')]);
+    expect(barred(state, [])).toEqual([expect.stringContaining('The MetaStore does not answer')]);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
+import { deriveState, withRefused } from '../../../../src/core/findings/clusterState.ts';
 import { severityOf } from '../../../../src/core/findings/findings.ts';
-import { situationOf, withRefused } from '../../../../src/core/findings/situation.ts';
 import { logletId } from '../../../../src/core/ids.ts';
 import { healthyWorld, rule, type World } from '../../../support/evidence.ts';
 import { found, foundAs, look, observing, saidAs, wrong } from './look.ts';
@@ -78,7 +78,7 @@ describe('the sequencer of a loglet that is open on a commit quorum', () => {
 
   test('has ended if it refuses for this very loglet, though its process lives', () => {
     const taking = (refused: string) =>
-      withRefused(situationOf(look(healthyWorld())), new Set([logletId(refused)])).logs.map(
+      withRefused(deriveState(look(healthyWorld())), new Set([logletId(refused)])).logs.map(
         ({ last }) => last?.taking,
       );
     expect(taking('A')).toEqual(['appends after a new sequencer']);
@@ -152,7 +152,7 @@ test('nothing is said of a last loglet that only a close record names: nobody kn
   world.reconfigure('B', { on: ['s4', 's5', 's6'] });
   world.silence('s4', 's5', 's6');
   world.register = undefined;
-  const [log] = withRefused(situationOf(look(world)), new Set([logletId('B')])).logs;
+  const [log] = withRefused(deriveState(look(world)), new Set([logletId('B')])).logs;
   expect(log?.rebuilt.end?.tip.logletId).toBe('B');
   expect(log?.last).toBeUndefined();
 });

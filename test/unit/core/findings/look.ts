@@ -1,11 +1,11 @@
 import type { Observation } from '../../../../src/core/evidence.ts';
+import { type ClusterObservation, deriveState } from '../../../../src/core/findings/clusterState.ts';
 import type { FindingCode } from '../../../../src/core/findings/finding.ts';
-import { findingsOf, severityOf } from '../../../../src/core/findings/findings.ts';
-import { type Look, situationOf } from '../../../../src/core/findings/situation.ts';
+import { runChecks, severityOf } from '../../../../src/core/findings/findings.ts';
 import { LOG, type World } from '../../../support/evidence.ts';
 
 /** The world as `assess` sees it: with its register, and whatever the test states. */
-export function look(world: World, difference: Partial<Look> = {}): Look {
+export function look(world: World, difference: Partial<ClusterObservation> = {}): ClusterObservation {
   const observation = world.observe();
   const chain = world.register;
   const registered =
@@ -22,23 +22,23 @@ export function look(world: World, difference: Partial<Look> = {}): Look {
   };
 }
 
-export const found = (world: World, difference: Partial<Look> = {}) =>
-  findingsOf(situationOf(look(world, difference)));
+export const found = (world: World, difference: Partial<ClusterObservation> = {}) =>
+  runChecks(deriveState(look(world, difference)));
 
 /** Codes that are more than worth knowing. */
-export const wrong = (world: World, difference: Partial<Look> = {}) =>
+export const wrong = (world: World, difference: Partial<ClusterObservation> = {}) =>
   found(world, difference)
     .filter((one) => severityOf(one) !== 'info')
     .map((one) => one.code);
 
-export const foundAs = (code: FindingCode, world: World, difference: Partial<Look> = {}) =>
+export const foundAs = (code: FindingCode, world: World, difference: Partial<ClusterObservation> = {}) =>
   found(world, difference).filter((one) => one.code === code);
 
 /** What the operator reads under one code. */
-export const saidAs = (code: FindingCode, world: World, difference: Partial<Look> = {}) =>
+export const saidAs = (code: FindingCode, world: World, difference: Partial<ClusterObservation> = {}) =>
   foundAs(code, world, difference).map((one) => one.message);
 
 /** The difference to a look in which something is observed that a `World` cannot tell. */
-export const observing = (world: World, seen: Partial<Observation>): Partial<Look> => ({
+export const observing = (world: World, seen: Partial<Observation>): Partial<ClusterObservation> => ({
   observation: { ...look(world).observation, ...seen },
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { situationOf } from '../../../../src/core/findings/situation.ts';
+import { deriveState } from '../../../../src/core/findings/clusterState.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import { FENCEABLE, healthyWorld, LOG, REQUIRED, type World } from '../../../support/evidence.ts';
 import { found, foundAs, look, observing, saidAs, wrong } from './look.ts';
@@ -54,7 +54,7 @@ describe('the MetaStore', () => {
     // Installed, and its snapshot not written yet: a recovery without the register would leave it out.
     world.install(world.successor('B', { snapshots: REQUIRED, on: ['s4', 's5', 's6'] }));
     world.silence('s4', 's5', 's6');
-    const log = situationOf(look(world)).logs[0];
+    const log = deriveState(look(world)).logs[0];
     expect(log?.rebuilt.segments.map((one) => one.logletId)).toEqual(['A', 'B']);
     expect(wrong(world)).not.toContain('METASTORE_STALE');
   });

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import type { Span } from '../../../../src/core/archive.ts';
 import { lastSegment, type Segment } from '../../../../src/core/chain.ts';
 import type { NodesetMember } from '../../../../src/core/durability.ts';
-import { redundancyOf } from '../../../../src/core/findings/redundancy.ts';
-import { situationOf } from '../../../../src/core/findings/situation.ts';
+import { deriveState } from '../../../../src/core/findings/clusterState.ts';
+import { planRedundancy } from '../../../../src/core/findings/redundancy.ts';
 import { logletId, serverId, storeId } from '../../../../src/core/ids.ts';
 import { LIMITS } from '../../../../src/core/limits.ts';
 import { healthyWorld, type Ids, type State, type World } from '../../../support/evidence.ts';
@@ -14,12 +14,10 @@ const span = (from: bigint, to: bigint): Span => ({ from, to });
 
 /** The plan for each ended segment, with servers by their names. */
 function planned(world: World, replace: Ids = []) {
-  const situation = situationOf(look(world));
-  const segments = situation.logs.flatMap((log) =>
-    redundancyOf(situation, log, new Set(replace.map(serverId))),
-  );
-  return segments.map(({ facts, from, end, record, lost, short, ...plan }) => ({
-    loglet: facts.logletId,
+  const state = deriveState(look(world));
+  const segments = state.logs.flatMap((log) => planRedundancy(state, log, new Set(replace.map(serverId))));
+  return segments.map(({ info, from, end, record, lost, short, ...plan }) => ({
+    loglet: info.logletId,
     from,
     end,
     record,
@@ -314,7 +312,7 @@ test.each([
   [LIMITS.corruptPerCopy + 1, []],
 ])('a new copy is made without %i lost spans only if a store can list them', (count, newCopies) => {
   const world = healthyWorld({ size: 4, on: ['s1'] });
-  const lost = Array.from({ length: count }, (_, place) => span(BigInt(2 * place), BigInt(2 * place + 1)));
+  const lost = Array.from({ length: count }, (_, index) => span(BigInt(2 * index), BigInt(2 * index + 1)));
   world.acknowledge('A', 2n * BigInt(count));
   world.reconfigure('B');
   world.state('s1', 'A').corrupt = lost;

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { spanAt } from '../../../../src/core/archive.ts';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { acceptingLosses } from '../../../../src/core/findings/checks/segments.ts';
-import { situationOf } from '../../../../src/core/findings/situation.ts';
+import { deriveState } from '../../../../src/core/findings/clusterState.ts';
 import { logId, logletId, serverId } from '../../../../src/core/ids.ts';
 import { planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { CLUSTER, generation, healthyWorld, type World } from '../../../support/evidence.ts';
@@ -10,10 +10,10 @@ import { found, foundAs, look, saidAs, wrong } from './look.ts';
 
 test('the command that accepts losses names the logs that lost something, and no other', () => {
   const world = healthyWorld({ size: 6 });
-  const [healthy] = situationOf(look(world)).logs;
+  const [healthy] = deriveState(look(world)).logs;
   world.reconfigure('B', { on: ['s4', 's5', 's6'] });
   for (const id of ['s1', 's2', 's3']) world.replaceDisk(id);
-  const [losing] = situationOf(look(world)).logs;
+  const [losing] = deriveState(look(world)).logs;
   if (healthy === undefined || losing === undefined) throw new Error('no log');
   const logs = [losing, { ...healthy, logId: logId('healthy') }];
   expect(acceptingLosses(logs)).toEqual(nextCommand('verify', '--apply', '--accept-loss', 'orders'));
@@ -36,7 +36,7 @@ test('what copies hold behind the end that they were closed at is given to nobod
   world.state('s1', 'A').corrupt = [spanAt(6n)];
   const lost = found(world).find(({ code }) => code === 'SEGMENT_LOST');
   expect(lost?.message).toContain('Positions 6 to 7 (exclusive)');
-  const plan = planRepair({ cluster: { id: CLUSTER, name: 'test' }, look: look(world) });
+  const plan = planRepair({ cluster: { id: CLUSTER, name: 'test' }, observed: look(world) });
   expect(plan.logs).toEqual([]);
 });
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { damagedDescriptors } from '../../../../src/core/findings/checks/servers.ts';
+import { type ClusterObservation, deriveState } from '../../../../src/core/findings/clusterState.ts';
 import { severityOf } from '../../../../src/core/findings/findings.ts';
-import { type Look, situationOf } from '../../../../src/core/findings/situation.ts';
 import { logletId, serverId } from '../../../../src/core/ids.ts';
 import { generation, healthyWorld, type World } from '../../../support/evidence.ts';
 import { foundAs, look, observing, saidAs, wrong } from './look.ts';
@@ -13,7 +13,7 @@ describe('servers', () => {
     world.reconfigure('B', { on: ['s1', 's2', 's4'] });
     world.reconfigure('C', { on: ['s1', 's2', 's4'], retired: ['s3-disk'] });
     world.silence('s3');
-    expect(situationOf(look(world)).servers.get('s3' as never)?.state).toBe('retired');
+    expect(deriveState(look(world)).servers.get('s3' as never)?.state).toBe('retired');
     expect(wrong(world)).not.toContain('SERVER_UNREACHABLE');
   });
 
@@ -34,7 +34,7 @@ describe('servers', () => {
   test('that say themselves that they are retired are called so', () => {
     const world = healthyWorld({ size: 4 });
     world.server('s4').retired = true;
-    expect(situationOf(look(world)).servers.get(serverId('s4'))?.state).toBe('retired');
+    expect(deriveState(look(world)).servers.get(serverId('s4'))?.state).toBe('retired');
   });
 
   test('are missed while one of their disks is not retired', () => {
@@ -118,7 +118,7 @@ describe('a server with a new, empty disk', () => {
 
 describe('a damaged descriptor on s3', () => {
   /** The store leaves the copy out, and tells the digest that its descriptor had. */
-  function damaged(world: World): Partial<Look> {
+  function damaged(world: World): Partial<ClusterObservation> {
     const record = {
       logletId: logletId('A'),
       detail: 'digest',
@@ -134,7 +134,7 @@ describe('a damaged descriptor on s3', () => {
     return observing(world, { servers });
   }
   const healing = (world: World) =>
-    damagedDescriptors(situationOf(look(world, damaged(world)))).map(({ server, sources }) => [
+    damagedDescriptors(deriveState(look(world, damaged(world)))).map(({ server, sources }) => [
       server.serverId,
       sources,
     ]);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { lossNow, type Served, serviceOf } from '../../../../src/core/findings/service.ts';
-import { situationOf } from '../../../../src/core/findings/situation.ts';
+import { deriveState } from '../../../../src/core/findings/clusterState.ts';
+import { describeService, lossNow, type Served } from '../../../../src/core/findings/service.ts';
 import { healthyWorld, type World } from '../../../support/evidence.ts';
 import { look } from './look.ts';
 
@@ -8,12 +8,12 @@ type Log = Partial<Served['logs'][number]>;
 
 /** What is said of logs 1, 2, …, each healthy but for what the test states. */
 function said(logs: readonly Log[], difference: Partial<Served> = {}): string {
-  return serviceOf({
+  return describeService({
     cluster: { engine: 'native' },
     verdict: 'attention',
     findings: [],
-    logs: logs.map((log, place) => ({
-      logId: `${place + 1}`,
+    logs: logs.map((log, index) => ({
+      logId: `${index + 1}`,
       writable: true,
       trimPoint: 2n,
       tail: 10n,
@@ -121,7 +121,7 @@ describe('a client that starts now', () => {
 
 describe('what would be lost now', () => {
   const lossIn = (world: World, known?: bigint) =>
-    situationOf(look(world)).logs.map((log) => lossNow(log, known));
+    deriveState(look(world)).logs.map((log) => lossNow(log, known));
 
   test('a gap is possibly lost while a holder may return, and lost once none can', () => {
     const world = healthyWorld({ size: 6 });

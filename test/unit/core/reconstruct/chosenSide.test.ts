@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { logletId } from '../../../../src/core/ids.ts';
-import { sidesOf } from '../../../../src/core/reconstruct/holdings.ts';
+import { listSides } from '../../../../src/core/reconstruct/holdings.ts';
 import { generation, healthyWorld, ids, kinds, LOG, type World } from '../../../support/evidence.ts';
 
 /** A, then B on s4 s5 s6; a second control plane went on from A with C on s6 s7 s8. They share s6. */
@@ -44,7 +44,7 @@ function applied(world: World, side: string): void {
 
 test('without a choice the sides are shown, with what each of them holds', () => {
   const { branching } = forked({ right: 2 }).rebuild();
-  expect(sidesOf(branching)).toMatchObject([
+  expect(listSides(branching)).toMatchObject([
     { logletId: 'B1', loglets: [{ logletId: 'B1', from: 10n, acknowledged: 15n, to: 15n }] },
     {
       logletId: 'C1',
@@ -54,7 +54,7 @@ test('without a choice the sides are shown, with what each of them holds', () =>
 });
 
 test('what one side took in of the last common loglet, and the other did not, is that side’s alone', () => {
-  const [, right] = sidesOf(forked({ apart: 2n }).rebuild().branching);
+  const [, right] = listSides(forked({ apart: 2n }).rebuild().branching);
   expect(right?.loglets[0]).toMatchObject({ logletId: 'A', from: 10n, acknowledged: 10n, to: 12n });
 });
 

@@ -2,14 +2,14 @@ import { describe, expect, test } from 'vitest';
 import { logletId } from '../../../../src/core/ids.ts';
 import {
   givenUpIn,
-  holdingsOf,
+  listHoldings,
   lostBeside,
   positionsText,
 } from '../../../../src/core/reconstruct/holdings.ts';
 import { healthyWorld, ids, type World } from '../../../support/evidence.ts';
 
 describe('what servers hold of a loglet', () => {
-  const held = (world: World) => holdingsOf(world.rebuild().branching.path);
+  const held = (world: World) => listHoldings(world.rebuild().branching.path);
 
   test('was acknowledged as far as a commit quorum stored it, though no store was told', () => {
     const world = healthyWorld();

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { type ArchivePlace, type Span, spanAt } from '../../../../src/core/archive.ts';
+import { type ArchiveRef, type Span, spanAt } from '../../../../src/core/archive.ts';
 import { sha256 } from '../../../../src/core/canonical.ts';
 import type { Segment } from '../../../../src/core/chain.ts';
 import { liveCopies } from '../../../../src/core/reconstruct/candidates.ts';
-import { mergeFacts } from '../../../../src/core/reconstruct/facts.ts';
+import { mergeLoglets } from '../../../../src/core/reconstruct/logletInfo.ts';
 import { copiesOf } from '../../../../src/core/reconstruct/order.ts';
 import { uncovered } from '../../../../src/core/reconstruct/segments.ts';
 import {
@@ -41,17 +41,17 @@ const rebuiltB = (world: World) => world.rebuild().chain?.segments.find((one) =>
 /** What is known of B when the chains come in oldest first, and when they come newest first. */
 const inBothOrders = ({ chains }: World) =>
   [chains, [...chains].reverse()].map((all) =>
-    [...mergeFacts([], all).loglets.values()].find((one) => one.logletId === 'B'),
+    [...mergeLoglets([], all).loglets.values()].find((one) => one.logletId === 'B'),
   );
 
 describe('an archive', () => {
-  const archiveOf = (...spans: Span[]): ArchivePlace => ({
+  const archiveOf = (...spans: Span[]): ArchiveRef => ({
     repositoryId: REPOSITORY,
     manifest: sha256('manifest'),
     spans,
   });
 
-  function archived(archive: ArchivePlace): World {
+  function archived(archive: ArchiveRef): World {
     const world = ended();
     world.drop('B');
     snapshotWith(world, { kind: 'archive', archive });

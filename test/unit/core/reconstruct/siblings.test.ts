@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { isOverruled } from '../../../../src/core/reconstruct/branch.ts';
-import type { LogletFacts } from '../../../../src/core/reconstruct/facts.ts';
+import type { LogletInfo } from '../../../../src/core/reconstruct/logletInfo.ts';
 import { generation, healthyWorld, ids, type World } from '../../../support/evidence.ts';
 
-const parent = { lastIn: { generation: generation(4), version: 2004 }, generationFrom: 2002 } as LogletFacts;
-const child = { chainVersion: 1008 } as LogletFacts;
+const parent = { lastIn: { generation: generation(4), version: 2004 }, generationFrom: 2002 } as LogletInfo;
+const child = { chainVersion: 1008 } as LogletInfo;
 
 test('a register of a later recovery that ends with the parent decides against what an earlier one made', () => {
   expect(isOverruled(child, generation(3), { parent, latest: generation(4) })).toBe(true);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { goneOnAt, logsAtPoint, registersAtPoint } from '../../../../src/core/restate/atPoint.ts';
-import { fMajority, logletIdOf, membersOf } from '../../../../src/core/restate/loglets.ts';
+import { fMajority, makeLogletId, membersOf } from '../../../../src/core/restate/loglets.ts';
 import type { StoredLoglet } from '../../../../src/core/restate/setEvidence.ts';
 import {
   CHAINS,
@@ -10,7 +10,7 @@ import {
   RULES,
   SCHEMA,
   type Segment,
-  serverIdOf,
+  toServerId,
 } from '../../../../src/core/restate/values.ts';
 import { decodeChains } from '../../../../src/engines/restate/format/decode.ts';
 import { encodeChains, patchChains } from '../../../../src/engines/restate/format/encode.ts';
@@ -24,7 +24,7 @@ const chains = { version: 9, logs: new Map([[0, chain]]) };
 /** A copy of one loglet that holds these offsets; `to` exclusive. */
 function held(index: number, ...ranges: readonly [from: bigint, to: bigint][]): StoredLoglet {
   return {
-    logletId: logletIdOf(0, index),
+    logletId: makeLogletId(0, index),
     knownGlobalTail: 1n,
     sealed: true,
     trimPoint: 0n,
@@ -35,7 +35,7 @@ function held(index: number, ...ranges: readonly [from: bigint, to: bigint][]): 
 
 /** `copies`: of N1, N2 and so on. */
 function look(copies: readonly (readonly StoredLoglet[])[], from = 1n, at = chains) {
-  const stored = new Map(copies.map((copy, place) => [place + 1, copy]));
+  const stored = new Map(copies.map((copy, index) => [index + 1, copy]));
   const nodes = [1, 2, 3, 4, 5].map((id) => node(id));
   const [log] = logsAtPoint(at, { nodes, stored }, new Map([[0, from]]));
   if (log === undefined) throw new Error('no log');
@@ -73,7 +73,7 @@ test('a log goes on where it ended, in a segment that no copy has anything of', 
     kind: 'replicated',
     index: 5,
     base: 21n,
-    logletId: logletIdOf(0, 5),
+    logletId: makeLogletId(0, 5),
   });
 });
 
@@ -128,9 +128,9 @@ test('whichever f-majority of the copies answers first, a reader gets to the end
       const [read] = goneOnAt(at, new Map([[0, log]])).get(0) ?? [];
       if (read?.kind !== 'replicated') throw new Error('no segment');
       const areEnough = (ids: readonly number[]) =>
-        fMajority(read.replication, membersOf(read.nodeset, nodes), new Set(ids.map(serverIdOf))) !== 'no';
+        fMajority(read.replication, membersOf(read.nodeset, nodes), new Set(ids.map(toServerId))) !== 'no';
       expect(areEnough(nodeset.slice(0, all.length))).toBe(true);
-      expect(areEnough(all.flatMap((tail, place) => (tail < 11n ? [place + 1] : [])))).toBe(false);
+      expect(areEnough(all.flatMap((tail, index) => (tail < 11n ? [index + 1] : [])))).toBe(false);
     }),
   );
 });

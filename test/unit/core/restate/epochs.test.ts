@@ -49,17 +49,17 @@ describe('disaster after disaster', () => {
   test.each([false, true])(
     'a replica set is put above moves that nodes missed; passed over: %s',
     (isPassedOver) => {
-      const look = { partitionId: 0, leaderEpoch: 9n, currentVersion: 7, currentReplicaSet: [1, 2] };
+      const observed = { partitionId: 0, leaderEpoch: 9n, currentVersion: 7, currentReplicaSet: [1, 2] };
       const guessed = guessedVersion(1_797_501_000);
-      const { epoch } = rebuilt({ look, guessed, isPassedOver });
+      const { epoch } = rebuilt({ observed, guessed, isPassedOver });
       expect(epoch).toMatchObject({ replicaSet: [1, 2], currentVersion: guessed });
     },
   );
 
   test('what nodes wrote into an emptied store is replaced, whoever they elect meanwhile; what a recovery wrote stays', () => {
-    const look = { partitionId: 0, leaderEpoch: 2n, currentVersion: 2, currentReplicaSet: [1, 2] };
+    const observed = { partitionId: 0, leaderEpoch: 2n, currentVersion: 2, currentReplicaSet: [1, 2] };
     const guessed = guessedVersion(1_797_501_000);
-    const emptied = { look, guessed, isBegunAnew: true };
+    const emptied = { observed, guessed, isBegunAnew: true };
     for (const found of [{}, { stored: register(1n, 2) }, { stored: register(3n, 2) }]) {
       const { epoch } = rebuilt({ ...emptied, ...found });
       expect(epoch).toMatchObject({ version: guessed, currentVersion: guessed, epoch: BigInt(guessed) });
@@ -70,17 +70,22 @@ describe('disaster after disaster', () => {
   test('a register is put above one that an earlier recovery put ahead of the clock: the replica set shows it', () => {
     const guessed = guessedVersion(1_797_501_000);
     const ahead = guessed + 900;
-    const look = { partitionId: 0, leaderEpoch: 9n, currentVersion: ahead, currentReplicaSet: [1, 2] };
+    const observed = { partitionId: 0, leaderEpoch: 9n, currentVersion: ahead, currentReplicaSet: [1, 2] };
     const elections = 20;
     for (const kept of [{}, { backup: register(5n, 5) }])
-      expect(rebuilt({ look, guessed, ...kept }).epoch.version).toBeGreaterThan(ahead + elections);
+      expect(rebuilt({ observed, guessed, ...kept }).epoch.version).toBeGreaterThan(ahead + elections);
   });
 
   test('a version that is put ahead of the clock is shown to the next recovery, as that of the replica set', () => {
     const guessed = guessedVersion(1_797_501_000);
     const backup = { ...register(5n, guessed + 1), currentVersion: guessed - 3 };
-    const look = { partitionId: 0, leaderEpoch: 5n, currentVersion: guessed - 3, currentReplicaSet: [1, 2] };
-    for (const live of [{}, { look }]) {
+    const observed = {
+      partitionId: 0,
+      leaderEpoch: 5n,
+      currentVersion: guessed - 3,
+      currentReplicaSet: [1, 2],
+    };
+    for (const live of [{}, { observed }]) {
       const { version, currentVersion } = rebuilt({ backup, guessed, ...live }).epoch;
       expect(version).toBeGreaterThan(backup.version);
       expect(currentVersion).toBe(version);
@@ -100,7 +105,7 @@ describe('disaster after disaster', () => {
 });
 
 describe('a leader whose records are passed over', () => {
-  const look = {
+  const observed = {
     partitionId: 0,
     leader: { id: 1, generation: 3 },
     leaderEpoch: 1_000_001n,
@@ -110,14 +115,19 @@ describe('a leader whose records are passed over', () => {
 
   test('gives way to another with a later epoch, though the store names it', () => {
     const stored = register(1_000_001n, 1_000_001);
-    const { epoch, from, passedOver } = rebuilt({ stored, look, applied: 1_000_001n, isPassedOver: true });
-    expect([from, passedOver]).toEqual(['raised', look.leader]);
+    const { epoch, from, passedOver } = rebuilt({
+      stored,
+      observed,
+      applied: 1_000_001n,
+      isPassedOver: true,
+    });
+    expect([from, passedOver]).toEqual(['raised', observed.leader]);
     expect(epoch.epoch).toBeGreaterThan(1_000_001n);
     expect(epoch.leader).toBeUndefined();
   });
 
   test('one that answers stays as it is', () => {
     const stored = register(1_000_001n, 1_000_001);
-    expect(rebuilt({ stored, look, applied: 1_000_001n })).toEqual({ from: 'kept', epoch: stored });
+    expect(rebuilt({ stored, observed, applied: 1_000_001n })).toEqual({ from: 'kept', epoch: stored });
   });
 });

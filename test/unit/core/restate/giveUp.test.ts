@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { ReplicaLook } from '../../../../src/core/restate/evidence.ts';
+import type { ReplicaStatus } from '../../../../src/core/restate/evidence.ts';
 import { withoutLost } from '../../../../src/core/restate/giveUp.ts';
-import { logletIdOf } from '../../../../src/core/restate/loglets.ts';
+import { makeLogletId } from '../../../../src/core/restate/loglets.ts';
 import { rebuildSet, verdictOfSet } from '../../../../src/core/restate/rebuildSet.ts';
 import type { SetEvidence, StoredLoglet } from '../../../../src/core/restate/setEvidence.ts';
 import { CHAINS, NODES, PARTITIONS, SCHEMA, type Segment } from '../../../../src/core/restate/values.ts';
@@ -18,7 +18,7 @@ const held = (index: number, told: string, ...ranges: readonly [bigint, bigint][
   ...copy(0, index, told),
   held: ranges.map(([from, to]) => ({ from, to })),
 });
-const applied = (appliedLsn: bigint, id = 1): ReplicaLook => ({
+const applied = (appliedLsn: bigint, id = 1): ReplicaStatus => ({
   partitionId: 0,
   node: { id, generation: 1 },
   leads: false,
@@ -31,7 +31,7 @@ const CHAIN = new Map([[0, [segment(0, 0, 1n), segment(0, 1, 11n)]]]);
 
 function goneOn(stored: readonly StoredLoglet[], given: Partial<SetEvidence> = {}) {
   const all = evidence({
-    looks: LOOKS,
+    observed: LOOKS,
     sets: [found('cache', 'the cache of n1', { chains: CHAIN })],
     stored: new Map([['http://n1/', stored]]),
     stated: { lost: ['n2', 'n3'] },
@@ -76,7 +76,7 @@ describe('two of three nodes are gone for good', () => {
   });
 
   test('a partition is led by those that are left and have its state', () => {
-    const { registers } = goneOn([WHOLE], { looks: TWO_LEFT }).set;
+    const { registers } = goneOn([WHOLE], { observed: TWO_LEFT }).set;
     expect(registers.find(({ key }) => key === 'pp_epoch_0')?.content).toMatchObject({
       epoch: { replicaSet: [1] },
     });
@@ -108,12 +108,12 @@ describe('two of three nodes are gone for good', () => {
   });
 
   test('where nobody shows what partitions applied, no end is made up', () => {
-    const all = evidence({ looks: LOOKS, sets: [found('cache', 'n1')], stated: { lost: [] } });
+    const all = evidence({ observed: LOOKS, sets: [found('cache', 'n1')], stated: { lost: [] } });
     expect(verdictOfSet(withoutLost(rebuildSet(all), all))).toBe('contradiction');
   });
 
   test('a node that answers is not lost, and with two of three nothing has to be given up', () => {
-    const { verdict, says } = goneOn([WHOLE], { looks: TWO_LEFT });
+    const { verdict, says } = goneOn([WHOLE], { observed: TWO_LEFT });
     expect(verdict).toBe('contradiction');
     expect(says).toContain('n2 answers: it is not lost.');
     expect(says).toContain('Every log can go on without the silent nodes');
@@ -128,7 +128,7 @@ const withOneCopy = (of: Segment, nodeset: number[]) => ({ ...of, nodeset, repli
 
 describe('which logs are shortened', () => {
   test('none, unless the operator gives nodes up', () => {
-    const all = evidence({ looks: LOOKS, sets: cached([segment(0, 0, 1n)]) });
+    const all = evidence({ observed: LOOKS, sets: cached([segment(0, 0, 1n)]) });
     expect(withoutLost(rebuildSet(all), all)).toEqual(rebuildSet(all));
   });
 
@@ -188,12 +188,12 @@ describe('what is written', () => {
   test('new records keep their copies where enough nodes are left, and are written where the state is', () => {
     const sets = cached([withOneCopy(segment(0, 0, 1n), [1, 2, 3])]);
     const replicas = [applied(0n, 1), applied(10n, 2)];
-    const { last } = goneOn([WHOLE], { sets, looks: TWO_LEFT, replicas });
+    const { last } = goneOn([WHOLE], { sets, observed: TWO_LEFT, replicas });
     expect(last).toMatchObject({ nodeset: [1, 2], replication: { node: 2 }, sequencer: { id: 2 } });
   });
 
   test('a partition whose state nobody has is given to all that are left', () => {
-    const { set } = goneOn([WHOLE], { looks: TWO_LEFT, replicas: [] });
+    const { set } = goneOn([WHOLE], { observed: TWO_LEFT, replicas: [] });
     expect(set.register('pp_epoch_0')?.content).toMatchObject({ epoch: { replicaSet: [1, 2] } });
   });
 
@@ -230,7 +230,7 @@ test('whatever is left: the log never ends below what was applied, and nobody ha
       for (let next = lsn + 1n; next < end; next += 1n) expect(there.has(next)).toBe(true);
       const bases = set.logs[0]?.segments.map(({ segment: { base } }) => base) ?? [];
       expect(bases).toEqual([...new Set(bases)].sort((a, b) => Number(a - b)));
-      if (last?.kind === 'replicated') expect(last.logletId).toBe(logletIdOf(0, 2));
+      if (last?.kind === 'replicated') expect(last.logletId).toBe(makeLogletId(0, 2));
     }),
   );
 });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ScatteredCopy } from '../../../../src/core/restate/evidence.ts';
-import { logletName, logletNamed, nextToAsk, placeOf } from '../../../../src/core/restate/loglets.ts';
+import { logletName, logletNamed, nextToAsk, splitLogletId } from '../../../../src/core/restate/loglets.ts';
 import { copy } from '../../../support/restate/evidence.ts';
 
 /** All that is asked for until nothing new can be found, by log and segment. */
@@ -11,7 +11,7 @@ function walk({ existing = [], known = [] }: { existing?: string[]; known?: stri
     const wanted = nextToAsk(asked, answers, known.map(logletNamed));
     if (wanted.length === 0) return [...asked].sort((a, b) => Number(a - b)).map(logletName);
     for (const id of wanted) {
-      const { logId, index } = placeOf(id);
+      const { logId, index } = splitLogletId(id);
       asked.add(id);
       answers.push(copy(logId, index, existing.includes(logletName(id)) ? 'open 2/2' : 'open 1/1'));
     }
@@ -19,7 +19,7 @@ function walk({ existing = [], known = [] }: { existing?: string[]; known?: stri
 }
 
 const segments = (logId: number, first: number, last: number) =>
-  Array.from({ length: last - first + 1 }, (_, place) => `${logId}_${first + place}`);
+  Array.from({ length: last - first + 1 }, (_, index) => `${logId}_${first + index}`);
 const blankLogs = (...logIds: number[]) => logIds.flatMap((logId) => segments(logId, 0, 3));
 
 test('where nothing is known or found, four segments of four logs are asked for', () => {

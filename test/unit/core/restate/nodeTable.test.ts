@@ -4,11 +4,11 @@ import {
   generationsAfter,
   identify,
   makeNodeTable,
-  type NodeLook,
+  type ObservedNode,
 } from '../../../../src/core/restate/nodeTable.ts';
 import { evidence, FINGERPRINT, found, live, node, waiting } from '../../../support/restate/evidence.ts';
 
-function saying({ ident, ...look }: NodeLook, said: Partial<NodeIdent>): NodeLook {
+function saying({ ident, ...look }: ObservedNode, said: Partial<NodeIdent>): ObservedNode {
   return { ...look, ...(ident && { ident: { ...ident, ...said } }) };
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { NodeLook } from '../../../../src/core/restate/nodeTable.ts';
+import type { ObservedNode } from '../../../../src/core/restate/nodeTable.ts';
 import { NODES } from '../../../../src/core/restate/values.ts';
 import { decodeNodes } from '../../../../src/engines/restate/format/decode.ts';
 import { registerValue } from '../../../../src/engines/restate/format/encode.ts';
@@ -25,16 +25,20 @@ const SINCE = new Map([
 const silent = { address: 'http://n3/', name: 'n3' };
 
 test('what a node acknowledged that joined after the backup is not cut off', () => {
-  const set = rebuilt({ sets: [backup], stored: SINCE, looks: [waiting(1), waiting(2), silent, waiting(4)] });
+  const set = rebuilt({
+    sets: [backup],
+    stored: SINCE,
+    observed: [waiting(1), waiting(2), silent, waiting(4)],
+  });
   expect(set.logs[0]?.segments.map(({ segment }) => segment.base)).toEqual([1n, 11n, 19n]);
   expect(set.nodes.map(({ name }) => name)).toEqual(['n1', 'n2', 'n3', 'n4']);
 });
 
 test('it is in the configuration that is written, with the id of its directory', () => {
   const registers = registersOfThree();
-  const looks = [waiting(1), waiting(2), silent, waiting(4)];
+  const observed = [waiting(1), waiting(2), silent, waiting(4)];
   const sets = [{ ...backup, registers }];
-  const register = rebuilt({ sets, looks, stored: SINCE }).registers.find(({ key }) => key === NODES);
+  const register = rebuilt({ sets, observed, stored: SINCE }).registers.find(({ key }) => key === NODES);
   const decoded = register && decodeNodes(registerValue(register).bytes);
   expect(decoded?.ok && decoded.value.nodes.map(({ id, name }) => `${id} ${name}`)).toEqual([
     ...['1 n1', '2 n2', '3 n3', '4 n4'],
@@ -42,35 +46,35 @@ test('it is in the configuration that is written, with the id of its directory',
 });
 
 test('where nobody tells its id, it is asked for; one that holds nothing may be new', () => {
-  const looks = [waiting(1), waiting(2), silent, waiting(4, false)];
-  const set = rebuilt({ sets: [backup], stored: SINCE, looks });
+  const observed = [waiting(1), waiting(2), silent, waiting(4, false)];
+  const set = rebuilt({ sets: [backup], stored: SINCE, observed });
   expect(set.verdict).toBe('contradiction');
   expect(set.says).toContain('--node n4=ID');
   const stored = everywhere({ 0: ['open 10/8'] }, [1, 2, 3]).set('http://n4/', [copy(0, 0, 'open 1/1')]);
   const fresh = rebuilt({
     sets: [backup],
     stored,
-    looks: [waiting(1), waiting(2), waiting(3), waiting(4, false)],
+    observed: [waiting(1), waiting(2), waiting(3), waiting(4, false)],
   });
   expect([fresh.verdict, fresh.nodes.length]).toEqual(['proven', 3]);
 });
 
 test('nodes that came back at the addresses of others are known by their names', () => {
   // n1 is where n2 was, n2 where n3 was, n3 somewhere new.
-  const looks = [2, 3, 4].map((at) => ({ ...waiting(at - 1, false), address: `http://n${at}/` }));
+  const observed = [2, 3, 4].map((at) => ({ ...waiting(at - 1, false), address: `http://n${at}/` }));
   const stored = new Map([
     ['http://n2/', [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'open 5/5')]],
     ['http://n3/', [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'open 5/5')]],
     ['http://n4/', [copy(0, 0, 'open 1/11'), copy(0, 1, 'open 5/5')]],
   ]);
-  const set = rebuilt({ sets: [backup], stored, looks, configured: { name: 'lab' } });
+  const set = rebuilt({ sets: [backup], stored, observed, configured: { name: 'lab' } });
   expect(set).toMatchObject({ verdict: 'proven', nodes: [{ id: 1 }, { id: 2 }, { id: 3 }] });
-  expect(set.logs[0]?.segments[0]?.look?.sealedOn).toEqual(['N1', 'N2']);
+  expect(set.logs[0]?.segments[0]?.observed?.sealedOn).toEqual(['N1', 'N2']);
 });
 
 test('the plan names the nodes that joined later; a silent one counts where the operator tells its id', () => {
-  const plan = (...more: NodeLook[]) => {
-    const set = rebuilt({ sets: [backup], looks: [waiting(1), waiting(2), waiting(3), ...more] });
+  const plan = (...more: ObservedNode[]) => {
+    const set = rebuilt({ sets: [backup], observed: [waiting(1), waiting(2), waiting(3), ...more] });
     return [set.verdict, set.register(NODES)?.from];
   };
   const fourth = { address: 'http://n4/', name: 'n4' };
@@ -81,6 +85,6 @@ test('the plan names the nodes that joined later; a silent one counts where the 
 test('a stopped one counts by its directory: with a silent node it may hold a later loglet', () => {
   const { ident: _, ...stopped } = waiting(4);
   const stored = everywhere({ 0: ['sealed 11/11'] }, [1, 2]);
-  const set = rebuilt({ sets: [backup], stored, looks: [waiting(1), waiting(2), silent, stopped] });
+  const set = rebuilt({ sets: [backup], stored, observed: [waiting(1), waiting(2), silent, stopped] });
   expect([set.verdict, set.nodes.length]).toEqual(['unproven', 4]);
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { logletIdOf } from '../../../../src/core/restate/loglets.ts';
+import { makeLogletId } from '../../../../src/core/restate/loglets.ts';
 import { rebuildChains } from '../../../../src/core/restate/rebuildChains.ts';
 import type { FoundSet } from '../../../../src/core/restate/sets.ts';
 import type { ClusterNode, Segment } from '../../../../src/core/restate/values.ts';
@@ -43,7 +43,7 @@ describe('an end that a register tells', () => {
   test('is held against the nodes of that segment, not against those of new ones', () => {
     const onTwo = { ...FIRST, nodeset: [2, 3] };
     const log = rebuiltFrom([onTwo, segment(0, 1, 11n)], ['sealed 11/11', 'open 5/5']);
-    expect(log.segments?.map(({ look }) => look?.answering)).toEqual([
+    expect(log.segments?.map(({ observed }) => observed?.answering)).toEqual([
       ['N2', 'N3'],
       ['N1', 'N2', 'N3'],
     ]);
@@ -63,7 +63,7 @@ describe('a chain behind which loglets exist', () => {
   test('loses a last segment that stayed empty: there is one segment for each base', () => {
     expect(rebuiltFrom(TWO, ['sealed 11/11', 'sealed 1/1', 'open 5/5'])).toMatchObject({
       bounds: ['0@1..11', '2@11..'],
-      dropped: [{ logletId: logletIdOf(0, 1), because: 'empty' }],
+      dropped: [{ logletId: makeLogletId(0, 1), because: 'empty' }],
     });
   });
 
@@ -71,7 +71,7 @@ describe('a chain behind which loglets exist', () => {
     const loglets = ['sealed 11/11 trim 10', 'open 5/5 trim 4'];
     expect(rebuiltFrom([], loglets)).toMatchObject({
       bounds: ['1@11..'],
-      dropped: [{ logletId: logletIdOf(0, 0), because: 'trimmed' }],
+      dropped: [{ logletId: makeLogletId(0, 0), because: 'trimmed' }],
     });
     expect(rebuiltFrom([FIRST], loglets)).toMatchObject({ bounds: ['0@1..11', '1@11..'], dropped: [] });
   });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { PartitionAnswer, ReplicaLook } from '../../../../src/core/restate/evidence.ts';
+import type { PartitionAnswer, ReplicaStatus } from '../../../../src/core/restate/evidence.ts';
 import type { SetEvidence } from '../../../../src/core/restate/setEvidence.ts';
 import { PARTITIONS } from '../../../../src/core/restate/values.ts';
 import { everywhere, found } from '../../../support/restate/evidence.ts';
@@ -25,7 +25,7 @@ describe('the leadership of a partition', () => {
   const partitions = [
     { partitionId: 0, leader, leaderEpoch: 3n, currentVersion: 2, currentReplicaSet: [1, 2] },
   ];
-  const replica = (id: number, shows: Partial<ReplicaLook>): ReplicaLook => ({
+  const replica = (id: number, shows: Partial<ReplicaStatus>): ReplicaStatus => ({
     partitionId: 0,
     node: { id, generation: 1 },
     leads: false,
@@ -43,7 +43,7 @@ describe('the leadership of a partition', () => {
   });
 
   test('is raised where nodes do not know who leads, but only after a recovery has waited for that', () => {
-    const from = (leading: Partial<ReplicaLook>, unverified: number[]) =>
+    const from = (leading: Partial<ReplicaStatus>, unverified: number[]) =>
       leadership({ sets: [store], partitions, replicas: [replica(2, leading)], unverified })?.content.kind;
     for (const node of [
       { id: 1, generation: 1 },

@@ -26,7 +26,7 @@ const look = {
 
 describe('from the caches of live nodes', () => {
   test('every register is written back exactly as the nodes have it, and the epochs are those of now', () => {
-    const set = rebuilt({ looks: LIVE, sets: [found('cache', 'the cache of n1')], partitions: [look] });
+    const set = rebuilt({ observed: LIVE, sets: [found('cache', 'the cache of n1')], partitions: [look] });
     expect(set.verdict).toBe('proven');
     for (const key of [NODES, CHAINS, PARTITIONS, SCHEMA])
       expect(set.register(key)).toMatchObject({ content: { kind: 'copy' }, from: 'the cache of n1' });
@@ -38,7 +38,7 @@ describe('from the caches of live nodes', () => {
   });
 
   test('the epochs are made also when nothing tells them: without, nodes stop themselves at the next leader change', () => {
-    const set = rebuilt({ looks: LIVE, sets: [found('cache', 'the cache of n1')] });
+    const set = rebuilt({ observed: LIVE, sets: [found('cache', 'the cache of n1')] });
     expect(set.register('pp_epoch_0')).toMatchObject({
       from: 'a guess, high',
       content: { epoch: { epoch: 1_000_000n, replicaSet: [1, 2, 3] } },
@@ -48,7 +48,7 @@ describe('from the caches of live nodes', () => {
 
   test('an epoch in the store that is older than what nodes do now is replaced', () => {
     const sets = [found('store', 'the store'), found('cache', 'the cache of n1')];
-    const set = rebuilt({ looks: LIVE, sets, partitions: [look] });
+    const set = rebuilt({ observed: LIVE, sets, partitions: [look] });
     expect(set.register('pp_epoch_0')).toMatchObject({
       from: 'what live nodes do',
       content: { epoch: { epoch: 9n } },
@@ -59,24 +59,24 @@ describe('from the caches of live nodes', () => {
 describe('an older copy is not written over what live nodes know', () => {
   test('a store that was rolled back below the caches gets what they have', () => {
     const sets = [found('store', 'the store', { version: 6 }), found('cache', 'the cache of n1')];
-    const set = rebuilt({ looks: LIVE, sets, partitions: [look] });
+    const set = rebuilt({ observed: LIVE, sets, partitions: [look] });
     expect(set.register(CHAINS)).toMatchObject({ version: 7, from: 'the cache of n1' });
   });
 
   test('a backup below a live cache that cannot be read is refused', () => {
-    const set = rebuilt({ looks: LIVE, sets: [found('backup', 'backup B', { version: 6 })] });
+    const set = rebuilt({ observed: LIVE, sets: [found('backup', 'backup B', { version: 6 })] });
     expect(set.verdict).toBe('contradiction');
     expect(set.says).toContain('n1 caches version 7 of bifrost_config');
     expect(set.says).toContain('version 6 (backup B)');
   });
 
   test('a backup that is newer than any cache is used, and goes above them all', () => {
-    const looks = [1, 2, 3].map((id) => live(id, { ...CACHED, [CHAINS]: 5, [NODES]: 5 }));
+    const observed = [1, 2, 3].map((id) => live(id, { ...CACHED, [CHAINS]: 5, [NODES]: 5 }));
     const sets = [
       found('cache', 'the cache of n1', { version: 5 }),
       found('backup', 'backup B', { version: 9, chains: new Map([[0, [segment(0, 0, 1n)]]]) }),
     ];
-    const set = rebuilt({ looks, sets, partitions: [look] });
+    const set = rebuilt({ observed, sets, partitions: [look] });
     expect(set.verdict).toBe('proven');
     expect(set.register(CHAINS)?.version).toBeGreaterThan(9);
     expect(set.register(CHAINS)?.from).toBe('backup B');
@@ -94,11 +94,11 @@ describe('a stale chain is completed before its version is lifted', () => {
   });
 
   test('also where all nodes accepted it already, at whatever version', () => {
-    const looks = [1, 2, 3].map((id) => live(id, { ...CACHED, [CHAINS]: 6000, [NODES]: 6000 }));
+    const observed = [1, 2, 3].map((id) => live(id, { ...CACHED, [CHAINS]: 6000, [NODES]: 6000 }));
     const sets = ['store', 'cache'].map((source) =>
       found(source as 'store' | 'cache', `the ${source}`, { version: 6000 }),
     );
-    const set = rebuilt({ looks, sets, stored, partitions: [look] });
+    const set = rebuilt({ observed, sets, stored, partitions: [look] });
     expect(set.logs[0]?.completed).toBe(2);
     expect(set.register(CHAINS)?.version).toBeGreaterThan(6000);
   });
@@ -118,7 +118,7 @@ describe('whose registers they are', () => {
     ],
   ])('%s is refused', (_, stranger, words) => {
     const set = rebuilt({
-      looks: LIVE,
+      observed: LIVE,
       sets: [found('cache', 'the cache of n1'), stranger],
       partitions: [look],
     });
@@ -178,7 +178,7 @@ describe('from the log-servers alone', () => {
     expect(set.says).toContain('Loglet 0_0 ends between 1237 and 1239');
     expect(set.logs[0]?.segments[1]?.segment.base).toBe(1239n);
     const chains = new Map([[0, [segment(0, 0, 1n), segment(0, 1, 1237n)]]]);
-    const known = { looks: LIVE, sets: [found('cache', 'n1', { chains })] };
+    const known = { observed: LIVE, sets: [found('cache', 'n1', { chains })] };
     expect(rebuilt({ stored, ...known }).verdict).toBe('proven');
     const told = everywhere({ 0: ['sealed 1239/1239', 'open 5/5'] });
     expect(rebuilt({ stored: told, ...known }).verdict).toBe('proven');
@@ -194,7 +194,7 @@ describe('from the log-servers alone', () => {
       ['http://n1/', alone],
       ['http://n2/', before],
     ]);
-    const set = rebuilt({ stored, looks: THIRD_GONE, stated });
+    const set = rebuilt({ stored, observed: THIRD_GONE, stated });
     expect(set.verdict).toBe('unproven');
     expect(set.logs[0]?.segments[1]?.segment.base).toBe(364n);
   });
@@ -213,7 +213,7 @@ describe('from the log-servers alone', () => {
       ['http://n1/', alone],
       ['http://n2/', sealed],
     ]);
-    const set = rebuilt({ stored, looks: THIRD_GONE, stated });
+    const set = rebuilt({ stored, observed: THIRD_GONE, stated });
     expect(set.logs[0]?.segments[1]?.segment.base).toBe(190n);
   });
 
@@ -231,7 +231,7 @@ describe('from the log-servers alone', () => {
       const { marker, ...rest } = waiting(id);
       return { ...rest, marker: { ...marker, partitions } };
     };
-    const set = rebuilt({ looks: [holding(1, [0]), holding(2, [1]), holding(3, [1, 0])], stated });
+    const set = rebuilt({ observed: [holding(1, [0]), holding(2, [1]), holding(3, [1, 0])], stated });
     expect(set.register('pp_epoch_0')?.content).toMatchObject({ epoch: { replicaSet: [1, 3] } });
     expect(set.unknowns.map(({ what }) => what)).not.toContain('which nodes hold the state of a partition');
   });
@@ -243,9 +243,9 @@ describe('from the log-servers alone', () => {
   test('one log-server gone for good: its id must be known, and two of three are enough for {node: 2}', () => {
     const stored = everywhere({ 0: ['sealed 11/11', 'sealed 6/6', 'open 4/3'] }, [1, 3]);
     const gone = { address: 'http://n2/', name: 'n2' };
-    const looks = [waiting(1), gone, waiting(3)];
-    expect(rebuilt({ looks, stored, stated }).says).toContain('The node id of n2');
-    const set = rebuilt({ looks: [waiting(1), { ...gone, givenId: 2 }, waiting(3)], stored, stated });
+    const observed = [waiting(1), gone, waiting(3)];
+    expect(rebuilt({ observed, stored, stated }).says).toContain('The node id of n2');
+    const set = rebuilt({ observed: [waiting(1), { ...gone, givenId: 2 }, waiting(3)], stored, stated });
     expect(set.verdict).toBe('proven');
     expect(set.logs[0]?.segments.map(({ segment: { base } }) => base)).toEqual([1n, 11n, 16n]);
   });
@@ -266,17 +266,19 @@ describe('from the log-servers alone', () => {
   });
 
   test('two of three silent: a later loglet could be on them alone, and that is said', () => {
-    const looks = [waiting(1), { ...waiting(2), ident: undefined }, { ...waiting(3), ident: undefined }].map(
-      ({ ident, ...rest }) => ({ ...rest, ...(ident && { ident }) }),
-    );
-    const set = rebuilt({ looks, stored: everywhere({ 0: ['sealed 9/9'] }, [1]), stated });
+    const observed = [
+      waiting(1),
+      { ...waiting(2), ident: undefined },
+      { ...waiting(3), ident: undefined },
+    ].map(({ ident, ...rest }) => ({ ...rest, ...(ident && { ident }) }));
+    const set = rebuilt({ observed, stored: everywhere({ 0: ['sealed 9/9'] }, [1]), stated });
     expect(set.verdict).toBe('unproven');
     expect(set.says).toContain('n2, n3 are enough to have acknowledged records of a later loglet');
   });
 
   test('two nodes that claim one id are shown, and nothing is written', () => {
     const twin = { ...waiting(2), marker: { nodeId: 1, nodeName: 'n2' } };
-    expect(rebuilt({ looks: [waiting(1), twin, waiting(3)], stated }).verdict).toBe('contradiction');
+    expect(rebuilt({ observed: [waiting(1), twin, waiting(3)], stated }).verdict).toBe('contradiction');
   });
 });
 
@@ -284,7 +286,7 @@ describe('a half-restored store', () => {
   test('keeps what is right, and gets what is missing', () => {
     const store = found('store', 'the store', { only: [NODES, PARTITIONS] });
     const set = rebuilt({
-      looks: LIVE,
+      observed: LIVE,
       sets: [store, found('cache', 'the cache of n1')],
       partitions: [look],
     });

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import type { ReplicaLook } from '../../../../src/core/restate/evidence.ts';
+import type { ReplicaStatus } from '../../../../src/core/restate/evidence.ts';
 import { registersForInspection, withoutLost } from '../../../../src/core/restate/giveUp.ts';
 import { HOLD_REASON, hold } from '../../../../src/core/restate/inspection.ts';
-import type { NodeLook } from '../../../../src/core/restate/nodeTable.ts';
+import type { ObservedNode } from '../../../../src/core/restate/nodeTable.ts';
 import { equalRanges } from '../../../../src/core/restate/provisioning.ts';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
 import type { RebuiltRegister, SetEvidence } from '../../../../src/core/restate/setEvidence.ts';
@@ -22,7 +22,7 @@ import { boundsIn, CACHED, judged } from './rebuilt.ts';
 
 const OPEN = [segment(0, 0, 1n)];
 const application = { invocations: [], allRecordsRead: true };
-const replica = (appliedLsn: bigint, id = 1, replay = 'active'): ReplicaLook => ({
+const replica = (appliedLsn: bigint, id = 1, replay = 'active'): ReplicaStatus => ({
   partitionId: 0,
   node: { id, generation: 1 },
   leads: false,
@@ -48,7 +48,7 @@ function recover(given: Partial<SetEvidence> = {}) {
     { from: 8n, to: 20n },
   ];
   const all = evidence({
-    looks: [live(1, CACHED)],
+    observed: [live(1, CACHED)],
     sets: [storeWith(OPEN)],
     stored: new Map([['http://n1/', [{ ...copy(0, 0, 'open 20/20'), held }]]]),
     replicas: [],
@@ -114,8 +114,8 @@ describe('an inspection', () => {
   test('that was interrupted is undone by an ordinary rebuild when the nodes come back', () => {
     const store = storeWith(hold(OPEN));
     const sets = [{ ...store, epochs: store.epochs.map((epoch) => ({ ...epoch, freeze: HOLD_REASON })) }];
-    const looks = [1, 2, 3].map((id) => live(id, CACHED));
-    const { registers } = rebuildSet(evidence({ sets, looks, stored: everywhere({ 0: ['open 20/20'] }) }));
+    const observed = [1, 2, 3].map((id) => live(id, CACHED));
+    const { registers } = rebuildSet(evidence({ sets, observed, stored: everywhere({ 0: ['open 20/20'] }) }));
     const chains = contentOf(registers, CHAINS);
     expect(chains?.kind === 'chains' && chains.made.has(0) && chains.chains.logs.get(0)).toEqual(OPEN);
     const epoch = contentOf(registers, 'pp_epoch_0');
@@ -128,7 +128,7 @@ describe('an inspection', () => {
 
 test('a survivor whose state is before the hole does not get the partition', () => {
   const { planned } = recover({
-    looks: [live(1, CACHED), live(4, CACHED)],
+    observed: [live(1, CACHED), live(4, CACHED)],
     sets: [storeWith(OPEN, '1.8.1', [1, 2, 3, 4])],
     replicas: [replica(4n), replica(12n, 4)],
   });
@@ -145,8 +145,8 @@ test('the plan warns of a snapshot that contains work which is given up', () => 
 });
 
 describe('if no node reports the progress of its partitions', () => {
-  function adviceWith(look: NodeLook): string {
-    const all = evidence({ looks: [look], sets: [storeWith(OPEN)], stated: { lost: [] } });
+  function adviceWith(look: ObservedNode): string {
+    const all = evidence({ observed: [look], sets: [storeWith(OPEN)], stated: { lost: [] } });
     const { problems } = withoutLost(rebuildSet(all), all);
     return problems.map(({ message }) => message).join('\n');
   }

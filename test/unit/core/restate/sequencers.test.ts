@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { NodeIncarnation, SequencerLook } from '../../../../src/core/restate/evidence.ts';
-import { logletIdOf } from '../../../../src/core/restate/loglets.ts';
+import type { NodeIncarnation, SequencerStatus } from '../../../../src/core/restate/evidence.ts';
+import { makeLogletId } from '../../../../src/core/restate/loglets.ts';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
 import {
   guessedSequencers,
@@ -28,8 +28,8 @@ const chains: Chains = {
     [1, [segment(1, 0, 1n)]],
   ]),
 };
-const all = new Set([logletIdOf(0, 0), logletIdOf(0, 1), logletIdOf(1, 0)]);
-const says = (nodeId: number, logletId: bigint, sequencer?: NodeIncarnation): SequencerLook => ({
+const all = new Set([makeLogletId(0, 0), makeLogletId(0, 1), makeLogletId(1, 0)]);
+const says = (nodeId: number, logletId: bigint, sequencer?: NodeIncarnation): SequencerStatus => ({
   logletId,
   nodeId,
   ...(sequencer !== undefined && { sequencer }),
@@ -41,11 +41,11 @@ describe('who wrote a loglet', () => {
   test('is asked again where the cluster must complete it and nobody told', () => {
     const whole = [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'open 6/6')];
     const short = [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'open 4/4')];
-    const guessedWith = (last: typeof whole, sequencers?: SequencerLook[]) =>
+    const guessedWith = (last: typeof whole, sequencers?: SequencerStatus[]) =>
       guessedSequencers(
         rebuildSet(
           evidence({
-            looks: [waiting(1), waiting(2), waiting(3)],
+            observed: [waiting(1), waiting(2), waiting(3)],
             stored: new Map([
               ['http://n1/', [whole[0] as (typeof whole)[0], copy(0, 1, 'open 6/4')]],
               ['http://n2/', last],
@@ -58,8 +58,8 @@ describe('who wrote a loglet', () => {
       );
     // n2 was told that all is acknowledged: nothing is left to complete.
     expect(guessedWith(whole)).toEqual([]);
-    expect(guessedWith(short)).toEqual([logletIdOf(0, 1)]);
-    expect(guessedWith(short, [says(1, logletIdOf(0, 1), WRITER)])).toEqual([]);
+    expect(guessedWith(short)).toEqual([makeLogletId(0, 1)]);
+    expect(guessedWith(short, [says(1, makeLogletId(0, 1), WRITER)])).toEqual([]);
   });
 
   test('is taken for one that runs no longer: a living one would write on, and be refused', () => {
@@ -70,18 +70,18 @@ describe('who wrote a loglet', () => {
     );
     // n1 slept while the others went on in a second loglet.
     const cache = found('cache', 'the cache of n1');
-    const looks = [live(1, {}), waiting(2), waiting(3)];
-    const [log] = rebuildSet(evidence({ sets: [cache], looks, stored })).logs;
+    const observed = [live(1, {}), waiting(2), waiting(3)];
+    const [log] = rebuildSet(evidence({ sets: [cache], observed, stored })).logs;
     expect(log?.segments[1]?.segment).toMatchObject({ sequencer: { id: 2 } });
   });
 
-  const last = logletIdOf(0, 1);
+  const last = makeLogletId(0, 1);
 
   test('is corrected to what several log-servers know', () => {
     const looks = [says(1, last, WRITER), says(2, last, WRITER), says(3, last)];
     expect(sequencersToCorrect(chains, looks, all)).toEqual(new Map([[last, WRITER]]));
-    expect(sequencersToCorrect(chains, looks, new Set([logletIdOf(1, 0)]))).toEqual(new Map());
-    const first = logletIdOf(0, 0);
+    expect(sequencersToCorrect(chains, looks, new Set([makeLogletId(1, 0)]))).toEqual(new Map());
+    const first = makeLogletId(0, 0);
     const ofFirst = [says(1, first, WRITER), says(2, first, WRITER)];
     expect(sequencersToCorrect(chains, ofFirst, all)).toEqual(new Map([[first, WRITER]]));
   });
@@ -96,7 +96,7 @@ describe('who wrote a loglet', () => {
   });
 
   test('changes in the register, and nothing else does', () => {
-    const corrections = new Map([[logletIdOf(0, 1), WRITER]]);
+    const corrections = new Map([[makeLogletId(0, 1), WRITER]]);
     const changed = withSequencers(chains, corrections);
     expect([...changed.keys()]).toEqual([0]);
     const patched = decodeChains(patchChains(encodeChains(chains), 8, changed));
@@ -118,7 +118,7 @@ describe('who wrote a loglet', () => {
 
   test('is compared only for the loglets in question that both chains list', () => {
     const corrected = { version: 8, logs: withSequencers(chains, new Map([[last, WRITER]])) };
-    expect(sameSequencers(chains, corrected, new Set([logletIdOf(0, 0)]))).toBe(true);
+    expect(sameSequencers(chains, corrected, new Set([makeLogletId(0, 0)]))).toBe(true);
     expect(sameSequencers({ version: 6, logs: new Map() }, corrected, all)).toBe(true);
   });
 });

@@ -29,7 +29,7 @@ const ahead = 2 * FIRST_GUESS;
 
 test.each([
   ['a backup has', { sets: [found('backup', 'backup B', { version: ahead })] }],
-  ['a live node caches', { looks: [live(1, { [CHAINS]: ahead })] }],
+  ['a live node caches', { observed: [live(1, { [CHAINS]: ahead })] }],
 ])('a register that is made lies above the version that %s', (_, given) => {
   const made = asMade(evidence(given), { key: CHAINS, content: { kind: 'lifted', value }, from: 'a test' });
   expect(made.version).toBeGreaterThan(ahead);

@@ -27,11 +27,11 @@ test('three partitions get the key ranges that Restate gives them', () => {
 test('a partition whose log was not found still counts when a later log or a data directory shows it', () => {
   const stored = everywhere({ 0: ['open 5/5'], 2: ['open 5/5'] });
   expect(partitionsIn(rebuilt({ stored })).map(({ id }) => id)).toEqual([0, 1, 2]);
-  const looks = [1, 2, 3].map((id) => ({
+  const observed = [1, 2, 3].map((id) => ({
     ...waiting(id),
     marker: { ...waiting(id).marker, partitions: [4] },
   }));
-  expect(partitionsIn(rebuilt({ stored, looks }))).toHaveLength(5);
+  expect(partitionsIn(rebuilt({ stored, observed }))).toHaveLength(5);
 });
 
 test('--partitions overrides the count, but not with fewer partitions than were found', () => {

@@ -3,9 +3,9 @@ import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { LocalRestateHands } from '../../../../src/engines/restate/local.ts';
+import { LocalNodeControl } from '../../../../src/engines/restate/local.ts';
 import { readMarker } from '../../../../src/engines/restate/marker.ts';
-import { OperatorRestateHands } from '../../../../src/engines/restate/processControl.ts';
+import { OperatorNodeControl } from '../../../../src/engines/restate/processControl.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { realClock } from '../../../support/realClock.ts';
 
@@ -62,11 +62,11 @@ const reporter = {
 };
 
 const RUNNERS = [
-  ['vlog-dr', () => new LocalRestateHands([], { runDir: dir, clock: realClock })],
+  ['vlog-dr', () => new LocalNodeControl([], { runDir: dir, clock: realClock })],
   [
     'the printed command',
     () =>
-      new OperatorRestateHands([], {
+      new OperatorNodeControl([], {
         processControl: { kind: 'systemd', unit: 'restate' },
         reporter,
         clock: realClock,

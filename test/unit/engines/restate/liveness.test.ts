@@ -19,7 +19,7 @@ async function findSigns(
     aliveAccordingTo: async () => [1],
     ...makeDeps(() => clock.now() - start),
   };
-  const signs = await findSignsOfLife(deps, (await cluster.look()).map(change));
+  const signs = await findSignsOfLife(deps, (await cluster.observe()).map(change));
   return signs.map(({ nodeId, sign }) => `N${nodeId} ${sign}`);
 }
 

@@ -6,7 +6,7 @@ import { findLiftedFreezes, type RebuiltRegister } from '../../../../src/core/re
 import { CHAINS, NODES, PARTITIONS, RULES, SCHEMA, type Value } from '../../../../src/core/restate/values.ts';
 import { patchFeatures, patchFreeze, registerValue } from '../../../../src/engines/restate/format/encode.ts';
 import { decodeValue, encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import { decodeSet } from '../../../../src/engines/restate/look.ts';
+import { decodeSet } from '../../../../src/engines/restate/observeLogs.ts';
 import { everywhere, evidence, FINGERPRINT, live } from '../../../support/restate/evidence.ts';
 
 /** Registers with every setting that an operator can make, and at each level a field of a later Restate version. */
@@ -152,7 +152,7 @@ describe('a recovery changes only the fields that it means to', () => {
 
   const withLost = evidence({
     sets: [set],
-    looks: [live(1, {})],
+    observed: [live(1, {})],
     stored: everywhere({ 0: ['open 10/10'] }, [1]),
     replicas: [
       { partitionId: 0, node: { id: 1, generation: 1 }, leads: false, replay: 'active', appliedLsn: 9n },

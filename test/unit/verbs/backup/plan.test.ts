@@ -7,7 +7,7 @@ import { aChain, chainVersions } from '../../../support/chains.ts';
 
 describe('what a prune deletes', () => {
   const versions = (taken: readonly number[], kind: 'snapshot' | 'gap' = 'snapshot') =>
-    taken.map((takenAt, place) => ({ version: place + 1, kind, takenAt }));
+    taken.map((takenAt, index) => ({ version: index + 1, kind, takenAt }));
   const deleted = (taken: readonly number[], retention: { keep: number; keepFrom?: number }) =>
     planPrune(versions(taken), retention).map(({ version }) => version);
 

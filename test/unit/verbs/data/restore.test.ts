@@ -14,7 +14,7 @@ import { LogArchive } from '../../../../src/repository/data/LogArchive.ts';
 import type { Repository } from '../../../../src/repository/Repository.ts';
 import { assess } from '../../../../src/verbs/assess/native/assess.ts';
 import { applyRestore } from '../../../../src/verbs/restore/log/apply.ts';
-import { restorePlanOf } from '../../../../src/verbs/restore/log/observe.ts';
+import { observeAndPlan } from '../../../../src/verbs/restore/log/observe.ts';
 import { verify } from '../../../../src/verbs/verify/command.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, texts } from '../../../support/cluster.ts';
 import { around, Killed, Life } from '../../../support/faults.ts';
@@ -53,7 +53,7 @@ async function twoSegments(): Promise<Scene & { readonly all: readonly string[] 
   const world = await TestCluster.start({ servers: 9 });
   const log = world.client();
   await log.reconfigure({ servers: ['s1', 's2', 's3'].map(serverId) });
-  const all = Array.from({ length: 12 }, (_, place) => `e${place}`);
+  const all = Array.from({ length: 12 }, (_, index) => `e${index}`);
   for (const text of all.slice(0, 6)) await log.append(payloads(text));
   await log.reconfigure({ servers: ['s4', 's5', 's6'].map(serverId) });
   for (const text of all.slice(6)) await log.append(payloads(text));
@@ -66,7 +66,7 @@ const none = new Set<never>();
 const accepting = new Set([LOG]);
 
 async function restored({ world, deps }: Scene, accept: ReadonlySet<typeof LOG> = none) {
-  const plan = await restorePlanOf(deps, LOG, accept);
+  const plan = await observeAndPlan(deps, LOG, accept);
   const { journal } = memoryJournal({ runId: 'run', clock: world.clock });
   const done = plan.decision === 'apply' ? await applyRestore({ ...deps, plan, journal }) : undefined;
   return { plan, done };
@@ -173,7 +173,7 @@ test('a restore killed at any call ends, when it is run again, as one that was n
     const scene = await twoSegments();
     await backupData(scene.deps, [LOG]);
     kill(scene, ...HOLDERS);
-    const plan = await restorePlanOf(scene.deps, LOG, accepting);
+    const plan = await observeAndPlan(scene.deps, LOG, accepting);
     const life = new Life(calls === 0 ? 1_000_000 : calls, calls % 2 === 0);
     const dying = seen(scene.world, (port) => life.of(port));
     const clock = scene.world.clock;
@@ -214,7 +214,7 @@ test('a last loglet without servers is ended where the backup ends, and only whe
   await backupData(scene.deps, [LOG]);
   await scene.world.client().append(payloads('acknowledged after the backup'));
   kill(scene, ...HOLDERS);
-  const refused = await restorePlanOf(scene.deps, LOG, none);
+  const refused = await observeAndPlan(scene.deps, LOG, none);
   expect(refused).toMatchObject({ decision: 'refuse', verdict: 'partial', needs: ['--accept-loss 1'] });
   expect(refused.problems.join(' ')).toContain('acknowledged from 12 on');
   const { plan } = await restored(scene, accepting);
@@ -239,7 +239,7 @@ test('what servers acknowledged after the plan, which did not reach them, is not
     }),
   );
   const cut = { ...scene.deps, cluster: { ...scene.deps.cluster, logServers } };
-  const plan = await restorePlanOf(cut, LOG, accepting);
+  const plan = await observeAndPlan(cut, LOG, accepting);
   expect(plan.decision).toBe('apply');
   await scene.world.client().append(payloads('acknowledged since'));
   const { journal } = memoryJournal({ runId: 'run', clock: scene.world.clock });
@@ -256,7 +256,7 @@ test('what was not backed up is named to the position, and needs consent', async
     if (key.includes('/segments/')) await scene.world.repository.delete(key);
   await scene.world.repository.delete(await objectAt(scene, 2));
   kill(scene, 's1', 's2', 's3');
-  const refused = await restorePlanOf(scene.deps, LOG, none);
+  const refused = await observeAndPlan(scene.deps, LOG, none);
   const [first] = refused.segments;
   expect(first?.left).toEqual([{ from: 2n, to: 4n }]);
   expect(refused).toMatchObject({ decision: 'refuse', needs: ['--accept-loss 1'] });
@@ -302,10 +302,10 @@ test('a damaged object is never used: before the restore it is a loss, after it 
   const key = await objectAt(scene, 2);
   const sound = await repository.get(key);
   if (sound === undefined) throw new Error('no object');
-  const damaged = Uint8Array.from(sound, (byte, place) => (place === sound.length - 1 ? byte ^ 1 : byte));
+  const damaged = Uint8Array.from(sound, (byte, index) => (index === sound.length - 1 ? byte ^ 1 : byte));
   await repository.put(key, damaged);
   expect((await verifyData(scene.deps.archive, LOG)).problems).toMatchObject([{ id: key }]);
-  const plan = await restorePlanOf(scene.deps, LOG, none);
+  const plan = await observeAndPlan(scene.deps, LOG, none);
   expect(plan.segments[0]).toMatchObject({ left: [{ from: 2n, to: 4n }], damaged: [key] });
   await repository.put(key, sound);
   await restored(scene);
@@ -330,8 +330,8 @@ test('a second object that holds other entries for the same positions is not cho
     const logletId = (await scene.world.metaStore.get(LOG))?.segments[1]?.logletId;
     if (logletId === undefined) throw new Error('no segment');
     const payload = Buffer.from('forged');
-    const forged = Array.from({ length: Number(to - from) }, (_, place) => ({
-      position: from + BigInt(place),
+    const forged = Array.from({ length: Number(to - from) }, (_, index) => ({
+      position: from + BigInt(index),
       payload,
       crc: crc32c(payload),
     }));
@@ -347,7 +347,7 @@ test('an object that came after the plan is read before it is named', async () =
   const scene = await twoSegments();
   await backupData(scene.deps, [LOG]);
   kill(scene, 's1', 's2', 's3');
-  const plan = await restorePlanOf(scene.deps, LOG, none);
+  const plan = await observeAndPlan(scene.deps, LOG, none);
   // Another backer cuts larger objects, and one of them is damaged on its way.
   const [{ logletId = undefined } = {}] = plan.segments;
   if (logletId === undefined) throw new Error('no segment');
@@ -362,7 +362,7 @@ test('an object that came after the plan is read before it is named', async () =
   const sound = (await repository.get(key)) ?? new Uint8Array();
   await repository.put(
     key,
-    Uint8Array.from(sound, (byte, place) => (place === sound.length - 1 ? byte ^ 1 : byte)),
+    Uint8Array.from(sound, (byte, index) => (index === sound.length - 1 ? byte ^ 1 : byte)),
   );
   const apply = async () => {
     const { journal } = memoryJournal({ runId: 'run', clock: scene.world.clock });

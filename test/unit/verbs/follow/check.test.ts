@@ -5,7 +5,7 @@ import { RestorePoints } from '../../../../src/repository/snapshots/restorePoint
 import { Snapshots } from '../../../../src/repository/snapshots/Snapshots.ts';
 import { Follower } from '../../../../src/verbs/backup/follow/follow.ts';
 import { Alarms, LogFollower } from '../../../../src/verbs/backup/follow/log.ts';
-import { metricsOf } from '../../../../src/verbs/backup/follow/metrics.ts';
+import { listMetrics } from '../../../../src/verbs/backup/follow/metrics.ts';
 import { PointKeeper } from '../../../../src/verbs/backup/follow/points.ts';
 import {
   type Alarm,
@@ -29,7 +29,7 @@ async function following() {
   const chainCache = new MemoryChainCache();
   const cluster = operationsOn(await TestCluster.empty(), { metaStore, chainCache });
   const snapshots = new Snapshots({ repository: new MemoryRepository(), ...fixedParts });
-  const deps: FollowDeps = { cluster, snapshots, options: FOLLOW_DEFAULTS, tell: () => {} };
+  const deps: FollowDeps = { cluster, snapshots, options: FOLLOW_DEFAULTS, emit: () => {} };
   const alarms = new Alarms(() => {});
   const parts = { alarms, isUnsafe: false, status: newLogStatus(LOG) };
   const follower = new LogFollower(deps, parts);
@@ -60,9 +60,9 @@ test('a restore point that fails is in the status and the metrics of the followe
   const { clock, reporter } = cluster;
   const repository = new MemoryRepository();
   const snapshots = new Snapshots({ repository, ...fixedParts });
-  const tell = () => {};
+  const emit = () => {};
   const follower = new Follower(
-    { cluster, snapshots, options: FOLLOW_DEFAULTS, tell },
+    { cluster, snapshots, options: FOLLOW_DEFAULTS, emit },
     await repository.probe(),
   );
   const stop = new AbortController();
@@ -71,9 +71,9 @@ test('a restore point that fails is in the status and the metrics of the followe
     setImmediate(() => stop.abort());
     throw new PortError('unavailable', { subject: 'put', message: 'no bucket' });
   };
-  const parts = { points, clock, reporter, tell, make, alarms: follower.alarms };
+  const parts = { points, clock, reporter, emit, make, alarms: follower.alarms };
   await new PointKeeper(parts, { everyMs: 60_000, keep: 1, keepMs: 0 }).run(stop.signal);
-  const alarms = metricsOf(follower.status(), clock.now()).find(({ name }) => name === 'vlog_dr_alarms');
+  const alarms = listMetrics(follower.status(), clock.now()).find(({ name }) => name === 'vlog_dr_alarms');
   expect(alarms?.samples).toContainEqual({ labels: { kind: 'restorePointFailing' }, value: 1 });
 });
 
@@ -90,7 +90,7 @@ test('what moves is backed up before all registers are looked at again, and so i
     snapshots: new Snapshots({ repository, ...fixedParts }),
     // Longer than a test may take.
     options: { ...FOLLOW_DEFAULTS, checkMs: 3_600_000, assessMs: 0 },
-    tell: (event) => event.event === 'snapshot' && seen.get(`snapshot ${event.version}`)?.(),
+    emit: (event) => event.event === 'snapshot' && seen.get(`snapshot ${event.version}`)?.(),
   };
   let checks = 0;
   let checkedAll = () => {};

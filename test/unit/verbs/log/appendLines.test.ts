@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/core/limits.ts';
-import { appendAll, linesOf, untilInterrupted } from '../../../../src/verbs/log/appendLines.ts';
+import { appendAll, splitLines, untilInterrupted } from '../../../../src/verbs/log/appendLines.ts';
 import { TestCluster } from '../../../support/cluster.ts';
 
 test('a stream without line ends is refused before it fills the memory', async () => {
@@ -11,7 +11,7 @@ test('a stream without line ends is refused before it fills the memory', async (
       yield new Uint8Array(LIMITS.entryBytes);
     }
   };
-  await expect(linesOf(endless()).next()).rejects.toMatchObject({ code: 'E_USAGE' });
+  await expect(splitLines(endless()).next()).rejects.toMatchObject({ code: 'E_USAGE' });
   expect(taken).toBe(9);
 });
 

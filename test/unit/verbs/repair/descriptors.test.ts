@@ -3,7 +3,7 @@ import { lastSegment } from '../../../../src/core/chain.ts';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { serverId } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
-import { lookAt } from '../../../../src/engines/native/clusterState.ts';
+import { observeCluster } from '../../../../src/engines/native/clusterState.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { assess } from '../../../../src/verbs/assess/native/assess.ts';
 import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
@@ -12,7 +12,10 @@ import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 
 async function repair(ops: Cluster) {
-  const plan = planRepair({ cluster: { id: ops.clusterId, name: ops.name }, look: await lookAt(ops) });
+  const plan = planRepair({
+    cluster: { id: ops.clusterId, name: ops.name },
+    observed: await observeCluster(ops),
+  });
   const { journal } = memoryJournal({ runId: ops.random.ulid(), clock: ops.clock });
   return { plan, result: await applyRepair({ cluster: ops, plan, journal }) };
 }

@@ -4,17 +4,17 @@ import { zoneOf } from '../../../../src/core/durability.ts';
 import { NO_EVIDENCE } from '../../../../src/core/evidence.ts';
 import { type ServerId, serverId } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
-import { lookAt } from '../../../../src/engines/native/clusterState.ts';
+import { observeCluster } from '../../../../src/engines/native/clusterState.ts';
 import type { LogServer } from '../../../../src/log/LogServer.ts';
 import { encodePlanFile } from '../../../../src/plans/file.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { applyAdmit, planAdmit } from '../../../../src/verbs/admit/apply.ts';
-import { lookAtAdmit } from '../../../../src/verbs/admit/observe.ts';
+import { observeAdmit } from '../../../../src/verbs/admit/observe.ts';
 import { assess } from '../../../../src/verbs/assess/native/assess.ts';
 import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import type { RepairPlan } from '../../../../src/verbs/repair/native/schema.ts';
 import { applyRetire, planRetire } from '../../../../src/verbs/retire/apply.ts';
-import { lookAtRetire } from '../../../../src/verbs/retire/observe.ts';
+import { observeRetire } from '../../../../src/verbs/retire/observe.ts';
 import { decodePlanFile } from '../../../../src/verbs/runs/savedPlans.ts';
 import { verify } from '../../../../src/verbs/verify/command.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts, type World } from '../../../support/cluster.ts';
@@ -45,9 +45,9 @@ const chainOf = async (cluster: TestCluster) => {
 const newJournal = ({ random, clock }: Cluster) => memoryJournal({ runId: random.ulid(), clock });
 
 async function planned(ops: Cluster, ...replace: string[]): Promise<RepairPlan> {
-  const look = await lookAt(ops);
+  const observed = await observeCluster(ops);
   const cluster = { id: ops.clusterId, name: ops.name };
-  const plan = planRepair({ cluster, look, replace: replace.map(serverId) });
+  const plan = planRepair({ cluster, observed, replace: replace.map(serverId) });
   return decodePlanFile('plan.json', encodePlanFile({ plan, evidence: NO_EVIDENCE })).plan as RepairPlan;
 }
 
@@ -68,7 +68,7 @@ function wipe(cluster: TestCluster, id: ServerId | string): void {
 }
 
 async function admit(ops: Cluster, id: string): Promise<void> {
-  const plan = planAdmit(await lookAtAdmit(ops, serverId(id)));
+  const plan = planAdmit(await observeAdmit(ops, serverId(id)));
   await applyAdmit({ cluster: ops, plan, journal: newJournal(ops).journal });
 }
 
@@ -271,7 +271,7 @@ test('a server may be retired once others have copies of what it alone held', as
   if (holder === undefined) throw new Error('no holder');
   await cluster.client().reconfigure({ exclude: [holder.serverId] });
   const consent = { acceptLoss: new Set<never>(), destroyed: false };
-  const retiring = async () => planRetire(await lookAtRetire(ops, holder.serverId, consent));
+  const retiring = async () => planRetire(await observeRetire(ops, holder.serverId, consent));
   expect((await retiring()).logs[0]?.onlyHere).toEqual([{ from: 0n, to: 2n }]);
   await repair(ops, holder.serverId);
   expect((await retiring()).logs[0]?.onlyHere).toEqual([]);
@@ -283,7 +283,7 @@ test('what was given up already is not asked for again when a server is retired'
   if (segment === undefined) throw new Error('no segment');
   for (const { disk } of cluster.servers.values()) disk.damage(segment.logletId, 0n);
   const consent = { acceptLoss: new Set<never>(), destroyed: false };
-  const retiring = async () => planRetire(await lookAtRetire(ops, serverId('s1'), consent));
+  const retiring = async () => planRetire(await observeRetire(ops, serverId('s1'), consent));
   await verify(ops);
   expect((await retiring()).needs).toEqual(['--accept-loss 1']);
   await verify(ops, { release: true, acceptLoss: () => new Set([LOG]) });
@@ -300,7 +300,7 @@ test('what was given up and came back is read by `verify` again', async () => {
   await cluster.client().reconfigure();
   await repair(ops, gone.serverId);
   const consent = { acceptLoss: new Set([LOG]), destroyed: true };
-  const plan = planRetire(await lookAtRetire(ops, gone.serverId, consent));
+  const plan = planRetire(await observeRetire(ops, gone.serverId, consent));
   await applyRetire({ cluster: ops, plan, journal: newJournal(ops).journal });
   await verify(ops, { release: true, acceptLoss: (logs) => new Set(logs) });
   disk.restart();
@@ -320,7 +320,7 @@ test('what only a silent server has can be mended by its return alone, or be giv
   expect(await codes(ops)).toEqual(['SEGMENT_UNREADABLE', 'SERVER_UNREACHABLE']);
   expect((await assess(ops)).next).toBeNull();
   const consent = { acceptLoss: new Set<never>(), destroyed: false };
-  const plan = planRetire(await lookAtRetire(ops, gone.serverId, consent));
+  const plan = planRetire(await observeRetire(ops, gone.serverId, consent));
   expect(plan.needs).toEqual(['--destroyed', '--accept-loss 1']);
   expect(plan.problems.join(' ')).not.toContain('repair');
 });

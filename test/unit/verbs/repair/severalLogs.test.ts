@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { logId, serverId } from '../../../../src/core/ids.ts';
-import { lookAt } from '../../../../src/engines/native/clusterState.ts';
+import { observeCluster } from '../../../../src/engines/native/clusterState.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { applyAdmit, planAdmit } from '../../../../src/verbs/admit/apply.ts';
-import { lookAtAdmit } from '../../../../src/verbs/admit/observe.ts';
+import { observeAdmit } from '../../../../src/verbs/admit/observe.ts';
 import { assess } from '../../../../src/verbs/assess/native/assess.ts';
 import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../../support/cluster.ts';
@@ -25,11 +25,14 @@ it.each([2n, 3n, 4n])(
     cluster.server('s1').wipe();
     cluster.server('s1').restart();
     const journal = () => memoryJournal({ runId: ops.random.ulid(), clock: ops.clock }).journal;
-    const admit = planAdmit(await lookAtAdmit(ops, serverId('s1')));
+    const admit = planAdmit(await observeAdmit(ops, serverId('s1')));
     await applyAdmit({ cluster: ops, plan: admit, journal: journal() });
     for (const log of logs) await log.reconfigure();
 
-    const plan = planRepair({ cluster: { id: ops.clusterId, name: ops.name }, look: await lookAt(ops) });
+    const plan = planRepair({
+      cluster: { id: ops.clusterId, name: ops.name },
+      observed: await observeCluster(ops),
+    });
     expect(plan.logs).toHaveLength(3);
     await logs[1]?.trim(to);
     const result = await applyRepair({ cluster: ops, plan, journal: journal() });

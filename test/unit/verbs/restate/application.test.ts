@@ -9,12 +9,12 @@ import { encodePartitionTable } from '../../../../src/engines/restate/format/enc
 import { decodeRecord } from '../../../../src/engines/restate/format/envelope.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { runProcedure } from '../../../../src/plans/steps.ts';
-import type { KeptInput } from '../../../../src/verbs/rebuild-metastore/restate/again.ts';
 import { applicationSteps } from '../../../../src/verbs/rebuild-metastore/restate/application.ts';
 import {
   describeApplication,
   needsAttention,
 } from '../../../../src/verbs/rebuild-metastore/restate/applicationText.ts';
+import type { SavedInput } from '../../../../src/verbs/rebuild-metastore/restate/replan.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
 const partitions = equalRanges(2);
@@ -82,7 +82,7 @@ async function check({
   const clock = new VirtualClock();
   const table = { version: 1, bytes: encodePartitionTable({ version: 1, partitions }) };
   const input = {
-    parts: { cluster },
+    deps: { cluster },
     clock,
     journal: memoryJournal({ runId: 'run', clock }).journal,
     keep: { load: async () => new Map([[PARTITIONS, table]]) },
@@ -92,7 +92,7 @@ async function check({
       unknowns: [],
       logs: [{ logId: '0', fillers: { count: 0n } }],
     },
-  } as unknown as KeptInput;
+  } as unknown as SavedInput;
   const result = await runProcedure(
     applicationSteps(
       input.plan,

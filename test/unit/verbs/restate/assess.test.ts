@@ -3,7 +3,7 @@ import { toJson } from '../../../../src/core/codec/common.ts';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { withheld } from '../../../../src/core/restate/atPoint.ts';
-import type { NodeHands, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import { SetBackups } from '../../../../src/repository/registerSets.ts';
 import { assessmentPage } from '../../../../src/verbs/assess/page/page.ts';
 import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
@@ -19,13 +19,13 @@ import {
 } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
-const hands = { hands: 'operator', places: [] } as unknown as NodeHands;
+const processControl = { controlledBy: 'operator', locations: [] } as unknown as NodeControl;
 const HELD = { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [exists(1n, 9n)] };
 
 async function assess(standing: Partial<Standing>, backups?: SetBackups) {
   const cluster = standingCluster({ held: HELD, tail: 10n, ...standing });
   const assessment = await assessRestate(
-    { name: 'lab', cluster, hands, ...(backups && { backups }) },
+    { name: 'lab', cluster, processControl, ...(backups && { backups }) },
     new VirtualClock(),
   );
   // What `vlog-dr schema assess` promises.
@@ -46,7 +46,7 @@ describe('assess, of a Restate cluster', () => {
       throw new PortError('unavailable', { subject: 'GetLogletInfo', message: 'too late' });
     };
     const cluster = { ...standingCluster({ held: HELD, tail: 10n }), copies: slow };
-    const { findings } = await assessRestate({ name: 'lab', cluster, hands }, new VirtualClock());
+    const { findings } = await assessRestate({ name: 'lab', cluster, processControl }, new VirtualClock());
     expect(findings.filter(({ severity }) => severity === 'critical')).toEqual([]);
     const untold = { code: 'LOG_NOT_WRITABLE', next: nextCommand('assess') };
     expect(findings).toContainEqual(expect.objectContaining(untold));
@@ -62,7 +62,7 @@ describe('assess, of a Restate cluster', () => {
     const copy = { partitionId: 0, node: { id: 2, generation: 1 }, leads: false, appliedLsn: 4n };
     const replicas = async () => [{ ...copy, replay: clock.now() < caughtUpAt ? 'catching_up' : 'active' }];
     const cluster = { ...standingCluster({ held: HELD, tail: 10n, ...standing }), replicas };
-    const { findings } = await assessRestate({ name: 'lab', cluster, hands }, clock);
+    const { findings } = await assessRestate({ name: 'lab', cluster, processControl }, clock);
     const short = findings.filter(({ code }) => code === 'SEGMENT_UNDER_REPLICATED');
     expect(short.map(({ next }) => next)).toEqual(advice);
   });
@@ -83,7 +83,7 @@ describe('assess, of a Restate cluster', () => {
     const filling = { code: 'METASTORE_FILLING', message: expect.stringContaining(says) };
     expect(findings).toContainEqual(expect.objectContaining(filling));
     const cluster = standingCluster({ held: HELD, tail: 10n, room });
-    const checks = await examineRestate({ cluster, hands, expected: { name: 'lab' } });
+    const checks = await examineRestate({ cluster, processControl, expected: { name: 'lab' } });
     expect(checks).toContainEqual(
       expect.objectContaining({ state: 'warning', detail: expect.stringContaining(says) }),
     );
@@ -117,7 +117,7 @@ describe('assess, of a Restate cluster', () => {
     const parts = {
       name: 'lab',
       cluster: standingCluster({ held: HELD, tail: 10n, state: 'sealed' }),
-      hands,
+      processControl,
     };
     const clock = new VirtualClock();
     void clock.sleep(1_000).then(() => {
@@ -136,13 +136,13 @@ describe('assess, of a Restate cluster', () => {
     };
     const looks = [sealed.copies, untold];
     let copies = well.copies;
-    const look = async () => {
+    const observe = async () => {
       await clock.sleep(6_000);
       copies = looks.shift() ?? well.copies;
-      return await well.look();
+      return await well.observe();
     };
-    const cluster: RestateCluster = { ...well, look, copies: (...asked) => copies(...asked) };
-    const { logs } = await assessRestate({ name: 'lab', cluster, hands }, clock);
+    const cluster: RestateCluster = { ...well, observe, copies: (...asked) => copies(...asked) };
+    const { logs } = await assessRestate({ name: 'lab', cluster, processControl }, clock);
     expect(logs).toMatchObject([{ writable: true }]);
   });
 
@@ -154,8 +154,11 @@ describe('assess, of a Restate cluster', () => {
     const joinedAt = clock.now() + joinedAfter;
     const well = standingCluster({ held: HELD, tail: 10n });
     const joining = standingCluster({ held: HELD, tail: 10n, waiting: [2, 3] });
-    const look = () => (clock.now() < joinedAt ? joining : well).look();
-    const { logs } = await assessRestate({ name: 'lab', cluster: { ...well, look }, hands }, clock);
+    const observe = () => (clock.now() < joinedAt ? joining : well).observe();
+    const { logs } = await assessRestate(
+      { name: 'lab', cluster: { ...well, observe }, processControl },
+      clock,
+    );
     expect(logs).toMatchObject([{ taking }]);
   });
 

@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest';
 import type { Segment } from '../../../../src/core/restate/values.ts';
 import { planCopies } from '../../../../src/verbs/repair/restate/apply.ts';
 import { copiesOf, newSegments, thinLogs, withoutThin } from '../../../../src/verbs/repair/restate/copies.ts';
-import type { CopiesSituation } from '../../../../src/verbs/repair/restate/observe.ts';
+import type { CopiesState } from '../../../../src/verbs/repair/restate/observe.ts';
 import { node, segment } from '../../../support/restate/evidence.ts';
 
 const ONE = { node: 1 };
 const TWO = { node: 2 };
 
 /** Of three nodes two were given up: the log was ended, and goes on with a copy on the one that is left. */
-function afterLostMajority(joined: readonly number[], last: Partial<Segment> = {}): CopiesSituation {
+function afterLostMajority(joined: readonly number[], last: Partial<Segment> = {}): CopiesState {
   const lost = [2, 3].map((id) => ({ ...node(id), storageState: 'disabled' as const }));
   const chain = [segment(0, 0, 1n), { ...segment(0, 1, 40n), replication: ONE, nodeset: [1], ...last }];
   return {
@@ -56,8 +56,7 @@ describe('a Restate cluster that lost copies', () => {
   it('gives up no node that answers, and none that may have records alone', () => {
     const nodes = [1, 2, 3].map((id) => node(id));
     const sound = { ...afterLostMajority([]), nodes, answering: new Set([1, 2]) };
-    const planned = (replace: string[], situation: CopiesSituation = sound) =>
-      planCopies(situation, { replace });
+    const planned = (replace: string[], state: CopiesState = sound) => planCopies(state, { replace });
     expect(planned(['n3'])).toMatchObject({ decision: 'apply', replace: [{ id: 'N3', name: 'n3' }] });
     expect(planned(['n2']).problems.join()).toContain('n2 answers');
     expect(planned(['n4']).problems.join()).toContain('There is no node n4');
@@ -73,7 +72,7 @@ describe('a Restate cluster that lost copies', () => {
   it('gives up one node after the other: what is in a snapshot has to be on no log-server', () => {
     const chain = [segment(0, 0, 1n), { ...segment(0, 1, 40n), nodeset: [2, 3, 4] }];
     const lost = { ...node(1), storageState: 'disabled' as const };
-    const next: CopiesSituation = {
+    const next: CopiesState = {
       ...afterLostMajority([], {}),
       nodes: [lost, ...[2, 3, 4, 5].map((id) => node(id))],
       answering: new Set([3, 4, 5]),
@@ -119,8 +118,8 @@ describe('a Restate cluster that lost copies', () => {
   });
 
   it('trims up to a snapshot of this run, although the replicas report an older one that is retained', () => {
-    const situation = { ...afterLostMajority([4]), replicas: [{ ...replica(1), archivedLsn: 30n }] };
-    expect(thinLogs(situation, new Map([[0, 39n]]))).toEqual([{ logId: 0, end: 40n, archived: 39n }]);
+    const state = { ...afterLostMajority([4]), replicas: [{ ...replica(1), archivedLsn: 30n }] };
+    expect(thinLogs(state, new Map([[0, 39n]]))).toEqual([{ logId: 0, end: 40n, archived: 39n }]);
   });
 
   it('drops segments from a chain only if the snapshot has all their records, and a loglet is left', () => {

@@ -21,7 +21,7 @@ async function extensionsOf(chain: readonly Segment[]): Promise<ExtendRequest[]>
       proveWritable: async () => undefined,
       versions: async () => new Map([...registers].map(([key, { version }]) => [key, version])),
     },
-    look: async () => [
+    observe: async () => [
       ...[1, 2].map((id) => ({
         answer: { kind: 'answered', ident: { node: { id, generation: 1 } }, caches: registers },
       })),

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { toJson } from '../../../../src/core/codec/common.ts';
 import type { RegisterSet } from '../../../../src/core/registerSet.ts';
-import type { NodeEvidence, ReplicaLook } from '../../../../src/core/restate/evidence.ts';
+import type { NodeEvidence, ReplicaStatus } from '../../../../src/core/restate/evidence.ts';
 import { CHAINS, NODES } from '../../../../src/core/restate/values.ts';
-import type { NodeHands, NodePlace, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import { encodeChains, encodeNodes } from '../../../../src/engines/restate/format/encode.ts';
 import { encodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { assertOneRestateCluster } from '../../../../src/engines/restate/identity.ts';
@@ -27,20 +27,20 @@ const HELD = { 1: RECORDS, 2: RECORDS, 3: RECORDS };
 
 interface Scene extends Partial<Standing> {
   readonly override?: (cluster: RestateCluster, clock: VirtualClock) => Partial<RestateCluster>;
-  readonly places?: readonly NodePlace[];
+  readonly locations?: readonly NodeLocation[];
   readonly partitionSnapshots?: Repository;
 }
 
-async function assess({ override, places = [], partitionSnapshots, ...standing }: Scene) {
+async function assess({ override, locations = [], partitionSnapshots, ...standing }: Scene) {
   const clock = new VirtualClock();
   const plain = standingCluster({ held: HELD, tail: 100n, ...standing });
   const cluster = { ...plain, ...override?.(plain, clock) };
-  const hands = { hands: 'operator', places } as unknown as NodeHands;
+  const processControl = { controlledBy: 'operator', locations } as unknown as NodeControl;
   const parts = {
     name: 'lab',
     fingerprint: FINGERPRINT,
     cluster,
-    hands,
+    processControl,
     ...(partitionSnapshots && { partitionSnapshots }),
   };
   const assessment = await assessRestate(parts, clock);
@@ -50,7 +50,7 @@ async function assess({ override, places = [], partitionSnapshots, ...standing }
     assessment,
     warnings: [...new Set(warnings.map(({ code }) => code))],
     finding: (code: string) => findings.find((one) => one.code === code),
-    doctor: () => examineRestate({ cluster, hands, expected: { name: 'lab' } }),
+    doctor: () => examineRestate({ cluster, processControl, expected: { name: 'lab' } }),
   };
 }
 
@@ -60,8 +60,8 @@ function answering(
   change: (answer: NodeEvidence['answer']) => NodeEvidence['answer'],
 ) {
   return (cluster: RestateCluster): Partial<RestateCluster> => ({
-    look: async () =>
-      (await cluster.look()).map((look, index) =>
+    observe: async () =>
+      (await cluster.observe()).map((look, index) =>
         ids.includes(index + 1) ? { ...look, answer: change(look.answer) } : look,
       ),
   });
@@ -120,7 +120,7 @@ describe('a log-server that has stopped storing', () => {
 
 describe('the replicas of a partition', () => {
   const follower =
-    (state: (elapsedMs: number) => Partial<ReplicaLook>) =>
+    (state: (elapsedMs: number) => Partial<ReplicaStatus>) =>
     (cluster: RestateCluster, clock: VirtualClock) => {
       const start = clock.now();
       const replicas = async () =>
@@ -131,7 +131,7 @@ describe('the replicas of a partition', () => {
     };
   const neverStarts = follower(() => ({ replay: 'starting', appliedLsn: 0n }));
 
-  test.each<[string, (elapsedMs: number) => Partial<ReplicaLook>]>([
+  test.each<[string, (elapsedMs: number) => Partial<ReplicaStatus>]>([
     ['lags but advances', (ms) => ({ appliedLsn: 10n + BigInt(ms) / 1_000n })],
     ['catches up slowly', (ms) => ({ replay: 'catching_up', appliedLsn: BigInt(ms) / 1_000n })],
     ['starts within seconds', (ms) => (ms < 4_000 ? { replay: 'starting', appliedLsn: 0n } : {})],
@@ -247,8 +247,8 @@ describe('the identity behind an address', () => {
   const foreign = answering([1], (answer) => (answer.kind === 'answered' ? { ...answer, caches } : answer));
 
   test('a renamed node is pointed to its old directory', async () => {
-    const places = [{ name: 'n1', address: 'http://n1', dataDir: '/data/n1' }];
-    const { finding } = await assess({ places, override: foreign });
+    const locations = [{ name: 'n1', address: 'http://n1', dataDir: '/data/n1' }];
+    const { finding } = await assess({ locations, override: foreign });
     expect(finding('WRONG_CLUSTER')?.message).toMatch(/`node-name` f00d.*\/data\/n1/);
   });
 
@@ -257,7 +257,10 @@ describe('the identity behind an address', () => {
       settings: async () => [
         { nodeId: 1, etcd: [], metadataAddresses: ['http://n1', 'http://n9', 'http://localhost:5122'] },
       ],
-      lookAt: async (address) => ({ ...((await foreign(cluster).look?.())?.[0] as NodeEvidence), address }),
+      observeNode: async (address) => ({
+        ...((await foreign(cluster).observe?.())?.[0] as NodeEvidence),
+        address,
+      }),
     });
     const { assessment } = await assess({ override });
     const split = assessment.findings.filter(({ code }) => code === 'WRONG_CLUSTER');
@@ -265,7 +268,7 @@ describe('the identity behind an address', () => {
   });
 
   test('commands that write refuse addresses that lead to two clusters', async () => {
-    const looks = (await foreign(standingCluster({ held: HELD, tail: 100n })).look?.()) ?? [];
+    const looks = (await foreign(standingCluster({ held: HELD, tail: 100n })).observe?.()) ?? [];
     expect(() => assertOneRestateCluster(looks)).toThrow('2 different clusters');
     expect(() => assertOneRestateCluster(looks.slice(1))).not.toThrow();
   });
@@ -275,8 +278,10 @@ describe('the identity behind an address', () => {
     ['has moved', 'n3', 'n3 has moved from http://old to http://n3/'],
   ])('the configured address of a node that %s raises no warning', async (_, name, says) => {
     const old: NodeEvidence = { address: 'http://old', answer: { kind: 'silent', reason: 'refused' } };
-    const override = (cluster: RestateCluster) => ({ look: async () => [...(await cluster.look()), old] });
-    const { warnings, finding } = await assess({ places: [{ name, address: old.address }], override });
+    const override = (cluster: RestateCluster) => ({
+      observe: async () => [...(await cluster.observe()), old],
+    });
+    const { warnings, finding } = await assess({ locations: [{ name, address: old.address }], override });
     expect(warnings).toEqual([]);
     expect(finding('ADDRESS_OUTDATED')?.message).toContain(says);
   });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import { SetBackups } from '../../../../src/repository/registerSets.ts';
-import { metricsOf } from '../../../../src/verbs/backup/follow/metrics.ts';
+import { listMetrics } from '../../../../src/verbs/backup/follow/metrics.ts';
 import { SetFollower } from '../../../../src/verbs/backup/follow/restate.ts';
 import { type FollowEvent, followEventSchema } from '../../../../src/verbs/backup/follow/status.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
@@ -17,16 +17,16 @@ async function followed(...rounds: readonly ('serves' | 'lost')[]) {
   let round = 0;
   const now = (): RestateCluster => standingCluster({ ...standing, store: rounds[round] ?? 'serves' });
   const cluster = {
-    look: () => now().look(),
+    observe: () => now().observe(),
     registers: { readAll: () => now().registers.readAll(), versions: () => now().registers.versions() },
   } as unknown as RestateCluster;
   const told = rounds.map((): string[] => []);
-  const tell = (event: FollowEvent) => {
+  const emit = (event: FollowEvent) => {
     followEventSchema.parse(event);
     told[round]?.push('kind' in event ? `${event.event} ${event.kind}` : event.event);
   };
   const expected = { name: 'lab' };
-  const follower = new SetFollower({ cluster, backups, expected, clock, checkMs: 1, tell }, { problems: [] });
+  const follower = new SetFollower({ cluster, backups, expected, clock, checkMs: 1, emit }, { problems: [] });
   const stop = new AbortController();
   const isBackedUp: boolean[] = [];
   await follower.run(stop.signal, async () => {
@@ -34,7 +34,7 @@ async function followed(...rounds: readonly ('serves' | 'lost')[]) {
     round += 1;
     if (round === rounds.length) stop.abort();
   });
-  return { told, isBackedUp, metrics: metricsOf(follower.status(), clock.now()) };
+  return { told, isBackedUp, metrics: listMetrics(follower.status(), clock.now()) };
 }
 
 test('registers are backed up once, and again when the store is lost: then nodes tell what they remember', async () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { NodeHands } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl } from '../../../../src/engines/restate/Cluster.ts';
 import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
@@ -12,8 +12,11 @@ test('a sealed log to which nobody writes goes on with a call that has no effect
     Object.assign(cluster, open);
     return { state: 'yes' };
   };
-  const hands = { hands: 'operator', places: [] } as unknown as NodeHands;
-  const { findings, logs } = await assessRestate({ name: 'lab', cluster, hands }, new VirtualClock());
+  const processControl = { controlledBy: 'operator', locations: [] } as unknown as NodeControl;
+  const { findings, logs } = await assessRestate(
+    { name: 'lab', cluster, processControl },
+    new VirtualClock(),
+  );
   expect(logs).toMatchObject([{ writable: true }]);
   expect(findings.map(({ code }) => code)).not.toContain('LOG_STUCK_SEALED');
 });

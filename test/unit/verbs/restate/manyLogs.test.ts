@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { logId } from '../../../../src/core/ids.ts';
-import type { NodeHands } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl } from '../../../../src/engines/restate/Cluster.ts';
 import { observeRestate } from '../../../../src/engines/restate/observe.ts';
 import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
 import { registersKind } from '../../../../src/verbs/rebuild-metastore/restate/command.ts';
@@ -16,7 +16,11 @@ const consent = {
 test('of 24 logs, those with nothing to say yes to share a line; the one that loses records is told in full', async () => {
   const held = { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [exists(1n, 9n)] };
   const cluster = standingCluster({ held, tail: 10n, store: 'lost' });
-  const parts = { name: 'lab', cluster, hands: { hands: 'operator', places: [] } as unknown as NodeHands };
+  const parts = {
+    name: 'lab',
+    cluster,
+    processControl: { controlledBy: 'operator', locations: [] } as unknown as NodeControl,
+  };
   const observation = await observeRestate(parts, {
     useRepository: false,
     backups: [],

@@ -4,7 +4,7 @@ import { decodeNodes } from '../../../../src/engines/restate/format/decode.ts';
 import { removeNodes } from '../../../../src/engines/restate/format/encode.ts';
 import { decodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { planCopies } from '../../../../src/verbs/repair/restate/apply.ts';
-import type { CopiesSituation } from '../../../../src/verbs/repair/restate/observe.ts';
+import type { CopiesState } from '../../../../src/verbs/repair/restate/observe.ts';
 import type { RepairRequest } from '../../../../src/verbs/repair/restate/plan.ts';
 import { node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { registersOfThree } from '../../../support/restate/standingCluster.ts';
@@ -13,9 +13,9 @@ import { registersOfThree } from '../../../support/restate/standingCluster.ts';
 function plan(
   running: readonly number[],
   request: Partial<RepairRequest>,
-  changes: Partial<CopiesSituation> = {},
+  changes: Partial<CopiesState> = {},
 ) {
-  const situation: CopiesSituation = {
+  const state: CopiesState = {
     cluster: { id: '7', name: 'lab' },
     nodes: [1, 2, 3].map((id) => node(id)),
     answering: new Set(running),
@@ -31,11 +31,11 @@ function plan(
     })),
     snapshots: 'configured',
     store: 'builtin',
-    hands: 'operator',
-    places: [1, 2, 3].map((id) => ({ name: `n${id}`, address: `http://n${id}` })),
+    controlledBy: 'operator',
+    locations: [1, 2, 3].map((id) => ({ name: `n${id}`, address: `http://n${id}` })),
     ...changes,
   };
-  const { decision, problems, actions, replication } = planCopies(situation, { replace: [], ...request });
+  const { decision, problems, actions, replication } = planCopies(state, { replace: [], ...request });
   return {
     decision,
     replication,

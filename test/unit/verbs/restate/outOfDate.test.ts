@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import type { RegisterSet, RegisterValue } from '../../../../src/core/registerSet.ts';
 import type { DigestRange } from '../../../../src/core/restate/evidence.ts';
 import { CHAINS, EPOCH_PREFIX, PARTITIONS } from '../../../../src/core/restate/values.ts';
-import type { NodeHands, RegisterKeep, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl, RegisterKeep, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import {
   encodeChains,
   encodeEpoch,
@@ -12,9 +12,9 @@ import { observeRestate } from '../../../../src/engines/restate/observe.ts';
 import type { RegisterStore } from '../../../../src/log/RegisterStore.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { runProcedure, StepResult } from '../../../../src/plans/steps.ts';
-import { type KeptInput, lookAgainAndKeep } from '../../../../src/verbs/rebuild-metastore/restate/again.ts';
 import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
-import { keptStepSchema } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
+import { replanAndSave, type SavedInput } from '../../../../src/verbs/rebuild-metastore/restate/replan.ts';
+import { savedStepSchema } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
 import { fillSteps } from '../../../../src/verbs/rebuild-metastore/restate/write.ts';
 import { REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
@@ -42,7 +42,7 @@ function epoch(version: number): RegisterValue {
   return { version, bytes: encodeEpoch({ ...value, replication: REPLICATION }, 1n) };
 }
 
-function parts(): { name: string; cluster: RestateCluster; hands: NodeHands } {
+function parts(): { name: string; cluster: RestateCluster; processControl: NodeControl } {
   const standing = standingCluster(now);
   const compareAndSet: RegisterStore['compareAndSet'] = async (key, expected, value) => {
     meanwhile.shift()?.();
@@ -54,7 +54,11 @@ function parts(): { name: string; cluster: RestateCluster; hands: NodeHands } {
   const readAll = async (): Promise<RegisterSet> => new Map(store);
   const registers = { ...standing.registers, readAll, compareAndSet };
   const cluster = { ...standing, registers } as RestateCluster;
-  return { name: 'lab', cluster, hands: { hands: 'operator', places: [] } as unknown as NodeHands };
+  return {
+    name: 'lab',
+    cluster,
+    processControl: { controlledBy: 'operator', locations: [] } as unknown as NodeControl,
+  };
 }
 
 /** Plans, lets the cluster change, and looks again as the same command does before it changes anything. */
@@ -76,8 +80,8 @@ async function planThen(change: () => unknown) {
   };
   const clock = new VirtualClock();
   const { journal } = memoryJournal({ runId: 'run', clock });
-  const input = { parts: parts(), extra: EXTRA, plan, journal, keep, clock };
-  const found = await lookAgainAndKeep(input);
+  const input = { deps: parts(), extra: EXTRA, plan, journal, keep, clock };
+  const found = await replanAndSave(input);
   return { found, saved, input: { ...input, ...found } };
 }
 
@@ -117,8 +121,8 @@ describe('a cluster does not stand still between a plan and its apply', () => {
   });
 });
 
-async function fill(input: KeptInput) {
-  const kept = new StepResult(keptStepSchema);
+async function fill(input: SavedInput) {
+  const kept = new StepResult(savedStepSchema);
   kept.optional = { plan: input.plan, keptAs: input.keptAs };
   return await runProcedure(
     { steps: fillSteps(kept, { describe: 'Fill.' }), result: () => kept.value },

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { RegisterSet, RegisterValue } from '../../../../src/core/registerSet.ts';
 import { CHAINS, EPOCH_PREFIX, NODES, PARTITIONS } from '../../../../src/core/restate/values.ts';
 import { readRegisters } from '../../../../src/engines/restate/backup.ts';
-import type { NodeHands, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import {
   encodeChains,
   encodeEpoch,
@@ -11,13 +11,13 @@ import {
 import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
 import { planEndLog } from '../../../../src/verbs/seal/restate/apply.ts';
-import { lookAtEnd } from '../../../../src/verbs/seal/restate/observe.ts';
+import { observeEnd } from '../../../../src/verbs/seal/restate/observe.ts';
 import { verifyRestate } from '../../../../src/verbs/verify/restate.ts';
 import { REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
-const hands = { hands: 'operator', places: [] } as unknown as NodeHands;
+const processControl = { controlledBy: 'operator', locations: [] } as unknown as NodeControl;
 const HELD = { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [exists(1n, 9n)] };
 
 /** Its nodes remember version 7 of everything, and its etcd takes writes. */
@@ -54,18 +54,21 @@ describe.each<[string, RegisterSet, string]>([
 ])('a store that takes writes, and no change of the chains: %s', (_, store, says) => {
   test('is critical, and no log is to be reconfigured on it', async () => {
     const { cluster } = clusterOn(store);
-    const { findings, next } = await assessRestate({ name: 'lab', cluster, hands }, new VirtualClock());
+    const { findings, next } = await assessRestate(
+      { name: 'lab', cluster, processControl },
+      new VirtualClock(),
+    );
     expect(findings[0]).toMatchObject({ code: 'METASTORE_STALE', message: expect.stringContaining(says) });
     expect(next?.command.toString()).toBe('vlog-dr rebuild-metastore');
-    const situation = await lookAtEnd({ name: 'lab', cluster, hands }, 0);
-    const plan = planEndLog({ command: 'reconfigure', cluster: { name: 'lab' }, situation, wish: {} });
+    const state = await observeEnd({ name: 'lab', cluster, processControl }, 0);
+    const plan = planEndLog({ command: 'reconfigure', cluster: { name: 'lab' }, state, request: {} });
     expect([plan.decision, plan.problems.join()]).toEqual(['refuse', expect.stringContaining(says)]);
   });
 
   test('is not probed with a seal, which would take the log down', async () => {
     const { cluster, sealed } = clusterOn(store);
-    const parts = { name: 'lab', cluster, hands };
-    const { problems } = await verifyRestate({ parts, clock: new VirtualClock(), probe: true });
+    const deps = { name: 'lab', cluster, processControl };
+    const { problems } = await verifyRestate({ deps, clock: new VirtualClock(), probe: true });
     expect(problems.map(({ kind }) => kind)).toContain('no new segment');
     expect(sealed).toEqual([]);
   });
@@ -74,7 +77,7 @@ describe.each<[string, RegisterSet, string]>([
     const { cluster } = clusterOn(store);
     const { set, source } = await readRegisters(cluster);
     expect([source, set.get(CHAINS)?.version]).toEqual(['caches', 7]);
-    const checks = await examineRestate({ cluster, hands, expected: { name: 'lab' } });
+    const checks = await examineRestate({ cluster, processControl, expected: { name: 'lab' } });
     expect(checks).toContainEqual(
       expect.objectContaining({ state: 'failed', detail: expect.stringContaining(says) }),
     );
@@ -90,7 +93,7 @@ function withTable(...epoch: readonly [string, RegisterValue][]): RegisterSet {
 
 test('a store without the epochs, which no node remembers, is not well', async () => {
   const { cluster } = clusterOn(withTable());
-  const { findings } = await assessRestate({ name: 'lab', cluster, hands }, new VirtualClock());
+  const { findings } = await assessRestate({ name: 'lab', cluster, processControl }, new VirtualClock());
   const stale = { code: 'METASTORE_STALE', message: expect.stringContaining('it has no pp_epoch_0') };
   expect(findings[0]).toMatchObject(stale);
 });
@@ -101,7 +104,10 @@ test('a partition that has no leader is not sent to a rebuild, which has nothing
   const { cluster } = clusterOn(withTable([`${EPOCH_PREFIX}0`, { version: 4, bytes }]));
   const looks = [{ partitionId: 0, leaderEpoch: 4n, currentVersion: 2, currentReplicaSet: [1, 2] }];
   const leaderless = { ...cluster, partitions: async () => looks, replicas: async () => [] };
-  const { findings } = await assessRestate({ name: 'lab', cluster: leaderless, hands }, new VirtualClock());
+  const { findings } = await assessRestate(
+    { name: 'lab', cluster: leaderless, processControl },
+    new VirtualClock(),
+  );
   const unusable = { code: 'PARTITION_UNUSABLE', next: null, message: expect.stringContaining('n1 and n2') };
   expect(findings[0]).toMatchObject(unusable);
 });
@@ -110,9 +116,9 @@ test('a store that nodes learn from while it is read is not out of date', async 
   const { cluster, sealed } = clusterOn(now);
   const readAll = async () => new Map([...now, [CHAINS, { version: 5, bytes: encodeChains(old) }]]);
   const moving = { ...cluster, registers: { ...cluster.registers, readAll } };
-  const parts = { name: 'lab', cluster: moving, hands };
+  const parts = { name: 'lab', cluster: moving, processControl };
   const { findings } = await assessRestate(parts, new VirtualClock());
   expect(findings.map(({ code }) => code)).not.toContain('METASTORE_STALE');
-  await verifyRestate({ parts: { ...parts, cluster }, clock: new VirtualClock(), probe: true });
+  await verifyRestate({ deps: { ...parts, cluster }, clock: new VirtualClock(), probe: true });
   expect(sealed).toEqual([0]);
 });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { RegisterValue } from '../../../../src/core/registerSet.ts';
 import { EPOCH_PREFIX, PARTITIONS } from '../../../../src/core/restate/values.ts';
-import type { NodeHands, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import { decodeEpoch } from '../../../../src/engines/restate/format/decode.ts';
 import { encodeEpoch, encodePartitionTable } from '../../../../src/engines/restate/format/encode.ts';
 import { observeRestate } from '../../../../src/engines/restate/observe.ts';
@@ -9,7 +9,7 @@ import type { RegisterStore } from '../../../../src/log/RegisterStore.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { runProcedure, StepResult } from '../../../../src/plans/steps.ts';
 import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
-import { keptStepSchema } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
+import { savedStepSchema } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
 import { settleSteps } from '../../../../src/verbs/rebuild-metastore/restate/settle.ts';
 import { REPLICATION } from '../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
@@ -62,23 +62,23 @@ async function settled(
   };
   const clock = new VirtualClock();
   const cluster = { ...standing, registers, ...behave(standing, written, clock) } as RestateCluster;
-  const places = [{ name: 'n1', address: 'http://n1/' }];
-  const hands = { hands: 'operator', places, stop: async () => {}, start: async () => {} };
-  const parts = { name: 'lab', cluster, hands: hands as unknown as NodeHands };
+  const locations = [{ name: 'n1', address: 'http://n1/' }];
+  const processControl = { controlledBy: 'operator', locations, stop: async () => {}, start: async () => {} };
+  const deps = { name: 'lab', cluster, processControl: processControl as unknown as NodeControl };
   const consent = {
     acceptLoss: new Set<string>(),
     acceptUnproven: new Set<string>(),
     lost: new Set<string>(),
     oldMetaStoreDestroyed: false,
   };
-  const observation = await observeRestate(parts, EXTRA);
+  const observation = await observeRestate(deps, EXTRA);
   const { plan } = planRegisters({ command: 'rebuild-metastore', observation, consent, stated: STATED });
   const { journal } = memoryJournal({ runId: 'run', clock });
   const keep = { save: async () => '0', load: async () => new Map() };
-  const kept = new StepResult(keptStepSchema);
+  const kept = new StepResult(savedStepSchema);
   kept.optional = { keptAs: '0', plan: { ...plan, stated: { ...plan.stated, ...stated } } };
   const input = {
-    parts,
+    deps,
     journal,
     keep,
     clock,

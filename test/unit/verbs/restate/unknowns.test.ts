@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { unknownsBeyond } from '../../../../src/verbs/rebuild-metastore/restate/again.ts';
+import { unknownsBeyond } from '../../../../src/verbs/rebuild-metastore/restate/replan.ts';
 import type { RegistersPlan } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
 
 type Unknown = Partial<RegistersPlan['unknowns'][number]>;

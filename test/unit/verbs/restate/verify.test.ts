@@ -1,17 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import { toJson } from '../../../../src/core/codec/common.ts';
 import { PortError } from '../../../../src/core/errors.ts';
-import type { NodeHands, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import { verifyRestate } from '../../../../src/verbs/verify/restate.ts';
 import { verificationSchema } from '../../../../src/verbs/verify/result.ts';
 import { exists, type Standing, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
-const hands = { hands: 'operator', places: [] } as unknown as NodeHands;
+const processControl = { controlledBy: 'operator', locations: [] } as unknown as NodeControl;
 
 async function verify(standing: Standing, changed: Partial<RestateCluster> = {}) {
-  const parts = { name: 'lab', cluster: { ...standingCluster(standing), ...changed }, hands };
-  const result = await verifyRestate({ parts, clock: new VirtualClock(), probe: false });
+  const deps = { name: 'lab', cluster: { ...standingCluster(standing), ...changed }, processControl };
+  const result = await verifyRestate({ deps, clock: new VirtualClock(), probe: false });
   verificationSchema.parse(JSON.parse(toJson(result)));
   const { verdict, problems } = result;
   const positionsOf = (...kinds: readonly string[]) =>

@@ -4,7 +4,7 @@ import { DrError, PortError } from '../../../../src/core/errors.ts';
 import { type LogId, type LogletId, logId, type Position } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import type { VirtualLog } from '../../../../src/log/client/VirtualLog.ts';
-import { standStill } from '../../../../src/verbs/restore-point/native/create.ts';
+import { pauseLogs } from '../../../../src/verbs/restore-point/native/create.ts';
 import { uncaused } from '../../../support/causes.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, texts } from '../../../support/cluster.ts';
 import { around } from '../../../support/faults.ts';
@@ -122,7 +122,7 @@ async function play(seed: number): Promise<{ readonly shown: number; readonly wr
   let refused: ReadonlySet<LogletId> | undefined;
   for (let tries = 0; tries < 8; tries += 1) {
     await world.clock.sleep(world.random.below(300));
-    const barrier = await standStill(scene.operator(), refused).catch(onlySaid);
+    const barrier = await pauseLogs(scene.operator(), refused).catch(onlySaid);
     refused = barrier?.refused;
     if (barrier?.cut.shown) points.push(barrier.cut.ends);
   }
@@ -146,11 +146,11 @@ test('no effect lies before a point without its cause, whatever clients do meanw
 test('a log that went on elsewhere before the others stood still leaves no moment, though its sequencer knows nothing of it', async () => {
   const world = await TestCluster.empty({ durability: { kind: 'majority' } });
   const [cause, effect] = await Promise.all(
-    LOGS.slice(0, 2).map(async (log, place) => {
+    LOGS.slice(0, 2).map(async (log, index) => {
       const client = world.client({ logId: log });
       await client.create({ clusterId: CLUSTER_ID });
       // Its sequencer moves to the next server.
-      if (place === 1) await client.reconfigure();
+      if (index === 1) await client.reconfigure();
       const chain = await world.metaStore.get(log);
       return { log, client, sequencer: chain?.segments.at(-1)?.sequencer?.serverId };
     }),
@@ -175,7 +175,7 @@ test('a log that went on elsewhere before the others stood still leaves no momen
       return call();
     }),
   );
-  const { cut } = await standStill(operatorOf(world, logServers));
+  const { cut } = await pauseLogs(operatorOf(world, logServers));
   expect(cut).toEqual({ shown: false, because: `log ${cause.log} was reconfigured at the same time` });
 });
 
@@ -185,13 +185,13 @@ test('no log gets a new loglet for a point, but one without a sequencer', async 
   const versions = () => Promise.all(LOGS.map(async (log) => (await world.metaStore.get(log))?.version));
   const operator = operatorOf(world);
   // Two at once hinder each other, and no client.
-  const both = await Promise.all([standStill(operator), standStill(operator)]);
-  for (const { refused } of both) await standStill(operator, refused);
+  const both = await Promise.all([pauseLogs(operator), pauseLogs(operator)]);
+  for (const { refused } of both) await pauseLogs(operator, refused);
   expect(await versions()).toEqual([1, 1, 1, 1]);
   // Each log has its sequencer on a server of its own.
   const first = (await world.metaStore.get(LOGS[0] as LogId))?.segments[0]?.sequencer?.serverId ?? '';
   world.server(first).restart();
-  expect((await standStill(operator)).cut).toMatchObject({ shown: true });
+  expect((await pauseLogs(operator)).cut).toMatchObject({ shown: true });
   expect(await versions()).toEqual([2, 1, 1, 1]);
 });
 
@@ -199,5 +199,5 @@ test('a log ends in a point where a loss was accepted, though its sequencer is b
   const world = await TestCluster.start();
   await world.client().append(payloads('a', 'b'));
   await world.acceptLoss(1n);
-  expect((await standStill(operatorOf(world))).cut).toEqual({ shown: true, ends: new Map([[LOG, 1n]]) });
+  expect((await pauseLogs(operatorOf(world))).cut).toEqual({ shown: true, ends: new Map([[LOG, 1n]]) });
 });

@@ -51,14 +51,14 @@ function keeperIn(
       throw new PortError('unavailable', { subject: 'put', message: 'no bucket' });
     return await write(clock.now());
   };
-  const tell = (event: FollowEvent) => void events.push(event);
+  const emit = (event: FollowEvent) => void events.push(event);
   const deps = {
     points,
     cluster: CLUSTER_ID,
     clock,
     make,
-    tell,
-    alarms: new Alarms(tell),
+    emit,
+    alarms: new Alarms(emit),
     reporter: { warn: (message: string) => void warnings.push(message) },
   };
   const keeper = () => new PointKeeper(deps, { everyMs: 15 * MINUTE, keep: 2, keepMs: 0 });

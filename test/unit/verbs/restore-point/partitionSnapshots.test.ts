@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import { beginWith, isThere, newestOf } from '../../../../src/engines/restate/partitionSnapshots.ts';
+import { beginWith, isThere, readNewest } from '../../../../src/engines/restate/partitionSnapshots.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 
-const listed = (place: number) => ({
-  snapshot_id: `s${place}`,
-  min_applied_lsn: place * 10,
-  path: `at-${place}`,
+const listed = (index: number) => ({
+  snapshot_id: `s${index}`,
+  min_applied_lsn: index * 10,
+  path: `at-${index}`,
 });
-const snapshot = (place: number) => ({ id: `s${place}`, lsn: BigInt(place * 10), path: `at-${place}` });
+const snapshot = (index: number) => ({ id: `s${index}`, lsn: BigInt(index * 10), path: `at-${index}` });
 
 test('a restore to a later point finds the snapshots that one to an earlier point had passed over', async () => {
   const repository = new MemoryRepository();
@@ -18,12 +18,12 @@ test('a restore to a later point finds the snapshots that one to an earlier poin
   const partitionId = 0;
   for (const [run, place] of [1, 3, 2].entries()) {
     await beginWith(repository, { partitionId, snapshot: snapshot(place), runId: `run${run}` });
-    expect(await newestOf(repository, partitionId)).toEqual(snapshot(place));
+    expect(await readNewest(repository, partitionId)).toEqual(snapshot(place));
   }
   await beginWith(repository, { partitionId, runId: 'without' });
-  expect(await newestOf(repository, partitionId)).toBeUndefined();
+  expect(await readNewest(repository, partitionId)).toBeUndefined();
   await beginWith(repository, { partitionId, snapshot: snapshot(3), runId: 'last' });
-  expect(await newestOf(repository, partitionId)).toEqual(snapshot(3));
+  expect(await readNewest(repository, partitionId)).toEqual(snapshot(3));
   expect([await isThere(repository, 0, snapshot(3)), await isThere(repository, 0, snapshot(2))]).toEqual([
     true,
     false,

@@ -7,7 +7,7 @@ import {
   type Replication,
   type Segment,
 } from '../../../../src/core/restate/values.ts';
-import { letGoOn, standStill } from '../../../../src/engines/restate/barrier.ts';
+import { pauseLogs, resumeLogs } from '../../../../src/engines/restate/barrier.ts';
 import type { RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import { decodeChains } from '../../../../src/engines/restate/format/decode.ts';
 import {
@@ -45,7 +45,7 @@ class BusyCluster {
         readAll: async () => new Map([[CHAINS, await read()]]),
         versions: async () => new Map([[CHAINS, this.chains.version]]),
       },
-      look: async () => [],
+      observe: async () => [],
       answers: async () => ({ state: 'yes' }),
       seal: async ({ logId }: { logId: number }) => this.#seal(logId),
       setReplication: async ({ log }: { log: Replication }) => this.#set(log),
@@ -85,7 +85,7 @@ class BusyCluster {
 }
 
 function attempt(cluster: BusyCluster, clock = new VirtualClock()) {
-  return standStill({
+  return pauseLogs({
     cluster: cluster.port(),
     clock,
     reporter: silentReporter,
@@ -125,10 +125,10 @@ test('what was withheld when everybody died can be put back without another poin
   cluster.isKilledAt = 2;
   await expect(attempt(cluster)).rejects.toThrow('killed');
   const parts = { cluster: cluster.port(), clock: new VirtualClock(), reporter: silentReporter };
-  expect(await letGoOn(parts)).toBe(true);
+  expect(await resumeLogs(parts)).toBe(true);
   expect(cluster.chains.defaultReplication).toEqual(REPLICATION);
   for (const segments of cluster.chains.logs.values()) expect(segments.at(-1)?.kind).toBe('replicated');
-  expect(await letGoOn(parts)).toBe(false);
+  expect(await resumeLogs(parts)).toBe(false);
 });
 
 test('a point has the snapshots of all partitions, though no node has time to tell of these', async () => {
@@ -145,8 +145,8 @@ test('a point has the snapshots of all partitions, though no node has time to te
     snapshotRepository: async () => 'unknown',
     registers: { ...registers, readAll, versions },
     settings: async () => [],
-    look: async () => {
-      const nodes = await standingCluster({ held: { 1: [], 2: [], 3: [] }, tail: 1n }).look();
+    observe: async () => {
+      const nodes = await standingCluster({ held: { 1: [], 2: [], 3: [] }, tail: 1n }).observe();
       const current = await versions();
       return nodes.map(({ address, answer }) => ({
         address,

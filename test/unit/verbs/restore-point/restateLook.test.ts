@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { NodeHands } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl } from '../../../../src/engines/restate/Cluster.ts';
 import type { FoundPoint } from '../../../../src/engines/restorePoints.ts';
-import { lookForRestore } from '../../../../src/verbs/restore/restate/observe.ts';
+import { observeForRestore } from '../../../../src/verbs/restore/restate/observe.ts';
 import { FINGERPRINT } from '../../../support/restate/evidence.ts';
 import { registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 
@@ -9,10 +9,10 @@ import { registersOfThree, standingCluster } from '../../../support/restate/stan
 async function look(...lost: readonly string[]) {
   const cluster = standingCluster({ held: {}, tail: 10n });
   const dataDir = '/var/lib/restate';
-  const places = [1, 2, 3].map((id) => ({ name: `n${id}`, address: `http://n${id}`, dataDir }));
+  const locations = [1, 2, 3].map((id) => ({ name: `n${id}`, address: `http://n${id}`, dataDir }));
   // On the host of n1.
   const marker = async () => ({ nodeId: 1, nodeName: 'n1' });
-  const hands = { hands: 'operator', places, marker } as unknown as NodeHands;
+  const processControl = { controlledBy: 'operator', locations, marker } as unknown as NodeControl;
   const registers = Object.fromEntries(
     [...registersOfThree()].map(([key, { version, bytes }]) => [
       key,
@@ -21,7 +21,7 @@ async function look(...lost: readonly string[]) {
   );
   const point = { id: 'P', cluster: { name: 'lab', fingerprint: String(FINGERPRINT) }, registers, logs: [] };
   const found = { point, repository: 'file:///points' } as unknown as FoundPoint;
-  return await lookForRestore({ name: 'lab', cluster, hands }, found, lost);
+  return await observeForRestore({ name: 'lab', cluster, processControl }, found, lost);
 }
 
 test('a node that never was is not taken for one that is lost', async () => {

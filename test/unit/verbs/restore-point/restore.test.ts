@@ -12,7 +12,7 @@ import { assess } from '../../../../src/verbs/assess/native/assess.ts';
 import { newestPoint } from '../../../../src/verbs/assess/newestPoint.ts';
 import { testRestorePoint } from '../../../../src/verbs/backups/testPoint.ts';
 import { applyRestorePoint, planRestorePoint } from '../../../../src/verbs/restore/native/apply.ts';
-import { lookAtPoint } from '../../../../src/verbs/restore/native/observe.ts';
+import { observePoint } from '../../../../src/verbs/restore/native/observe.ts';
 import { type CreatedPoint, createNativePoint } from '../../../../src/verbs/restore-point/native/create.ts';
 import { verify } from '../../../../src/verbs/verify/command.ts';
 import { payloads, TestCluster, texts } from '../../../support/cluster.ts';
@@ -70,7 +70,7 @@ async function cluster(): Promise<TestCluster> {
 async function restored(point: NativePoint, world: TestCluster, change: Change = same) {
   const { cluster, archive } = seen(world, change);
   const { repository } = archive;
-  const plan = planRestorePoint(await lookAtPoint(cluster, repository, point));
+  const plan = planRestorePoint(await observePoint(cluster, repository, point));
   const { journal } = memoryJournal({ runId: 'run', clock: world.clock });
   if (plan.decision === 'apply') await applyRestorePoint({ cluster, repository, point, plan, journal });
   return plan;

@@ -1,5 +1,5 @@
 /** At most so many at a time, begun in order. The first failure is thrown once the others have ended. */
-export class Lanes {
+export class TaskPool {
   readonly #most: number;
   readonly #running = new Set<Promise<void>>();
   #failed: { readonly error: unknown } | undefined;
@@ -32,22 +32,22 @@ export class Lanes {
     work: (item: T) => Promise<R>,
     done: (count: number) => void = () => {},
   ): Promise<R[]> {
-    const lanes = new Lanes(most);
+    const pool = new TaskPool(most);
     const results: R[] = [];
     let count = 0;
-    for (const [place, item] of items.entries())
-      await lanes.begin(async () => {
-        results[place] = await work(item);
+    for (const [index, item] of items.entries())
+      await pool.begin(async () => {
+        results[index] = await work(item);
         count += 1;
         done(count);
       });
-    await lanes.end();
+    await pool.end();
     return results;
   }
 }
 
 /** At most so many at a time, in the order in which they ask; one that fails stops no other. */
-export class Turns {
+export class Semaphore {
   readonly #waiting: (() => void)[] = [];
   #free: number;
 

@@ -4,8 +4,8 @@ import type { Interval } from '../../../core/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import type { RegisterStoreAdmin } from '../../../engines/MetaStoreAdmin.ts';
 import type { RegisterKeep } from '../../../engines/restate/Cluster.ts';
-import { observeRestate, type RestateExtra, type RestateParts } from '../../../engines/restate/observe.ts';
-import { lookAtEtcd } from '../../../engines/survivors.ts';
+import { observeRestate, type RestateDeps, type RestateExtra } from '../../../engines/restate/observe.ts';
+import { observeEtcd } from '../../../engines/survivors.ts';
 import { givenValues, missingFlags, OLD_METASTORE_DESTROYED } from '../../../plans/consent.ts';
 import { withPlanId } from '../../../plans/plan.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
@@ -13,7 +13,7 @@ import type { StepResult } from '../../../plans/steps.ts';
 import { listOf } from '../../../plans/text.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import type { RegistersConsent } from './consent.ts';
-import { newEtcdOf } from './etcdPlan.ts';
+import { planNewEtcd } from './etcdPlan.ts';
 import { draftRegisters } from './plan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
@@ -21,24 +21,24 @@ import type { NewEtcd, RegistersPlan } from './schema.ts';
  * Everything once more, right before something is changed: goes on unless it became worse, and keeps the values. `truth`: what was done
  * before.
  */
-export async function lookAgainAndKeep(
+export async function replanAndSave(
   input: RegistersApplyInput,
-  truth = 'Nothing was changed.',
-): Promise<KeptPlan> {
-  const { parts, extra, plan, keep, journal, admin } = input;
+  effect = 'Nothing was changed.',
+): Promise<SavedRebuild> {
+  const { deps, extra, plan, keep, journal, admin } = input;
   const { newEtcd: planned } = plan;
   const named = (planned?.survivors ?? []).flatMap(({ origin, name }) =>
     origin === 'member' ? [] : { origin, name },
   );
-  const remains = planned && admin && (await lookAtEtcd(admin, named));
-  const observation = await observeRestate(parts, extra, remains);
+  const remains = planned && admin && (await observeEtcd(admin, named));
+  const observation = await observeRestate(deps, extra, remains);
   const { command, stated } = plan;
-  const newEtcd = remains && planned && newEtcdOf(remains, planned);
+  const newEtcd = remains && planned && planNewEtcd(remains, planned);
   const again = draftRegisters({
     command,
     observation,
     stated,
-    consent: consentOf(plan),
+    consent: readConsent(plan),
     ...(newEtcd !== undefined && { newEtcd }),
     isInspection: extra.isInspection === true,
   });
@@ -47,13 +47,13 @@ export async function lookAgainAndKeep(
   const changes = worsened(plan, now);
   if (changes.length > 0)
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `What plan ${plan.planId.slice(0, 12)} rests on has changed for the worse: ${changes.join('; ')}. ${truth}`,
+      message: `What plan ${plan.planId.slice(0, 12)} rests on has changed for the worse: ${changes.join('; ')}. ${effect}`,
       context: { planId: plan.planId },
     });
   return { plan: now, keptAs: await keep.save(journal.runId, again.values) };
 }
 
-export function consentOf(plan: RegistersPlan): RegistersConsent {
+export function readConsent(plan: RegistersPlan): RegistersConsent {
   return {
     acceptLoss: givenValues(plan, '--accept-loss'),
     acceptUnproven: givenValues(plan, '--accept-unproven'),
@@ -155,7 +155,7 @@ function etcdChanges(reviewed: NewEtcd | undefined, now: NewEtcd | undefined): s
 }
 
 export interface RegistersApplyInput {
-  readonly parts: RestateParts;
+  readonly deps: RestateDeps;
   readonly extra: RestateExtra;
   readonly plan: RegistersPlan;
   readonly journal: Journal;
@@ -167,15 +167,15 @@ export interface RegistersApplyInput {
 }
 
 /** What is carried out: the reviewed plan as the cluster is now, and the file of the run that has its values. */
-export interface KeptPlan {
+export interface SavedRebuild {
   readonly plan: RegistersPlan;
   readonly keptAs: string;
 }
 
-export type KeptInput = RegistersApplyInput & KeptPlan;
+export type SavedInput = RegistersApplyInput & SavedRebuild;
 
 /** The input of a step that runs after the registers were saved: it works on the plan that they belong to. */
-export function withKept(input: RegistersApplyInput, { value }: StepResult<KeptPlan>): KeptInput {
+export function withSaved(input: RegistersApplyInput, { value }: StepResult<SavedRebuild>): SavedInput {
   return { ...input, ...value, extra: { ...input.extra, stated: value.plan.stated } };
 }
 

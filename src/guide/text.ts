@@ -1,5 +1,5 @@
 import { folded } from '../cli/text.ts';
-import { causesOf } from '../core/findings/causes.ts';
+import { groupByCause } from '../core/findings/causes.ts';
 import { listOf } from '../plans/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { DecideStep, ManualStep, Playbook, RunStep, Step } from './format.ts';
@@ -109,7 +109,7 @@ export function wouldStopText(because: string): string {
 }
 
 /** A plan, with what it would ask for. */
-export function planTold(text: string, needs: readonly string[], hasWork: boolean): string {
+export function describePlan(text: string, needs: readonly string[], hasWork: boolean): string {
   const asked =
     needs.length > 0
       ? `It would ask for ${needs.join(' and ')}.`
@@ -150,12 +150,12 @@ export function playbookText(playbook: Playbook): string {
   ].join('\n');
 }
 
-function stepText(step: Step, place: number): string[] {
-  const heading = `${place + 1}. ${step.title} (${step.phase})`;
-  return ['', heading, ...paragraph(step.why, '   '), ...whatItDoes(step)];
+function stepText(step: Step, index: number): string[] {
+  const heading = `${index + 1}. ${step.title} (${step.phase})`;
+  return ['', heading, ...paragraph(step.why, '   '), ...describeStep(step)];
 }
 
-function whatItDoes(step: Step): string[] {
+function describeStep(step: Step): string[] {
   switch (step.do) {
     case 'run':
       return [`   $ vlog-dr ${step.command}`, ...ending(step)];
@@ -192,7 +192,7 @@ export function concludedText(
   afterwards: readonly string[],
 ): string {
   const { steps, because, findings, runId } = result;
-  const wrong = causesOf(findings.filter((finding) => finding.severity !== 'info'));
+  const wrong = groupByCause(findings.filter((finding) => finding.severity !== 'info'));
   const told = steps.map(({ outcome, title }) => `${MARK[outcome].padEnd(9)} ${title}`);
   if (runId === null)
     return [

@@ -1,19 +1,14 @@
 import { largest, smallest } from '../../core/compare.ts';
 import { isPortError } from '../../core/errors.ts';
 import { withoutLost } from '../../core/restate/giveUp.ts';
-import {
-  type Cut,
-  LossSurvey,
-  type SurveyedLoss,
-  type SurveyedRecord,
-} from '../../core/restate/lossSurvey.ts';
+import { type Cut, LossScan, type MeasuredLoss, type ScannedRecord } from '../../core/restate/lossScan.ts';
 import { rebuildSet } from '../../core/restate/rebuildSet.ts';
 import type { RebuiltLog } from '../../core/restate/rebuiltLog.ts';
 import type { StoredRecord } from '../../core/restate/records.ts';
 import type { SetEvidence } from '../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../core/restate/sets.ts';
 import { type Loglet, PARTITIONS, type PartitionTable } from '../../core/restate/values.ts';
-import { Lanes } from '../../system/lanes.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import type { RecordAccess, RestateCluster } from './Cluster.ts';
 import { decodeRecord } from './format/envelope.ts';
 
@@ -23,7 +18,7 @@ const MIN_RECORDS_PER_LOG = 5_000;
 const CHUNK = 2_000n;
 const LOGS_AT_A_TIME = 4;
 
-export interface SurveyInput {
+export interface ScanInput {
   readonly records: RecordAccess;
   readonly stored: SetEvidence['stored'];
   readonly partitions: PartitionTable['partitions'];
@@ -33,8 +28,8 @@ export interface SurveyInput {
   readonly ends: ReadonlyMap<number, bigint>;
 }
 
-export interface Survey {
-  readonly losses: ReadonlyMap<number, SurveyedLoss>;
+export interface LossReport {
+  readonly losses: ReadonlyMap<number, MeasuredLoss>;
   /** Why some log-servers could not be read. */
   readonly failures: readonly string[];
 }
@@ -43,7 +38,7 @@ export interface Survey {
 export async function observeLoss(
   cluster: RestateCluster,
   evidence: SetEvidence,
-): Promise<Survey | undefined> {
+): Promise<LossReport | undefined> {
   const partitions = newestCopy(PARTITIONS, evidence.sets)?.set.table?.partitions;
   if (evidence.stated.lost === undefined || evidence.replicas === undefined || partitions === undefined)
     return undefined;
@@ -54,7 +49,7 @@ export async function observeLoss(
     ),
   );
   if (ends.size === 0) return undefined;
-  return await surveyLoss({
+  return await measureLoss({
     records: cluster.records,
     stored: evidence.stored,
     partitions,
@@ -64,7 +59,7 @@ export async function observeLoss(
 }
 
 /** Reads the records that survive around the cuts. Changes nothing. */
-export async function surveyLoss(input: SurveyInput): Promise<Survey> {
+export async function measureLoss(input: ScanInput): Promise<LossReport> {
   const { logs, ends } = input;
   const reader = new BackwardReader(input);
   const cuts = logs.flatMap((log): (Cut & { readonly log: RebuiltLog })[] => {
@@ -73,33 +68,35 @@ export async function surveyLoss(input: SurveyInput): Promise<Survey> {
       ? []
       : [{ log, logId: log.logId, end, lostRecords: largest(knownTail(log) - end, 0n) }];
   });
-  const survey = new LossSurvey(input.partitions, cuts);
-  await Lanes.each(cuts, LOGS_AT_A_TIME, async ({ log, end }) => {
+  const scan = new LossScan(input.partitions, cuts);
+  await TaskPool.each(cuts, LOGS_AT_A_TIME, async ({ log, end }) => {
     let isComplete = true;
     for await (const item of reader.read(log, end)) {
       if (!('content' in item)) isComplete = false;
-      else if (survey.addKept(log.logId, item)) return;
+      else if (scan.addRetained(log.logId, item)) return;
     }
-    if (isComplete) survey.markNothingSent(log.logId);
+    if (isComplete) scan.markNothingSent(log.logId);
   });
-  const { horizon } = survey;
-  await Lanes.each(logs, LOGS_AT_A_TIME, async (log) => {
+  const { horizon } = scan;
+  await TaskPool.each(logs, LOGS_AT_A_TIME, async (log) => {
     for await (const item of reader.read(log, largest(knownTail(log), ends.get(log.logId) ?? 0n))) {
       if (!('content' in item)) {
-        survey.addGap(log.logId, item.gapFrom);
-        if (item.isUnread) survey.markUnread();
+        scan.addGap(log.logId, item.gapFrom);
+        if (item.isUnread) scan.markUnread();
       } else if (item.createdAt < horizon) return;
-      else survey.add(log.logId, item);
+      else scan.add(log.logId, item);
     }
   });
-  return { losses: survey.result(), failures: [...reader.failures.values()] };
+  return { losses: scan.result(), failures: [...reader.failures.values()] };
 }
 
 /** One past the highest LSN that the chain or any surviving log-server knows. */
 function knownTail({ segments }: RebuiltLog): bigint {
   const last = segments.at(-1);
   if (last === undefined) return 1n;
-  return last.segment.base + largest(last.look?.highestLocal ?? 1n, last.look?.bounds.told ?? 1n) - 1n;
+  return (
+    last.segment.base + largest(last.observed?.highestLocal ?? 1n, last.observed?.bounds.told ?? 1n) - 1n
+  );
 }
 
 /** Records that were not returned, from `gapFrom` up to the previous item. `isUnread`: they may survive, but were not read. */
@@ -112,13 +109,13 @@ interface Gap {
 class BackwardReader {
   /** By address. A log-server that failed once is not asked again. */
   readonly failures = new Map<string, string>();
-  readonly #input: SurveyInput;
+  readonly #input: ScanInput;
 
-  constructor(input: SurveyInput) {
+  constructor(input: ScanInput) {
     this.#input = input;
   }
 
-  async *read(log: RebuiltLog, tail: bigint): AsyncGenerator<SurveyedRecord | Gap> {
+  async *read(log: RebuiltLog, tail: bigint): AsyncGenerator<ScannedRecord | Gap> {
     let expected = tail - 1n;
     let budget = Math.max(MIN_RECORDS_PER_LOG, Math.floor(MAX_RECORDS / this.#input.logs.length));
     for (const { segment, end = tail } of log.segments.toReversed()) {

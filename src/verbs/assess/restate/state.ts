@@ -2,14 +2,14 @@ import type { NextCommand } from '../../../core/commandLine.ts';
 import type { AccessFailure } from '../../../core/evidence.ts';
 import type { FindingCode, Severity } from '../../../core/findings/finding.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
-import type { KeptRegisters } from './backup.ts';
-import type { CopyFacts } from './copies.ts';
-import type { NodeFacts } from './servers.ts';
+import type { RegistersBackupState } from './backup.ts';
+import type { CopyInfo } from './copies.ts';
+import type { NodeInfo } from './servers.ts';
 
 /** Everything that the checks of a Restate cluster read. */
-export interface Facts extends Pick<Assessment, 'metaStore' | 'logs'>, NodeFacts, CopyFacts {
+export interface RestateState extends Pick<Assessment, 'metaStore' | 'logs'>, NodeInfo, CopyInfo {
   readonly partitions: NonNullable<Assessment['partitions']>;
-  readonly kept: KeptRegisters;
+  readonly saved: RegistersBackupState;
   /** Present if etcd refused this machine. Its contents are then unknown, not lost. */
   readonly storeAccessFailure: AccessFailure | undefined;
   /** Why the store is out of date, if it is. */
@@ -44,5 +44,5 @@ export interface Found {
 }
 
 export type Checks = Readonly<
-  Partial<Record<FindingCode, (facts: Facts) => Found | readonly Found[] | undefined>>
+  Partial<Record<FindingCode, (state: RestateState) => Found | readonly Found[] | undefined>>
 >;

@@ -5,7 +5,7 @@ import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
 import type { Value } from '../../../../src/core/restate/values.ts';
 import type { RecordAccess } from '../../../../src/engines/restate/Cluster.ts';
 import { encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import { surveyLoss } from '../../../../src/engines/restate/surveyLoss.ts';
+import { measureLoss } from '../../../../src/engines/restate/measureLoss.ts';
 import { everywhere, evidence, found, segment } from '../../../support/restate/evidence.ts';
 
 const truncation = (upTo: bigint): Value => ({ command: { TruncateOutbox: upTo } });
@@ -27,7 +27,7 @@ async function survey(holds: (address: string, logletId: bigint, offset: bigint)
       records: holds(address, logletId, offset) ? [{ offset, createdAt: Number(offset), body }] : [],
     };
   };
-  const { losses, failures } = await surveyLoss({
+  const { losses, failures } = await measureLoss({
     records: { read } as RecordAccess,
     stored,
     logs,

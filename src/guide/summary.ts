@@ -1,5 +1,5 @@
 import type { FindingCode } from '../core/findings/finding.ts';
-import { serviceOf } from '../core/findings/service.ts';
+import { describeService } from '../core/findings/service.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import type { Guidance } from './results.ts';
 
@@ -128,14 +128,14 @@ const TOLD_OF_RESTATE: Partial<typeof TOLD> = {
 };
 
 /** What is wrong and what still works. Pure; findings come worst first. */
-export function firstWords(assessment: Assessment): Guidance['situation'] {
+export function summarize(assessment: Assessment): Guidance['situation'] {
   const { verdict, cluster, findings } = assessment;
   if (verdict === 'unreachable')
     return {
       wrong: `Nothing of ${cluster.name} answers: no server, and no MetaStore.`,
       works: 'Nothing is known.',
     };
-  const works = serviceOf(assessment);
+  const works = describeService(assessment);
   const worst = findings.find((finding) => finding.severity !== 'info');
   if (worst === undefined) return { wrong: `Nothing is wrong with ${cluster.name}.`, works };
   const code = worst.code as FindingCode;

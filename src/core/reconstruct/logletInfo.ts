@@ -1,4 +1,4 @@
-import { type ArchivePlace, type Span, union } from '../archive.ts';
+import { type ArchiveRef, type Span, union } from '../archive.ts';
 import { type Chain, endOfSegment, lastSegment, type Segment } from '../chain.ts';
 import type { Descriptor, LineageEntry } from '../descriptor.ts';
 import type { Durability, NodesetMember } from '../durability.ts';
@@ -17,7 +17,7 @@ export type InstallEvidence =
   | { readonly kind: 'extended by'; readonly by: string };
 
 /** Everything known about one loglet, from all sources. */
-export interface LogletFacts {
+export interface LogletInfo {
   readonly logletId: LogletId;
   readonly index: number;
   readonly start: Position;
@@ -29,7 +29,7 @@ export interface LogletFacts {
   /** As some chain lists it. */
   readonly segment?: Segment;
   /** Where a restore put its entries, by the latest chain that says so. */
-  readonly archive?: ArchivePlace;
+  readonly archive?: ArchiveRef;
   /** Positions that an operator gave up, by all chains together. One that a server still has is not missing. */
   readonly lost?: readonly Span[];
   /** Where later copies were put, by the latest chain that lists the loglet. */
@@ -55,15 +55,15 @@ interface Disagreement {
   readonly message: string;
 }
 
-export interface MergedFacts {
-  readonly loglets: ReadonlyMap<LogletId, LogletFacts>;
+export interface MergedLoglets {
+  readonly loglets: ReadonlyMap<LogletId, LogletInfo>;
   readonly disagreements: readonly Disagreement[];
   readonly rejected: readonly RejectedEvidence[];
   /** Loglets whose copies could not be told right from wrong: they exist, and nothing is known of them. */
   readonly undecidable: readonly LogletId[];
 }
 
-type Draft = { -readonly [K in keyof LogletFacts]: LogletFacts[K] } & {
+type Draft = { -readonly [K in keyof LogletInfo]: LogletInfo[K] } & {
   installed: InstallEvidence[];
   copies: Copy[];
   archivedIn?: RegisterMoment;
@@ -71,22 +71,22 @@ type Draft = { -readonly [K in keyof LogletFacts]: LogletFacts[K] } & {
 };
 
 /** Merges the copies and the chains of one log. Order of the input does not matter. */
-export function mergeFacts(copies: readonly Copy[], chains: readonly ChainEvidence[]): MergedFacts {
+export function mergeLoglets(copies: readonly Copy[], chains: readonly ChainEvidence[]): MergedLoglets {
   const drafts = new Map<LogletId, Draft>();
   const disagreements: Disagreement[] = [];
   const sound = soundCopies(copies, chains);
-  const draft = (said: Pick<Draft, 'logletId' | 'index' | 'start' | 'nodeset'>, by: string): Draft => {
-    const known = drafts.get(said.logletId);
+  const draft = (claim: Pick<Draft, 'logletId' | 'index' | 'start' | 'nodeset'>, by: string): Draft => {
+    const known = drafts.get(claim.logletId);
     if (known === undefined) {
-      const { logletId, index, start, nodeset } = said;
+      const { logletId, index, start, nodeset } = claim;
       const fresh: Draft = { logletId, index, start, nodeset, copies: [], installed: [] };
-      drafts.set(said.logletId, fresh);
+      drafts.set(claim.logletId, fresh);
       return fresh;
     }
-    if (known.index !== said.index || known.start !== said.start) {
+    if (known.index !== claim.index || known.start !== claim.start) {
       disagreements.push({
-        logletId: said.logletId,
-        message: `${by} says that ${said.logletId} is segment ${said.index} from ${said.start}; others say segment ${known.index} from ${known.start}.`,
+        logletId: claim.logletId,
+        message: `${by} says that ${claim.logletId} is segment ${claim.index} from ${claim.start}; others say segment ${known.index} from ${known.start}.`,
       });
     }
     return known;
@@ -98,28 +98,28 @@ export function mergeFacts(copies: readonly Copy[], chains: readonly ChainEviden
   return { loglets: drafts, disagreements, rejected: sound.rejected, undecidable: sound.undecidable };
 }
 
-type DraftOf = (said: Pick<Draft, 'logletId' | 'index' | 'start' | 'nodeset'>, by: string) => Draft;
+type GetDraft = (claim: Pick<Draft, 'logletId' | 'index' | 'start' | 'nodeset'>, by: string) => Draft;
 
-function addCopy(draft: DraftOf, copy: Copy): void {
+function addCopy(draft: GetDraft, copy: Copy): void {
   const { state } = copy;
   const { descriptor } = state;
-  const facts = draft(descriptor, copy.serverId);
-  facts.descriptor = descriptor;
-  facts.durability = descriptor.durability;
-  facts.nodeset = descriptor.nodeset;
-  facts.copies.push(copy);
-  facts.chainVersion = descriptor.chainVersion;
-  raise(facts, descriptor.generation, descriptor.chainVersion);
+  const info = draft(descriptor, copy.serverId);
+  info.descriptor = descriptor;
+  info.durability = descriptor.durability;
+  info.nodeset = descriptor.nodeset;
+  info.copies.push(copy);
+  info.chainVersion = descriptor.chainVersion;
+  raise(info, descriptor.generation, descriptor.chainVersion);
   const predecessor = descriptor.lineage[0]?.logletId;
-  if (predecessor !== undefined) facts.predecessor = predecessor;
-  if (state.activatedAt !== undefined) facts.installed.push({ kind: 'activated', by: copy.serverId });
+  if (predecessor !== undefined) info.predecessor = predecessor;
+  if (state.activatedAt !== undefined) info.installed.push({ kind: 'activated', by: copy.serverId });
   // What a restore point gives back is written before the log is there: half of it is no log (protocol §10).
   const leastTail = descriptor.restored?.end ?? descriptor.start + 1n;
   if (state.localTail > descriptor.start && state.localTail >= leastTail)
-    facts.installed.push({ kind: 'entries', by: copy.serverId });
+    info.installed.push({ kind: 'entries', by: copy.serverId });
   if (state.close !== undefined) {
-    facts.close = state.close;
-    facts.installed.push({ kind: 'closed', by: copy.serverId });
+    info.close = state.close;
+    info.installed.push({ kind: 'closed', by: copy.serverId });
   }
 }
 
@@ -128,82 +128,81 @@ function addCopy(draft: DraftOf, copy: Copy): void {
  * proves that those were installed. Without this an installed, never activated middle segment was dropped together
  * with its acknowledged successors.
  */
-function addLineage(draft: DraftOf, descriptor: Descriptor): void {
-  descriptor.lineage.forEach((entry: LineageEntry, place) => {
-    const facts = draft(entry, `the lineage of ${descriptor.logletId}`);
-    facts.durability ??= entry.durability;
-    const before = descriptor.lineage[place + 1];
-    if (before !== undefined) facts.predecessor ??= before.logletId;
+function addLineage(draft: GetDraft, descriptor: Descriptor): void {
+  descriptor.lineage.forEach((entry: LineageEntry, index) => {
+    const info = draft(entry, `the lineage of ${descriptor.logletId}`);
+    info.durability ??= entry.durability;
+    const before = descriptor.lineage[index + 1];
+    if (before !== undefined) info.predecessor ??= before.logletId;
     const { generation, chainVersion } = descriptor;
-    raise(facts, generation, chainVersion);
-    if (place === 0) wasLast(facts, { generation, version: chainVersion - 1 });
-    addOnce(facts.installed, { kind: 'extended by', by: descriptor.logletId });
+    raise(info, generation, chainVersion);
+    if (index === 0) wasLast(info, { generation, version: chainVersion - 1 });
+    addOnce(info.installed, { kind: 'extended by', by: descriptor.logletId });
   });
 }
 
-function addClose(draft: DraftOf, copy: Copy): void {
+function addClose(draft: GetDraft, copy: Copy): void {
   const { close, descriptor } = copy.state;
   if (close === undefined) return;
   const { successor } = close;
-  const facts = draft(
+  const info = draft(
     { ...successor, index: descriptor.index + 1, start: close.end },
     `the close record on ${copy.serverId}`,
   );
-  facts.predecessor ??= descriptor.logletId;
-  facts.chainVersion ??= successor.chainVersion;
-  addOnce(facts.installed, { kind: 'named by a close record', by: copy.serverId });
+  info.predecessor ??= descriptor.logletId;
+  info.chainVersion ??= successor.chainVersion;
+  addOnce(info.installed, { kind: 'named by a close record', by: copy.serverId });
 }
 
-function addChain(draft: DraftOf, evidence: ChainEvidence): void {
+function addChain(draft: GetDraft, evidence: ChainEvidence): void {
   const { chain, name } = evidence;
-  chain.segments.forEach((segment, place) => {
-    const facts = draft(segment, name);
-    facts.durability ??= segment.durability;
-    if (facts.segment === undefined || endOfSegment(segment) !== undefined) facts.segment = segment;
-    if (segment.archive !== undefined) noteArchive(facts, segment.archive, chain);
-    noteLaterCopies(facts, segment.copies, chain);
-    if (segment.lost !== undefined) facts.lost = union([...(facts.lost ?? []), ...segment.lost]);
-    const before = chain.segments[place - 1];
-    if (before !== undefined) facts.predecessor ??= before.logletId;
-    raise(facts, chain.generation, chain.generationStart);
-    if (place === chain.segments.length - 1) wasLast(facts, chain);
+  chain.segments.forEach((segment, index) => {
+    const info = draft(segment, name);
+    info.durability ??= segment.durability;
+    if (info.segment === undefined || endOfSegment(segment) !== undefined) info.segment = segment;
+    if (segment.archive !== undefined) noteArchive(info, segment.archive, chain);
+    noteLaterCopies(info, segment.copies, chain);
+    if (segment.lost !== undefined) info.lost = union([...(info.lost ?? []), ...segment.lost]);
+    const before = chain.segments[index - 1];
+    if (before !== undefined) info.predecessor ??= before.logletId;
+    raise(info, chain.generation, chain.generationStart);
+    if (index === chain.segments.length - 1) wasLast(info, chain);
     // One line for each source, not one for each of its versions.
-    addOnce(facts.installed, { kind: 'listed', by: evidence.source });
+    addOnce(info.installed, { kind: 'listed', by: evidence.source });
   });
 }
 
-function noteArchive(facts: Draft, archive: ArchivePlace, { generation, version }: RegisterMoment): void {
+function noteArchive(info: Draft, archive: ArchiveRef, { generation, version }: RegisterMoment): void {
   const moment = { generation, version };
-  if (facts.archivedIn !== undefined && compareMoments(moment, facts.archivedIn) <= 0) return;
-  facts.archive = archive;
-  facts.archivedIn = moment;
+  if (info.archivedIn !== undefined && compareMoments(moment, info.archivedIn) <= 0) return;
+  info.archive = archive;
+  info.archivedIn = moment;
 }
 
 /** They come and go: the latest chain says where they are, also when that is nowhere. */
 function noteLaterCopies(
-  facts: Draft,
+  info: Draft,
   copies: Segment['copies'],
   { generation, version }: RegisterMoment,
 ): void {
   const moment = { generation, version };
-  if (facts.copiesListedIn !== undefined && compareMoments(moment, facts.copiesListedIn) <= 0) return;
-  facts.copiesListedIn = moment;
-  if (copies === undefined) delete facts.laterCopies;
-  else facts.laterCopies = copies;
+  if (info.copiesListedIn !== undefined && compareMoments(moment, info.copiesListedIn) <= 0) return;
+  info.copiesListedIn = moment;
+  if (copies === undefined) delete info.laterCopies;
+  else info.laterCopies = copies;
 }
 
-function raise(facts: Draft, generation: Generation, version: number): void {
-  const order = facts.generation === undefined ? 1 : compareGenerations(generation, facts.generation);
-  if (order > 0) facts.generation = generation;
-  if (order > 0 || (order === 0 && version < (facts.generationFrom ?? version)))
-    facts.generationFrom = version;
-  if (facts.leastGeneration === undefined || compareGenerations(generation, facts.leastGeneration) < 0)
-    facts.leastGeneration = generation;
+function raise(info: Draft, generation: Generation, version: number): void {
+  const order = info.generation === undefined ? 1 : compareGenerations(generation, info.generation);
+  if (order > 0) info.generation = generation;
+  if (order > 0 || (order === 0 && version < (info.generationFrom ?? version))) info.generationFrom = version;
+  if (info.leastGeneration === undefined || compareGenerations(generation, info.leastGeneration) < 0)
+    info.leastGeneration = generation;
 }
 
-function wasLast(facts: Draft, { generation, version }: RegisterMoment): void {
+function wasLast(info: Draft, { generation, version }: RegisterMoment): void {
   const moment = { generation, version };
-  if (facts.lastIn === undefined || compareMoments(moment, facts.lastIn) > 0) facts.lastIn = moment;
+  if (info.lastIn === undefined || compareMoments(moment, info.lastIn) > 0) info.lastIn = moment;
 }
 
 function addOnce(list: InstallEvidence[], one: InstallEvidence): void {
@@ -216,13 +215,13 @@ function addOnce(list: InstallEvidence[], one: InstallEvidence): void {
  */
 function soundCopies(copies: readonly Copy[], chains: readonly ChainEvidence[]) {
   const byLoglet = groupBy(copies);
-  const kept: Copy[] = [];
+  const retained: Copy[] = [];
   const rejected: RejectedEvidence[] = [];
   const undecidable: LogletId[] = [];
   for (const [id, group] of byLoglet) {
     const digests = new Set(group.map((copy) => copy.state.descriptorDigest));
     if (digests.size === 1) {
-      kept.push(...group);
+      retained.push(...group);
       continue;
     }
     const confirmed = [...digests].filter((digest) => {
@@ -232,7 +231,7 @@ function soundCopies(copies: readonly Copy[], chains: readonly ChainEvidence[]) 
     const right = confirmed.length === 1 ? confirmed[0] : undefined;
     if (right === undefined) undecidable.push(id);
     for (const copy of group) {
-      if (copy.state.descriptorDigest === right) kept.push(copy);
+      if (copy.state.descriptorDigest === right) retained.push(copy);
       else
         rejected.push({
           source: 'descriptor',
@@ -241,7 +240,7 @@ function soundCopies(copies: readonly Copy[], chains: readonly ChainEvidence[]) 
         });
     }
   }
-  return { copies: kept, rejected, undecidable };
+  return { copies: retained, rejected, undecidable };
 }
 
 function groupBy(copies: readonly Copy[]): Map<LogletId, Copy[]> {
@@ -260,11 +259,11 @@ function isConfirmed(
   copies: readonly Copy[],
   chains: readonly ChainEvidence[],
 ): boolean {
-  const agrees = (said: { index: number; start: Position; nodeset: readonly NodesetMember[] }): boolean =>
-    said.index === descriptor.index &&
-    said.start === descriptor.start &&
-    said.nodeset.length === descriptor.nodeset.length &&
-    said.nodeset.every((member, place) => member.storeId === descriptor.nodeset[place]?.storeId);
+  const agrees = (claim: { index: number; start: Position; nodeset: readonly NodesetMember[] }): boolean =>
+    claim.index === descriptor.index &&
+    claim.start === descriptor.start &&
+    claim.nodeset.length === descriptor.nodeset.length &&
+    claim.nodeset.every((member, index) => member.storeId === descriptor.nodeset[index]?.storeId);
   const inChains = chains.some((evidence) =>
     evidence.chain.segments.some((segment) => segment.logletId === descriptor.logletId && agrees(segment)),
   );
@@ -280,11 +279,11 @@ function isConfirmed(
  * The rules that bind a loglet's successor, from its descriptor or from a chain that ends with it. Which repository is
  * required is in the latest such chain: a recovery releases a log, with consent, from one that is gone for good.
  */
-export function successorTerms(facts: LogletFacts, chains: readonly ChainEvidence[]) {
-  const { descriptor } = facts;
+export function successorTerms(info: LogletInfo, chains: readonly ChainEvidence[]) {
+  const { descriptor } = info;
   const ending: Chain | undefined = chains
     .map((evidence) => evidence.chain)
-    .filter((chain) => lastSegment(chain).logletId === facts.logletId)
+    .filter((chain) => lastSegment(chain).logletId === info.logletId)
     .sort(compareMoments)
     .at(-1);
   if (descriptor === undefined) return ending && { nextRules: ending.nextRules, snapshots: ending.snapshots };

@@ -12,7 +12,7 @@ export interface Cut {
   readonly lostRecords: bigint;
 }
 
-export interface SurveyedRecord {
+export interface ScannedRecord {
   readonly lsn: bigint;
   readonly createdAt: number;
   readonly content: RecordContent;
@@ -30,7 +30,7 @@ export interface ApplicationLoss {
   readonly allRecordsRead: boolean;
 }
 
-export interface SurveyedLoss {
+export interface MeasuredLoss {
   readonly application: ApplicationLoss;
   /** How many sequence numbers the partition must use up before it sends a new message. */
   readonly fillers: bigint;
@@ -64,7 +64,7 @@ interface Sender {
  * seen from that sender. Suppose that partition 0 had sent up to number 900 and is rolled back to 200. Its next 700 messages would be
  * dropped. The survey finds both numbers, so that the recovery can use up the difference with records that have no other effect.
  */
-export class LossSurvey {
+export class LossScan {
   readonly #partitions: PartitionTable['partitions'];
   readonly #senders: ReadonlyMap<number, Sender>;
   readonly #invocations = new Map<string, NamedInvocation>();
@@ -81,7 +81,7 @@ export class LossSurvey {
   }
 
   /** First pass, over the records below a cut. Returns true once the older records add nothing. */
-  addKept(logId: number, { createdAt, content }: SurveyedRecord): boolean {
+  addRetained(logId: number, { createdAt, content }: ScannedRecord): boolean {
     const sender = this.#senders.get(logId);
     if (sender === undefined) return true;
     sender.since ??= createdAt;
@@ -102,7 +102,7 @@ export class LossSurvey {
   }
 
   /** Second pass, over every log. */
-  add(logId: number, record: SurveyedRecord): void {
+  add(logId: number, record: ScannedRecord): void {
     const own = this.#senders.get(logId);
     const isGivenUp = own !== undefined && record.lsn >= own.cut.end;
     if (isGivenUp) {
@@ -131,7 +131,7 @@ export class LossSurvey {
     this.#allRecordsRead = false;
   }
 
-  result(): ReadonlyMap<number, SurveyedLoss> {
+  result(): ReadonlyMap<number, MeasuredLoss> {
     return new Map(
       [...this.#senders].map(([logId, sender]) => {
         const { since, until, affected } = sender;
@@ -146,7 +146,7 @@ export class LossSurvey {
     );
   }
 
-  #addMessage(logId: number, { content: { message } }: SurveyedRecord, isGivenUp: boolean): void {
+  #addMessage(logId: number, { content: { message } }: ScannedRecord, isGivenUp: boolean): void {
     const sender = message && this.#senders.get(message.sender);
     if (message === undefined || sender === undefined) return;
     if (isGivenUp) sender.sent = largest(sender.sent, message.sequenceNumber + 1n);

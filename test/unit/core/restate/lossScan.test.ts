@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { formatInvocationId } from '../../../../src/core/restate/invocationId.ts';
-import { LossSurvey } from '../../../../src/core/restate/lossSurvey.ts';
+import { LossScan } from '../../../../src/core/restate/lossScan.ts';
 import { equalRanges } from '../../../../src/core/restate/provisioning.ts';
 import type { RecordContent } from '../../../../src/core/restate/records.ts';
 
@@ -19,12 +19,12 @@ const idIn = (partition: number, unique: bigint) =>
 
 /** Partition 0 continues with sequence number 200. */
 function begin(cuts = [CUT]) {
-  const survey = new LossSurvey(PARTITIONS, cuts);
-  expect(survey.addKept(0, record(99, {}))).toBe(false);
-  expect(survey.addKept(0, record(98, { sentUpTo: 199n }))).toBe(true);
+  const survey = new LossScan(PARTITIONS, cuts);
+  expect(survey.addRetained(0, record(99, {}))).toBe(false);
+  expect(survey.addRetained(0, record(98, { sentUpTo: 199n }))).toBe(true);
   return survey;
 }
-const fillers = (survey: LossSurvey) => survey.result().get(0)?.fillers;
+const fillers = (survey: LossScan) => survey.result().get(0)?.fillers;
 
 describe('the number of fillers', () => {
   test('takes the sender past the highest number that any receiver keeps', () => {
@@ -67,7 +67,7 @@ describe('the number of fillers', () => {
   });
 
   test('does not start from zero for a long-lived partition whose own number cannot be read', () => {
-    const survey = new LossSurvey(PARTITIONS, [CUT]);
+    const survey = new LossScan(PARTITIONS, [CUT]);
     survey.add(1, record(7, from(0, 3_000_000_000)));
     expect(fillers(survey)).toBe(1_050n);
   });

@@ -59,7 +59,7 @@ export function outdatedStore(
   nodes: readonly NodeEvidence[],
 ): string | undefined {
   const caches = nodes.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.caches] : []));
-  const older = [...newestOf(caches)].flatMap(([key, { version }]) => {
+  const older = [...mergeNewest(caches)].flatMap(([key, { version }]) => {
     const there = versions.get(key) ?? 0;
     if (there >= version) return [];
     const has = there === 0 ? `it has no ${key}` : `it has version ${there} of ${key}`;
@@ -69,7 +69,7 @@ export function outdatedStore(
 }
 
 /** The newest of each. Nodes that were started later have newer ones, but for what moved while they looked. */
-export function newestOf(sets: readonly RegisterSet[]): RegisterSet {
+export function mergeNewest(sets: readonly RegisterSet[]): RegisterSet {
   const newest = new Map<string, RegisterValue>();
   for (const [key, value] of sets.flatMap((set) => [...set]))
     if (value.version > (newest.get(key)?.version ?? 0)) newest.set(key, value);
@@ -119,9 +119,9 @@ async function observeRecords(cluster: RestateCluster, stored: Map<string, Store
       const records = ranges
         .filter(({ state }) => state !== 'missing')
         .map(({ from, to }) => ({ from, to: to + 1n }));
-      const place = copies.findIndex(({ logletId }) => logletId === request.logletId);
-      const copy = copies[place];
-      if (copy !== undefined) copies[place] = { ...copy, records };
+      const index = copies.findIndex(({ logletId }) => logletId === request.logletId);
+      const copy = copies[index];
+      if (copy !== undefined) copies[index] = { ...copy, records };
     });
   }
 }
@@ -133,15 +133,15 @@ async function observeHeld(
   toList?: ReadonlySet<bigint>,
 ): Promise<void> {
   await forEachServer(stored, async (address, copies) => {
-    for (const [place, copy] of copies.entries()) {
+    for (const [index, copy] of copies.entries()) {
       if (copy.localTail <= 1n) continue;
       if (toList?.has(copy.logletId) === false) {
-        copies[place] = { ...copy, held: [{ from: copy.trimPoint + 1n, to: copy.localTail }] };
+        copies[index] = { ...copy, held: [{ from: copy.trimPoint + 1n, to: copy.localTail }] };
         continue;
       }
       const request = { logletId: copy.logletId, from: 1n, to: copy.localTail - 1n };
       const ranges = (await cluster.digest(address, request)).filter(({ state }) => state === 'exists');
-      copies[place] = { ...copy, held: ranges.map(({ from, to }) => ({ from, to: to + 1n })) };
+      copies[index] = { ...copy, held: ranges.map(({ from, to }) => ({ from, to: to + 1n })) };
     }
   });
 }
@@ -158,7 +158,7 @@ async function forEachServer(
 }
 
 /** Those whose log-server answers for these loglets: a node may answer, and its log-server not. */
-export async function thoseWhoTell(
+export async function findResponders(
   cluster: RestateCluster,
   nodes: readonly { readonly id: ServerId; readonly address: string }[],
   loglets: readonly bigint[],

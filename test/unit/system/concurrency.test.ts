@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Lanes } from '../../../src/system/lanes.ts';
+import { TaskPool } from '../../../src/system/concurrency.ts';
 
 test('a failure is told once all that was under way has ended, and nothing more is begun', async () => {
   const begun: number[] = [];
@@ -8,7 +8,7 @@ test('a failure is told once all that was under way has ended, and nothing more 
     end = resolve;
   });
   let isTold = false;
-  const all = Lanes.each([1, 2, 3], 2, async (item) => {
+  const all = TaskPool.each([1, 2, 3], 2, async (item) => {
     begun.push(item);
     if (item === 1) throw new Error('one');
     await slow;

@@ -11,9 +11,9 @@ import { logsIn, type Reconstruction, reconstructLog } from '../reconstruct/reco
 import { type LastLoglet, lastLoglet } from './lastLoglet.ts';
 
 /** One look at a cluster, as it came in. */
-export interface Look {
+export interface ClusterObservation {
   readonly observation: Observation;
-  readonly metaStore: MetaStoreLook;
+  readonly metaStore: MetaStoreStatus;
   /** Registers that are there and cannot be read, and why. */
   readonly unreadable: ReadonlyMap<LogId, string>;
   /** As the user wrote it; absent when none is configured. */
@@ -22,7 +22,7 @@ export interface Look {
   readonly nodesetSize?: number;
 }
 
-export interface MetaStoreLook extends MetaStoreHealth {
+export interface MetaStoreStatus extends MetaStoreHealth {
   readonly kind: string;
   /** Why it did not answer, when it did not. */
   readonly problem?: string;
@@ -32,12 +32,12 @@ export interface MetaStoreLook extends MetaStoreHealth {
 /** `foreign`: a server of another cluster answers at its address. */
 type ServerState = 'ok' | 'unreachable' | 'stale' | 'foreign' | 'unadmitted' | 'retired';
 
-export interface ServerSituation {
+export interface ServerView {
   readonly server: ObservedServer;
   readonly state: ServerState;
 }
 
-export interface LogSituation {
+export interface LogState {
   readonly logId: LogId;
   readonly register?: Chain;
   /** The register's chain and what servers and backups add to it; without a register, what these give alone. */
@@ -47,25 +47,25 @@ export interface LogSituation {
 }
 
 /** What all checks look at. */
-export interface Situation extends Look {
+export interface ClusterState extends ClusterObservation {
   /** The greatest that a register or a server stands under. */
   readonly generation?: Generation;
-  readonly servers: ReadonlyMap<ServerId, ServerSituation>;
-  readonly logs: readonly LogSituation[];
+  readonly servers: ReadonlyMap<ServerId, ServerView>;
+  readonly logs: readonly LogState[];
 }
 
-export function situationOf(look: Look): Situation {
-  const { observation } = look;
+export function deriveState(observed: ClusterObservation): ClusterState {
+  const { observation } = observed;
   const generation = greatestGeneration(generationsHeld(observation));
-  const logs = logsIn(observation).map((logId) => logSituation(observation, logId));
+  const logs = logsIn(observation).map((logId) => deriveLogState(observation, logId));
   const retired = new Set(logs.flatMap((log) => log.rebuilt.retired));
   const servers = new Map(
     observation.servers.map((server) => [
       server.serverId,
-      { server, state: stateOf(server, { generation, isRetired: isRetired(server, logs, retired) }) },
+      { server, state: serverState(server, { generation, isRetired: isRetired(server, logs, retired) }) },
     ]),
   );
-  return { ...look, ...(generation && { generation }), servers, logs };
+  return { ...observed, ...(generation && { generation }), servers, logs };
 }
 
 function* generationsHeld(observation: Observation): Iterable<Generation> {
@@ -75,7 +75,7 @@ function* generationsHeld(observation: Observation): Iterable<Generation> {
   }
 }
 
-function logSituation(observation: Observation, logId: LogId): LogSituation {
+function deriveLogState(observation: Observation, logId: LogId): LogState {
   const register = registerOf(observation, logId);
   const rebuilt = reconstructLog(
     register === undefined ? observation : unfenced(observation),
@@ -95,20 +95,20 @@ function logSituation(observation: Observation, logId: LogId): LogSituation {
 }
 
 /** The same, with what sequencers said: these loglets' own live and refuse, for they ended. */
-export function withRefused(situation: Situation, refused: ReadonlySet<LogletId>): Situation {
-  const servers = serversById(situation.observation);
-  const logs = situation.logs.map((log) => {
-    if (log.last === undefined || !refused.has(log.last.facts.logletId)) return log;
-    const last = lastLoglet(log.last.facts, servers, refused);
+export function withRefused(state: ClusterState, refused: ReadonlySet<LogletId>): ClusterState {
+  const servers = serversById(state.observation);
+  const logs = state.logs.map((log) => {
+    if (log.last === undefined || !refused.has(log.last.info.logletId)) return log;
+    const last = lastLoglet(log.last.info, servers, refused);
     return { ...log, ...(last && { last }) };
   });
-  return { ...situation, logs };
+  return { ...state, logs };
 }
 
 /** What would be found if the MetaStore were lost now. */
 export function withoutMetaStore(
-  { observation }: Look,
-  { logId, register, rebuilt }: LogSituation,
+  { observation }: ClusterObservation,
+  { logId, register, rebuilt }: LogState,
 ): Reconstruction {
   return register === undefined ? rebuilt : reconstructLog(blind(observation), logId, NO_CONSENT);
 }
@@ -132,7 +132,7 @@ const serversById = once(
     new Map(servers.map((server) => [server.serverId, server])),
 );
 
-function stateOf(
+function serverState(
   { answer }: ObservedServer,
   cluster: { readonly generation: Generation | undefined; readonly isRetired: boolean },
 ): ServerState {
@@ -157,36 +157,36 @@ function stateOf(
 /** A server all of whose stores were taken out of service is not missed. */
 function isRetired(
   { serverId }: ObservedServer,
-  logs: readonly LogSituation[],
+  logs: readonly LogState[],
   retired: ReadonlySet<StoreId>,
 ): boolean {
   const stores = logs.flatMap(({ rebuilt }) =>
-    rebuilt.branching.path.flatMap((facts) => [
-      ...facts.nodeset.filter((member) => member.serverId === serverId),
-      ...(facts.descriptor?.stores ?? []).filter((seen) => seen.serverId === serverId),
+    rebuilt.branching.path.flatMap((info) => [
+      ...info.nodeset.filter((member) => member.serverId === serverId),
+      ...(info.descriptor?.stores ?? []).filter((seen) => seen.serverId === serverId),
     ]),
   );
   return stores.length > 0 && stores.every((store) => retired.has(store.storeId));
 }
 
-const factsById = once(
-  ({ path }: Reconstruction['branching']) => new Map(path.map((facts) => [facts.logletId, facts])),
+const logletsById = once(
+  ({ path }: Reconstruction['branching']) => new Map(path.map((info) => [info.logletId, info])),
 );
 
 /** Where a segment is, for checks that need its copies. */
-export function factsOf({ rebuilt }: LogSituation, logletId: LogletId) {
-  return factsById(rebuilt.branching).get(logletId);
+export function findLoglet({ rebuilt }: LogState, logletId: LogletId) {
+  return logletsById(rebuilt.branching).get(logletId);
 }
 
 /** Servers whose very store is in the nodeset, holds the loglet and answers now. */
-export function respondersOf(log: LogSituation, logletId: LogletId): ServerId[] {
-  const facts = factsOf(log, logletId);
-  return facts === undefined ? [] : liveMembers(facts).map((copy) => copy.serverId);
+export function findResponders(log: LogState, logletId: LogletId): ServerId[] {
+  const info = findLoglet(log, logletId);
+  return info === undefined ? [] : liveMembers(info).map((copy) => copy.serverId);
 }
 
 /** Servers that answer with a copy which was made after the loglet's end. */
-export function laterCopiesOf(log: LogSituation, logletId: LogletId): ServerId[] {
-  const facts = factsOf(log, logletId);
-  const copies = facts === undefined ? [] : liveCopies(facts);
+export function findLaterCopies(log: LogState, logletId: LogletId): ServerId[] {
+  const info = findLoglet(log, logletId);
+  const copies = info === undefined ? [] : liveCopies(info);
   return copies.filter(({ state }) => state.later === true).map((copy) => copy.serverId);
 }

@@ -1,7 +1,7 @@
 import { DrError } from '../../src/core/errors.ts';
-import { causesOf } from '../../src/core/findings/causes.ts';
+import { groupByCause } from '../../src/core/findings/causes.ts';
 import { logId } from '../../src/core/ids.ts';
-import type { Context, Hands, Planned, PlaybookOptions } from '../../src/guide/context.ts';
+import type { Context, Planned, PlaybookOptions, Runner } from '../../src/guide/context.ts';
 import type { Playbook } from '../../src/guide/format.ts';
 import { type PlaybookEvent, Progress } from '../../src/guide/progress.ts';
 import { type Ended, walk } from '../../src/guide/session.ts';
@@ -67,7 +67,7 @@ export function seen(
     ],
     backup,
     findings: found,
-    causes: causesOf(found),
+    causes: groupByCause(found),
     next: null,
   };
 }
@@ -92,7 +92,7 @@ export class ScriptedHands {
     this.sight = sight;
   }
 
-  hands(): Hands {
+  runner(): Runner {
     const { person } = this;
     const refuse = () => Promise.reject(new Error('only guided questions are asked'));
     return {
@@ -107,7 +107,7 @@ export class ScriptedHands {
       say: (text) => {
         this.said += `${text}\n`;
       },
-      look: async () => this.sight,
+      observe: async () => this.sight,
       findFile: async (name) => ({ path: `/home/ops/${name}`, exists: false }),
       pause: async () => undefined,
       plans: (command) =>
@@ -127,7 +127,7 @@ export class ScriptedHands {
         this.applied.push(plan.planId);
         return { exit: 0, text: '', runId: `run of ${plan.planId}` };
       },
-      runOf: async () => undefined,
+      findRun: async () => undefined,
       resume: refuse,
     };
   }
@@ -147,7 +147,7 @@ const USUAL: PlaybookOptions = { yes: true, dryRun: false };
 
 /** One process that walks a playbook, from where the events of those before it end. */
 export async function walked(
-  { playbook, hands, events }: { playbook: Playbook; hands: Hands; events: PlaybookEvent[] },
+  { playbook, runner, events }: { playbook: Playbook; runner: Runner; events: PlaybookEvent[] },
   options: Partial<PlaybookOptions> = {},
 ): Promise<Ended> {
   const progress = new Progress(playbook, events);
@@ -158,7 +158,7 @@ export async function walked(
     return event;
   };
   return await walk({
-    hands,
+    runner,
     playbook,
     playbooks: [playbook],
     options: { ...USUAL, ...options },

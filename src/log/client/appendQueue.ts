@@ -30,7 +30,7 @@ interface Waiting {
  * Calls wait in one queue and go out in batches, one batch at a time: what this client appends stands in the log in
  * the order of its calls, also across a reconfiguration. Several lanes are faster and promise no order between them.
  */
-export class AppendLane {
+export class AppendQueue {
   readonly #ctx: LogContext;
   readonly #options: AppendOptions;
   #waiting: Waiting[] = [];
@@ -43,13 +43,13 @@ export class AppendLane {
 
   /** Throws `E_APPEND_FAILED` when none of the payloads is in the log. */
   async append(payloads: readonly Uint8Array[]): Promise<AppendResult> {
-    mustFit(payloads);
+    assertFits(payloads);
     if (payloads.length === 0) return { outcome: 'acknowledged', positions: [] };
     const placed = await new Promise<Placed[]>((resolve, reject) => {
       this.#waiting.push({ payloads, resolve, reject });
       if (!this.#running) void this.#run();
     });
-    return resultOf(placed);
+    return toResult(placed);
   }
 
   async #run(): Promise<void> {
@@ -63,10 +63,10 @@ export class AppendLane {
   #nextBatch(): Waiting[] {
     let bytes = 0;
     let entries = 0;
-    const count = this.#waiting.findIndex((one, place) => {
+    const count = this.#waiting.findIndex((one, index) => {
       bytes += sizeOf(one.payloads);
       entries += one.payloads.length;
-      return place > 0 && (bytes > LIMITS.batchBytes || entries > LIMITS.batchEntries);
+      return index > 0 && (bytes > LIMITS.batchBytes || entries > LIMITS.batchEntries);
     });
     return this.#waiting.splice(0, count < 0 ? this.#waiting.length : count);
   }
@@ -87,7 +87,7 @@ export class AppendLane {
 }
 
 /** The parts of an answer come in order: in the log, then unknown, then not in the log. */
-function resultOf(placed: readonly Placed[]): AppendResult {
+function toResult(placed: readonly Placed[]): AppendResult {
   const positions = placed.flatMap((one) => (one.placed === 'acknowledged' ? [one.position] : []));
   const unknown = placed.flatMap((one) => (one.placed === 'unknown' ? [one] : []));
   const first = unknown[0];
@@ -104,7 +104,7 @@ function resultOf(placed: readonly Placed[]): AppendResult {
   return { outcome: 'partial', positions, missing: placed.length - positions.length };
 }
 
-function mustFit(payloads: readonly Uint8Array[]): void {
+function assertFits(payloads: readonly Uint8Array[]): void {
   const tooLarge = payloads.find((payload) => payload.length > LIMITS.entryBytes);
   if (tooLarge !== undefined)
     throw new DrError('E_USAGE', {

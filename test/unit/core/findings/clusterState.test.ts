@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import {
-  laterCopiesOf,
-  respondersOf,
-  situationOf,
+  deriveState,
+  findLaterCopies,
+  findResponders,
   withoutMetaStore,
-} from '../../../../src/core/findings/situation.ts';
+} from '../../../../src/core/findings/clusterState.ts';
 import { logletId } from '../../../../src/core/ids.ts';
 import { FENCEABLE, healthyWorld, REQUIRED, type World } from '../../../support/evidence.ts';
 import { look } from './look.ts';
@@ -21,18 +21,18 @@ describe('a loglet that is installed, and sealed before its required snapshot is
   }
 
   test('is the last one while the register lives', () => {
-    expect(situationOf(look(unlisted())).logs.map(({ last }) => last?.facts.logletId)).toEqual(['B']);
+    expect(deriveState(look(unlisted())).logs.map(({ last }) => last?.info.logletId)).toEqual(['B']);
   });
 
   test('is left out by the repository’s fence once the register is lost, as was foreseen', () => {
     const world = unlisted();
-    const situation = situationOf(look(world));
-    const foreseen = situation.logs.map((log) => withoutMetaStore(situation, log));
+    const state = deriveState(look(world));
+    const foreseen = state.logs.map((log) => withoutMetaStore(state, log));
     world.register = undefined;
     expect(foreseen).toMatchObject([
       { end: { tip: { logletId: 'A' }, proof: { kind: 'repository fence' } } },
     ]);
-    expect(situationOf(look(world)).logs.map(({ rebuilt }) => rebuilt)).toEqual(foreseen);
+    expect(deriveState(look(world)).logs.map(({ rebuilt }) => rebuilt)).toEqual(foreseen);
   });
 });
 
@@ -43,7 +43,7 @@ test('the members that answer with a loglet are told apart from its later copies
   for (const id of ['s4', 's5'])
     world.server(id).loglets.set(name, { ...world.state('s1', 'A'), later: true });
   world.answerAs('offline', 's3', 's5');
-  const { logs } = situationOf(look(world));
-  expect(logs.map((log) => respondersOf(log, name))).toEqual([['s1', 's2']]);
-  expect(logs.map((log) => laterCopiesOf(log, name))).toEqual([['s4']]);
+  const { logs } = deriveState(look(world));
+  expect(logs.map((log) => findResponders(log, name))).toEqual([['s1', 's2']]);
+  expect(logs.map((log) => findLaterCopies(log, name))).toEqual([['s4']]);
 });
