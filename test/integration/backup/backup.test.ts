@@ -8,7 +8,7 @@ import { type Chain, chainDigest, identityOf } from '../../../src/core/chain.ts'
 import { toJson } from '../../../src/core/codec/common.ts';
 import { logId, recoveryId } from '../../../src/core/ids.ts';
 import type { BackupDeps } from '../../../src/engines/backups.ts';
-import { verifyBackups } from '../../../src/engines/native/verifyBackups.ts';
+import { backupsVerifyResultSchema, verifyBackups } from '../../../src/engines/native/verifyBackups.ts';
 import { openFileMetaStore } from '../../../src/log/metastore/file.ts';
 import { openFileRepository } from '../../../src/repository/file.ts';
 import type { Repository } from '../../../src/repository/Repository.ts';
@@ -178,7 +178,7 @@ describe('backups of a cluster', () => {
     await backupNow(deps);
     const verdict = await verifyBackups(deps);
     expect(verdict).toMatchObject({ ok: true, logs: [{ snapshots: 6, register: 'same' }, { snapshots: 1 }] });
-    printed(results.backupsVerifyResultSchema, verdict);
+    printed(backupsVerifyResultSchema, verdict);
     expect((await listBackups(deps)).fences).toMatchObject([{ version: 6, recovery }]);
   });
 
