@@ -10,7 +10,7 @@ import { METADATA_DIRECTORY } from '../../src/engines/restate/local.ts';
 import { GrpcRestateCluster } from '../../src/engines/restate/restateCluster.ts';
 import { type CheckResult, checkBank } from '../../src/lab/sandbox/restate/bank/check.ts';
 import { Bank } from '../../src/lab/sandbox/restate/bank/client.ts';
-import { finishJobs, startJobs, upgradeWithJobsInFlight } from '../../src/lab/sandbox/restate/bank/jobs.ts';
+import { startJobs, upgradeWithJobsInFlight } from '../../src/lab/sandbox/restate/bank/jobs.ts';
 import type { Allowance } from '../../src/lab/sandbox/restate/bank/judge.ts';
 import { CallLoad } from '../../src/lab/sandbox/restate/load.ts';
 import { awaitApplied, readChains, settle } from '../../src/lab/sandbox/restate/settle.ts';
@@ -19,6 +19,7 @@ import { EtcdRegisterStore } from '../../src/log/metastore/etcd/etcdRegisterStor
 import { applicationResultSchema } from '../../src/verbs/rebuild-metastore/restate/schema.ts';
 import { CliSandbox } from './cli.ts';
 import { realClock } from './realClock.ts';
+import { finishJobs } from './restate/jobs.ts';
 
 interface Written {
   readonly addresses: readonly string[];
