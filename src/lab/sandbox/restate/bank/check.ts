@@ -70,7 +70,7 @@ function chooseRepeats(
 ): Payment[] {
   const paid = new Set(Object.values(books).flatMap((book) => book.paid));
   const candidates = ledger.payments.filter((payment) => !isWrittenOff(payment, allowance));
-  const isSafe = (payment: Payment) => !mayBeDamaged(ledger, payment, allowance);
+  const isSafe = (payment: Payment) => !payment.keyMayBeLost && !mayBeDamaged(ledger, payment, allowance);
   const direct = candidates.filter(({ via }) => via === 'account');
   const byTeller = candidates.filter((payment) => payment.via === 'teller' && isSafe(payment));
   const unknown = [...direct.filter(isSafe), ...byTeller].filter(
@@ -139,6 +139,8 @@ async function judgeWhenSettled(
 function writeOff({ ledger, clock }: Bank, { excused, killed }: Judgement, allowance: Allowance): void {
   for (const payment of ledger.payments) if (!isWrittenOff(payment, allowance)) delete payment.writtenOffAt;
   for (const payment of [...excused, ...killed]) payment.writtenOffAt = clock.now();
+  for (const payment of ledger.payments)
+    if (payment.via === 'teller' && mayBeDamaged(ledger, payment, allowance)) payment.keyMayBeLost = true;
 }
 
 /** One line for a report. */

@@ -30,6 +30,8 @@ const paymentSchema = z.strictObject({
   acknowledgedAt: z.number().exactOptional(),
   /** When a check attributed the damage to this payment to a stated loss. Later checks ignore the payment. */
   writtenOffAt: z.number().exactOptional(),
+  /** A stated loss may have included the record of its idempotency key, so repeating the request could run it again. */
+  keyMayBeLost: z.literal(true).exactOptional(),
 });
 export type Payment = z.infer<typeof paymentSchema>;
 
