@@ -60,8 +60,8 @@ it('a lost MetaStore and a dead server: the worst first, the next command last',
     may be more on silent servers. This holds for clients that are already running.
     A client that starts now finds no log.
       CRITICAL METASTORE_LOST: The register of log 1 is empty, and 3 segments of it
-               exist. Its chain can be rebuilt: unproven. No entry is gone with it;
-               do not create the log again.
+               exist. Its chain can be rebuilt: unproven. The servers that answer
+               may not hold all of its entries. Do not create the log again.
       CRITICAL LOG_NOT_WRITABLE: Log 1 takes no appends: without s2 its last loglet
                has no commit quorum. It can be sealed, and go on in a new loglet.
       WARN     SERVER_UNREACHABLE: s2 does not answer (s2 inventory: the server is
