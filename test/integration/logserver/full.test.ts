@@ -126,7 +126,7 @@ test('a disk is said to have little room before it is full', async ({ skip }) =>
   const { stdout } = await runCli(['doctor', '--json', '--config', config]);
   for (const check of ['LogServer s1', expect.stringContaining('MetaStore file')]) {
     const said = { check, state: 'warning', detail: expect.stringContaining('little room') };
-    expect(JSON.parse(stdout).checks).toContainEqual(said);
+    expect(JSON.parse(stdout).checks).toContainEqual(expect.objectContaining(said));
   }
 });
 

@@ -49,6 +49,7 @@ beforeAll(async () => {
     adopt: { generation },
     admit: { generation, storeId },
     pledge: { generation },
+    reachPeers: { serverIds: ['s2'] },
     // Damaged it must not pass: then the server would be of no use any more.
     retire: { generation, storeId: '00000000-0000-4000-8000-00000000dead' },
     provision: { generation, descriptor: other },
