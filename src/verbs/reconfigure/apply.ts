@@ -21,7 +21,10 @@ import {
   reconfigureText,
 } from './plan.ts';
 
-/** A run that was killed finds its own loglet installed, or another client's, and completes that one (`log/client/reconfigure`). */
+/**
+ * When a killed run is resumed, it finds its own loglet or another client's already installed, and completes that
+ * reconfiguration (`log/client/reconfigure`).
+ */
 function reconfigureSteps(
   plan: Draft<ReconfigurePlan>,
 ): Procedure<Applying<ReconfigurePlan>, ReconfigureResult> {
@@ -86,7 +89,7 @@ function toStepResult(outcome: ReconfiguredStep['outcome'], chain: Chain): Recon
   return { outcome, version, segments: segments.length, logletId, start, nodeset, durability };
 }
 
-/** Whether a loglet lies where it was asked for, under the policy that was asked for. */
+/** Whether a loglet has the requested servers and durability policy. */
 export function matchesRequest(
   { nodeset, durability: actual }: Pick<ReconfiguredStep, 'nodeset' | 'durability'>,
   { servers, exclude = [], durability, nodesetSize }: ReconfigurePlan['wish'],

@@ -11,7 +11,7 @@ import { endLog } from '../seal/command.ts';
 import { matchesRequest, planReconfigure, reconfigureKind } from './apply.ts';
 import { observeReconfigure, type RequestedChange } from './observe.ts';
 
-/** `reconfigure LOG`: ends the last loglet and goes on in a new one, on given or chosen servers. */
+/** `reconfigure LOG`: seals the last loglet and continues the log in a new one, on given or chosen servers. */
 export const reconfigureCommand: Command<PlanApp> = async (app, names, options) => {
   const wish = parseRequest(options);
   requireLogNames(names, options);
@@ -43,7 +43,7 @@ function parseRequest(options: Options): RequestedChange {
   };
 }
 
-/** A policy of the command line must keep what the configuration's own was held against. */
+/** A policy given on the command line must tolerate the same failures as the configured policy. */
 function checkPolicy({ durability, nodesetSize = 0, servers = [] }: RequestedChange, config: Config): void {
   if (durability === undefined || config.tolerate === undefined) return;
   const size = Math.max(config.nodesetSize, nodesetSize, servers.length);

@@ -14,20 +14,20 @@ import {
 } from '../../log/client/reconfigure/provision.ts';
 import { contradicted } from '../../log/client/reconfigure/seal.ts';
 
-/** What the operator asks of the successor. */
+/** The operator's requirements for the successor loglet. */
 export type RequestedChange = Omit<SuccessorRequest, 'retire'>;
 
-/** The log as it stands, and what would be chosen now. Values only. */
+/** The current state of the log, and the successor that would be chosen now. It holds only plain data. */
 export interface ReconfigureState {
   readonly chain: Chain;
-  /** Members of the last loglet that answer with their copy. */
+  /** The members of the last loglet that replied with the state of their copy. */
   readonly responders: readonly ServerId[];
   readonly successor?: { readonly nodeset: readonly NodesetMember[]; readonly durability: Durability };
-  /** Why none can be chosen. */
+  /** The reason why no successor can be chosen. */
   readonly problem?: string;
 }
 
-/** Reads only. */
+/** Observes the log without changing anything. */
 export async function observeReconfigure(
   cluster: Cluster,
   logId: LogId,
@@ -45,7 +45,7 @@ export async function observeReconfigure(
   const { copies } = await openLoglet(last, cluster.logServers).states();
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const inferred = inferTail(last, foreseenAtSeal(answers));
-  // A seal would end with the same.
+  // Sealing the loglet would fail with the same contradiction.
   if (last.loss === undefined && inferred.kind === 'tail' && inferred.contradiction !== undefined)
     throw contradicted(last, inferred.contradiction, 'Nothing was changed.');
   const responders = copies.map((copy) => copy.serverId);
@@ -61,7 +61,7 @@ async function preview(
   const live = await probeServers(ctx, chain.clusterId);
   stopIfLater(live, chain.generation);
   try {
-    // A change of policy takes two steps: the first loglet allows what the second one is.
+    // A policy change takes two reconfigurations: the first loglet allows the policy that the second one uses.
     const asked =
       request.durability === undefined
         ? chain
@@ -74,7 +74,10 @@ async function preview(
   }
 }
 
-/** What a loglet must allow so that its successor can have this durability, beside what the configuration says. */
+/**
+ * The rules that a loglet needs so that its successor can use this durability policy. They include the configured
+ * rules.
+ */
 export function rulesFor({ policy }: Pick<Cluster, 'policy'>, durability: Durability): Chain['nextRules'] {
   const [usual] = policy.nextRules;
   const { minNodesetSize = 1, minZones = 0 } = usual ?? {};

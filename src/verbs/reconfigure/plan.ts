@@ -20,12 +20,12 @@ import type { ReconfigureState } from './observe.ts';
 
 const placementSchema = z.strictObject({ nodeset: nodesetSchema, durability: durabilitySchema });
 
-/** `reconfigure LOG`: ends the last loglet and goes on in a new one. */
+/** `reconfigure LOG`: seals the last loglet and continues the log in a new one. */
 export const reconfigurePlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('reconfigure'),
   logId: logIdSchema,
-  /** The chain that this was planned on. */
+  /** The version of the chain that the plan is based on. */
   version: versionSchema,
   last: z.strictObject({
     logletId: logletIdSchema,
@@ -36,22 +36,22 @@ export const reconfigurePlanSchema = z.strictObject({
     sealable: z.boolean(),
     wouldSettle: z.array(z.array(serverIdSchema)),
   }),
-  /** What was asked for; what is left out comes from the configuration. */
+  /** The operator's request. Omitted fields come from the configuration. */
   wish: z.strictObject({
     durability: durabilitySchema.exactOptional(),
     nodesetSize: z.number().int().min(1).exactOptional(),
     servers: z.array(serverIdSchema).exactOptional(),
     exclude: z.array(serverIdSchema).exactOptional(),
   }),
-  /** The last loglet does not allow the durability asked for: a loglet that allows it is made first. */
+  /** Whether an intermediate loglet is needed, because the last loglet does not allow the requested policy. */
   prepare: z.boolean(),
-  /** What would be chosen of the servers that answer now. */
+  /** The placement that would be chosen from the servers that are reachable now. */
   successor: placementSchema.exactOptional(),
 });
 
 export type ReconfigurePlan = Frozen<z.infer<typeof reconfigurePlanSchema>>;
 
-/** Results of steps, as a journal keeps them. */
+/** The result of a step, as stored in the journal. */
 export const reconfiguredStepSchema = z.object({
   outcome: z.enum(['installed', 'superseded']),
   version: versionSchema,
@@ -63,7 +63,7 @@ export const reconfiguredStepSchema = z.object({
 export type ReconfiguredStep = Frozen<z.infer<typeof reconfiguredStepSchema>>;
 
 export interface ReconfigureResult extends ReconfiguredStep {
-  /** Whether the chain's last loglet is what was asked for: another client may have been quicker. */
+  /** Whether the last loglet matches the request. Another client may have reconfigured the log first. */
   readonly asWished: boolean;
 }
 
@@ -77,7 +77,7 @@ interface ReconfigurePlanInput {
   readonly wish: ReconfigurePlan['wish'];
 }
 
-/** What ending the last loglet of a log and going on in a new one would do (protocol §3). Pure. */
+/** Plans to seal the last loglet of a log and continue in a new one (protocol §3). Pure. */
 export function draftReconfigure({ cluster, state, wish }: ReconfigurePlanInput): Draft<ReconfigurePlan> {
   const { chain, responders, successor } = state;
   const last = lastSegment(chain);
@@ -130,7 +130,7 @@ function findProblems(
   );
 }
 
-/** A reconfiguration as the person reads it who has to say yes. */
+/** Formats a reconfiguration plan for the operator to review. */
 export function reconfigureText(plan: ReconfigurePlan): string {
   const { last, successor } = plan;
   return listOf(
@@ -149,7 +149,7 @@ export function reconfiguredText(plan: ReconfigurePlan, result: ReconfigureResul
     : `${first}\nATTENTION: another client was quicker, and its loglet is not what was asked for.`;
 }
 
-/** The same servers are the same line, in whatever order they were chosen. */
+/** Sorts a nodeset, so that the same servers always print as the same line. */
 function inOrder(nodeset: readonly NodesetMember[]): NodesetMember[] {
   return [...nodeset].sort((a, b) => byName(a.serverId, b.serverId));
 }

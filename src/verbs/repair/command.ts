@@ -11,7 +11,7 @@ import { planRepair, repairKind } from './native/apply.ts';
 import { planCopies, restateRepairKind } from './restate/apply.ts';
 import { examineCopies } from './restate/observe.ts';
 
-/** `repair`: gives what was written all its copies again, from those that are whole. */
+/** `repair`: restores missing and damaged copies from intact ones. */
 export const repairCommand: Command<PlanApp> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return repairRestate(app, connection, options);

@@ -15,7 +15,7 @@ import { verifyRestatePoint } from '../restore/restate/observe.ts';
 import { createPoint } from './create.ts';
 import { pointCreatedText, pointShownText, pointsVerifiedText } from './results.ts';
 
-/** `restore-point create`: one moment of the whole cluster. */
+/** `restore-point create`: records a consistent moment across all logs. */
 export const restorePointCreateCommand: Command<Cli & Clusters & Servers> = async (app, _, options) => {
   const name = nameIn(options);
   const created = await createPoint(app, await app.connectAny({ create: true }), name);
@@ -27,13 +27,13 @@ export const restorePointCreateCommand: Command<Cli & Clusters & Servers> = asyn
   return EXIT.done;
 };
 
-/** A metadata store that is away for longer than these tries take is somebody's business anyway. */
+/** If the metadata store stays unreachable for longer than these retries take, an operator has to step in anyway. */
 const MOST_TRIES = 10;
 const RETRY_MS = 1_000;
 
 /**
- * `restore-point release`: what a restore point that was broken off has withheld. With `--when-left-alone` it watches over the process that
- * started it, and does so once that is gone.
+ * `restore-point release`: resumes the logs that an interrupted restore point left paused. With `--when-left-alone`, it
+ * acts as a watchdog and waits for the process that started it to exit first.
  */
 export const restorePointReleaseCommand: Command<Cli & Clusters & Servers> = async (app, _, options) => {
   const connection = await app.connectAny();
@@ -72,7 +72,7 @@ function nameIn(options: Options): string | undefined {
   );
 }
 
-/** `restore-point list`: of every cluster, since a lost one is restored into another. */
+/** `restore-point list`: lists the points of all clusters, because a lost cluster is restored into a different one. */
 export const restorePointListCommand: Command<Cli & Clusters & Servers> = async (app) => {
   const held = openPoints(await app.connectAny());
   const now = app.clock.now();
@@ -96,7 +96,7 @@ export const restorePointListCommand: Command<Cli & Clusters & Servers> = async 
   return EXIT.done;
 };
 
-/** `restore-point show POINT`, its digest checked. */
+/** `restore-point show POINT`: prints a restore point after checking its digest. */
 export const restorePointShowCommand: Command<Cli & Clusters & Servers> = async (app, [wanted = '']) => {
   const held = openPoints(await app.connectAny());
   const { id, name, at, engine, cluster, pauseMs, logs } = await held.find(wanted);
@@ -114,7 +114,7 @@ export const restorePointShowCommand: Command<Cli & Clusters & Servers> = async 
   return EXIT.done;
 };
 
-/** `restore-point verify [POINT...]`: all that they need. Without a name, of the newest. */
+/** `restore-point verify [POINT...]`: checks everything that the points need. The default is the newest point. */
 export const restorePointVerifyCommand: Command<Cli & Clusters & Servers> = async (app, names) => {
   const connection = await app.connectAny();
   const points = await (connection.engine === 'restate'
@@ -137,7 +137,7 @@ function statusOf({ problems, unchecked }: Verified): 'ok' | 'damaged' | 'unknow
   return unchecked === undefined ? 'ok' : 'unknown';
 }
 
-/** Every byte. */
+/** Verifies every byte that the points need. */
 async function verifyNative(connection: Connection, names: readonly string[]): Promise<Verified[]> {
   const { cluster } = connection;
   const held = openPoints(connection);
@@ -153,7 +153,7 @@ async function verifyNative(connection: Connection, names: readonly string[]): P
   return points;
 }
 
-/** What the nodes hold now, as far as they answer. */
+/** Checks the points against the data that the reachable nodes hold now. */
 async function verifyOfRestate(connection: RestateConnection, names: readonly string[]): Promise<Verified[]> {
   const points: Verified[] = [];
   for (const wanted of names.length === 0 ? ['latest'] : names) {

@@ -8,7 +8,7 @@ import { createNativePoint } from './native/create.ts';
 import { createRestatePoint } from './restate/create.ts';
 import type { PointCreated } from './results.ts';
 
-/** A restore point of a cluster, whichever engine runs it. */
+/** Creates a restore point of a native or a Restate cluster. */
 export async function createPoint(
   app: Cli & Servers,
   connection: AnyConnection,
@@ -46,7 +46,7 @@ async function createNative(
   };
 }
 
-/** What is to be done if this process dies while all logs stand still. */
+/** The watchdog command, which resumes the logs if this process dies while they are paused. */
 const RELEASE = ['restore-point', 'release', '--when-left-alone'];
 
 async function createOfRestate(

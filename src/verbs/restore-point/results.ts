@@ -9,21 +9,24 @@ const named = { id: pointIdSchema, name: pointNameSchema.exactOptional(), at: z.
 export const pointCreatedSchema = z.object({
   ...named,
   repository: z.string(),
-  /** Of each log, what lies before `end` belongs to the point. */
+  /** The entries of each log before `end` belong to the point. */
   logs: z.array(z.object({ logId: z.string(), end: positionSchema })),
   /** The longest time that a log took no appends. */
   pauseMs: z.number(),
-  /** How often all logs had to stand still until the moment could be shown. */
+  /** The number of attempts that it took to prove that all logs were paused at once. */
   tries: z.number().int().min(1),
-  /** What an operator should know, and what keeps nothing from being restored. */
+  /** Notes for the operator. None of them prevents a restore. */
   warnings: z.array(z.string()),
 });
 export type PointCreated = z.infer<typeof pointCreatedSchema>;
 
-/** `restore-point release`: whether a point had been broken off. */
+/** `restore-point release`: whether an interrupted restore point had to be released. */
 export const pointReleasedSchema = z.object({ released: z.boolean() });
 
-/** `restore-point list`: what the names tell; nothing is read. `cluster`: the id or fingerprint of whose it is. */
+/**
+ * `restore-point list`: built from object names alone, without reading the points. `cluster` is the id or fingerprint
+ * of the point's cluster.
+ */
 export const pointsListSchema = z.object({
   repository: z.string(),
   points: z.array(z.object({ ...named, cluster: z.string(), ageSeconds: z.number() })),
@@ -35,12 +38,12 @@ export const pointShownSchema = z.object({
   engine: z.enum(['native', 'restate']),
   cluster: z.object({ name: z.string() }),
   pauseMs: z.number(),
-  /** `from`: the first position that is held; absent where the entries are on the nodes' own volumes. */
+  /** `from` is the first position in the repository. It is absent if the entries are on the nodes' own volumes. */
   logs: z.array(z.object({ logId: z.string(), from: positionSchema.exactOptional(), end: positionSchema })),
 });
 type PointShown = z.infer<typeof pointShownSchema>;
 
-/** `restore-point verify`: whether each could be restored now, by all that the repository holds. */
+/** `restore-point verify`: whether each point could be restored now, given the contents of the repository. */
 export const pointsVerifiedSchema = z.object({
   ok: z.boolean(),
   repository: z.string(),
@@ -68,7 +71,7 @@ export function pointCreatedText(point: PointCreated): string {
   ).join('\n');
 }
 
-/** `table`: columns as wide as the terminal. */
+/** `table` formats the columns to fit the terminal. */
 export function pointShownText(
   point: PointShown,
   table: (head: readonly string[], rows: readonly (readonly string[])[]) => string,

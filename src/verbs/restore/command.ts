@@ -13,7 +13,10 @@ import { observePoint } from './native/observe.ts';
 import { planRestore, restoreRegistersKind } from './restate/apply.ts';
 import { observeForRestore } from './restate/observe.ts';
 
-/** `restore LOG`: segments that no server gives are read from the repository from now on. `--to`: see `restoreToPoint`. */
+/**
+ * `restore LOG`: makes the segments that no server can supply readable from the repository. For `--to`, see
+ * `restoreToPoint`.
+ */
 export const restoreCommand: Command<PlanApp> = async (app, [name], options) => {
   const point = options.text('to');
   if ((point === undefined) === (name === undefined))
@@ -31,7 +34,7 @@ export const restoreCommand: Command<PlanApp> = async (app, [name], options) => 
   return finishPlan(app, connection, { plan, kind: restoreKind }, options);
 };
 
-/** `restore --to POINT`: the logs of a lost cluster into this one, which is empty. */
+/** `restore --to POINT`: restores the logs of a lost cluster into this empty one. */
 async function restoreToPoint(
   app: PlanApp,
   connection: Connection,
@@ -44,7 +47,7 @@ async function restoreToPoint(
   return finishPlan(app, connection, { plan, kind: restorePointKind }, options);
 }
 
-/** The same for a Restate cluster: all nodes from copies of their volumes, to one moment. */
+/** `restore --to POINT` for Restate: restores all nodes to one moment, from copies of their volumes. */
 async function restoreRestateToPoint(
   app: PlanApp,
   connection: RestateConnection,

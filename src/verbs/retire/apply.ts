@@ -16,9 +16,10 @@ import { observeRetire } from './observe.ts';
 import { draftRetire, losesMore, type RetirePlan } from './plan.ts';
 
 /**
- * Takes a server out of service (protocol §3). First the store, then the record: recorded while it still took part, a
- * later recovery would count it out although it could hold a successor. Killed between: the store refuses everybody,
- * and a recovery that cannot hear it says unproven until the record is made. So a log that fails keeps no other waiting.
+ * Takes a server out of service (protocol §3). The store is retired before the chains record it. Otherwise, a later
+ * recovery would ignore a store that still takes part and could hold a successor. If the run is killed in between, the
+ * store refuses all clients, and a recovery that cannot reach it is `unproven` until the record is written. That is why
+ * a failure in one log does not hold up the others.
  */
 function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, LogId[]> {
   const { server, storeId, alreadyRetired, logs } = plan;
@@ -68,7 +69,7 @@ export function applyRetire(input: Applying<RetirePlan>): Promise<LogId[]> {
   return runProcedure(retireSteps(input.plan), input);
 }
 
-/** Resolves with what it rests on now. */
+/** Checks that the plan still holds, and returns the observation that shows it. */
 async function assertHolds(
   cluster: Cluster,
   plan: RetirePlan,
@@ -86,9 +87,10 @@ async function assertHolds(
 }
 
 /**
- * The order decides between two who retire each other's only other copy: first this server's count of pledges, then the
- * others' pledges, then the look that rests on them. Of two such, one raises the other's count before it asks, or sees
- * it retired.
+ * The order protects against two concurrent runs that retire the only two copies of an entry. We first read this
+ * server's pledge count, then collect pledges from the other servers, and then check the plan against those that
+ * pledged. Of two such runs, one either raises the other server's count before that server is told to retire, or sees
+ * that it is already retired.
  */
 async function retireStore(cluster: Cluster, plan: RetirePlan): Promise<void> {
   const { server: id, generation, storeId } = plan;
@@ -119,10 +121,13 @@ async function retireStore(cluster: Cluster, plan: RetirePlan): Promise<void> {
   });
 }
 
-/** Each lost race means that another client went on, without the record: then once more. */
+/** If another client wins the race, its loglet lacks the retirement record, so we try again. */
 const MAX_ROUNDS = 8;
 
-/** Only an *activated* loglet makes the record count; so a loglet that has it already is completed. */
+/**
+ * The retirement record counts only in an *activated* loglet. If the chain already has the record, the pending
+ * reconfiguration is therefore completed.
+ */
 async function record(cluster: Cluster, plan: RetirePlan, logId: LogId): Promise<void> {
   const ctx = logContext(cluster, logId);
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
@@ -156,7 +161,7 @@ export const retireKind: PlanKind<RetirePlan> = {
   },
 };
 
-/** The way that loses nothing first; then what would have to be true for the other one. */
+/** Suggests the option that loses no data first, and then the conditions for the alternative. */
 function suggestNext({ server, needs }: RetirePlan, missing: readonly string[]): string {
   const copies = `\`vlog-dr repair --replace ${server} --apply\` copies what only ${server} holds`;
   const saves = needs.includes('--destroyed') ? `Start ${server}: ${copies}` : copies;
@@ -166,7 +171,7 @@ function suggestNext({ server, needs }: RetirePlan, missing: readonly string[]):
   return `${saves}; then plan again. ${otherwise}`;
 }
 
-/** A retirement as the person reads it who has to say yes. */
+/** Formats a retirement plan for the operator to review. */
 function retireText(plan: RetirePlan): string {
   return [
     titleOf(plan, `take ${plan.server} out of service for good`),

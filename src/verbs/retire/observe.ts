@@ -5,7 +5,10 @@ import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { observe } from '../../engines/native/observe.ts';
 import type { RetireConsent, RetirePlanInput } from './plan.ts';
 
-/** One look at the cluster, for `planRetire`. A server that was taken out of the configuration is still known by name. */
+/**
+ * Observes the cluster for `planRetire`. A server that was removed from the configuration can still be named, if a
+ * loglet lists it.
+ */
 export async function observeRetire(
   cluster: Cluster,
   server: ServerId,

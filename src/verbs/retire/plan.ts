@@ -26,21 +26,21 @@ export const retirePlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('retire'),
   server: serverIdSchema,
-  /** The store that answers; absent when the server is silent. */
+  /** The store that replied. Absent if the server is unreachable. */
   storeId: storeIdSchema.exactOptional(),
   generation: generationSchema.exactOptional(),
   alreadyRetired: z.boolean(),
   destroyed: z.boolean(),
-  /** Every store that was ever named for the server. */
+  /** The stores to record as retired. With `--destroyed`, this is every store that was ever named for the server. */
   stores: z.array(storeIdSchema),
   logs: z.array(
     z.strictObject({
       logId: logIdSchema,
-      /** Whether the chain says already that these stores are out of service. */
+      /** Whether the chain already records these stores as retired. */
       recorded: z.boolean(),
       inLastNodeset: z.boolean(),
       pendingIn: z.array(logletIdSchema),
-      /** Positions of which no other server that answers has a copy. */
+      /** The positions of which no other reachable server has a copy. */
       onlyHere: z.array(z.strictObject({ from: positionSchema, to: positionSchema })),
     }),
   ),
@@ -67,13 +67,13 @@ export interface RetirePlanInput {
   readonly clusterName: string;
   readonly server: ServerId;
   readonly consent: RetireConsent;
-  /** Once servers have promised to stay, only their copies count. */
+  /** The servers that have pledged to stay. If this is given, only their copies count. */
   readonly staying?: ReadonlySet<ServerId>;
 }
 
 type LogView = RetirePlan['logs'][number];
 
-/** Whether a server can be taken out of service without harm to data or to later proofs (protocol §3). Pure. */
+/** Checks whether a server can be retired without losing data or preventing later proofs (protocol §3). Pure. */
 export function draftRetire(input: RetirePlanInput): Draft<RetirePlan> {
   const { observation, server, consent } = input;
   const answer = observation.servers.find((one) => one.serverId === server)?.answer;
@@ -114,7 +114,7 @@ export function draftRetire(input: RetirePlanInput): Draft<RetirePlan> {
   };
 }
 
-/** Whether `now` would lose what `plan` did not say. */
+/** Whether `now` would lose positions that `plan` did not report. */
 export function losesMore(now: RetirePlan, plan: RetirePlan): boolean {
   return now.logs.some(({ logId, onlyHere }) => {
     const reported = plan.logs.find((log) => log.logId === logId)?.onlyHere ?? [];
@@ -122,7 +122,9 @@ export function losesMore(now: RetirePlan, plan: RetirePlan): boolean {
   });
 }
 
-/** An earlier disk of the server may still lie in a drawer: it counts only when it is stated to be destroyed. */
+/**
+ * An earlier disk of the server may still exist, so it is recorded only if the operator states that it is destroyed.
+ */
 function storesToRecord(
   observation: Observation,
   server: ServerId,
@@ -144,7 +146,7 @@ function viewLog(input: RetirePlanInput, chain: Chain, stores: readonly StoreId[
   };
 }
 
-/** Loglets that may yet become the last one. */
+/** Lists the loglets on this server that may still become the last loglet. */
 function pendingIn(observation: Observation, chain: Chain, server: ServerId): LogletId[] {
   const pending = new Set<LogletId>();
   for (const { answer } of observation.servers) {
@@ -167,7 +169,7 @@ function onlyOn(input: RetirePlanInput, chain: Chain, segment: Segment): { from:
   const isHere = ({ serverId }: Copy): boolean => serverId === input.server;
   const elsewhere = copies.filter((copy) => !isHere(copy) && input.staying?.has(copy.serverId) !== false);
   const archived = segment.archive?.spans ?? [];
-  // Unless it came back: then this server may be the only one that has it.
+  // Positions that were given up do not count, unless this server has them again. It may then hold the only copy.
   const givenUp = (segment.lost ?? []).flatMap((span) => uncovered(span, copies.filter(isHere)));
   return uncovered({ from, to: end }, elsewhere).flatMap((gap) => without(gap, [...archived, ...givenUp]));
 }
@@ -213,7 +215,7 @@ function findBlockers(
   );
 }
 
-/** Logs that the server takes part in, and of which no register tells what else has their entries. */
+/** Lists the logs that the server takes part in and that have no register to show where their other copies are. */
 function withoutRegister({ servers, registers }: Observation, server: ServerId): LogId[] {
   const answer = servers.find(({ serverId }) => serverId === server)?.answer;
   const used =
@@ -224,7 +226,7 @@ function withoutRegister({ servers, registers }: Observation, server: ServerId):
     .sort();
 }
 
-/** The record goes into a new loglet, so the last one has to end. */
+/** The retirement is recorded in a new loglet, so the last loglet must be sealable. */
 function withoutEnd(input: RetirePlanInput, logs: readonly LogView[]): string[] {
   const recorded = new Set(logs.filter((log) => log.recorded).map((log) => log.logId));
   return input.observation.registers.flatMap(({ logId, chain }) => {
@@ -237,7 +239,7 @@ function withoutEnd(input: RetirePlanInput, logs: readonly LogView[]): string[] 
   });
 }
 
-/** The record goes into a new loglet, and the log must be able to go on after that one too. */
+/** The retirement is recorded in a new loglet, so the remaining servers must be able to host it and its successor. */
 function withoutPlace({ observation, server }: RetirePlanInput, logs: readonly LogView[]): string[] {
   const left = observation.servers.filter(
     ({ serverId, answer }) =>
@@ -257,7 +259,7 @@ function notices(
   { logs, stores, isSilent }: { logs: readonly LogView[]; stores: readonly StoreId[]; isSilent: boolean },
 ): string[] {
   const earlier = [...storesNamed(observation, server)].filter((store) => !stores.includes(store));
-  // Nobody can copy from a silent server.
+  // `repair` cannot copy from an unreachable server.
   const helps = isSilent
     ? `if ${server} is gone, they are lost with it.`
     : `\`vlog-dr repair --replace ${server} --apply\` copies them.`;

@@ -9,7 +9,7 @@ import { runSummarySchema, stepReportSchema } from '../../plans/runs/journal.ts'
 import { listSteps } from '../../plans/runs/store.ts';
 import { type AnyPlan, decodePlanFile, findRun, loadKind } from './savedPlans.ts';
 
-/** `runs list`: what was applied to this cluster from this machine, oldest first. */
+/** `runs list`: lists the runs that were applied to this cluster from this machine, oldest first. */
 export const runsListCommand: Command<PlanApp> = async (app) => {
   const config = await app.anyConfig();
   const runs = await app.runs(config).list();
@@ -29,7 +29,7 @@ export const runsListCommand: Command<PlanApp> = async (app) => {
   return EXIT.done;
 };
 
-/** `runs resume ID`: goes on with a run that was killed or stopped. Steps that were done are not done again. */
+/** `runs resume ID`: resumes a run that was killed or stopped. Completed steps are not repeated. */
 export const runsResumeCommand: Command<PlanApp> = async (app, [runId = '']) => {
   const connection = await app.connectAny();
   const { planJson } = await app.runs(connection.config).show(runId);
@@ -37,7 +37,7 @@ export const runsResumeCommand: Command<PlanApp> = async (app, [runId = '']) => 
   return resumeRun(app, connection, { saved, runId }, await loadKind(saved.plan));
 };
 
-/** `runs show ID`: who applied what, the steps and what became of each, and the plan as it was reviewed. */
+/** `runs show ID`: shows who applied the plan, the outcome of each step, and the plan as it was reviewed. */
 export const runsShowCommand: Command<PlanApp> = async (app, [runId = '']) => {
   const { head, records, summary, planJson } = await app.runs(await app.anyConfig()).show(runId);
   const steps = listSteps(records);
@@ -62,7 +62,10 @@ export const runsShowCommand: Command<PlanApp> = async (app, [runId = '']) => {
   return EXIT.done;
 };
 
-/** A journal is worth reading even if its plan is of another version of this tool, and is not understood. */
+/**
+ * Returns the error text if the plan cannot be decoded, because a journal is still useful if another version of this
+ * tool wrote its plan.
+ */
 export async function describeRunPlan({ out }: PlanApp, runId: string, planJson: string): Promise<string> {
   try {
     return await describeSavedPlan(decodePlanFile(`The plan of run ${runId}`, planJson), out);
@@ -84,7 +87,7 @@ const CONSENTED = {
   yes: 'The ordinary question was answered beforehand, with --yes.',
 } as const;
 
-/** `apply FILE`: carries out a plan that was kept with `--plan-out`, here or on another machine. */
+/** `apply FILE`: applies a plan that was saved with `--plan-out`, on this or another machine. */
 export const applyCommand: Command<PlanApp> = async (app, [file = '']) => {
   const saved = decodePlanFile(file, await app.readText(file));
   const earlier = await findRun(app, saved.plan.planId);

@@ -63,7 +63,7 @@ export function decodePlanFile(name: string, text: string): SavedPlan<AnyPlan> {
   return decodeSavedPlan(anyPlanSchema, name, text);
 }
 
-/** Every kind of plan, loaded when one is met: `apply FILE` and `runs resume` do not know beforehand. */
+/** Every kind of plan, loaded on demand. `apply FILE` and `runs resume` do not know the kind in advance. */
 const KINDS: Kinds = {
   'rebuild-metastore': async () => (await import('../rebuild-metastore/native/apply.ts')).rebuildKind,
   seal: async () => (await import('../seal/native/apply.ts')).sealKind,
@@ -82,13 +82,13 @@ const KINDS: Kinds = {
   'restate-repair': async () => (await import('../repair/restate/apply.ts')).restateRepairKind,
 };
 
-/** The kind of this plan. The table above is typed kind by kind; looking one up by a value loses that. */
+/** Loads the kind of a plan. The cast is needed because a lookup by value loses the per-kind types of `KINDS`. */
 export async function loadKind<P extends AnyPlan>(plan: P): Promise<PlanKind<P>> {
   const kind = await KINDS[plan.kind === 'several-logs' ? plan.command : plan.kind]();
   return (plan.kind === 'several-logs' ? severalLogsKind(kind as LogVerb<LogPlan>) : kind) as PlanKind<P>;
 }
 
-/** The newest run of a plan that did anything. */
+/** Finds the newest run of a plan, ignoring runs that were refused or are unreadable. */
 export async function findRun(
   app: PlanApp,
   planId: string,

@@ -11,7 +11,7 @@ import { endLogKind, planEndLog } from './restate/apply.ts';
 import { observeEnd } from './restate/observe.ts';
 import type { EndLogPlan } from './restate/plan.ts';
 
-/** `seal LOG`: ends appends to the last loglet, or to another one, with the servers that survive. */
+/** `seal LOG`: seals the last loglet, or another one, with the surviving servers. */
 export const sealCommand: Command<PlanApp> = async (app, names, options) => {
   requireLogNames(names, options);
   const connection = await app.connectAny();
@@ -60,7 +60,7 @@ export async function endLog(
   return finishPlan(app, connection, { plan, kind: endLogKind }, options);
 }
 
-/** A flag that did nothing would give false hope. */
+/** Rejects flags that do not apply to Restate, because ignoring them would mislead the operator. */
 function refuseOthers(options: Options): void {
   for (const [name, flag, why] of [
     ['acceptLoss', '--accept-loss', '`rebuild-metastore --without-silent` gives up what only lost nodes had'],

@@ -51,7 +51,7 @@ function readTls(options: Options): Pick<ServingLaunch, 'tls'> {
   return { tls: { certFile, keyFile, ...(clientCaFile === undefined ? {} : { clientCaFile }) } };
 }
 
-/** Says where the server listens, waits for the first interrupt, and stops it in order. */
+/** Prints the server's address, waits for the first interrupt, and shuts the server down cleanly. */
 async function untilStopped(app: Cli & Servers, kind: string, server: RunningServer): Promise<void> {
   const info = Object.entries(server.info).map(([name, value]) => `${name} ${value}`);
   app.out.line(

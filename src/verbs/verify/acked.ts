@@ -17,8 +17,8 @@ interface Acked {
 }
 
 /**
- * Reads every acknowledged position of one log back and compares its digest. A server that does not answer is no
- * loss: then this throws, and nothing is said of what was not read.
+ * Reads back every acknowledged position of one log and compares its digest. An unreachable server does not count as a
+ * loss. In that case this throws, and makes no claim about the unread positions.
  */
 export async function verifyAcked(
   log: VirtualLog,
@@ -44,14 +44,14 @@ export async function verifyAcked(
 type Problem = Pick<LostEntry, 'problem' | 'detail'>;
 type Stop = 'trimmed' | Problem;
 
-/** So is every later position. */
+/** The position is beyond the end of the log, and so is every later one. */
 const BEHIND: Problem = { problem: 'missing', detail: 'The log ends before it.' };
 
 function lostEntry(logId: LogId, { position, sha256: expected }: Acked, problem: Problem): LostEntry {
   return { logId, position, expected, ...problem };
 }
 
-/** Compares from `next` on until a position does not come; answers how far it came, and why no further. */
+/** Compares entries from `next` on until a position cannot be read. Returns how far it got and why it stopped. */
 async function compareRun(
   run: { log: VirtualLog; logId: LogId; acked: readonly Acked[]; next: number },
   lost: LostEntry[],
@@ -95,11 +95,11 @@ function inOrder(entries: readonly AckedEntry[]): Acked[] {
     .sort((a, b) => ascending(a.position, b.position));
 }
 
-/** One line of `acked.jsonl`: an append that was acknowledged to the load. */
+/** One line of `acked.jsonl`: an append that was acknowledged to the load generator. */
 const ackedEntrySchema = z.object({
   position: z.string().regex(/^\d{1,19}$/),
   sha256: z.string().regex(/^[0-9a-f]{64}$/),
-  /** Absent where there is only log 1. */
+  /** Absent if the only log is log 1. */
   log: z.string().exactOptional(),
   /** When it was acknowledged, in milliseconds. */
   at: z.number().exactOptional(),
@@ -107,8 +107,9 @@ const ackedEntrySchema = z.object({
 export type AckedEntry = z.infer<typeof ackedEntrySchema>;
 
 /**
- * The lines of an `acked.jsonl`, by log. A cut last line is left out: the load was killed while it wrote it, and
- * what it announces was acknowledged to nobody. Any other damaged line is an error: the check would be worth nothing.
+ * Parses an `acked.jsonl` and groups its lines by log. A truncated last line is ignored: the load generator was killed
+ * while writing it, so that append was never reported as acknowledged. Any other damaged line is an error, because
+ * skipping it would make the check worthless.
  */
 export function parseAcked(text: string, file: string): Map<string, AckedEntry[]> {
   const lines = text.split('\n');

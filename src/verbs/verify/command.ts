@@ -34,8 +34,8 @@ import {
 } from './result.ts';
 
 /**
- * `verify`: everything, from every copy. `verify --acked FILE`: what was acknowledged to a load, as a client reads it.
- * Exit 0: whole; 3: at risk; 4: lost; 5: no server answers.
+ * `verify` reads every copy of every entry. `verify --acked FILE` reads, as a client would, the entries that were
+ * acknowledged to a load generator. Exit codes: 0 intact, 3 at risk, 4 lost, 5 no server is reachable.
  */
 export const verifyCommand: Command<Cli & Files & Clusters> = async (app, _, options) => {
   const file = options.text('acked');
@@ -106,16 +106,19 @@ function losses(app: Cli & Files & Clusters, checked: number, lost: readonly Los
 }
 
 interface VerifyOptions {
-  /** Allow trim and collection again on logs that a recovery froze, if nothing is lost. */
+  /** Allow trimming and collection again on logs that a recovery froze, if nothing is lost. */
   readonly release?: boolean;
-  /** Of these logs: the logs whose losses the operator accepts. They are released too. */
+  /** Selects the logs whose losses the operator accepts. These logs are released too. */
   readonly acceptLoss?: (logs: readonly LogId[]) => ReadonlySet<LogId>;
 }
 
-/** Most logs are small: side by side, a thousand of them do not wait in line for each answer. */
+/** Most logs are small, so they are read concurrently. Otherwise a thousand logs would wait for each reply in turn. */
 const LOGS_AT_A_TIME = 8;
 
-/** Reads everything back: copies against each other, the chain against the loglets, backups against the chain. */
+/**
+ * Reads everything back. It compares the copies with each other, the chain with the loglets, and the backups with the
+ * chain.
+ */
 export async function verify(cluster: Cluster, options: VerifyOptions = {}): Promise<Verification> {
   const state = deriveState(await observeCluster(cluster));
   const stage = cluster.reporter.stage('reading every copy');
@@ -129,13 +132,13 @@ export async function verify(cluster: Cluster, options: VerifyOptions = {}): Pro
   const read = [...checks.flatMap((check) => check.problems), ...backups.problems];
   const found = [...findProblems(state), ...read];
   const accepted = options.acceptLoss?.(state.logs.map(({ logId }) => logId)) ?? new Set<LogId>();
-  // What nobody could read is not verified.
+  // If no server is reachable, nothing was verified, so nothing may be released.
   const mayRelease = options.release === true && !isUnreachable(state);
   const changed = mayRelease
     ? await release(cluster, state, { problems: found, accepted })
     : { accepted: [], released: [] };
   const hasChanged = changed.accepted.length + changed.released.length > 0;
-  // What is told is true now: the chains say by themselves what was accepted.
+  // Observe again so that the report is current. The chains now record the accepted losses.
   const problems = hasChanged
     ? [
         ...findProblems(deriveState(await observeCluster(cluster))),
@@ -179,7 +182,7 @@ async function readLog(
   }
 }
 
-/** No entry was read from anywhere: neither loss nor health can be claimed. */
+/** If no entry could be read from any server, we can report neither a loss nor good health. */
 function isUnreachable({ servers }: ClusterState): boolean {
   return [...servers.values()].every(({ state }) => state === 'unreachable');
 }
@@ -188,7 +191,10 @@ function isAccepted({ kind, logId }: VerifyProblem, accepted: Verification['acce
   return kind === 'lost' && accepted.some((one) => one.logId === logId);
 }
 
-/** What was read may say more than the states did: the command that lifts the freeze follows from both. */
+/**
+ * Chooses the command that lifts the freeze. Reading may reveal losses that the loglet states did not, so the choice
+ * depends on both.
+ */
 function withNext(problem: VerifyProblem, problems: readonly VerifyProblem[]): VerifyProblem {
   const { code, logId } = problem;
   if (code !== 'RECOVERY_NOT_VERIFIED' || logId === undefined) return problem;
@@ -200,7 +206,9 @@ function withNext(problem: VerifyProblem, problems: readonly VerifyProblem[]): V
   };
 }
 
-/** Backups against themselves, against the registers, and against what the loglets say they were made from. */
+/**
+ * Checks the backups' integrity, and compares them with the registers and with the chain digests in the descriptors.
+ */
 async function checkBackups(
   cluster: Cluster,
   logs: readonly LogState[],
@@ -216,13 +224,16 @@ async function checkBackups(
     problems.push(...origins.flat());
     return { problems, snapshots: backups.logs.reduce((sum, log) => sum + log.snapshots, 0) };
   } catch (error) {
-    // That it does not answer is a finding.
+    // An unreachable repository is already reported as a finding.
     if (!isPortError(error) && !(error instanceof DrError)) throw error;
     return { problems: [], snapshots: 0 };
   }
 }
 
-/** Every descriptor carries the digest of the chain that it extends: the backup of that version must have it too. */
+/**
+ * Every descriptor carries the digest of the chain that it extends. The snapshot of that version must have the same
+ * digest.
+ */
 async function checkOrigins(snapshots: Snapshots, log: LogState): Promise<VerifyProblem[]> {
   const digests = new Map<string, string>();
   for await (const found of snapshots.documents(log.logId)) {
@@ -259,8 +270,9 @@ interface Found {
 const AT_A_TIME = 8;
 
 /**
- * What may change once everything was read. First the losses that an operator accepts go on record: `assess` tells of them from
- * then on, and asks for nothing. Then what a recovery froze may be trimmed again. By a register that is out of date neither is done.
+ * Makes the changes that are allowed once everything has been read. It first records the losses that the operator
+ * accepts, so that `assess` mentions them but no longer asks for action. It then allows the logs that a recovery froze
+ * to be trimmed again. It does neither for a log whose register is out of date.
  */
 export async function release(
   cluster: Cluster,
@@ -293,7 +305,7 @@ interface Lost extends Span {
   readonly logletId: string;
 }
 
-/** What the states tell, and what reading found. */
+/** Combines the losses that the loglet states show with those that reading found. */
 function lostIn({ logId, rebuilt }: LogState, { problems }: Found): Lost[] {
   return [
     ...rebuilt.segments.flatMap(({ missing }) => missing.filter(isLost)),
@@ -319,7 +331,10 @@ function findLosses(logId: LogId, problems: readonly VerifyProblem[]): VerifyPro
   return problems.filter((one) => one.weighs === 'loss' && one.logId === logId);
 }
 
-/** What is on no server is not deleted by a trim. Where entries stand against each other, no flag decides. */
+/**
+ * A missing entry is an acceptable loss, because a trim cannot delete what no server has. No flag can resolve
+ * conflicting entries.
+ */
 function isAcceptable({ kind, code }: VerifyProblem): boolean {
   return kind === 'lost' || code === 'SEGMENT_LOST';
 }

@@ -64,7 +64,10 @@ export async function verifyLog(
   return { ...total, problems };
 }
 
-/** To read a large log takes hours. Where a copy gives nothing more because the log was trimmed, it is read from there on. */
+/**
+ * Reading a large log takes hours. If a copy stops because the log was trimmed meanwhile, the comparison restarts from
+ * the new trim point.
+ */
 async function compareSegment(
   { logServers, metaStore }: Cluster,
   { logId, rebuilt }: LogState,
@@ -81,8 +84,9 @@ async function compareSegment(
 }
 
 /**
- * Above a final end there is only quarantine; below the trim point nothing is promised. What was given up is read where it came
- * back: a copy that was made without it says so.
+ * The spans to read from each copy. Entries above a final end are only quarantined, and those below the trim point are
+ * not guaranteed. Positions that were given up are read from any copy that has them again; a copy that was made without
+ * them reports them as corrupt.
  */
 function spansOf(info: LogletInfo, trimPoint: Position, end: Position): CopySpan[] {
   return liveCopies(info).flatMap(({ serverId, state }) => {
@@ -103,7 +107,7 @@ function dataProblems(
   const where = `segment ${info.index} of log ${logId}`;
   const problems: VerifyProblem[] = [];
   for (const [serverId, all] of compared.damaged) {
-    // What no copy gives, no repair brings back: it is told below.
+    // A repair cannot restore positions that no copy has. They are reported below.
     const positions = all.flatMap((span) => without(span, compared.nowhere));
     if (positions.length === 0) continue;
     problems.push({
@@ -135,7 +139,7 @@ function dataProblems(
       positions: [...compared.different],
       next: null,
     });
-  // What the states tell already is a finding of its own.
+  // Gaps that the loglet states already show are reported as separate findings.
   const reported = log.rebuilt.segments.find((one) => one.logletId === info.logletId)?.missing ?? [];
   const gone = compared.nowhere.flatMap((span) => without(span, reported));
   if (gone.length > 0)
@@ -143,7 +147,7 @@ function dataProblems(
   return problems;
 }
 
-/** Damaged on every copy that answers: a silent one may still be sound. */
+/** Reports positions that are damaged on every reachable copy. An unreachable copy may still be intact. */
 function goneProblem(
   where: string,
   positions: Span[],
@@ -167,7 +171,7 @@ function counted(spans: readonly Span[]): string {
   return count === 1n ? `position ${spans[0]?.from}` : `${count} positions from ${spans[0]?.from} on`;
 }
 
-/** The chain and the stores must say the same of a loglet: its servers, its policy, its sequencer. */
+/** The chain and the stores must agree on a loglet's servers, policy and sequencer. */
 function descriptorProblems({ logId, register }: LogState, info: LogletInfo): VerifyProblem[] {
   const segment = register?.segments.find((one) => one.logletId === info.logletId);
   if (segment === undefined) return [];
@@ -187,7 +191,7 @@ function descriptorProblems({ logId, register }: LogState, info: LogletInfo): Ve
   ];
 }
 
-/** A store that slept through the end of a loglet serves less than it could, and nothing is lost by it. */
+/** A store that missed the end of a loglet serves fewer entries than it could, but no entry is lost. */
 function openProblems({ logId }: LogState, info: LogletInfo): VerifyProblem[] {
   const open = liveMembers(info).filter((copy) => copy.state.close === undefined);
   if (open.length === 0) return [];
@@ -211,7 +215,7 @@ interface ArchivedCheck {
   readonly bytes: number;
 }
 
-/** Reads every object that the chain's manifest names, and holds it against its digest. */
+/** Reads every object that the chain's manifest names, and checks it against its digest. */
 async function verifyArchived(
   { archive }: Pick<Cluster, 'archive'>,
   { logId }: Chain,

@@ -27,7 +27,7 @@ import { decideVerdict, heaviestFirst, problemsIn, type Verification, type Verif
 export interface RestateVerifyRequest {
   readonly deps: RestateDeps;
   readonly clock: Clock;
-  /** Makes a new segment of every log: the only proof that one could be made. */
+  /** Adds a new segment to every log, which is the only way to prove that this is possible. */
   readonly probe: boolean;
 }
 
@@ -38,21 +38,24 @@ interface LogCheck {
   readonly problems: readonly VerifyProblem[];
 }
 
-/** What `assess` finds, every record's copies, and every log's tail. Changes nothing but with `probe`. */
+/**
+ * Runs the `assess` checks, and checks the copies of every record and the tail of every log. Changes nothing unless
+ * `probe` is set.
+ */
 export async function verifyRestate({ deps, clock, probe }: RestateVerifyRequest): Promise<Verification> {
   const { cluster } = deps;
   const assessment = await assessRestate(deps, clock);
-  // While the store is lost, which is a finding already, what nodes remember tells where records belong.
+  // If the metadata store is lost, which is already a finding, the nodes' caches show where the records belong.
   const { set: known } = decodeSet('store', 'the store', (await readRegisters(cluster)).set);
   const nodes = located(known.nodes?.nodes ?? [], assessment);
-  // A probe seals, and calls to that log wait for a moment: one after the other.
+  // A probe seals a log and briefly delays its calls, so logs are probed one at a time.
   const logs = await TaskPool.each(
     [...(known.chains?.logs ?? [])],
     probe ? 1 : LOGS_AT_A_TIME,
     ([logId, segments]) => verifyLog({ cluster, logId, segments, nodes, probe }),
   );
   const problems = heaviestFirst([
-    // Backups are not read here: `assess` tells of them.
+    // Backups are not read here. `assess` reports on them.
     ...problemsIn(assessment.findings.filter(({ code }) => !code.startsWith('BACKUP_'))),
     ...logs.flatMap((log) => log.problems),
     ...oldRegisters(assessment),
@@ -157,7 +160,7 @@ function findProblems({ missing, thin, silent }: RecordCheck, logletId: string):
   return problems;
 }
 
-/** What no node remembers is not asked of one: it keeps no epochs. */
+/** Reports nodes whose cached registers are out of date. Epochs are skipped, because nodes do not cache them. */
 function oldRegisters({ logServers, metaStore: { registers = {} } }: Assessment): VerifyProblem[] {
   return logServers.flatMap(({ id, state, node }) => {
     const old = Object.entries(registers).filter(([key, version]) => {
@@ -170,30 +173,30 @@ function oldRegisters({ logServers, metaStore: { registers = {} } }: Assessment)
   });
 }
 
-/** What the nodes of a loglet hold, each by its id. Offsets. */
+/** The ranges of offsets that each node of a loglet holds, by node id. */
 type Held = ReadonlyMap<number, readonly DigestRange[]>;
 
-/** A node of the cluster, and where it answers; without an address it is silent. */
+/** A node of the cluster and the address at which it answers. A node without an address is unreachable. */
 interface LocatedNode {
   readonly node: ClusterNode;
   readonly address?: string;
 }
 
-/** What the nodes hold of one segment. Told as LSNs. */
+/** The records of one segment that the nodes hold. Spans are given as LSNs. */
 interface RecordCheck {
   readonly positions: bigint;
   readonly copies: number;
-  /** On no node that answers. */
+  /** The records that no reachable node has. */
   readonly missing: readonly Span[];
-  /** On fewer nodes than make a record durable. */
+  /** The records that are on too few nodes to be durable. */
   readonly thin: readonly Span[];
-  /** Members that do not say what they hold, and that nobody has given up. */
+  /** The members that did not report their records and have not been given up. */
   readonly silent: readonly string[];
 }
 
 /**
- * Looks for the records of [segment.base, end) on every node. Restate repairs what is thin when it seals; below a trim point
- * nothing is asked for.
+ * Looks for the records of [segment.base, end) on every node. Restate repairs under-replicated records when it seals a
+ * loglet. Records below a trim point are not required.
  */
 async function checkRecords(
   cluster: RestateCluster,
@@ -228,7 +231,7 @@ async function checkRecords(
   return { positions: last, copies: held.size, missing, thin, silent: silent.sort() };
 }
 
-/** Pieces of [1, last] in which every node either holds all or nothing. */
+/** Splits [1, last] into spans of which each node holds either all records or none. */
 function toPieces(held: Held, last: bigint): Span[] {
   const cuts = new Set<bigint>([1n, last + 1n]);
   for (const { from, to } of [...held.values()].flat()) {
@@ -239,7 +242,7 @@ function toPieces(held: Held, last: bigint): Span[] {
   return sorted.slice(0, -1).map((from, index) => ({ from, to: sorted[index + 1] ?? from }));
 }
 
-/** Trimmed on purpose counts as held: nobody asks for it any more. */
+/** A trimmed record counts as held, because it is no longer needed. */
 function isIn(ranges: readonly DigestRange[], offset: bigint): boolean {
   return ranges.some(({ from, to, state }) => from <= offset && offset <= to && state !== 'missing');
 }

@@ -9,7 +9,7 @@ import { intervals, listOf, SEVERITY_WORD } from '../../plans/text.ts';
 import type { ReportedFinding } from '../assess/result.ts';
 
 const problemSchema = z.object({
-  /** `loss`: entries are gone, or two different ones stand at one position. `risk`: nothing is lost yet. */
+  /** `loss`: entries are gone, or one position holds two different entries. `risk`: nothing is lost yet. */
   weighs: z.enum(['loss', 'risk', 'note']),
   kind: z.enum([
     'lost',
@@ -27,7 +27,7 @@ const problemSchema = z.object({
     'finding',
   ]),
   message: z.string(),
-  /** Of the finding, where it is one of `assess`. */
+  /** The code of the finding, if the problem is a finding of `assess`. */
   code: z.string().exactOptional(),
   severity: findingSchema.shape.severity.exactOptional(),
   logId: logIdSchema.exactOptional(),
@@ -47,18 +47,18 @@ export const verificationSchema = z.object({
     segments: z.number(),
     /** Copies of segments that were read from end to end. */
     copies: z.number(),
-    /** Positions held against every copy. */
+    /** The positions that were compared across all copies. */
     positions: z.number(),
-    /** Entries read, from all copies. Of Restate none: its nodes are asked which records they hold. */
+    /** The entries read from all copies. It is 0 for Restate, whose nodes are only asked which records they hold. */
     entries: z.number(),
     bytes: z.number(),
     descriptors: z.number(),
     snapshots: z.number(),
   }),
   problems: z.array(problemSchema),
-  /** Logs that a recovery had frozen, and whose trim and collection are allowed again. */
+  /** The logs that a recovery had frozen, and that may now be trimmed and collected again. */
   released: z.array(logIdSchema),
-  /** What an operator goes on without from now on, as the chains say. */
+  /** The losses that the operator accepted, as now recorded in the chains. */
   accepted: z.array(
     z.object({
       logId: logIdSchema,
@@ -72,7 +72,10 @@ export type Verification = Omit<Frozen<z.infer<typeof verificationSchema>>, 'pro
   readonly problems: readonly VerifyProblem[];
 };
 
-/** Findings about the data, and what they weigh here; the others are about taking appends, which verifying is not. */
+/**
+ * The findings that concern the data, and their weights. The other findings concern the ability to append, which
+ * `verify` does not check.
+ */
 const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = {
   FORK: 'loss',
   CONTRADICTION: 'loss',
@@ -112,13 +115,13 @@ const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = 
   RECOVERY_NOT_VERIFIED: 'note',
 };
 
-/** What `assess` found, as far as it is about the data. */
+/** Converts the findings of `assess` that concern the data into problems. */
 export function problemsIn(findings: readonly ReportedFinding[]): VerifyProblem[] {
   return findings.flatMap(({ severity, code, next, playbook: _, sides: __, ...about }) => {
     const weighs = WEIGHS[code as FindingCode];
-    // What is only worth knowing is no problem of the data, but for a loss that somebody accepted.
+    // An informational finding is not a data problem, unless it is a note, such as an accepted loss.
     if (weighs === undefined || (weighs !== 'note' && severity === 'info')) return [];
-    // To verify is what was just done.
+    // Do not recommend the command that has just run.
     const isRepeat = next?.verb === 'verify' && next.args.length === 0;
     return [{ ...about, weighs, kind: 'finding', code, severity, next: isRepeat ? null : next }];
   });
@@ -140,10 +143,10 @@ type Shown = Pick<Problem, 'weighs' | 'kind' | 'message' | 'next' | 'code' | 'se
 
 const MARK: Readonly<Record<Problem['weighs'], string>> = { loss: 'LOST', risk: 'WARN', note: 'INFO' };
 
-/** Many problems of one kind are one problem to a person. */
+/** The number of problems to print. A longer list of similar problems would not help the reader. */
 const LISTED = 50;
 
-/** What was read back, and what is wrong with it. */
+/** Formats a summary of the data that was read, and the problems found. */
 export function verifyText(result: Verification): string {
   const { checked, problems, released, accepted, cluster } = result;
   const all = [...found(problems), ...problems.filter(({ code }) => code === undefined)];
@@ -169,7 +172,7 @@ function readText(checked: Verification['checked']): string[] {
   ];
 }
 
-/** Restate's log-servers tell which records they hold; what is in them its own checksums guard. */
+/** Restate's log-servers report only which records they hold. Restate's own checksums protect the contents. */
 function lookedFor(checked: Verification['checked']): string[] {
   return [`Looked for every record on every node that answers: ${placesText(checked)}.`];
 }
@@ -178,7 +181,7 @@ function placesText({ positions, segments, logs }: Verification['checked']): str
   return `${positions} positions of ${segments} segments in ${logs} log${logs === 1 ? '' : 's'}`;
 }
 
-/** Findings by their cause, as `assess` tells them, and as heavy as there. */
+/** Groups the findings by cause, with the same wording and severity as in `assess`. */
 function found(problems: readonly Problem[]): Shown[] {
   return (['loss', 'risk', 'note'] as const).flatMap((weighs) =>
     groupByCause(
@@ -206,7 +209,7 @@ const HEADLINE: Readonly<Record<Verification['verdict'], string>> = {
 };
 
 function headline({ verdict, checked, problems }: Verification): string {
-  // That nothing is lost can be said of what was looked at only.
+  // We can claim that nothing is lost only if some log was checked.
   if (verdict === 'risk' && checked.logs === 0) return 'UNKNOWN, no log is known; nothing was read';
   if (verdict === 'ok' && problems.some(({ code }) => code === 'LOSS_RECORDED'))
     return 'OK, everything is whole but for what was accepted as lost';

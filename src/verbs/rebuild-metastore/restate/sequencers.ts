@@ -10,10 +10,13 @@ import { findResponders } from '../../../engines/restate/observeLogs.ts';
 import { TRY_AGAIN_MS } from './fill.ts';
 import type { RegistersApplyInput, SavedInput } from './replan.ts';
 
-/** Other writers, the cluster's controller among them, change the chains too. */
+/** How long to keep retrying. Other writers, including the cluster controller, also change the chains. */
 const PATIENCE_MS = 60_000;
 
-/** The version of the chains that nodes must be restarted for; `null`: they have the right ones. */
+/**
+ * Corrects the guessed sequencers. Returns the version of the chains that the nodes must be restarted to load, or
+ * `null` if they already have the right chains.
+ */
 export async function correctSequencers(input: SavedInput, names: readonly string[]): Promise<number | null> {
   const { deps, keep, keptAs, clock } = input;
   const { registers } = deps.cluster;
@@ -26,7 +29,7 @@ export async function correctSequencers(input: SavedInput, names: readonly strin
       const current = await registers.get(CHAINS);
       const chains = chainsIn(current);
       const corrections = sequencersToCorrect(chains, observed, loglets);
-      // Our own write may be there already, of a run that was killed right after it.
+      // The correction may already be stored, by an earlier run that was killed right after writing it.
       if (current === undefined || corrections.size === 0)
         return sameSequencers(written, chains, loglets) ? null : chains.version;
       const version = current.version + 1;
@@ -39,7 +42,10 @@ export async function correctSequencers(input: SavedInput, names: readonly strin
   }
 }
 
-/** What every log-server that joined says of each: as soon as the tables serve, and the loglet was asked for. */
+/**
+ * Asks the joined log-servers for the sequencer of each loglet, and polls until all have reported or the deadline
+ * passes. A server reports a loglet only once the tables can be queried and the loglet has been requested.
+ */
 async function askSequencers(
   input: RegistersApplyInput,
   loglets: readonly bigint[],

@@ -35,7 +35,7 @@ import {
 import { correctSequencers } from './sequencers.ts';
 
 export interface RegistersApplied extends ApplicationResult {
-  /** As it was carried out: the cluster has gone on since it was reviewed. */
+  /** The plan that was applied. It may differ from the reviewed plan, because the cluster kept running. */
   readonly plan: RegistersPlan;
   readonly results: readonly RestateLogResult[];
   /** Nodes that did not join in time. */
@@ -43,15 +43,16 @@ export interface RegistersApplied extends ApplicationResult {
   readonly keptAs: string;
 }
 
-/** Nodes that have joined take five seconds to believe that others live, and elect then. */
+/** After joining, nodes take five seconds to consider the others alive, and only then elect leaders. */
 const ELECTION_MS = 20_000;
 
 /**
- * The steps after the registers are written. Nodes join, guesses are checked, and every partition answers a call.
+ * The steps after the registers are written: wait for the nodes to join, check the guesses, and call every partition.
  *
- *   - Log-servers name the sequencer of a loglet only once they have joined. A wrong guess stops a log whose last records must be
- *     completed, and a running node keeps the guess until it is restarted.
- *   - If a partition answers no call, its log knows of a later leader than the evidence did, so its epoch is raised above that one.
+ *   - Log-servers report the sequencer of a loglet only after they have joined. A wrong guess blocks a log whose last
+ *     records must be completed, and a running node keeps the guess until it is restarted.
+ *   - If a partition does not answer, its log records a later leader than the evidence showed, so its epoch is raised
+ *     above that leader's.
  *   - Features are guessed only if the services are lost too, so no call is accepted before they are corrected.
  */
 export function settleSteps(
@@ -70,7 +71,7 @@ export function settleSteps(
       describe: 'Call every partition again.',
       run: (input) => findTails(now(input), TAIL_MS),
     });
-  // Only a segment that was found on the log-servers has a sequencer that must be guessed.
+  // The sequencer has to be guessed only for a segment that was discovered on the log-servers.
   const mayGuess = plan.guessedSequencers !== undefined || plan.logs.some(({ completed }) => completed > 0);
   const application = applicationSteps(plan, now, () => failed().length === 0);
   const steps: Steps<RegistersApplyInput> = [
@@ -104,7 +105,7 @@ export function settleSteps(
       name: 'verify',
       describe:
         'Find the tail of every log, and call every partition as a client does: each answers again. A log that a failed reconfiguration left sealed gets a new segment.',
-      // If nodes were given up, the others may have to read whole logs before they lead.
+      // If nodes were given up, the others may have to read entire logs before they can become leaders.
       run: (input) =>
         findTails(
           now(input),
@@ -177,20 +178,22 @@ export function restartSteps(
   }));
 }
 
-/** Partitions apply their fillers before they lead. This allows a millisecond for each. */
+/** A partition applies its fillers before it can have a leader. This allows one millisecond per filler. */
 function fillerMs({ logs }: RegistersPlan): number {
   return logs.reduce((sum, { fillers }) => sum + Number(fillers?.count ?? 0n), 0);
 }
 
 /**
- * A node that lived on tells the last leaders that it heard of. Nodes that were started know later ones, from the logs, once they have
- * joined; and their partitions keep to those. Answers which nodes go on with an epoch that is passed over.
+ * Raises the epochs of the unverified partitions. A surviving node reports the last leaders that it heard of, but nodes
+ * that were started learn of later leaders from the logs after joining, and their partitions follow those. Returns the
+ * nodes that still use a superseded epoch and must be restarted.
  */
 async function raiseEpochs(input: SavedInput, unverified: readonly number[]): Promise<string[]> {
   const { deps, extra, clock, plan: written } = input;
-  // Lost nodes are given up by now: what is left is an ordinary cluster.
+  // The lost nodes have been given up by now, so the remaining nodes form an ordinary cluster.
   const { lost: _, ...rest } = extra.stated;
-  // Raised from the plan's second once more, versions would run ahead of the clock, and the next recovery would stay below them.
+  // Use the current time. If versions were raised again from the time of the plan, they would run ahead of the clock,
+  // and the next recovery would choose lower ones.
   const stated = { ...rest, plannedAt: Math.floor(clock.now() / 1_000) };
   const observed = await observeRestate(deps, { ...extra, stated });
   const observation = { ...observed, evidence: { ...observed.evidence, unverified } };

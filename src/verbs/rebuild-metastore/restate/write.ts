@@ -19,9 +19,9 @@ import { hasFillers, type RegistersPlan } from './schema.ts';
 type WriteStep = Step<RegistersApplyInput>;
 
 /**
- * Makes the metadata store ready to be filled. The survivors' parts of a lost built-in store are moved aside first, because a store that
- * came back from one would be a second control plane. An etcd must answer at every address, because a node that cannot reach one stops
- * and loses its cache.
+ * Prepares the metadata store to be filled. If a built-in store is lost, the surviving nodes' parts of it are moved
+ * aside first, because a store revived from one of them would be a second control plane. An etcd must be reachable at
+ * every address, because a node that cannot reach an address stops and loses its cache.
  */
 export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
   if (plan.store.kind === 'etcd')
@@ -82,8 +82,9 @@ interface FillOptions {
 }
 
 /**
- * Writes the saved registers. If a node has written one since they were planned, everything is planned and written again: a leader
- * that extends its log must not stop a recovery halfway. `kept` then holds the plan that was written.
+ * Writes the saved registers. If a node has written one of them since planning, everything is planned and written
+ * again, because a leader that extends its log must not stop a recovery halfway. `saved` then holds the plan that was
+ * written.
  */
 export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions): WriteStep[] {
   const now = (input: RegistersApplyInput): SavedInput => {

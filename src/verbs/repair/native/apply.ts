@@ -99,8 +99,8 @@ export function applyRepair(input: Input): Promise<Repaired> {
 }
 
 /**
- * A copy is closed, and therefore sealed, before anything is added to it. New copies are made from complete ones, and the chain names
- * them only once they are complete too.
+ * A copy is closed, and therefore sealed, before any entry is added to it. New copies are made from complete ones, and
+ * the chain lists them only once they are complete too.
  */
 function logSteps(log: LogRepair): Step<LogInput>[] {
   const { logId, segments } = log;
@@ -171,7 +171,8 @@ async function repairCopy(
   { missing, damaged, sources, server: target }: CopyRepair,
 ): Promise<Amount> {
   const task = { generation, logletId, target, sources, pace };
-  // A store that missed the end is still open if no close record could be made, because no reachable server has the successor.
+  // A store that missed the end of the segment is still unsealed if no close record could be built, which happens when
+  // no reachable server has the successor.
   await logServers.get(target)?.seal(generation, [logletId]);
   for (const span of damaged) await copyEntries(logServers, task, span);
   if (missing !== undefined) await copyEntries(logServers, task, missing);
@@ -201,7 +202,7 @@ function segmentIn(chain: Chain, { logletId }: SegmentRepair): Segment | undefin
   return chain.segments.find((segment) => segment.logletId === logletId);
 }
 
-/** The store compares digests: another descriptor than the one that was damaged is refused. */
+/** Restores a damaged descriptor. The store compares digests, and refuses any descriptor but the original. */
 async function giveDescriptor(
   { logServers }: Pick<Cluster, 'logServers'>,
   { server, logletId, generation, sources }: DescriptorRepair,
@@ -213,7 +214,7 @@ async function giveDescriptor(
   throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(given) });
 }
 
-/** A repair as the person reads it who has to say yes. */
+/** Formats a repair plan for the operator to review. */
 export function repairText(plan: RepairPlan): string {
   const segments = plan.logs.reduce((sum, log) => sum + log.segments.length, 0);
   return [
@@ -229,7 +230,7 @@ export function repairText(plan: RepairPlan): string {
   ].join('\n');
 }
 
-/** A server that is only silent may return with what it holds; so that takes a word of the operator. */
+/** An unreachable server may return with its data, so it is replaced only if the operator asks for that. */
 function silentText({ left, replace }: RepairPlan): string[] {
   const silent = [
     ...new Set(left.filter((one) => one.because === 'it does not answer').map((one) => one.server)),
@@ -249,7 +250,7 @@ function repairedText(result: Repaired): string {
   ].join('\n');
 }
 
-/** One line for each server and reason: it may lack hundreds of segments. */
+/** Prints one line per server and reason, because a server may lack hundreds of segments. */
 function leftText(left: RepairPlan['left']): string[] {
   const groups = new Map<string, RepairPlan['left'][number][]>();
   for (const one of left) {
@@ -284,14 +285,14 @@ export const repairKind: PlanKind<RepairPlan> = {
   },
 };
 
-/** What cannot be made whole now needs attention, also when the rest can. */
+/** Anything that cannot be repaired now needs attention, even if the rest can be repaired. */
 function chooseExit(plan: RepairPlan): ExitCode {
   return plan.problems.length + plan.left.length > 0 ? EXIT.attention : EXIT.done;
 }
 
 const LISTED = 6;
 
-/** `segments 0, 1, 2 and 97 more`. */
+/** Formats a list such as `segments 0, 1, 2 and 97 more`. */
 function listed(segments: readonly SegmentRepair[]): string {
   const indices = segments.slice(0, LISTED).map(({ index }) => String(index));
   const rest = segments.length - indices.length;

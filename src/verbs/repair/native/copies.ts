@@ -16,8 +16,8 @@ import type { Clock } from '../../../system/ports.ts';
 import type { Delivery, NewCopy, RepairPlan, SegmentRepair } from './schema.ts';
 
 /**
- * Fills one server's new copies. The store itself knows how far it got: killed and run again, it goes on from there. One
- * segment that cannot be copied does not keep the others from it.
+ * Fills the new copies on one server. The store tracks its own progress, so an interrupted run resumes where it
+ * stopped. If one segment cannot be copied, the others are still copied.
  */
 export async function deliver(
   { logServers }: Cluster,
@@ -45,7 +45,7 @@ export async function deliver(
   throw new PortError('unavailable', { subject: `copying to ${to.serverId}`, message: failed.join('; ') });
 }
 
-/** Every byte that the new disk reads back, by digests. A copy that is not what its source is must not stay. */
+/** Compares digests of every byte that the new store reads back with the source. A copy that differs is dropped. */
 async function assertEqual(
   servers: Cluster['logServers'],
   generation: Generation,
@@ -75,7 +75,7 @@ export async function descriptorFrom(
   throw new PortError('unavailable', { subject: `loglet ${logletId}`, message: describeReplies(replies) });
 }
 
-/** Resolves with the first position that the copy lacks. */
+/** Provisions the new copy, and returns the first position that it lacks. */
 async function begin(
   servers: Cluster['logServers'],
   generation: Generation,
@@ -93,8 +93,9 @@ async function begin(
 }
 
 /**
- * Names the copies in the chain, all of the log at once. Each store is asked first: only what is whole, on the very disk
- * that it was copied to, may be relied on. One that was silent when this was planned, or lost an entry since, stays listed.
+ * Records all new copies of a log in its chain, in one write. Each store is queried first, because a copy is reliable
+ * only if it is complete and still on the store that it was written to. A copy that is already listed stays listed if
+ * its server was unreachable during planning, or if it has lost an entry since.
  */
 export async function recordCopies(
   cluster: Cluster,
@@ -157,7 +158,7 @@ function withCopies(
   return retained.length === 0 ? rest : { ...rest, copies: retained };
 }
 
-/** Than what an operator gave up. */
+/** Whether the copy lacks any entries besides those whose loss an operator accepted. */
 function lacksMore({ corrupt = [] }: LogletState, { lost = [] }: Segment): boolean {
   return corrupt.some((span) => without(span, lost).length > 0);
 }
@@ -171,8 +172,9 @@ interface CopyTask {
 }
 
 /**
- * Copies [from, to) to a sealed copy, a chunk in memory at a time. Idempotent: what the target has already is compared,
- * not written. What a position holds is the same on every copy of a loglet: one sequencer gave it once.
+ * Copies [from, to) to a sealed copy, holding one chunk in memory at a time. It is idempotent: entries that the target
+ * already has are compared, not written. All copies of a loglet hold the same entry at a position, because a single
+ * sequencer assigned each position once.
  */
 export async function copyEntries(
   servers: ReadonlyMap<ServerId, LogServer>,
@@ -201,7 +203,7 @@ export async function copyEntries(
         ...(reply?.error && { cause: reply.error }),
       });
     next += BigInt(chunk.entries.length);
-    // What the copy was begun without, nobody gives.
+    // Skip the lost positions that the copy was provisioned without, because no source has them.
     next = reply.value.corrupt?.find((span) => holds([span], next))?.to ?? next;
     await task.pace?.spend(chunk.entries.reduce((sum, { payload }) => sum + payload.length, 0));
   }
@@ -222,7 +224,7 @@ function refused({ logletId, target }: CopyTask, refusal: Refusal): Error {
 
 const MIB = 1024 * 1024;
 
-/** How fast entries are copied: measured, and held below a limit. */
+/** Measures the copy rate and keeps it below a limit. */
 export class Pace {
   readonly #clock: Clock;
   readonly #bytesPerSecond: number | undefined;
@@ -235,7 +237,7 @@ export class Pace {
     this.#began = clock.now();
   }
 
-  /** Waits until these bytes, and all before them, fit the limit. */
+  /** Waits until these bytes and all earlier ones fit within the rate limit. */
   async spend(bytes: number): Promise<void> {
     this.#bytes += bytes;
     if (this.#bytesPerSecond === undefined) return;
@@ -244,7 +246,7 @@ export class Pace {
     if (early > 0) await this.#clock.sleep(early);
   }
 
-  /** `12.3 MiB/s`. */
+  /** The average rate, such as `12.3 MiB/s`. */
   get rate(): string {
     const seconds = Math.max(0.001, (this.#clock.now() - this.#began) / 1_000);
     return `${(this.#bytes / MIB / seconds).toFixed(1)} MiB/s`;

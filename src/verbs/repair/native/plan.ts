@@ -18,15 +18,15 @@ import type { CopyRepair, NewCopy, RepairPlan, SegmentRepair } from './schema.ts
 interface RepairInput {
   readonly cluster: { readonly id: ClusterId; readonly name: string };
   readonly observed: ClusterObservation;
-  /** Servers whose copies are made again elsewhere, though they may return. */
+  /** Servers whose copies are recreated elsewhere, even though they may return. */
   readonly replace?: readonly ServerId[];
   readonly bandwidthMiB?: number;
 }
 
 /**
- * What would give ended segments all their copies again (protocol §3: `repair` is for sealed copies, and counts toward
- * no acknowledgement). Only below ends that are final: what lies above an end that may still move must not be copied
- * about. Pure.
+ * Plans how to restore all copies of the ended segments (protocol §3: `repair` writes to sealed copies, and never
+ * counts toward an acknowledgement). It copies only below ends that are final, because entries above an end that may
+ * still move must not be replicated. Pure.
  */
 export function draftRepair({
   cluster,
@@ -84,7 +84,8 @@ function planSegment(segment: Redundancy, register: Chain): SegmentRepair[] {
   const { info, end, live, completions, record } = segment;
   const { index, logletId } = info;
   const inRegister = register.segments.find((one) => one.logletId === logletId);
-  // What knows of more than the end refuses it, unless an operator gave that up.
+  // A copy that knows of committed entries beyond the end refuses the close record, unless an operator accepted their
+  // loss.
   const unaware = live
     .filter(({ state }) => state.close === undefined && (record?.lossAccepted || state.knownCommitted <= end))
     .map((copy) => copy.serverId);
@@ -116,7 +117,10 @@ function sameStores(a: readonly NodesetMember[], b: readonly NodesetMember[]): b
   return names(a).join() === names(b).join();
 }
 
-/** Why a segment stays short of copies whatever is done now. Nothing, where later copies make up for its members. */
+/**
+ * Explains why a segment will still lack copies after the repair. Returns nothing if later copies make up for the
+ * missing members.
+ */
 function explainShortfall({ logId }: LogState, segment: Redundancy, state: ClusterState): RepairPlan['left'] {
   const { info, end, live, short } = segment;
   if (info.start >= end || short === 0) return [];

@@ -18,47 +18,50 @@ import type { NodesetMember } from '../../../core/durability.ts';
 import type { ServerId } from '../../../core/ids.ts';
 import { planHead, plannedResult } from '../../../plans/plan.ts';
 
-/** What one copy gets from the others. */
+/** The entries that one copy receives from the other copies. */
 const copyRepairSchema = z.strictObject({
   server: serverIdSchema,
-  /** Added at its tail. */
+  /** The entries to add at the tail of the copy. */
   missing: spanSchema.exactOptional(),
-  /** Replaced: they failed their checksum. */
+  /** The entries to replace because they failed their checksum. */
   damaged: z.array(spanSchema),
-  /** Members that hold them, in the order in which they are asked. */
+  /** The members that hold these entries, in the order in which they are asked. */
   sources: z.array(serverIdSchema),
 });
 
-/** A server that does not hold the segment yet, and takes a copy of it. */
+/** A new copy of a segment, on a server that does not hold it yet. */
 const newCopySchema = z.strictObject({
   to: nodesetMemberSchema,
-  /** Where the copy begins: what is below was trimmed. */
+  /** The first position of the copy. Earlier entries were trimmed. */
   from: positionSchema,
-  /** The end that the chain has. A source may have another one on record, from a successor that a recovery left out. */
+  /**
+   * The end according to the chain. A source may have recorded a different end, from a successor that a recovery left
+   * out.
+   */
   close: closeRecordSchema,
-  /** What nobody has, and an operator gave up: the copy goes on without it. */
+  /** Entries that no server has and whose loss an operator accepted. The copy skips them. */
   lost: z.array(spanSchema).exactOptional(),
   sources: z.array(serverIdSchema),
 });
 
-/** A copy that is not used, because its descriptor is damaged: it gets the same one again. */
+/** A copy that is unusable because its descriptor is damaged. The repair gives it the same descriptor again. */
 const damagedDescriptorSchema = z.strictObject({
   server: serverIdSchema,
   logletId: logletIdSchema,
-  /** Under which the server stands. */
+  /** The server's current generation. */
   generation: generationSchema,
   sources: z.array(serverIdSchema),
 });
 
-/** `repair`: gives ended segments all their copies again. */
+/** `repair`: restores all copies of the ended segments. */
 export const repairPlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('repair'),
-  /** Servers whose copies are made again elsewhere, though they may return. */
+  /** Servers whose copies are recreated elsewhere, even though they may return. */
   replace: z.array(serverIdSchema),
-  /** MiB a second that are copied at most. */
+  /** The maximum copy rate, in MiB per second. */
   bandwidthMiB: z.number().positive().exactOptional(),
-  /** First, and alone: with them back, less may have to be copied. */
+  /** Descriptors are repaired first, in a plan of their own, because less may have to be copied afterwards. */
   descriptors: z.array(damagedDescriptorSchema),
   logs: z.array(
     z.strictObject({
@@ -70,19 +73,19 @@ export const repairPlanSchema = z.strictObject({
           index: z.number().int().min(0),
           logletId: logletIdSchema,
           end: positionSchema,
-          /** Members that do not know the segment's end; `record` is what they are told. */
+          /** The members that do not know the end of the segment, and the close record to send them. */
           close: z
             .strictObject({ servers: z.array(serverIdSchema), record: closeRecordSchema })
             .exactOptional(),
           copies: z.array(copyRepairSchema),
           newCopies: z.array(newCopySchema),
-          /** What the chain will name as its later copies; absent when it does already. */
+          /** The later copies to list in the chain. Absent if the chain already lists them. */
           laterCopies: z.array(nodesetMemberSchema).exactOptional(),
         }),
       ),
     }),
   ),
-  /** What stays less than whole, and why. */
+  /** The copies that remain incomplete, with the reasons. */
   left: z.array(
     z.strictObject({
       logId: logIdSchema,
@@ -107,14 +110,14 @@ export type DescriptorRepair = RepairPlan['descriptors'][number];
 export type NewCopy = SegmentRepair['newCopies'][number];
 export type CopyRepair = SegmentRepair['copies'][number];
 
-/** Result of a step, as a journal keeps it. */
+/** The result of a step, as stored in the journal. */
 export const repairStepSchema = z.object({ added: z.number(), healed: z.number() });
 
 const repairedSchema = z.object({
   ...repairStepSchema.shape,
-  /** Steps that could not be done now, and why; the others were. */
+  /** The steps that failed, with the reasons. All other steps succeeded. */
   failed: z.array(z.object({ step: z.string(), message: z.string() })),
-  /** Of a look afterwards: what is still less than whole. */
+  /** The copies that were still incomplete when the cluster was observed after the repair. */
   left: repairPlanSchema.shape.left,
   /** Whether another repair would find work that this one did not do. */
   again: z.boolean(),
@@ -122,16 +125,18 @@ const repairedSchema = z.object({
 export type Repaired = Frozen<z.infer<typeof repairedSchema>>;
 export const repairResultSchema = plannedResult(repairPlanSchema.shape, { result: repairedSchema });
 
-/** What is left of it to do. A log may be trimmed while others are copied, for hours. */
+/**
+ * Removes trimmed entries from the planned work. A log may be trimmed during the hours that other logs take to copy.
+ */
 export function untrimmed(log: LogRepair, { trimPoint, segments }: Chain): LogRepair {
   const isLeft = ({ logletId, end }: SegmentRepair) =>
-    // An empty one is only told its end.
+    // An empty segment is kept too. Its copies only receive the close record.
     end > trimPoint || segments.some((one) => one.logletId === logletId && one.start === end);
   return {
     ...log,
     segments: log.segments.filter(isLeft).map((segment) => ({
       ...segment,
-      // What a copy lacks it takes from its tail on, also where that lies below the trim point: no copy has a gap.
+      // A copy cannot have a gap, so it is filled from its tail even if the tail is below the trim point.
       copies: segment.copies.map((copy) => ({
         ...copy,
         damaged: within({ from: trimPoint, to: segment.end }, copy.damaged),
@@ -141,7 +146,7 @@ export function untrimmed(log: LogRepair, { trimPoint, segments }: Chain): LogRe
   };
 }
 
-/** What one server is given of a log. */
+/** The new copies of one log's segments that go to one server. */
 export interface Delivery {
   readonly to: NodesetMember;
   readonly copies: readonly { readonly segment: SegmentRepair; readonly copy: NewCopy }[];

@@ -27,8 +27,9 @@ const TRIMMING =
   ' Records of which a departing node had a copy are trimmed once a snapshot covers them, because a new replica would wait forever for one that is gone. Earlier restore points can then no longer be restored.';
 
 /**
- * Snapshots come before everything that moves a partition: a replica that starts without one reads the log from its beginning, and
- * stops at the first record that is gone. Only restarts come earlier, because a node whose disk has failed cannot take a snapshot.
+ * Snapshots are taken before any step that moves a partition, because a replica that starts without one reads the log
+ * from the beginning and stops at the first missing record. Only restarts come earlier, because a node whose disk has
+ * failed cannot take a snapshot.
  */
 function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, readonly CopiesResult[]> {
   const { replace, gone, partitions, snapshots, replication, skipsCopies } = plan;
@@ -71,7 +72,10 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
   };
 }
 
-/** Restate discards a snapshot that is no newer than the last one, even if that one is damaged. A call without effect advances the log. */
+/**
+ * Restate discards a snapshot that is no newer than the last one, even if that one is damaged. A no-op call advances
+ * the log, so that the new snapshot is newer.
+ */
 function snapshotStep(partitionId: number, advancesLog: boolean): Step<RepairInput> {
   return {
     name: `snapshot ${partitionId}`,

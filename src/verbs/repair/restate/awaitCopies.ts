@@ -17,10 +17,13 @@ import {
 import type { RepairInput } from './nodeSteps.ts';
 import { type CopiesState, findStalled, observeCopies } from './observe.ts';
 
-/** A large state takes long to copy. The cluster works meanwhile, and finishes the copy by itself after this time. */
+/**
+ * A large state takes a long time to copy. The cluster keeps working meanwhile, and finishes the copy by itself if this
+ * timeout expires.
+ */
 const COPIES_MS = 5 * 60_000;
 const POLL_MS = 250;
-/** A node that has just become the controller accepts a trim and does nothing. */
+/** Trims are retried, because a node that has just become the controller accepts a trim and does nothing. */
 const TRIMS = 5;
 const CHANGE_AGAIN_MS = 1_000;
 
@@ -80,8 +83,9 @@ function assertDrained(state: CopiesState, copies: readonly CopiesResult[]): voi
 }
 
 /**
- * Restate's trim always ends at the first segment that has too few log-servers left, and never reaches the later ones.
- * So we do its last step ourselves: readers treat everything below the first segment as trimmed.
+ * Restate's trim stops at the first segment that has too few log-servers left, and never reaches the later ones. So we
+ * do its last step ourselves and drop the segments from the chain. Readers treat everything below the first segment as
+ * trimmed.
  */
 async function dropFromChains(
   cluster: RestateCluster,
@@ -98,7 +102,10 @@ async function dropFromChains(
   await cluster.registers.compareAndSet(CHAINS, current.version, { version, bytes });
 }
 
-/** Stops at the first failure, because the store may be gone. Returns the reason for each log that got no segment. */
+/**
+ * Extends the logs, and stops at the first failure because the metadata store may be down. Returns the reason for each
+ * log that got no new segment.
+ */
 async function extend(
   cluster: RestateCluster,
   requests: readonly ExtendRequest[],

@@ -18,12 +18,12 @@ import type { CopiesState } from './observe.ts';
 
 export const copiesResultSchema = z.object({
   partition: z.number(),
-  /** Nodes that hold its state, and have applied its log. */
+  /** The number of nodes that hold the partition's state and have applied its log. */
   copies: z.number(),
   /** Log-servers of the last segment. */
   nodeset: z.array(serverIdSchema),
   isWhole: z.boolean(),
-  /** Why it has too few copies. */
+  /** The reasons why the partition has too few copies. */
   problems: z.array(z.string()).default([]),
 });
 export type CopiesResult = Frozen<z.infer<typeof copiesResultSchema>>;
@@ -75,7 +75,7 @@ export function withoutNodes(state: CopiesState, ids: readonly number[]): Copies
   };
 }
 
-/** A log with sealed segments that count on a node that was given up. Restate does not re-replicate old records. */
+/** A log with sealed segments that depend on a node that was given up. Restate does not re-replicate old records. */
 export interface ThinLog {
   readonly logId: number;
   /** The first LSN after the last of these segments. */
@@ -85,8 +85,8 @@ export interface ThinLog {
 }
 
 /**
- * `covered` has the LSNs that snapshots of this run are known to cover. The replicas report only the oldest snapshot that Restate
- * retains, which can stay behind for a long time.
+ * `covered` holds the LSNs that this run's snapshots are known to cover. It is needed because the replicas report only
+ * the oldest snapshot that Restate retains, which can lag for a long time.
  */
 export function thinLogs(
   { chains, nodes, replicas }: CopiesState,
@@ -115,8 +115,8 @@ export function withoutThin({ logs }: Chains, thin: readonly ThinLog[]): Map<num
 }
 
 /**
- * New segments for logs that count on a node that was given up, or that have another replication than they should.
- * Restate may move them itself, but never to fewer nodes, and not at all without a leader or with `disable-auto-improvement`.
+ * Plans new segments for logs that depend on a node that was given up, or that have the wrong replication. Restate may
+ * move such logs itself, but never to fewer nodes, and not at all without a leader or with `disable-auto-improvement`.
  */
 export function newSegments(state: CopiesState, replication: Replication): ExtendRequest[] {
   const { chains, nodes, answering } = state;
@@ -129,7 +129,7 @@ export function newSegments(state: CopiesState, replication: Replication): Exten
     const [last, end] = [segments.findLast(isReplicated), segments.at(-1)];
     const isClosed = end?.kind === 'other' || (end?.kind === 'sealed' && end.permanent);
     if (last === undefined || isClosed || whyMove(last, state, replication) === undefined) return [];
-    // Each log begins at another spare node, so that they share the load. The minimum size is Restate's own.
+    // Each log starts at a different spare node, to spread the load. The minimum size is the one that Restate uses.
     const spare = here.filter((id) => !last.nodeset.includes(id));
     const rotated = [...spare.splice(logId % spare.length), ...spare];
     const size = Math.max(last.nodeset.length, 2 * copiesIn(replication) - 1);
@@ -147,7 +147,7 @@ function whyMove(last: Loglet, { nodes }: CopiesState, replication: Replication)
   return has === formatReplication(replication) ? undefined : `Its log still has ${has}.`;
 }
 
-/** The logs of which the running nodes may lack records that a snapshot taken now would not cover. */
+/** Lists the logs in which some records may be neither on the running nodes nor covered by a snapshot taken now. */
 export function listLogsAtRisk(state: CopiesState): number[] {
   return [...state.chains.logs]
     .filter(([logId, segments]) => !isHeld(unapplied(logId, segments, state), state))

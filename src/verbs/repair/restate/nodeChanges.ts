@@ -44,7 +44,8 @@ export function planNodeChanges(state: CopiesState, request: NodeRequest): NodeC
   // A node that was removed earlier is known only to the configuration.
   const removed = locations.filter(({ name }) => nodes.every((node) => node.name !== name));
   const rejoining = [
-    // A node that found its log-store empty needs no new directory. It may also join by itself before an operator has moved the old one.
+    // A node that found its log-store empty needs no new directory. It may also rejoin by itself before an operator has
+    // moved the old directory aside.
     ...find(rejoin).map((node) => ({
       ...locate(node),
       setAside: controlledBy === 'tool' || node.storageState !== 'data-loss',

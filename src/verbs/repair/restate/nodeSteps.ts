@@ -21,7 +21,7 @@ type NodeProcess = Pick<NodeLocation, 'name' | 'address'>;
 const RETRYING = { forMs: 60_000, everyMs: 250 };
 const JOINING_STORE = { forMs: 15_000, everyMs: 250 };
 
-/** Retries a change, because the cluster writes the same registers meanwhile. */
+/** Retries a change, because the cluster writes to the same registers concurrently. */
 export function keepTrying<T>({ clock }: RepairInput, act: () => Promise<T>): Promise<T> {
   return retry(clock, RETRYING, act);
 }
@@ -123,7 +123,10 @@ export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
   };
 }
 
-/** Reads the store itself, and not a cache: the directory of a node that has just become a member must stay in place. */
+/**
+ * Reads the metadata store itself rather than a cache, because the directory of a node that has just become a member
+ * must not be moved aside.
+ */
 async function staysOutsideStore(input: RepairInput, { address }: NodeProcess): Promise<boolean> {
   const { cluster } = input.deps;
   if (detectStoreKind(cluster.registers) !== 'builtin') return false;

@@ -17,7 +17,7 @@ export interface CopiesState {
   readonly removedIds?: readonly number[];
   /** The ids of the nodes that take part in the cluster, including those that only other nodes can reach. */
   readonly answering: ReadonlySet<number>;
-  /** The address at which each node answers this machine. */
+  /** The address at which each node is reachable from this machine. */
   readonly addresses?: ReadonlyMap<number, string>;
   readonly signsOfLife?: readonly SignOfLife[];
   readonly storageFailed?: ReadonlySet<number>;
@@ -35,10 +35,10 @@ export interface CopiesState {
   readonly settings?: readonly NodeSettings[];
 }
 
-/** Some queries are answered by all nodes together, so a node that is busy or has just died can cost the whole answer. */
+/** Some queries need a reply from every node, so one node that is busy or has just died can fail the whole query. */
 const PATIENCE = { forMs: 20_000, everyMs: 500 };
 
-/** Which copies the logs and partitions have, and which they should have. Changes nothing. */
+/** Observes which copies the logs and partitions have, and which they should have. Changes nothing. */
 export async function observeCopies(
   { deps, clock }: RestateContext,
   { isPatient = true } = {},
@@ -91,7 +91,10 @@ export async function observeCopies(
   };
 }
 
-/** Also finds the copies that exist and do not work. That takes ten seconds if a replica is stalled. */
+/**
+ * Like `observeCopies`, but also finds copies that exist and do not work. This takes ten seconds if a replica is
+ * stalled.
+ */
 export async function examineCopies(context: RestateContext): Promise<CopiesState> {
   const { cluster, partitionSnapshots: repository } = context.deps;
   const state = await observeCopies(context);

@@ -12,17 +12,19 @@ import type { CopiesState } from './observe.ts';
 const nodeSchema = z.strictObject({ id: serverIdSchema, name: z.string() });
 const processSchema = z.strictObject({ name: z.string(), address: z.string() });
 
-/** `repair` of a Restate cluster: logs and partitions get as many working copies as they should have, on the nodes that exist. */
+/**
+ * `repair` for Restate: restores the required number of working copies of logs and partitions, on the existing nodes.
+ */
 export const restateRepairPlanSchema = z.strictObject({
   ...restateHead,
   kind: z.literal('restate-repair'),
   command: z.literal('repair'),
   replication: replicationSchema,
-  /** The cluster's settings currently ask for another replication. */
+  /** Whether the cluster's settings currently specify a different replication. */
   changesSettings: z.boolean(),
-  /** Lost nodes that logs still count on. */
+  /** Lost nodes that logs still depend on. */
   replace: z.array(nodeSchema),
-  /** Lost nodes that the built-in metadata store may still count on. */
+  /** Lost nodes that the built-in metadata store may still count as members. */
   gone: z.array(nodeSchema),
   partitions: z.array(z.number().int().min(0)),
   /** Whether snapshots are taken. Without them, a new replica reads its log from the beginning. */
@@ -36,7 +38,7 @@ export const restateRepairPlanSchema = z.strictObject({
   restart: z.array(processSchema).exactOptional(),
   /** Nodes that are restarted without their partition stores. */
   resetPartitions: z.array(processSchema).exactOptional(),
-  /** The plan changes only nodes: it was asked for nothing else, or too few nodes are left for the copies. */
+  /** The plan changes only nodes, because nothing else was requested or too few nodes are left for the copies. */
   skipsCopies: z.literal(true).exactOptional(),
 });
 export type RestateRepairPlan = Frozen<z.infer<typeof restateRepairPlanSchema>>;
@@ -49,7 +51,7 @@ export interface RepairRequest extends NodeRequest {
   readonly replication?: Replication;
 }
 
-/** Pure. */
+/** Plans the repair of a Restate cluster. Pure. */
 export function draftCopies(observed: CopiesState, request: RepairRequest): Draft<RestateRepairPlan> {
   const changes = planNodeChanges(observed, request);
   const { lost, drain, rejoin, restart, resetPartitions } = changes;
@@ -134,7 +136,7 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
   };
 }
 
-/** The most copies that the cluster has had, or that the configuration files of its nodes ask for. */
+/** Chooses the highest replication that the cluster has had or that its nodes' configuration files specify. */
 function chooseReplication({ chains, table, nodes, answering, settings = [] }: CopiesState): Replication {
   const before = mostCopies(chains, table);
   const configured = configuredReplication(

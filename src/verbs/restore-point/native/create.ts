@@ -25,7 +25,7 @@ interface PointDeps {
   readonly cluster: Cluster;
   readonly archive: LogArchive;
   readonly points: RestorePoints;
-  /** Who makes it, for people. */
+  /** The program that creates the point. It is only informational. */
   readonly writtenBy: string;
 }
 
@@ -36,12 +36,12 @@ export interface CreatedPoint {
 }
 
 const MOST_TRIES = 5;
-/** Clients that reconfigure in the same moment come to an end; twice as long is waited each time. */
+/** The delay before the first retry, which lets concurrent reconfigurations finish. It doubles each time. */
 const FIRST_PAUSE_MS = 100;
 
-/** A moment at which no log took an append. */
+/** A moment at which no log accepted an append. */
 interface Moment {
-  /** Of each log, what lies before its end belongs to the moment. */
+  /** The end of each log at this moment. The entries before the end belong to the restore point. */
   readonly ends: ReadonlyMap<LogId, Position>;
   readonly at: number;
   readonly pauseMs: number;
@@ -49,11 +49,12 @@ interface Moment {
 }
 
 /**
- * A restore point is made in this order. Killed anywhere, it leaves nothing but entries that the next backup needs as well.
+ * Creates a restore point. If the process is killed at any stage, it leaves only entries that the next backup needs
+ * anyway.
  *
- *   1. the moment    shown and not assumed. The logs have gone on by then.
- *   2. the entries   that lie before it.
- *   3. the point     last, so that one that can be read can be restored.
+ *   1. Find a moment at which all logs are provably paused. The logs have resumed by the time it is proven.
+ *   2. Back up the entries before that moment.
+ *   3. Write the point. This comes last, so that any point that can be read can also be restored.
  */
 export async function createNativePoint(deps: PointDeps, name?: string): Promise<CreatedPoint> {
   const { cluster, points, writtenBy } = deps;
@@ -93,7 +94,7 @@ export async function createNativePoint(deps: PointDeps, name?: string): Promise
   return { point, tries, warnings };
 }
 
-/** A log whose register was lost would be missing in the point, and the newest point is what everybody restores. */
+/** A log whose register was lost would be missing from the point, and operators usually restore the newest point. */
 function assertAllRegisters({ registers, servers }: Observation): void {
   const known = new Set(registers.map(({ logId }) => logId));
   const loglets = servers.flatMap(({ answer }) => (answer.kind === 'answered' ? answer.loglets : []));
@@ -133,11 +134,11 @@ async function untilShown(cluster: Cluster): Promise<Moment> {
 interface Held {
   readonly from: Position;
   readonly segments: NativePoint['logs'][number]['segments'];
-  /** The nearest segment before `from` of which the repository lacks something. */
+  /** The nearest segment before `from` that is incomplete in the repository. */
   readonly missing?: Segment;
 }
 
-/** What the repository gives from `end` downwards without a hole. */
+/** Finds the longest range without gaps that the repository holds and that ends at `end`. */
 async function heldBefore(archive: LogArchive, chain: Chain, end: Position): Promise<Held> {
   const { logId, trimPoint } = chain;
   const refs = await archive.segments(logId);
@@ -154,7 +155,10 @@ async function heldBefore(archive: LogArchive, chain: Chain, end: Position): Pro
   return { from, segments };
 }
 
-/** That of the whole segment, or one for the point: the last segment of a log has no end yet. */
+/**
+ * Returns the manifest of the whole segment if there is one. Otherwise it writes a partial manifest for the point,
+ * because the last segment of a log has no end yet.
+ */
 async function ensureManifest(
   archive: LogArchive,
   { logId }: Chain,
@@ -178,23 +182,25 @@ function notHeld(logId: LogId, problem = 'Its entries are not in the repository.
 
 interface Barrier {
   readonly cut: Cut;
-  /** From the first request to pause until the last sequencer went on. */
+  /** The time from the first pause request until the last sequencer resumed. */
   readonly pauseMs: number;
-  /** Loglets without a sequencer that could be paused. */
+  /** The loglets that had no sequencer that could be paused. */
   readonly refused: ReadonlySet<LogletId>;
 }
 
-/** Long enough for a busy cluster, and no client takes a sequencer for dead meanwhile. */
+/** Long enough for a busy cluster, but short enough that no client considers a paused sequencer dead. */
 const LONGEST_PAUSE_MS = 1_500;
 
 /**
- * Lets all logs stand still at one instant (protocol §10):
+ * Pauses all logs at one instant (protocol §10):
  *
- *   1. pause   the sequencers of all logs, by one request to each server. The instant is when the last one has answered.
- *   2. resume  them. Each says whether it was paused until then.        Killed before: the pauses end by themselves.
- *   3. look    at all registers, whether a log had gone on in another loglet by then.
+ *   1. Pause the sequencers of all logs, with one request to each server. The instant is when the last one replies.
+ *   2. Resume them. Each reports whether it stayed paused until then. If this process is killed first, the pauses
+ *      expire by themselves.
+ *   3. Read all registers, to check whether any log had continued in another loglet by then.
  *
- * `refused`: of the try before. Their logs go on in a new loglet first, as they would with their next append.
+ * `refused` holds the loglets that refused to pause in the previous attempt. Their logs are reconfigured first, as they
+ * would be on their next append.
  */
 export async function pauseLogs(
   cluster: Cluster,
@@ -207,7 +213,7 @@ export async function pauseLogs(
   return { cut: findCut(paused, after), ...barrier };
 }
 
-/** All chains, each with a sequencer that runs. */
+/** Returns all chains, after reconfiguring each log that has no running sequencer or that refused to pause. */
 async function withSequencers(cluster: Cluster, refused: ReadonlySet<LogletId>): Promise<Chain[]> {
   const [registers, live] = await Promise.all([
     readRegisters(cluster),
@@ -225,7 +231,7 @@ async function withSequencers(cluster: Cluster, refused: ReadonlySet<LogletId>):
   });
 }
 
-/** `tails`: where the loglets stood that were paused from before the instant until after it. */
+/** The returned `tails` covers only the loglets that were paused from before the instant until after it. */
 async function pauseAll({ clock, logServers, random }: Cluster, loglets: readonly Segment[]) {
   const pauseId = random.ulid();
   const askEach = async (ask: (server: LogServer, own: LogletId[]) => Promise<PausedLoglet[]>) => {
@@ -247,7 +253,7 @@ async function pauseAll({ clock, logServers, random }: Cluster, loglets: readonl
   const refused = new Set<LogletId>();
   for (const { logletId, answer } of paused) {
     if (answer.ok && lasted.has(logletId)) tails.set(logletId, answer.value.tail);
-    // `notPaused` passes: it is busy, or somebody else makes a point.
+    // `notPaused` is transient: the sequencer is busy, or another process is creating a restore point.
     if (!answer.ok && answer.refusal.code !== 'notPaused') refused.add(logletId);
   }
   return { tails, refused, pauseMs };

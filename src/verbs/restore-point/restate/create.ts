@@ -21,13 +21,13 @@ interface CreateRequest {
   readonly id: string;
   readonly name?: string;
   readonly writtenBy: string;
-  /** Where Restate keeps snapshots of partitions, as the configuration says. */
+  /** The configured location of Restate's partition snapshots. */
   readonly partitionSnapshots?: Repository;
 }
 
 /**
- * One consistent moment of a Restate cluster, in the repository. The records stay on the nodes' volumes: every copy of these that is
- * taken from now on holds them, since what was sealed does not change.
+ * Records one consistent moment of a Restate cluster in the repository. The records stay on the nodes' volumes. Every
+ * later copy of the volumes contains them, because sealed segments do not change.
  */
 export async function createRestatePoint(deps: BarrierDeps, request: CreateRequest): Promise<PointCreated> {
   const { points, backups, expected, id, name, writtenBy } = request;
@@ -43,7 +43,7 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
   const settingWarnings = checkSettings(await cluster.settings(), set);
   const tryPoint = async () => {
     const { partitionSnapshots, warnings } = await snapshotsBefore(deps, request, taken.set);
-    // A repository that takes nothing shows before logs stand still.
+    // Back up first, so that an unwritable repository is detected before the logs are paused.
     await saveSet({ cluster, backups, expected }, taken);
     const { at, ends, pauseMs, registers, tries } = await pauseLogs(deps);
     const point: UnwrittenPoint = {
@@ -87,8 +87,8 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
 }
 
 /**
- * A partition that has lost its state begins with the newest snapshot that Restate has, and that one is later than the point when the
- * point is restored. So it is written down which one was there before.
+ * Finds the newest snapshot of each partition before the point. The point must record it, because a partition without
+ * state starts from Restate's newest snapshot, which at restore time is later than the point.
  */
 async function snapshotsBefore(
   deps: BarrierDeps,
@@ -103,7 +103,8 @@ async function snapshotsBefore(
       hint: 'Add `partitionSnapshots: {url: s3://bucket/prefix}`, as `worker.snapshots.destination` in Restate’s own configuration.',
     });
   if (repository === undefined) return { warnings: retained === 'none' ? [] : [UNKNOWN_SNAPSHOTS] };
-  // The store names them all. Nodes that are busy tell of none, and a point without them cannot be restored.
+  // Take the partitions from the metadata store. Busy nodes report none, and a point that omits them cannot be
+  // restored.
   const { table } = decodeSet('store', 'the store', registers).set;
   const partitionSnapshots = await Promise.all(
     (table?.partitions ?? []).map(async ({ id: partitionId }) => {

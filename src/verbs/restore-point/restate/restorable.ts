@@ -61,7 +61,7 @@ export async function findMissingRecords(cluster: RestateCluster, point: Unwritt
     )?.newest;
     return { logId, from: (snapshot?.lsn ?? 0n) + 1n };
   });
-  // Listing every record takes long on a large log. Apart from trimming, records go missing only with a node that lost its data.
+  // Listing every record is slow on a large log. Apart from trimming, records go missing only if a node loses its data.
   const { nodes, chains } = setOf(point);
   const isIntact = (id: number): boolean =>
     copies.some((copy) => copy.id === toServerId(id)) &&

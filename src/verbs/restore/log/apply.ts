@@ -32,9 +32,10 @@ interface RestoreInput extends Applying<RestorePlan> {
 }
 
 /**
- * The loss of the last loglet is recorded before anything is built on its end, so that any client starts the successor there. The log
- * then continues, because only an ended segment can be an archive. The chain names each manifest by its digest, and trusts no other.
- * A repeated run ends the same: the chain keeps what it has, and a manifest has the same bytes.
+ * The loss of the last loglet is recorded before anything depends on its end, so that every client starts the successor
+ * there. The log then continues in a new loglet, because only an ended segment can become an archive. The chain names
+ * each manifest by its digest, and no other manifest is trusted. A repeated run has the same result, because the chain
+ * keeps the earlier changes and each manifest has the same bytes.
  */
 function restoreSteps({
   logId,
@@ -99,7 +100,7 @@ async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promis
   });
 }
 
-/** Servers that returned since the plan may have acknowledged entries behind the end that it gives the log. */
+/** Servers that have returned since planning may hold acknowledged entries beyond the planned end of the loglet. */
 async function assertStillLost(
   { cluster, plan }: RestoreInput,
   { logletId, end }: RestoredSegment,
@@ -167,7 +168,7 @@ function archived(
   digests: ReadonlyMap<string, string>,
 ): Chain {
   const segment = chain.segments.find(({ logletId }) => logletId === planned.logletId);
-  // Trimmed meanwhile: nobody reads it any more.
+  // The segment has been trimmed since planning, so it needs no archive.
   if (segment === undefined && chain.trimPoint >= planned.end) return chain;
   const manifest = digests.get(planned.logletId);
   if (segment?.end !== planned.end || manifest === undefined)
@@ -180,14 +181,14 @@ function archived(
     archive: { repositoryId: plan.repository.repositoryId, manifest, spans: planned.held },
     ...(first !== undefined &&
       segment.loss === undefined && { loss: toAcceptedLoss(plan, planned.logletId, first.from) }),
-    // What a silent server may still have is waited for.
+    // Positions are not marked as lost while an unreachable server may still have them.
     ...(first !== undefined &&
       planned.silent.length === 0 && { lost: union([...(segment.lost ?? []), ...left]) }),
   };
   return canonicalJson(next) === canonicalJson(segment) ? chain : withSegment(chain, next);
 }
 
-/** `undefined`: it is so already. */
+/** Changes the chain. `next` returns `undefined` if the change is already in place. */
 function change(
   { cluster, plan }: RestoreInput,
   effect: string,
@@ -220,7 +221,9 @@ function outOfDate(plan: RestorePlan, what: string): DrError {
   });
 }
 
-/** Both ends of every span, through the log like every reader. All the bytes between were checked when this was planned. */
+/**
+ * Reads both ends of every span through the log, as a client would. The bytes in between were checked during planning.
+ */
 async function readBack({ cluster, plan }: RestoreInput): Promise<void> {
   const ctx = logContext(cluster, plan.logId);
   const { trimPoint } = await ctx.view.fromRegister();
@@ -270,7 +273,7 @@ export const restoreKind: PlanKind<RestorePlan> = {
   },
 };
 
-/** A restore as the person reads it who has to say yes. */
+/** Formats a restore plan for the operator to review. */
 function restoreText(plan: RestorePlan): string {
   return [
     titleOf(plan, `restore log ${plan.logId} from ${plan.repository.url}`),

@@ -5,12 +5,12 @@ import { isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
 import type { LogArchive } from '../../../repository/data/LogArchive.ts';
 
-/** Which objects these are, in their order. */
+/** A digest that identifies these objects and their order. */
 export function namesDigest(objects: readonly DataObject[]): string {
   return digestOf(objects.map(({ sha256 }) => sha256));
 }
 
-/** The entries of an object, unless it fails its digest or is gone. */
+/** Reads the entries of an object. Returns `undefined` if the object is missing or does not match its digest. */
 export async function readSound(
   archive: LogArchive,
   { logId, logletId, object }: { logId: LogId; logletId: LogletId; object: DataObject },

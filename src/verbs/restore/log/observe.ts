@@ -20,8 +20,8 @@ import { namesDigest, readSound } from './objects.ts';
 import type { RestorePlan, RestoreState, SegmentInNeed } from './plan.ts';
 
 /**
- * Loglets whose end cannot move any more: servers say so now, or a manifest does, which is written only where that was
- * seen. All before a final one are final.
+ * Finds the loglets whose end is final. Either the servers show that now, or a manifest does, since a manifest is
+ * written only after the end was seen to be final. Every loglet before a final one is final too.
  */
 async function finalLoglets(
   archive: LogArchive,
@@ -37,7 +37,7 @@ async function finalLoglets(
   return new Set(segments.slice(0, last + 1).map(({ logletId }) => logletId));
 }
 
-/** Looks at the log, its servers and the repository, and plans. Reads only. */
+/** Observes the log, its servers and the repository, and plans the restore. Changes nothing. */
 export async function observeAndPlan(
   { cluster, archive }: DataBackupDeps,
   logId: LogId,
@@ -64,7 +64,10 @@ export async function observeAndPlan(
   });
 }
 
-/** Reads only: the servers' copies by what they say, the repository's by every byte, because a verdict rests on it. */
+/**
+ * Trusts the servers' reports of their copies, but checks every byte in the repository, because the verdict depends on
+ * it. Changes nothing.
+ */
 async function observeRestore(
   deps: { readonly archive: LogArchive; readonly cluster: Cluster; readonly repositoryId: string },
   log: LogState & { readonly register: Chain },
@@ -111,11 +114,14 @@ function listNeeds(log: LogState & { readonly register: Chain }): Need[] {
   });
 }
 
-/** Objects in flight while they are checked. */
+/** The number of objects that are read and checked concurrently. */
 const READS = 4;
 const MAX_POSITION = (1n << 63n) - 1n;
 
-/** What sound objects hold. One that fails its digest is left out, and whatever else has those positions is used. */
+/**
+ * Finds the positions that intact objects hold. An object that does not match its digest is skipped, and other objects
+ * with the same positions are used instead.
+ */
 async function readHeld(
   archive: LogArchive,
   logId: LogId,
@@ -163,8 +169,9 @@ async function soundObjects(
 }
 
 /**
- * Entries of a loglet never change, so objects that hold the same positions hold the same entries, whoever backed them up. Where they do
- * not, one of them is a forgery, and nothing here tells which. Only what was not chosen is read once more: there is little of it.
+ * Finds the first position at which two objects differ. The entries of a loglet never change, so objects that cover the
+ * same positions must hold the same entries, no matter who backed them up. If they differ, one is forged, and we cannot
+ * tell which. The check is cheap, because it compares only the few objects that were not chosen.
  */
 async function whereTheyDiffer(
   archive: LogArchive,

@@ -21,36 +21,39 @@ const restoredSegmentSchema = z.strictObject({
   index: z.number().int().min(0),
   logletId: logletIdSchema,
   start: positionSchema,
-  /** Where it ends; of the last loglet, where it will be ended. */
+  /** The end of the segment. For the last loglet, this is the end that the restore will give it. */
   end: positionSchema,
-  /** `last`: it takes the appends of the log, and is ended first. */
+  /** `last` means that this is the active segment, which must be ended first. */
   place: z.enum(['ended', 'last']),
-  /** Positions that no server that answers gives. */
+  /** The positions that no reachable server can supply. */
   missing: z.array(spanSchema),
-  /** What the repository holds of the segment, every byte read and checked. */
+  /** The positions of the segment that the repository holds. Every byte was read and checked. */
   held: z.array(spanSchema),
-  /** Of what is missing, what the repository does not hold either. */
+  /** The missing positions that the repository does not hold either. */
   left: z.array(spanSchema),
   objects: z.number().int().min(0),
   bytes: z.number().int().min(0),
-  /** Digest of the names of the objects that were read: others that an apply finds there are read before they are named. */
+  /**
+   * The digest of the names of the objects that were read. If the apply step finds different objects, it checks them
+   * before it lists them in a manifest.
+   */
   objectsRead: digestSchema,
-  /** Keys of objects that were not used: they fail their digest, or are gone. */
+  /** The keys of objects that were not used because they are missing or do not match their digest. */
   damaged: z.array(z.string()),
-  /** Members of its nodeset that do not answer: should one return, it may hold what is left. */
+  /** The unreachable members of the nodeset. They may hold the positions in `left`. */
   silent: z.array(serverIdSchema),
 });
 
-/** `restore LOG`: segments that no server gives are read from the repository from now on. */
+/** `restore LOG`: makes the segments that no server can supply readable from the repository. */
 export const restorePlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('restore'),
   logId: logIdSchema,
-  /** The chain that this was planned on. */
+  /** The version of the chain that the plan is based on. */
   version: versionSchema,
   generation: generationSchema,
   repository: z.strictObject({ url: z.string(), repositoryId: z.string() }),
-  /** `whole`: nothing that was missing stays so. `partial`: what is `left` does. */
+  /** `whole`: all missing positions are restored. `partial`: the positions in `left` stay missing. */
   verdict: z.enum(['whole', 'partial', 'nothing held']),
   segments: z.array(restoredSegmentSchema),
 });
@@ -58,7 +61,7 @@ export const restorePlanSchema = z.strictObject({
 export type RestorePlan = Frozen<z.infer<typeof restorePlanSchema>>;
 export type RestoredSegment = RestorePlan['segments'][number];
 
-/** Results of steps, as a journal keeps them. */
+/** The results of steps, as stored in the journal. */
 export const manifestStepSchema = z.object({ digest: digestSchema });
 export const restoredStepSchema = z.object({ version: versionSchema });
 export const restoreResultSchema = plannedResult(restorePlanSchema.shape, {
@@ -67,50 +70,52 @@ export const restoreResultSchema = plannedResult(restorePlanSchema.shape, {
     version: versionSchema,
     restored: z.array(spanSchema),
     lost: z.array(spanSchema),
-    /** The last loglet was ended: the log goes on in a new one. */
+    /** Whether the last loglet was ended, so that the log continues in a new one. */
     extended: z.boolean(),
   }),
 });
 
-/** A segment that no server gives whole, and what the repository has of it. Values only. */
+/** A segment that the servers cannot supply completely, and the parts that the repository holds. It is plain data. */
 export interface SegmentInNeed
   extends Pick<
     RestoredSegment,
     'place' | 'missing' | 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'silent'
   > {
   readonly segment: Segment;
-  /** From here on it should be readable: the segment's start, or the trim point. */
+  /** The first position that should be readable: the start of the segment, or the trim point. */
   readonly from: Position;
-  /** The first position of which sound objects hold different entries. */
+  /** The first position at which intact objects hold different entries. */
   readonly differs?: Position;
-  /** Of the last loglet: the highest local tail of those who answer. */
+  /** For the last loglet, the highest local tail among the reachable servers. */
   readonly reached?: Position;
 }
 
-/** What `look.ts` saw. */
+/** The state that `observe.ts` found. */
 export interface RestoreState {
   readonly chain: Chain;
   readonly repository: { readonly url: string; readonly repositoryId: string };
   readonly isSigned: boolean;
   readonly segments: readonly SegmentInNeed[];
-  /** Why the log could not go on in a new loglet, where its last one would have to be ended. */
+  /**
+   * The reason why the log cannot continue in a new loglet. It is set only if the last loglet would have to be ended.
+   */
   readonly noPlace?: string;
 }
 
 interface RestorePlanInput {
   readonly cluster: { readonly id: ClusterId; readonly name: string };
   readonly state: RestoreState;
-  /** Loglets whose end cannot move any more. */
+  /** The loglets whose end can no longer move. */
   readonly final: ReadonlySet<LogletId>;
-  /** What stands in the way whatever is held. */
+  /** Problems that block the restore regardless of what the repository holds. */
   readonly barred: readonly string[];
   readonly acceptLoss: ReadonlySet<LogId>;
 }
 
 /**
- * Which segments are read from the repository from now on (protocol §9). Sound, because only determined entries are
- * ever backed up: what an object holds of a loglet is what that loglet holds. Only below an end that is final, or one
- * that this restore makes so. Pure.
+ * Plans which segments will be read from the repository (protocol §9). This is safe because only determined entries are
+ * ever backed up, so an object holds the same entries as its loglet. Entries are restored only below an end that is
+ * final, or that this restore makes final. Pure.
  */
 export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
   const { cluster, state, final, barred, acceptLoss } = input;
@@ -165,7 +170,7 @@ function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
   const end = segment.end ?? chooseEnd(chain, need);
   const wanted = { from, to: end };
   const held = from < end ? within(wanted, need.held) : [];
-  // Of the last loglet, what nobody who answers has up to where the repository reaches is missing as well.
+  // In the last loglet, the positions between the reachable servers' tail and the end of the backup are missing too.
   const reached = need.reached !== undefined && need.reached > from ? need.reached : from;
   const beyond = place === 'last' && reached < end ? [{ from: reached, to: end }] : [];
   const missing = union([...need.missing, ...beyond].flatMap((gap) => within(gap, [wanted])));
@@ -189,8 +194,8 @@ function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
 }
 
 /**
- * Where the last loglet is ended: behind everything that anybody has of it. What the repository holds was committed, so
- * the log must not go on below it; an end that was put on record before stays.
+ * Chooses the end of the last loglet, after every entry that a reachable server or the repository holds. Entries in the
+ * repository were committed, so the log must not continue below them. An end that is already recorded is kept.
  */
 function chooseEnd(chain: Chain, { segment, held, reached }: SegmentInNeed): Position {
   if (segment.loss !== undefined) return segment.loss.from;
@@ -218,7 +223,7 @@ function describeLoss({ index, place, left, end, silent }: RestoredSegment): str
   return `Of segment ${index}, ${[...gaps, ...open].join(', and ')}.${who}`;
 }
 
-/** The ended segments need not wait for it. */
+/** Reports that the last segment cannot be restored yet. The ended segments are restored without waiting for it. */
 function describeDeferred(segments: readonly RestoredSegment[], noPlace: string | undefined): string[] {
   const last = segments.find((one) => one.place === 'last' && isHelped(one));
   return listOf(

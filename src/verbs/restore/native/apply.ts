@@ -34,10 +34,10 @@ interface PointApply extends Applying<RestorePointPlan> {
   readonly point: NativePoint;
 }
 
-/** Each holds two objects in memory. */
+/** The number of logs that are restored concurrently. Each holds two objects in memory. */
 const AT_A_TIME = 4;
 
-/** A server that is busy with the other logs may seem to be silent. What was written before is not written again. */
+/** A server that is busy with the other logs may appear unreachable. A retry skips the entries already written. */
 const TRIES = 5;
 const PAUSE_MS = 1_000;
 
@@ -105,12 +105,12 @@ interface Refill {
 }
 
 /**
- * Gives an empty cluster a log as it was at a point (protocol §10):
+ * Recreates a log in an empty cluster as it was at a restore point (protocol §10):
  *
- *   1. a first loglet, sealed before it holds anything: nobody appends to it.
- *   2. its entries, on every store of its nodeset. Killed: found by its name, and filled on.
- *   3. the register, only now: a log that can be seen is whole.
- *   4. the log goes on in a second loglet. Killed before: whoever appends does the same.
+ *   1. Create a first loglet and seal it while it is empty, so that no client can append to it.
+ *   2. Write the entries to every store of its nodeset. A resumed run finds the loglet by its name and continues.
+ *   3. Only then write the register, so that a visible log is always complete.
+ *   4. Continue the log in a second loglet. If the run is killed first, the next client that appends does this.
  */
 async function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
   const { cluster, log, pointId } = refill;
@@ -129,7 +129,7 @@ async function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
   return await continueLog(ctx, assertRestoredFrom(current, pointId), log.end);
 }
 
-/** What an earlier run began, unless a store of it is gone: then another loglet takes its place. */
+/** Provisions the first loglet. It reuses the loglet of an earlier run, unless one of that loglet's stores is gone. */
 async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promise<Descriptor> {
   const { clusterId, logServers } = cluster;
   const live = await probeServers(ctx, clusterId);
@@ -151,7 +151,7 @@ async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promis
   throw notEverywhere(log.logId, live.complaints);
 }
 
-/** Each object is fetched once, and given to all stores that lack it. */
+/** Each object is fetched once, and written to all stores that lack it. */
 async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Copy[]): Promise<void> {
   const { cluster, log } = refill;
   const tails = new Map(copies.map(({ serverId, state }) => [serverId, state.localTail]));
@@ -170,10 +170,13 @@ async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Cop
   if (short.length > 0) throw notEverywhere(log.logId, `${short.join(', ')} did not take all of them`);
 }
 
-/** What one request to a server takes. */
+/** The size limit of one request to a server. */
 const CHUNK = { bytes: 4 * 1024 * 1024, entries: 8_192 };
 
-/** The entries from a position on, checked by every digest on the way, in pieces that a server takes. */
+/**
+ * Yields the entries from a position on, in chunks that fit one request. Every manifest and object is checked against
+ * its digest.
+ */
 async function* readChunks({ archive, log }: Refill, from: Position): AsyncGenerator<readonly Entry[]> {
   let next = from;
   for (const { logletId, to, manifest } of log.segments) {
@@ -203,7 +206,10 @@ function* toPieces(entries: readonly Entry[]): Generator<readonly Entry[]> {
   if (piece.length > 0) yield piece;
 }
 
-/** Nobody can have appended to the first loglet: it ends where it was filled to, whoever lets the log go on. */
+/**
+ * No client can have appended to the first loglet, so it ends after the restored entries, whichever client reconfigures
+ * the log.
+ */
 async function continueLog(
   ctx: LogContext,
   chain: Chain,
@@ -253,7 +259,7 @@ export const restorePointKind: PlanKind<RestorePointPlan> = {
   },
 };
 
-/** A restore of a whole cluster as the person reads it who has to say yes. */
+/** Formats the plan of a whole-cluster restore for the operator to review. */
 function restorePointText(plan: RestorePointPlan, { table }: Output): string {
   const { point, logs, createdLater } = plan;
   const rows = logs.map(({ logId, from, end, bytes, state, laterTo }) => [

@@ -18,9 +18,9 @@ export interface HeldLog {
   readonly log: NativePoint['logs'][number];
   readonly objects: number;
   readonly bytes: number;
-  /** Why it cannot be restored. */
+  /** The reasons why the log cannot be restored. */
   readonly problems: readonly string[];
-  /** Up to where the repository holds anything of the log. */
+  /** The position after the last entry of the log in the repository. */
   readonly heldTo: Position;
 }
 
@@ -30,21 +30,24 @@ export interface PointState {
   readonly isSigned: boolean;
   readonly point: NativePoint;
   readonly logs: readonly HeldLog[];
-  /** Of the lost cluster, whatever the point has. */
+  /** All known logs of the lost cluster, including those that are not in the point. */
   readonly knownLogs: readonly LogId[];
   readonly registers: ReadonlyMap<LogId, Chain>;
-  /** Loglets of these logs that the new servers hold, less what a restore of this point began. */
+  /** The new servers that hold loglets of these logs, other than loglets created by a restore of this point. */
   readonly strangers: readonly { readonly serverId: ServerId; readonly logId: LogId }[];
-  /** Where each loglet was activated, as far as servers answer. */
+  /** The reachable servers on which each loglet is active. */
   readonly activeOn: ReadonlyMap<LogletId, ReadonlySet<ServerId>>;
   readonly servers: readonly ServerId[];
   readonly complaints: string;
 }
 
-/** Logs looked at side by side. */
+/** The number of logs that are observed concurrently. */
 const CONCURRENCY = 8;
 
-/** Reads only: the names of objects, and every manifest. Bytes are checked where they are used. */
+/**
+ * Lists the objects and reads every manifest. The objects' bytes are checked later, when they are used. Changes
+ * nothing.
+ */
 export async function observePoint(
   cluster: Cluster,
   repository: Repository,
@@ -72,7 +75,7 @@ export async function observePoint(
   };
 }
 
-/** Of every log that has one. */
+/** Reads the register of every log that has one. */
 export async function readAllRegisters({
   metaStore,
 }: Pick<Cluster, 'metaStore'>): Promise<ReadonlyMap<LogId, Chain | undefined>> {
@@ -81,7 +84,9 @@ export async function readAllRegisters({
   );
 }
 
-/** What of one log is there, by names; a manifest must be sound, and its objects must be there. */
+/**
+ * Checks one log without reading its objects: each manifest must be intact, and the objects that it names must exist.
+ */
 export async function heldLog(archive: LogArchive, log: NativePoint['logs'][number]): Promise<HeldLog> {
   const { logId, segments, end } = log;
   const problems: string[] = [];
@@ -109,7 +114,10 @@ export async function heldLog(archive: LogArchive, log: NativePoint['logs'][numb
   return { log, objects, bytes, problems, heldTo };
 }
 
-/** An empty register where servers hold a log is a lost one: a restore must not put another log beside it. */
+/**
+ * If servers hold a log that has no register, the register was lost. A restore must not create a second log with that
+ * name.
+ */
 async function heldOn(
   { logServers }: Cluster,
   point: NativePoint,
@@ -143,13 +151,13 @@ export function mapLimit<T, R>(all: readonly T[], work: (one: T) => Promise<R>):
 }
 
 export interface VerifiedPoint extends Pick<PointRef, 'id' | 'name' | 'at'> {
-  /** Read and held against their digests. */
+  /** The number of bytes that were read and checked against their digests. */
   readonly bytes: number;
-  /** Empty: it could be restored now. */
+  /** Empty if the point could be restored now. */
   readonly problems: readonly string[];
 }
 
-/** Reads all that a point needs, every byte. What two points share is read once for each. */
+/** Reads every byte that a point needs. Objects that two points share are read once for each point. */
 export async function verifyPoint(
   points: RestorePoints,
   ref: PointRef,

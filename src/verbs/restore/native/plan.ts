@@ -21,13 +21,19 @@ const plannedLogSchema = z.strictObject({
   end: positionSchema,
   objects: z.number().int().min(0),
   bytes: z.number().int().min(0),
-  /** `there`: an earlier run has restored it. `to go on`: it has, and the log takes no appends yet. */
+  /**
+   * `there`: an earlier run restored the log. `to go on`: an earlier run restored its entries, but it does not accept
+   * appends yet.
+   */
   state: z.enum(['to restore', 'to go on', 'there']),
-  /** The repository also holds entries from `end` up to here: later than the point, and not brought back. */
+  /**
+   * The repository also holds the entries from `end` up to this position. They are later than the point, and are not
+   * restored.
+   */
   laterTo: positionSchema.exactOptional(),
 });
 
-/** `restore --to POINT`: all logs of a lost cluster, as they stood at one moment, into an empty one. */
+/** `restore --to POINT`: restores all logs of a lost cluster, as of one moment, into an empty cluster. */
 export const restorePointPlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('restore-point'),
@@ -39,7 +45,7 @@ export const restorePointPlanSchema = z.strictObject({
     at: z.number().int().min(0),
     cluster: z.strictObject({ id: z.string(), name: z.string() }),
   }),
-  /** Where the logs can go: servers of the new cluster that answer. */
+  /** The reachable servers of the new cluster, on which the logs can be placed. */
   servers: z.array(serverIdSchema),
   logs: z.array(plannedLogSchema),
   /** Logs of the lost cluster that were created after the point. */
@@ -51,7 +57,7 @@ export const restorePointResultSchema = plannedResult(restorePointPlanSchema.sha
   restored: z.array(z.object({ logId: logIdSchema, from: positionSchema, end: positionSchema })),
 });
 
-/** Pure. All logs come back, or none: without one of them the others would lack causes of what they hold. */
+/** Plans to restore all logs or none, because entries in one log may depend on entries in another. Pure. */
 export function draftRestorePoint(observed: PointState): Draft<RestorePointPlan> {
   const { cluster, point, repository, servers } = observed;
   const logs = observed.logs.map((held) => plannedLog(observed, held));

@@ -46,16 +46,19 @@ interface RestoreInput extends RestateApplying<RestoreRegistersPlan> {
   readonly partitionSnapshots?: Repository;
 }
 
-/** Nodes open their stores before they answer, and have much to open. */
+/** Nodes open their stores before they answer, which can take a long time. */
 const FILLING = { forMs: 120_000, everyMs: 250 };
 
 /**
- * Starts a cluster again at a point. The order matters:
+ * Restarts a cluster at a restore point. The order matters:
  *
- *   - All nodes stop before any is changed, so that no part of the old cluster continues.
- *   - The copies of the metadata store and of the partitions' state are from different moments after the point, so they are set aside.
- *   - Nodes that wait for a store take no records, but report what their logs hold. Missing records end the run before any write.
- *   - The log-servers keep the records after the point. Without the backup, a rebuild from them alone would bring those back.
+ *   - All nodes stop before any is changed, so that no part of the old cluster keeps running.
+ *   - The copies of the metadata store and of the partitions' state are from different moments after the point, so they
+ *     are set aside.
+ *   - Nodes that wait for a store accept no records, but report what their logs hold. If records are missing, the run
+ *     ends before any write.
+ *   - The log-servers keep the records after the point. The new registers are backed up, because a rebuild from the
+ *     log-servers alone would bring those records back.
  *
  * Nothing is deleted, so a killed run can be resumed or started again with the same copies.
  */
@@ -173,7 +176,7 @@ async function assertNoOtherCluster({ deps, plan }: RestoreInput): Promise<void>
 /** A node that was started a moment ago may be too busy to answer in time. */
 const MOST_TRIES = 3;
 
-/** Every copy that is there is asked: one that does not answer may hold the only copy of a record. */
+/** Every node that has a volume copy must answer, because any of them may hold the only copy of a record. */
 async function checkCopies(input: RestoreInput): Promise<readonly HeldLog[]> {
   const { deps, plan, point } = input;
   const copies = plan.nodes.filter(hasCopy);
@@ -254,7 +257,7 @@ const COPY = {
   'not needed': 'has no logs, and starts with nothing',
 } as const;
 
-/** A restore of a whole cluster as the person reads it who has to say yes. */
+/** Formats the plan of a whole-cluster restore for the operator to review. */
 function restoreRegistersText(plan: RestoreRegistersPlan): string {
   const { point, nodes, logs } = plan;
   const at = momentText(point.at);

@@ -13,7 +13,7 @@ export type UnwrittenPoint = Omit<RestatePoint, 'digest'>;
 
 interface HeldLogs {
   readonly logs: readonly HeldLog[];
-  /** Addresses that did not answer, or not to the end. */
+  /** The addresses that did not answer, or whose answer was incomplete. */
   readonly silent: readonly string[];
 }
 
@@ -25,7 +25,10 @@ interface CopiesRequest {
   readonly toList?: ReadonlySet<bigint>;
 }
 
-/** What these nodes hold of the logs up to a point: read from their log-servers, record by record, whether they have joined or wait. */
+/**
+ * Finds which records up to a point these nodes hold. It queries their log-servers record by record, whether the nodes
+ * have joined or are still waiting for a metadata store.
+ */
 export async function askForCopies(
   cluster: RestateCluster,
   { point, copies, logs, toList }: CopiesRequest,
@@ -56,7 +59,7 @@ export async function askForCopies(
   };
 }
 
-/** `log 0: 12 to 40`, of those that lack something. */
+/** Formats the missing records of each incomplete log, such as `log 0: 12 to 40`. */
 export function lackingText(logs: readonly HeldLog[]): string[] {
   return logs
     .filter(({ missing }) => missing.length > 0)

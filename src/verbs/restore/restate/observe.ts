@@ -16,7 +16,7 @@ import { planRestore } from './apply.ts';
 import { askForCopies, lackingText, registersOf } from './copies.ts';
 import { type PlannedNode, type RestoreState, trimmedIn } from './plan.ts';
 
-/** The point, and what lies where its nodes were. Changes nothing, and starts nothing. */
+/** Observes the point and the current state of its nodes and volumes. Changes nothing, and starts no node. */
 export async function observeForRestore(
   { cluster, processControl, name, fingerprint, backups }: RestateDeps,
   { point, repository, partitionSnapshots }: FoundPoint,

@@ -19,7 +19,7 @@ import { listOf, unsignedAssumption } from '../../../plans/text.ts';
 import { pointNameSchema, type RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
 import { restateLogResultSchema } from '../../rebuild-metastore/restate/schema.ts';
 
-/** `restore --to POINT` of a Restate cluster whose nodes got copies of their volumes back. */
+/** `restore --to POINT` for a Restate cluster whose nodes have been given copies of their volumes. */
 export const restoreRegistersPlanSchema = z.strictObject({
   ...restateHead,
   kind: z.literal('restore-registers'),
@@ -31,7 +31,9 @@ export const restoreRegistersPlanSchema = z.strictObject({
   }),
   store: z.enum(STORE_KINDS),
   hands: z.enum(['tool', 'operator']),
-  /** What nobody remembers is put above every earlier recovery: it begins at this second. */
+  /**
+   * The time of planning, in seconds. Values that no source records start here, above those of any earlier recovery.
+   */
   plannedAt: z.number().int().min(0),
   nodes: z.array(
     z.strictObject({
@@ -39,33 +41,33 @@ export const restoreRegistersPlanSchema = z.strictObject({
       name: z.string(),
       address: z.string(),
       /**
-       * `told`: on another host, so the operator says that it is there. `missing`: the cluster begins without this node. `not needed`:
-       * it has no logs, and starts with nothing.
+       * `told`: the node is on another host, so we rely on the operator's word that the copy is there. `missing`: the
+       * cluster starts without this node. `not needed`: the node has no logs, and starts empty.
        */
       copy: z.enum(['found', 'told', 'missing', 'not needed']),
-      /** As it answers now: it serves, or waits for a metadata store. */
+      /** The node's current state: serving, waiting for a metadata store, or unreachable. */
       state: z.enum(['serves', 'waits', 'silent']),
     }),
   ),
   logs: z.array(
     z.strictObject({
       logId: logIdSchema,
-      /** Its partition applies the log from here on. */
+      /** The first position that the partition applies. */
       from: positionSchema,
       end: positionSchema,
-      /** What its partition begins with; else with its log. */
+      /** The snapshot that the partition starts from. Without one, it replays its whole log. */
       snapshot: z.strictObject({ id: z.string(), lsn: positionSchema, path: z.string() }).exactOptional(),
     }),
   ),
-  /** Restate keeps snapshots of partitions: later ones are passed over. */
+  /** Whether Restate keeps partition snapshots. Those taken after the point are skipped. */
   hasSnapshots: z.boolean(),
 });
 export type RestoreRegistersPlan = Frozen<z.infer<typeof restoreRegistersPlanSchema>>;
 
-/** Where the registers lie that were written. */
+/** The location of the saved copy of the written registers. */
 export const savedAsStepSchema = z.string();
 
-/** What the copies turned out to hold, as a journal keeps it. */
+/** The records that the volume copies hold, as stored in the journal. */
 export const copiesStepSchema = z.array(
   z.object({
     logId: logIdSchema,
@@ -78,13 +80,13 @@ export const copiesStepSchema = z.array(
 );
 export type HeldLog = Frozen<z.infer<typeof copiesStepSchema>>[number];
 
-/** One log, and the partition that lives on it, after the restore. */
+/** The state of one log and its partition after the restore. */
 export const restoredLogsStepSchema = z.array(
   restateLogResultSchema.pick({ logId: true, tail: true, writable: true, detail: true }),
 );
 type RestoredLog = Frozen<z.infer<typeof restoredLogsStepSchema>>[number];
 
-/** What a restore came to. */
+/** The result of a restore. */
 export interface Restored {
   readonly logs: readonly (HeldLog & Omit<RestoredLog, 'logId'>)[];
   /** Nodes that did not join in time. */
@@ -102,7 +104,7 @@ export interface RestoreState {
   readonly controlledBy: NodeControl['controlledBy'];
   readonly nodes: readonly {
     readonly node: ClusterNode;
-    /** Where it is now: a volume may come back on another host. */
+    /** The node's current address. A volume may be restored on another host. */
     readonly address: string;
     readonly hasPlace: boolean;
     readonly copy: PlannedNode['copy'];
@@ -110,12 +112,12 @@ export interface RestoreState {
     readonly marker?: OfflineMarker;
   }[];
   readonly store: { readonly kind: StoreKind; readonly isEmpty: boolean };
-  /** By partition, what was the newest at the point and is still there. */
+  /** For each partition, the snapshot that was the newest at the point, if it still exists. */
   readonly snapshots: ReadonlyMap<number, PartitionSnapshot>;
   readonly hasSnapshots: boolean;
 }
 
-/** What it takes to begin again at a point. Pure. */
+/** Plans the restart of the cluster at a restore point. Pure. */
 export function draftRestore(
   observed: RestoreState,
   { plannedAt, acceptLoss }: { readonly plannedAt: number; readonly acceptLoss: ReadonlySet<string> },
@@ -199,7 +201,7 @@ function tooFewIn({ nodes, set }: RestoreState): string[] {
   ];
 }
 
-/** What was trimmed is in snapshots of the partition only. */
+/** Reports logs with trimmed records that no remaining snapshot covers. Trimmed records survive only in snapshots. */
 export function trimmedIn({ set, snapshots }: RestoreState): string[] {
   const trimmed = [...(set.chains?.logs ?? [])].flatMap(([logId, segments]) => {
     const begins = segments[0]?.base ?? 1n;
@@ -238,12 +240,12 @@ export function findFrozenElections({ epochs }: FoundSet): { partitionId: number
   );
 }
 
-/** Its volume is there, as it was at some moment after the point. */
+/** Whether the node has a copy of its volume from some moment after the point. */
 export function hasCopy({ copy }: Pick<PlannedNode, 'copy'>): boolean {
   return copy === 'found' || copy === 'told';
 }
 
-/** The cluster begins with it: with a copy, or as a node that has no logs. */
+/** Whether the node is part of the restored cluster, either with a volume copy or as a node without logs. */
 export function isPart({ copy }: Pick<PlannedNode, 'copy'>): boolean {
   return copy !== 'missing';
 }

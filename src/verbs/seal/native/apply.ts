@@ -84,7 +84,7 @@ async function prove({ cluster, plan }: Applying<SealPlan>): Promise<void> {
   }
 }
 
-/** The loglet as it stands now; refuses when it is not what the plan was made for. */
+/** Observes the loglet again, and throws if its place in the chain or the generation has changed since planning. */
 async function observeAgain({ cluster, plan }: Applying<SealPlan>): Promise<SealState> {
   const { logId, logletId } = plan;
   const observed = await observeSeal(cluster, { logId, logletId });
@@ -105,7 +105,8 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   const inferred = inferTail(segment, answers);
   const base = { committed: segment.start, whole, underReplicated: false };
   if (place !== 'last') return { ...base, tail: segment.end ?? plan.tail };
-  // On record in the chain: whoever continues the log starts there, also when silent servers are back by then.
+  // The chain records the loss, so any client that continues the log starts there, even if the unreachable servers have
+  // returned by then.
   if (segment.loss !== undefined) return { ...base, tail: segment.loss.from };
   if (inferred.kind === 'tail') return { ...base, tail: inferred.tail, committed: inferred.committed };
   if (!isLossAccepted(plan))
@@ -118,7 +119,7 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   return { ...base, tail: lossFrom, lossFrom };
 }
 
-/** What was accepted is the loss of what the servers had that were silent then. */
+/** The operator accepted a loss only for the servers that were unreachable during planning. */
 function assertNoNewLoss({ members, logletId }: SealPlan, sealedOn: readonly ServerId[]): void {
   const gone = members.filter(({ id, localTail }) => localTail !== undefined && !sealedOn.includes(id));
   if (gone.length === 0) return;

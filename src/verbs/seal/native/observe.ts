@@ -15,11 +15,14 @@ import type { SealState } from './plan.ts';
 
 interface SealRequest {
   readonly logId: LogId;
-  /** The last one when absent. */
+  /** Defaults to the last loglet. */
   readonly logletId?: LogletId;
 }
 
-/** Reads only. Works with the MetaStore down: then the chain is what the loglets and caches tell. */
+/**
+ * Observes the loglet without changing anything. If the MetaStore is down, the chain is rebuilt from loglets and
+ * caches.
+ */
 export async function observeSeal(cluster: Cluster, request: SealRequest): Promise<SealState> {
   const metaStore = await provenWritable(cluster, request.logId);
   const found = await chainFor(cluster, request, metaStore.writable);
@@ -59,7 +62,7 @@ async function chainFor(
   try {
     return { chain: await currentRegister(cluster, request.logId), from: 'the register', doubts: [] };
   } catch (error) {
-    // An empty register is a lost one, and a rebuild's business: only a silent MetaStore is worked around.
+    // We fall back only if the MetaStore is unreachable. An empty register is a lost one, and needs a rebuild.
     if (isWritable || !(error instanceof DrError) || error.code !== 'E_METASTORE_UNAVAILABLE') throw error;
     return fromEvidence(request.logId, await observe(cluster));
   }
@@ -77,7 +80,7 @@ function fromEvidence(logId: LogId, observation: Observation): Pick<SealState, '
       message: `The MetaStore does not answer, and nobody else can tell which loglet of log ${logId} is the last. Nothing was changed.`,
     });
   const { segments } = rebuilt.chain;
-  // The loss that a rebuild would accept is nobody's decision here.
+  // Remove the losses that the rebuild accepted, because the operator has not consented to them.
   const bare = segments.map(({ loss: _, ...segment }) => segment);
   const held = observation.servers.flatMap(({ answer }) =>
     answer.kind === 'answered' && answer.status.generation ? [answer.status.generation] : [],

@@ -33,20 +33,23 @@ import {
 import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 import { anyOfText, endingText, listOf, names, settleText, titleOf } from '../../../plans/text.ts';
 
-/** `seal LOG`: ends appends to one loglet with the servers that answer. */
+/** `seal LOG`: seals one loglet with the reachable servers. */
 export const sealPlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('seal'),
   logId: logIdSchema,
   logletId: logletIdSchema,
-  /** Of the loglet in its log. Only the last one's tail is completed: earlier ends are fixed by what follows them. */
+  /**
+   * The loglet's place in its log. Only the tail of the last loglet is completed, because the end of an earlier one is
+   * fixed by its successor.
+   */
   place: z.enum(['last', 'earlier', 'not in the chain']),
   index: z.number().int().min(0),
   start: positionSchema,
   nodeset: nodesetSchema,
   durability: durabilitySchema,
   generation: generationSchema,
-  /** The chain that this was planned on: its version, and who told it. */
+  /** The version and the source of the chain that the plan is based on. */
   chain: z.strictObject({
     version: versionSchema,
     from: z.enum(['the register', 'loglets and caches']),
@@ -57,29 +60,32 @@ export const sealPlanSchema = z.strictObject({
       id: serverIdSchema,
       state: z.enum(['open', 'sealed', 'silent', 'without a copy']),
       localTail: positionSchema.exactOptional(),
-      /** Its tail before any repair; of a sealed copy. */
+      /** For a sealed copy, its tail before any repair. */
       tailAtSeal: positionSchema.exactOptional(),
       knownCommitted: positionSchema.exactOptional(),
     }),
   ),
   sealable: z.boolean(),
-  /** How many more losses until it cannot be sealed any more; absent when no loss can do that. */
+  /** How many more server failures would make the loglet unsealable. Absent if no failure can do that. */
   lossesUntilUnsealable: z.number().int().min(0).exactOptional(),
   wouldSettle: z.array(z.array(serverIdSchema)),
-  /** Where the log would go on if nothing were appended any more; beyond quorum, where it goes on if loss is accepted. */
+  /**
+   * The position at which the log would continue if nothing more were appended. Without a seal quorum, this assumes
+   * that the loss is accepted.
+   */
   tail: positionSchema,
   committed: positionSchema,
 });
 
 export type SealPlan = Frozen<z.infer<typeof sealPlanSchema>>;
 
-/** Results of steps, as a journal keeps them. */
+/** The result of a step, as stored in the journal. */
 export const sealStepSchema = z.object({
   tail: positionSchema,
   committed: positionSchema,
   whole: z.array(serverIdSchema),
   underReplicated: z.boolean(),
-  /** Present when the operator accepted loss from there on. */
+  /** The position from which the operator accepted a loss, if any. */
   lossFrom: positionSchema.exactOptional(),
 });
 export type SealStep = Frozen<z.infer<typeof sealStepSchema>>;
@@ -96,14 +102,14 @@ export const sealResultSchema = plannedResult(sealPlanSchema.shape, {
   }),
 });
 
-/** What is to be sealed, and how it stands. Values only: planning is a function of this. */
+/** The loglet to seal, and its state. It is plain data, so that planning is a pure function of it. */
 export interface SealState extends Pick<SealPlan, 'place' | 'metaStore' | 'members'> {
   readonly chain: Chain;
   readonly from: SealPlan['chain']['from'];
   readonly segment: Segment;
-  /** Whether the servers that answer can hold the next loglet. */
+  /** Whether the reachable servers can host the next loglet. */
   readonly canGoOn: boolean;
-  /** What of the chain itself could not be shown. */
+  /** The points about the chain itself that could not be proven. */
   readonly doubts: readonly string[];
 }
 
@@ -118,7 +124,7 @@ interface SealPlanInput {
   readonly consent: SealConsent;
 }
 
-/** What sealing a loglet with the servers that answer would do (protocol §3, §4). Pure. */
+/** Plans to seal a loglet with the reachable servers (protocol §3, §4). Pure. */
 export function draftSeal({ cluster, state, consent }: SealPlanInput): Draft<SealPlan> {
   const { chain, segment, place, metaStore, members } = state;
   const analysis = analyze(state);
@@ -187,7 +193,7 @@ function analyze({ chain, segment, members }: SealState): Analysis {
   };
 }
 
-/** Beyond quorum the loss must be on record before a successor can start there. */
+/** Without a seal quorum, the loss must be recorded before a successor can start at the tail. */
 function isBeyondQuorum({ place, segment }: SealState, analysis: Analysis): boolean {
   return place === 'last' && !analysis.sealable && segment.loss === undefined;
 }
@@ -195,7 +201,7 @@ function isBeyondQuorum({ place, segment }: SealState, analysis: Analysis): bool
 function listNeeds(state: SealState, analysis: Analysis): string[] {
   return listOf(
     state.place === 'last' && !state.metaStore.writable && '--metastore-down',
-    // Where the log could not go on after it, there is no reason to give anything up.
+    // If the log could not continue afterwards, there is no reason to accept a loss.
     isBeyondQuorum(state, analysis) && state.canGoOn && `--accept-loss ${state.chain.logId}`,
   );
 }
@@ -241,7 +247,7 @@ function listAssumptions(state: SealState, analysis: Analysis): string[] {
   ];
 }
 
-/** A seal as the person reads it who has to say yes. */
+/** Formats a seal plan for the operator to review. */
 export function sealText(plan: SealPlan): string {
   return [
     titleOf(plan, `seal loglet ${plan.logletId} of log ${plan.logId}`),

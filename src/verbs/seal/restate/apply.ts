@@ -11,9 +11,9 @@ import { anyOfText, endingText, listOf, names, titleOf } from '../../../plans/te
 import { draftEndLog, type EndLogPlan, endedStepSchema } from './plan.ts';
 
 /**
- * Ends a log and lets it continue. Restate seals first and writes the chain second, so a log that is sealed without a store takes no
- * records until the store is back. The settings change before the new segment is made, because Restate immediately seals a segment
- * that has fewer copies than the settings ask for.
+ * Seals a log and continues it in a new segment. Restate seals first and writes the chain second, so a log that is
+ * sealed while the metadata store is down accepts no records until the store is back. The settings change before the
+ * new segment is created, because Restate immediately seals a segment that has fewer copies than the settings require.
  */
 function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogPlan>, LogTail> {
   const { extension, last, logId, command } = plan;
@@ -91,7 +91,7 @@ export const endLogKind: PlanKind<EndLogPlan> = {
   },
 };
 
-/** The end of a log of Restate, as the person reads it who has to say yes. */
+/** Formats a plan to seal or reconfigure a Restate log for the operator to review. */
 function endLogText(plan: EndLogPlan): string {
   const { last, extension, store } = plan;
   const majority = {

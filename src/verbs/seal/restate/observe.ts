@@ -10,7 +10,7 @@ import type { RestateDeps } from '../../../engines/restate/observe.ts';
 import { decodeSet, findResponders, outdatedStore } from '../../../engines/restate/observeLogs.ts';
 import type { EndLogState } from './plan.ts';
 
-/** How one log ends now, as the store and the log-servers that answer tell. Changes nothing. */
+/** Observes the end of one log, using the metadata store and the reachable log-servers. Changes nothing. */
 export async function observeEnd({ cluster, name }: RestateDeps, logId: number): Promise<EndLogState> {
   const observed = await cluster.observe();
   assertOneRestateCluster(observed);
@@ -29,7 +29,8 @@ export async function observeEnd({ cluster, name }: RestateDeps, logId: number):
   const segments = chains.logs.get(logId);
   if (segments === undefined)
     throw new DrError('E_UNKNOWN_LOG', { message: `The chains have no log ${logId}. Nothing was changed.` });
-  // By the id that it tells: people reach a node at other addresses than it advertises.
+  // Identify each node by the id that it reports, because operators may reach it at an address other than the one that
+  // it advertises.
   const there = new Map(
     observed.flatMap(({ address, answer }) => {
       if (answer.kind === 'silent') return [];

@@ -26,13 +26,13 @@ export const endLogPlanSchema = z.strictObject({
     index: z.number().int().min(0),
     logletId: z.string(),
     start: positionSchema,
-    /** The mark that the chain carries already: sealed, and not extended. */
+    /** Whether the chain already marks the log as sealed, with no segment after the mark. */
     sealedInChain: z.boolean(),
     nodeset: z.array(serverIdSchema),
     replication: z.string(),
     responders: z.array(serverIdSchema),
     silent: z.array(serverIdSchema),
-    /** `with risk`: only together with nodes that lost data. */
+    /** `with risk`: there is an f-majority only if nodes that lost data are counted. */
     majority: z.enum(['yes', 'with risk', 'no']),
     wouldSettle: z.array(z.array(serverIdSchema)),
   }),
@@ -41,14 +41,14 @@ export const endLogPlanSchema = z.strictObject({
       nodeset: z.array(serverIdSchema),
       replication: replicationSchema,
       sequencer: serverIdSchema,
-      /** The cluster's own settings ask for more than the nodes that are left can give. */
+      /** Whether the settings are changed, because they require more copies than the remaining nodes can hold. */
       changesSettings: z.boolean(),
     })
     .exactOptional(),
 });
 export type EndLogPlan = Frozen<z.infer<typeof endLogPlanSchema>>;
 
-/** Results of steps, as a journal keeps them. */
+/** The result of a step, as stored in the journal. */
 export const endedStepSchema = z.object({ lsn: positionSchema });
 export type Loglet = Extract<Segment, { readonly kind: 'replicated' }>;
 
@@ -60,7 +60,7 @@ export interface EndLogState {
   readonly answering: ReadonlySet<number>;
   readonly chains: Chains;
   readonly segments: readonly Segment[];
-  /** The last loglet, whether a seal mark stands behind it or not. */
+  /** The last loglet, whether or not a seal mark follows it. */
   readonly last: Loglet;
   readonly end: EndOfLog;
   readonly partition?: PartitionStatus;
@@ -68,7 +68,7 @@ export interface EndLogState {
 
 export interface EndLogRequest {
   readonly replication?: Replication;
-  /** Exactly these nodes. */
+  /** If given, the new segment uses exactly these nodes. */
   readonly servers?: readonly string[];
 }
 
@@ -79,7 +79,7 @@ interface EndLogPlanInput {
   readonly request: EndLogRequest;
 }
 
-/** How a log of Restate is ended, and goes on. Pure. */
+/** Plans to seal a Restate log and, for `reconfigure`, to continue it in a new segment. Pure. */
 export function draftEndLog(input: EndLogPlanInput): Draft<EndLogPlan> {
   const { state, command, cluster } = input;
   const { logId, end, last, segments } = state;
@@ -128,7 +128,7 @@ function extensionIn(input: EndLogPlanInput): EndLogPlan['extension'] {
   const leader = state.partition?.leader?.id;
   const sequencer = leader !== undefined && state.answering.has(leader) ? leader : nodeset[0];
   if (sequencer === undefined) return undefined;
-  // Restate ends a segment again at once that has less than its settings ask for.
+  // Restate immediately seals a segment that has fewer copies than its settings require.
   const isTooMuch = !canExtend(usual, nodeset, state.nodes);
   return {
     nodeset: nodeset.map(toServerId),
@@ -138,7 +138,7 @@ function extensionIn(input: EndLogPlanInput): EndLogPlan['extension'] {
   };
 }
 
-/** Whatever is named here refuses the plan. */
+/** Any problem in this list causes the plan to be refused. */
 function findProblems(input: EndLogPlanInput, extension: EndLogPlan['extension']): string[] {
   const { state, command, request } = input;
   const { end, store, last, nodes } = state;
