@@ -14,7 +14,7 @@ import type { BackupsPruneResult } from '../backup/results.ts';
 
 const DAY_MS = 86_400_000;
 
-/** `backups prune`: deletes old snapshots, never the newest of a log. Without `--confirm` it only says which. */
+/** `backups prune`: deletes old snapshots, but never the newest of a log. Without `--confirm` it only lists them. */
 export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, options) => {
   const connection = await app.connect();
   const deps = backupDeps(connection);
@@ -58,7 +58,7 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
 
 type HistoryEntry = Prunable & { readonly ref: SnapshotRef; readonly chain?: Chain };
 
-/** What a prune would delete, and of whom. */
+/** What a prune would delete from each log's backups. */
 interface PrunePlan {
   readonly repository: string;
   readonly logs: readonly {
@@ -67,12 +67,15 @@ interface PrunePlan {
     readonly delete: readonly SnapshotRef[];
     readonly newest: SnapshotRef | undefined;
     readonly skipped?: string;
-    /** Keys of entries that no kept chain needs. */
+    /** The keys of backed-up entries that no retained chain needs. */
     readonly data?: readonly string[];
   }[];
 }
 
-/** Reads only. A log with damage is left as it is: what looks superfluous may be the last sound copy. */
+/**
+ * Plans a prune without changing anything. A log with a damaged snapshot is skipped, because a snapshot that looks
+ * superfluous may be the last intact copy.
+ */
 export async function planPruneBackups(
   { snapshots, metaStore }: BackupDeps,
   retention: Retention,
@@ -86,7 +89,7 @@ export async function planPruneBackups(
   const points = archive && (await neededByPoints(archive));
   for await (const logId of snapshots.listLogs()) {
     const { chains, ...log } = await planLog(snapshots, logId, retention);
-    // Without the register it is not known what the log needs now.
+    // Without the register, there is no way to know which entries the log still needs.
     const register = archive && (await metaStore.get(logId));
     const isClear =
       archive !== undefined && points !== undefined && register !== undefined && !('skipped' in log);
@@ -123,8 +126,8 @@ async function planLog(snapshots: BackupDeps['snapshots'], logId: LogId, retenti
 }
 
 /**
- * Deletes what the plan says, oldest first. Before each log it reads the snapshot that is to stay: when that one is
- * not sound any more, nothing of the log is deleted.
+ * Deletes the objects that the plan lists, oldest first. Before pruning a log, it reads the newest retained snapshot.
+ * If that snapshot is no longer intact, nothing of the log is deleted.
  */
 export async function applyPrune(
   deps: BackupDeps,
@@ -135,7 +138,7 @@ export async function applyPrune(
     const data = log.data ?? [];
     if (log.delete.length + data.length === 0 || log.newest === undefined) continue;
     await deps.snapshots.read(log.newest);
-    // Snapshots first: while one is there that needs entries, they are there too.
+    // Delete snapshots before entries, so that no remaining snapshot refers to deleted entries.
     for (const ref of log.delete) await deps.snapshots.remove(ref);
     for (const key of data) await archive?.remove(key);
   }
@@ -159,11 +162,11 @@ export function describePrune(
   };
 }
 
-/** What is kept. A snapshot that either rule keeps stays; at least one of a log always does. */
+/** The retention rules. A snapshot is kept if either rule keeps it, and every log keeps at least one. */
 interface Retention {
-  /** So many of the newest ones of each log. */
+  /** The number of newest snapshots to keep for each log. */
   readonly keep: number;
-  /** Those taken at or after this time, in milliseconds since 1970. */
+  /** Keep the snapshots taken at or after this time, in milliseconds since 1970. */
   readonly keepFrom?: number;
 }
 
@@ -174,15 +177,16 @@ interface Prunable {
 }
 
 /**
- * Which of a log's documents to delete, given oldest first: only ones older than everything kept, so that no hole
- * comes between those that stay. Ages are by the clocks of the writers; they never save less than `keep` does.
+ * Returns the documents of a log to delete, given all of them oldest first. Only documents older than every retained
+ * snapshot are deleted, so the remaining history has no holes. Ages depend on the writers' clocks, but the age rule can
+ * only keep more than `keep` does, never less.
  */
 export function planPrune<T extends Prunable>(oldestFirst: readonly T[], retention: Retention): T[] {
   const snapshots = oldestFirst.filter(({ kind }) => kind === 'snapshot');
   const byCount = snapshots.at(-Math.max(1, retention.keep));
   const { keepFrom } = retention;
   const byAge = keepFrom === undefined ? undefined : snapshots.find(({ takenAt }) => takenAt >= keepFrom);
-  // Fewer than are to be kept: then nothing is deleted.
+  // There are fewer than `keep` snapshots, so nothing is deleted.
   if (byCount === undefined) return [];
   const cut = Math.min(
     oldestFirst.indexOf(byCount),
@@ -193,24 +197,24 @@ export function planPrune<T extends Prunable>(oldestFirst: readonly T[], retenti
 
 const NEVER = 1n << 63n;
 
-/** Names in the data of a log, and what a manifest of its segment says of them. */
+/** An object in a log's backed-up data, and whether the manifests of its segment still need it. */
 interface NamedObject {
   readonly named: NamedData;
-  /** A sound manifest of its segment is there, and does not name this object. */
+  /** True if its segment has an intact manifest and no manifest lists this object. */
   readonly superfluous: boolean;
 }
 
 /**
- * What no kept chain needs: everything below the trim point of all of them, and, of a segment with a manifest, the
- * objects that no manifest names. A kept chain is the register's and every snapshot that stays. `pointsFrom`: the first
- * position that a restore point needs. Pure.
+ * Returns the keys that no retained chain needs: everything below the trim points of all retained chains, and the
+ * objects of a segment that has a manifest if no manifest lists them. The retained chains are the register's chain and
+ * those of the remaining snapshots. `pointsFrom` is the first position that a restore point needs. Pure.
  */
 function prunableData(
   all: readonly NamedObject[],
   retained: readonly Chain[],
   pointsFrom: Position = NEVER,
 ): string[] {
-  // Nobody tells what is needed.
+  // Without a chain, there is no way to know what is needed.
   if (retained.length === 0) return [];
   const trimmed = retained.map(({ trimPoint }) => trimPoint).reduce(smallest, pointsFrom);
   return all
@@ -218,7 +222,9 @@ function prunableData(
     .map(({ named }) => named.key);
 }
 
-/** A manifest of a part ends where its segment does. Where no chain lists that segment, the manifest stays. */
+/**
+ * The manifest of a part counts as ending where its segment ends. If no chain lists that segment, the manifest is kept.
+ */
 function endOf(named: NamedData, retained: readonly Chain[]): Position {
   switch (named.kind) {
     case 'object':
@@ -234,7 +240,7 @@ function endOf(named: NamedData, retained: readonly Chain[]): Position {
   }
 }
 
-/** Reads every manifest of the log: one that is damaged keeps everything of its segment. */
+/** Reads every manifest of the log. If a manifest is damaged, none of its segment's objects counts as superfluous. */
 async function namedData(archive: LogArchive, logId: LogId): Promise<NamedObject[]> {
   const all: NamedData[] = [];
   for await (const named of archive.names(logId)) all.push(named);
@@ -250,7 +256,7 @@ async function namedData(archive: LogArchive, logId: LogId): Promise<NamedObject
       digests === undefined || before === 'all' ? 'all' : new Set([...(before ?? []), ...digests]),
     );
   }
-  // A manifest must stand for its segment alone: without one, nobody says which objects will be needed.
+  // Only a manifest of the whole segment can make an object superfluous. Without one, any object may still be needed.
   const whole = new Set(all.flatMap((named) => (named.kind === 'segment' ? [named.logletId] : [])));
   return all.map((named) => {
     const shas = needed.get(named.logletId);

@@ -15,7 +15,7 @@ import { applyRestorePoint, planRestorePoint } from '../restore/native/apply.ts'
 import { observePoint } from '../restore/native/observe.ts';
 import { verify } from '../verify/command.ts';
 
-/** `backups test-restore --point`: the proof that a point can be restored, and how long it took. */
+/** The result of `backups test-restore --point`: whether the point could be restored, and how long that took. */
 export const pointTestedSchema = z.object({
   ok: z.boolean(),
   repository: z.string(),
@@ -25,12 +25,12 @@ export const pointTestedSchema = z.object({
   logs: z.array(
     z.object({ logId: z.string(), from: positionSchema, end: positionSchema, bytes: z.number() }),
   ),
-  /** Whole sentences; empty: every entry was restored and read back. */
+  /** Complete sentences. Empty if every entry was restored and read back. */
   problems: z.array(z.string()),
 });
 type PointTested = z.infer<typeof pointTestedSchema>;
 
-/** Restores a point as after a disaster, into an empty cluster, and reads everything back. */
+/** Restores a point into an empty cluster, as after a disaster, and reads everything back. */
 export async function testRestorePoint(
   { repository }: RestorePoints,
   point: NativePoint,
@@ -56,7 +56,7 @@ export async function testRestorePoint(
   };
 }
 
-/** One server and a MetaStore on this machine, with an id of their own; deleted when the command ends. */
+/** Creates a local cluster of one server and a MetaStore, with its own id. It is deleted when the command ends. */
 export async function throwAwayCluster(
   app: Cli & Servers,
   { config, cluster }: Connection,

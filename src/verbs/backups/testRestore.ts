@@ -20,8 +20,9 @@ import type { Clock } from '../../system/ports.ts';
 import { pointTestedText, testRestorePoint, throwAwayCluster } from './testPoint.ts';
 
 /**
- * `backups test-restore [ID…]`: the newest snapshots, or chosen ones, restored where nothing lives. Exit 0: they are
- * what lives; 3: behind, or nobody can tell; 4: what lives says otherwise. `--point POINT`: all entries of a restore point.
+ * `backups test-restore [ID…]`: restores the newest snapshots, or the named ones, into a temporary MetaStore. It exits
+ * with 0 if they match the live cluster, 3 if they are behind or cannot be checked, and 4 if the live cluster
+ * contradicts them. With `--point POINT`, it restores all entries of a restore point instead.
  */
 export const backupsTestRestoreCommand: Command<Cli & Clusters & Servers> = async (app, ids, options) => {
   const connection = await app.connect();
@@ -68,14 +69,14 @@ function toText(app: Cli & Clusters & Servers, { logs, durationMs, repository }:
 
 interface TestRestore {
   readonly deps: Required<BackupDeps>;
-  /** Empty, and thrown away afterwards. */
+  /** An empty MetaStore that is discarded afterwards. */
   readonly into: MetaStore;
   readonly clock: Clock;
 }
 
 /**
- * A backup that was never restored is a hope. Each snapshot is written into an empty MetaStore, read back from there,
- * and held against the live register and against what the LogServers hold. Changes nothing that lives.
+ * Tests that the snapshots can be restored. Each snapshot is written into an empty MetaStore, read back, and compared
+ * with the live register and with the loglets on the LogServers. The live cluster is not changed.
  */
 export async function testRestore(run: TestRestore, ids: readonly string[] = []): Promise<TestRestoreResult> {
   const begun = run.clock.now();
@@ -97,7 +98,7 @@ export async function testRestore(run: TestRestore, ids: readonly string[] = [])
   };
 }
 
-/** A log that only the MetaStore knows has no backup: that is what this must say. */
+/** Includes the logs that only the MetaStore knows, because the test must report that they have no backup. */
 async function knownLogs({ deps }: TestRestore): Promise<LogId[]> {
   const known = new Set<LogId>();
   for await (const logId of deps.snapshots.listLogs()) known.add(logId);
@@ -150,7 +151,7 @@ async function restoreLog(
   };
 }
 
-/** As a recovery would: into an empty register only. */
+/** Writes the chain only if the register is empty, as a recovery would. */
 async function restore(into: MetaStore, chain: Chain): Promise<boolean> {
   const { outcome } = await into.compareAndSet(chain.logId, undefined, chain);
   if (outcome !== 'installed')
@@ -183,7 +184,10 @@ function decideVerdict(logs: readonly RestoredLog[]): TestRestoreResult['verdict
 
 type Problem = RestoredLog['problems'][number];
 
-/** What the LogServers hold of the segments that a snapshot names. Those wholly below the trim point may be gone. */
+/**
+ * Compares a snapshot's segments with the loglets on the LogServers. Segments entirely below the trim point may be
+ * missing.
+ */
 async function compareWithLoglets(
   logServers: ReadonlyMap<ServerId, LogServer>,
   chain: Chain,
@@ -234,7 +238,7 @@ interface RegisterComparison {
   readonly problems: RestoredLog['problems'];
 }
 
-/** How a snapshot stands to the register as it is now. */
+/** Compares a snapshot with the current register. */
 async function compareWithRegister(
   { metaStore }: Pick<BackupDeps, 'metaStore'>,
   { logId, version, chain }: SnapshotDocument,
@@ -261,28 +265,30 @@ async function compareWithRegister(
 export const testRestoreResultSchema = z.object({
   ok: z.boolean(),
   repository: z.string(),
-  /** Of the log that came off worst. */
+  /** The worst verdict of any log. */
   verdict: z.enum(['ok', 'attention', 'mismatch']),
   durationMs: z.number(),
   logs: z.array(
     z.object({
       logId: z.string(),
-      /** The snapshot; `null` when the log has none. */
+      /** The id of the snapshot, or `null` if the log has none. */
       id: z.string().nullable(),
       generation: generationSchema.nullable(),
       version: z.number().nullable(),
-      /** Whether it was read, written into an empty MetaStore, and read back the same. */
+      /** Whether the snapshot was read, written into an empty MetaStore, and read back unchanged. */
       restored: z.boolean(),
-      /** How it stands to the live register. */
+      /** How the snapshot compares with the live register. */
       register: z.enum(['same', 'behind', 'lost', 'backwards', 'differs', 'unknown']),
-      /** Versions of the register that it lacks. */
+      /** The number of versions by which the snapshot is behind the register. */
       behind: z.number().nullable(),
       segments: z.number(),
-      /** Segments of which a server that answers holds the very loglet that the snapshot names. */
+      /** The number of segments for which a reachable server holds exactly the loglet that the snapshot names. */
       confirmed: z.number(),
       problems: z.array(
         z.object({
-          /** `mismatch`: what lives says otherwise. `unproven`: nobody who answers can tell. */
+          /**
+           * `mismatch`: the live cluster contradicts the snapshot. `unproven`: the reachable servers cannot confirm it.
+           */
           kind: z.enum(['mismatch', 'behind', 'unproven']),
           message: z.string(),
         }),

@@ -5,7 +5,7 @@ import { backupDeps, dataDeps } from '../../engines/backups.ts';
 import { type LogVerdict, verifyBackups } from '../../engines/native/verifyBackups.ts';
 import { byLogs, truncateLines } from '../../plans/text.ts';
 
-/** How the MetaStore stands to the newest snapshot. */
+/** Labels for how the MetaStore compares with the newest snapshot. */
 const REGISTER = {
   same: 'the same',
   behind: 'newer',
@@ -15,10 +15,13 @@ const REGISTER = {
   unknown: 'does not answer',
 } as const;
 
-/** Of more logs, those of which the same is true share a line. */
+/** With more logs than this, logs in the same state share one line. */
 const MOST_ROWS = 20;
 
-/** `backups verify`: digests, links between versions, holes, and how the newest stands to the register; `--data`: of entries, too. */
+/**
+ * `backups verify`: checks the digests, the links between versions and missing versions, and compares the newest
+ * snapshot with the register. With `--data`, it also checks the backed-up entries.
+ */
 export const backupsVerifyCommand: Command<Cli & Clusters> = async (app, _, options) => {
   const logs = options.texts('log').map(logId);
   const connection = await app.connect();

@@ -1,12 +1,17 @@
 import { z } from 'zod';
 import type { ClockReading } from '../../system/ports.ts';
 
-/** Clocks decide nothing here, but people compare logs and snapshots by them, and S3 and certificates are strict. */
+/**
+ * The protocol does not depend on clocks. Skew still matters, because operators compare logs and snapshots by time, and
+ * S3 and certificate checks are strict about it.
+ */
 const SKEW_MS = 5_000;
-/** S3 takes no request that is further off. */
+/** S3 rejects requests from a client whose clock is off by more than this. */
 const REFUSED_MS = 15 * 60_000;
 
-/** Where all others agree and this machine differs, this machine is wrong. */
+/**
+ * Reports clock skew. If all other clocks agree and this machine's differs, this machine's clock is reported as wrong.
+ */
 export function clockChecks(readings: readonly ClockReading[]): DoctorCheck[] {
   const skewed = readings.filter(({ aheadMs }) => Math.abs(aheadMs) > SKEW_MS);
   if (readings.length === 0) return [];
@@ -46,7 +51,7 @@ export const doctorResultSchema = z.object({
       check: z.string(),
       /** Set for the checks that other checks or the exit code depend on. */
       part: z.enum(['server', 'repository']).exactOptional(),
-      /** `failed`: it stands in the way of a recovery. `warning`: it will, or makes one harder. */
+      /** `failed`: the problem prevents a recovery. `warning`: it will prevent one later, or makes one harder. */
       state: z.enum(['ok', 'warning', 'failed']),
       detail: z.string(),
     }),

@@ -25,7 +25,7 @@ import { verifyRestatePoint } from '../restore/restate/observe.ts';
 import { clockChecks, type DoctorCheck } from './clocks.ts';
 import { examineRestate } from './restate.ts';
 
-/** `doctor`: could a recovery be done from here, now? */
+/** `doctor`: checks whether a recovery could be run from this machine now. */
 export const doctorCommand: Command<PlanApp & Endpoints> = async (app) => {
   const config = await app.anyConfig();
   const checks = [
@@ -66,7 +66,7 @@ async function checkCluster(app: PlanApp & Endpoints): Promise<DoctorCheck[]> {
             software: `vlog-dr ${app.version}`,
             clocks: () => app.clocks(connection.config),
           });
-    // What is wrong with the repository is told once.
+    // Skip the restore point if the repository check failed, so that the problem is reported only once.
     const isRead = checks.every(({ part, state }) => state !== 'failed' || part !== 'repository');
     return connection.config.repository === undefined || !isRead
       ? checks
@@ -77,7 +77,7 @@ async function checkCluster(app: PlanApp & Endpoints): Promise<DoctorCheck[]> {
   }
 }
 
-/** Without it nothing can be applied: every apply keeps a journal. */
+/** Checks the state directory. No plan can be applied without it, because every apply writes a journal there. */
 async function stateCheck(app: PlanApp & Endpoints, config: AnyConfig): Promise<DoctorCheck> {
   const { stateDir } = config;
   const check = `State directory ${stateDir}`;
@@ -96,7 +96,7 @@ async function stateCheck(app: PlanApp & Endpoints, config: AnyConfig): Promise<
   }
 }
 
-/** Without those whose command was carried out since, in another run. */
+/** Returns the unfinished runs, except those whose command a later run has completed. */
 function openRuns(runs: readonly RunSummary[]): RunSummary[] {
   return runs.filter(
     ({ state, command }, index) =>
@@ -113,12 +113,12 @@ function toExitCode(checks: readonly DoctorCheck[]): ExitCode {
 
 interface DoctorRequest {
   readonly cluster: Cluster;
-  /** The software of this tool, as servers write it. */
+  /** This tool's name and version, in the format that servers report theirs. */
   readonly software: string;
   readonly clocks: () => Promise<readonly ClockReading[]>;
 }
 
-/** Whether a recovery could be done from here: every part is asked, nothing is changed for good. */
+/** Checks whether a recovery could be run from this machine. It queries every component and makes no lasting change. */
 async function examineCluster(request: DoctorRequest): Promise<DoctorCheck[]> {
   const { cluster } = request;
   const [servers, observed, repository, clocks] = await Promise.all([
@@ -187,12 +187,15 @@ function outdated(software: string, status: ServerStatus): Problem | undefined {
   return { state: 'warning', detail: `it runs ${status.software}, this is ${software}` };
 }
 
-/** What `assess` sees, or why it cannot: a server may have missed a recovery, a MetaStore that answers may have lost chains. */
+/**
+ * Returns the assessment, or the reason why it failed. Reachability alone is not enough: a server may have missed a
+ * recovery, and a reachable MetaStore may have lost chains.
+ */
 async function tryAssess(cluster: Cluster): Promise<Assessment | string> {
   try {
     return await assess(cluster);
   } catch (error) {
-    // Servers of another cluster are told of one by one.
+    // Servers that belong to another cluster are reported individually, by `checkServer`.
     if (error instanceof DrError || isPortError(error)) return error.message;
     throw error;
   }
@@ -230,8 +233,8 @@ async function checkRepository({ snapshots }: Cluster): Promise<DoctorCheck> {
 }
 
 /**
- * Whether the newest restore point could be restored today, by what is quickly told: names, manifests, and what nodes hold.
- * `restore-point verify` reads every byte.
+ * Checks whether the newest restore point could be restored now. It uses only fast checks: object names, manifests, and
+ * the data that the nodes hold. `restore-point verify` reads every byte.
  */
 async function checkRestorePoint(connection: AnyConnection): Promise<DoctorCheck> {
   const check = 'Newest restore point';
@@ -245,7 +248,7 @@ async function checkRestorePoint(connection: AnyConnection): Promise<DoctorCheck
   } catch (error) {
     if (!isPortError(error) && !(error instanceof DrError)) throw error;
     const isNone = error instanceof DrError && error.code === 'E_UNKNOWN_POINT';
-    // Whoever wants none is as ready as before.
+    // Restore points are optional, so a cluster without one still counts as ready.
     return isNone
       ? { check, state: 'ok', detail: 'none: `vlog-dr restore-point create` keeps one moment of all logs' }
       : { check, state: 'failed', detail: error.message };

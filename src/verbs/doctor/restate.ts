@@ -20,7 +20,10 @@ interface RestateDoctorRequest {
   readonly processControl: NodeControl;
 }
 
-/** Whether a recovery could be done from here: nodes, store, backups, and who could stop and start what. */
+/**
+ * Checks whether a recovery could be run from this machine. It covers the nodes, the metadata store, the backups, and
+ * who can stop and start the nodes.
+ */
 export async function examineRestate(request: RestateDoctorRequest): Promise<DoctorCheck[]> {
   const nodes = await request.cluster.observe();
   const signs = await request.cluster.signsOfLife(nodes);
@@ -135,7 +138,7 @@ async function checkBackups({ backups, expected }: RestateDoctorRequest): Promis
   }
 }
 
-/** Whom a recovery that must stop nodes would ask. */
+/** Reports who would stop and start the nodes if a recovery required it: this tool or the operator. */
 function checkProcessControl({ processControl, cluster }: RestateDoctorRequest): DoctorCheck {
   const check = 'Stopping and starting nodes';
   if (processControl.controlledBy === 'tool')

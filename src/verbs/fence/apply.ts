@@ -18,7 +18,10 @@ import {
   serversStepSchema,
 } from './plan.ts';
 
-/** The fence comes first. After it the old control plane can change nothing on those servers, so what is observed there stays true. */
+/**
+ * Fencing is the first step. After it, the old control plane cannot change anything on the fenced servers, so later
+ * observations of them remain valid.
+ */
 function fenceSteps({
   servers,
   quarantine,
@@ -67,7 +70,10 @@ async function adopt(cluster: Cluster, plan: FencePlan, behind: readonly ServerI
   return [...agreed(replies)].sort();
 }
 
-/** Decided again behind the fence: what was outside the chain then may have been settled since. */
+/**
+ * Plans again after fencing, because a loglet that was outside the chain at planning time may have been dealt with
+ * since.
+ */
 async function setAside(cluster: Cluster, plan: FencePlan): Promise<ServerId[]> {
   const now = planFence({ observation: await observe(cluster), clusterName: plan.cluster.name });
   const sealedOn = new Set<ServerId>();
@@ -97,8 +103,8 @@ export const fenceKind: PlanKind<FencePlan> = {
 };
 
 /**
- * A server that nobody could fence may still come back and obey the old control plane; and entries that the log does not
- * have want somebody to look at them.
+ * Two cases need the operator's attention. A server that could not be fenced may still return and obey the old control
+ * plane, and entries that are not in the log need to be reviewed.
  */
 function chooseExit(plan: FencePlan): ExitCode {
   const isOpen = plan.servers.some((server) => server.state === 'silent' || server.state === 'other cluster');

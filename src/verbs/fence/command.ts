@@ -10,7 +10,7 @@ import { hasWork } from '../../plans/plan.ts';
 import { fenceKind, planFence } from './apply.ts';
 import type { FencePlan } from './plan.ts';
 
-/** `fence`: servers that returned after a recovery come under its generation before anybody can use them. */
+/** `fence`: moves servers that returned after a recovery to its generation, before any client can use them. */
 export const fenceCommand: Command<PlanApp> = async (app, _, options) => {
   const connection = await app.connect();
   if (!options.flag('watch')) {
@@ -29,7 +29,7 @@ export async function planNow({ cluster }: Connection): Promise<FencePlan> {
   return planFence({ observation: await observe(cluster), clusterName: cluster.name });
 }
 
-/** Until it is interrupted; says something only when something is new. */
+/** Runs until it is interrupted, and prints only when something has changed. */
 export async function watch(
   app: PlanApp,
   connection: Connection,
@@ -50,13 +50,14 @@ export async function watch(
         app.out.line(document, text);
         trouble = '';
       } catch (error) {
-        // Another command may hold the lock just now. A watch that ended would leave this server, and all that follow, unfenced.
+        // Another command may hold the lock right now. Keep watching, or this server and any that return later would
+        // stay unfenced.
         if (!(error instanceof DrError)) throw error;
         if (error.message !== trouble)
           app.reporter.warn(`Not fenced yet: ${error.message} The watch goes on and tries again.`);
         trouble = error.message;
       }
-    // An abort ends the pause; the loop then ends by itself.
+    // An abort ends the sleep, and the loop condition then ends the loop.
     await app.clock.sleep(everyMs, app.signal).catch(() => undefined);
   }
   return EXIT.interrupted;

@@ -23,11 +23,13 @@ import { exportCommand } from '../../core/reconstruct/holdings.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 import { endingText, interval, listOf, names, titleOf } from '../../plans/text.ts';
 
-/** `fence`: brings servers that returned under the current generation, and sets aside what they alone know. */
+/**
+ * `fence`: moves returning servers to the current generation, and quarantines their loglets that are not in the chain.
+ */
 export const fencePlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('fence'),
-  /** The greatest of the registers, the repository and all servers. */
+  /** The highest generation found in the registers, in the repository or on any server. */
   generation: generationSchema,
   servers: z.array(
     z.strictObject({
@@ -44,10 +46,12 @@ export const fencePlanSchema = z.strictObject({
       logletId: logletIdSchema,
       index: z.number().int().min(0),
       servers: z.array(serverIdSchema),
-      /** Those of them where it is not sealed yet. */
+      /** The servers on which the loglet is not sealed yet. */
       open: z.array(serverIdSchema),
       because: z.enum(['another loglet has its place', 'an earlier generation made it']),
-      /** Positions that it holds and the log does not have; absent once `log dismiss` said that they were dealt with. */
+      /**
+       * The positions that the loglet holds and the log lacks. Absent once `log dismiss` has marked them as handled.
+       */
       entries: z.strictObject({ from: positionSchema, to: positionSchema }).exactOptional(),
     }),
   ),
@@ -55,17 +59,17 @@ export const fencePlanSchema = z.strictObject({
 
 export type FencePlan = Frozen<z.infer<typeof fencePlanSchema>>;
 
-/** Results of steps, as a journal keeps them: the servers that did it. */
+/** The result of a step, as stored in the journal: the servers on which it succeeded. */
 export const serversStepSchema = z.array(serverIdSchema);
 
 const fencedSchema = z.object({
   fenced: serversStepSchema,
-  /** Servers on which something was sealed and set aside. */
+  /** The servers on which a loglet was sealed and quarantined. */
   sealedOn: serversStepSchema,
 });
 export type FenceResult = Frozen<z.infer<typeof fencedSchema>>;
 
-/** With `--watch`, one such document for each change. */
+/** With `--watch`, the command prints one such document for each change. */
 export const fenceResultSchema = plannedResult(fencePlanSchema.shape, { result: fencedSchema });
 
 interface FencePlanInput {
@@ -73,7 +77,9 @@ interface FencePlanInput {
   readonly clusterName: string;
 }
 
-/** Which servers stand lower than the cluster, and what they alone know (protocol §5). Pure. */
+/**
+ * Finds the servers that are behind the cluster's generation, and the loglets outside the chain (protocol §5). Pure.
+ */
 export function draftFence({ observation, clusterName }: FencePlanInput): Draft<FencePlan> {
   const seen = generationsSeen(observation);
   const generation = seen.generation ?? FIRST_GENERATION;
@@ -81,7 +87,7 @@ export function draftFence({ observation, clusterName }: FencePlanInput): Draft<
   const isOut = ({ serverId, answer }: ObservedServer) => {
     const stores = [...storesNamed(observation, serverId)];
     const gone = stores.filter((store) => retired.has(store));
-    // One that will never answer is not waited for.
+    // Do not wait for an unreachable server whose stores are all retired: it will never answer.
     return gone.length > 0 && (answer.kind !== 'silent' || gone.length === stores.length);
   };
   const servers = observation.servers.map((server) => describe(server, generation, isOut(server)));
@@ -106,7 +112,7 @@ export function draftFence({ observation, clusterName }: FencePlanInput): Draft<
   return { ...body, decision: isIdle ? 'nothing to do' : blocking.length > 0 ? 'refuse' : 'apply' };
 }
 
-/** To spread the fence of a recovery that stopped half way would only stop more servers. */
+/** Detects a recovery that stopped halfway. Extending its fence would only block more servers. */
 function unfinished(
   { registerReadable }: Observation,
   generation: Generation,
@@ -153,7 +159,7 @@ function describe(
 interface Found {
   readonly state: LogletState;
   readonly holders: { readonly id: ServerId; readonly sealed: boolean }[];
-  /** From the first to behind the last entry that any of them holds. */
+  /** The range from the first entry that any holder has to the position after the last. */
   entries: { from: Position; to: Position } | undefined;
 }
 
@@ -192,7 +198,10 @@ function widened(known: Found['entries'], { firstHeld, localTail }: LogletState)
   return { from: smallest(firstHeld, known.from), to: largest(localTail, known.to) };
 }
 
-/** A loglet after the last one, of the chain's own generation, is a reconfiguration under way: left alone. */
+/**
+ * Returns why a loglet is outside the chain, if it is. A loglet of the chain's own generation that follows the last
+ * segment belongs to a reconfiguration in progress, and is left alone.
+ */
 function whyOutside(
   chain: Chain,
   { descriptor }: LogletState,
@@ -207,7 +216,7 @@ function whyOutside(
     : undefined;
 }
 
-/** A fence as the person reads it who has to say yes. */
+/** Formats a fence plan for the operator to review. */
 export function fenceText(plan: FencePlan): string {
   return [
     titleOf(plan, `fence servers that stand below generation ${describeGeneration(plan.generation)}`),

@@ -36,7 +36,7 @@ import { rebuildLines, resultLines } from '../rebuild-metastore/native/text.ts';
 import { draftForceNewCluster, type ForceNewClusterInput } from './plan.ts';
 import { type ForceNewClusterPlan, healthSchema, logResultsSchema, survivorChainsSchema } from './schema.ts';
 
-/** A killed run can be resumed. A new run finds the earlier one's work as evidence, or as a cluster that serves. */
+/** A killed run can be resumed. A new run finds the earlier run's work either as evidence or as a serving cluster. */
 function forceNewClusterSteps(
   plan: Draft<ForceNewClusterPlan>,
 ): Procedure<ForceNewClusterApply, ForcedCluster> {
@@ -83,11 +83,11 @@ function forceNewClusterSteps(
   };
 }
 
-/** What the plan was made from must still be what survives. */
+/** Copies the survivors, and checks that they still hold the chains on which the plan was based. */
 async function copySurvivors({ admin, plan, journal }: ForceNewClusterApply): Promise<ChainEvidence[]> {
   const chains: ChainEvidence[] = [];
   for (const { origin, name, registers, engine } of plan.survivors) {
-    // Nothing of it could be read when this was planned: nothing rests on it.
+    // This survivor was unreadable at planning time, so the plan does not depend on it.
     if (engine === undefined) continue;
     const found = await admin.read({ origin, name }, { runId: journal.runId });
     const now = found.chains.map((chain) => describe(chain.logId, identityOf(chain)));
@@ -105,7 +105,10 @@ function describe(logId: string, { generation, version, digest }: ChainIdentity)
   return `${logId} ${generation.number} ${generation.recoveryId} ${version} ${digest}`;
 }
 
-/** Every member serves, and is of the new cluster; every register holds what was installed, or what came after it. */
+/**
+ * Checks that every member is serving and belongs to the new cluster, and that every register holds the installed chain
+ * or a later one.
+ */
 async function verifyMembers(
   { admin, cluster, plan }: ForceNewClusterApply,
   expected: NewEtcdResult<readonly LogResult[]>,
@@ -164,13 +167,15 @@ export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
   },
 };
 
-/** An old member that came back, or anything unproven, is attention: nothing was asked for yet but a plan. */
+/**
+ * A returned old member or an unproven log gives `attention` rather than a refusal, because only a plan was requested.
+ */
 function chooseExit(plan: ForceNewClusterPlan): ExitCode {
   const isClear = plan.problems.length === 0 && exitOfRebuild(plan.rebuild) === EXIT.done;
   return isClear ? EXIT.done : EXIT.attention;
 }
 
-/** A forced new cluster as the person reads it who has to say yes. */
+/** Formats a `force-new-cluster` plan for the operator to review. */
 function forceNewClusterText(plan: ForceNewClusterPlan): string {
   return [
     titleOf(plan, titleText(plan)),
@@ -251,7 +256,7 @@ interface ForcedCluster {
   readonly durationMs: number;
 }
 
-/** What became of it. */
+/** Formats the result of the run. */
 function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
   const seconds = (result.durationMs / 1000).toFixed(1);
   return [

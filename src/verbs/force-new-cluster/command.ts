@@ -15,7 +15,7 @@ import { planNewEtcd } from '../rebuild-metastore/restate/etcdPlan.ts';
 import { forceNewClusterKind, planForceNewCluster } from './apply.ts';
 import { observeRemains, type Remains } from './observe.ts';
 
-/** `force-new-cluster`: a MetaStore again after its majority was lost, from a survivor and the loglets. */
+/** `force-new-cluster`: replaces a MetaStore that has lost its majority, using a survivor and the loglets. */
 export const forceNewClusterCommand: Command<PlanApp> = async (app, _, options): Promise<ExitCode> => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return forceRestate(app, connection, options);
@@ -48,8 +48,9 @@ export const forceNewClusterCommand: Command<PlanApp> = async (app, _, options):
 };
 
 /**
- * Restate's metadata store. An etcd is made anew of a survivor's copy, on loopback, then grown to its members. Of the built-in one
- * the survivors' parts are kept aside, a new store is provisioned, and the nodes join it.
+ * Replaces Restate's metadata store. For etcd, a new cluster is created on loopback from a copy of a survivor, and then
+ * grown to its full size. For the built-in store, the surviving nodes' metadata is moved aside, a new store is
+ * provisioned, and the nodes join it.
  */
 async function forceRestate(
   app: PlanApp,
@@ -83,7 +84,7 @@ function survivorsIn(app: PlanApp, options: Options): SurvivorSource[] {
   return [...named('data directory', 'dataDir'), ...named('snapshot', 'snapshot')];
 }
 
-/** An even number survives no more losses than the odd one below it. */
+/** Only odd sizes are allowed: an even number of members tolerates no more failures than the odd number below it. */
 const SIZES = ['1', '3', '5', '7'] as const;
 
 function wantedMembers(

@@ -13,12 +13,12 @@ import { type ExtraEvidence, observe } from '../../engines/native/observe.ts';
 import { compareRevisions, type FoundSurvivor, readSurvivors } from '../../engines/survivors.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 
-/** Everything that is left of the MetaStore, and of what else knows the chains. */
+/** Everything that survives of the MetaStore, and all other evidence about the chains. */
 export interface Remains {
   readonly engine: 'etcd' | 'file';
   readonly controlledBy: 'tool' | 'operator';
   readonly members: readonly MemberStatus[];
-  /** Members of one cluster that a linearizable read goes through. Empty: the majority is lost. */
+  /** The members of one cluster that can serve a linearizable read. Empty if the majority is lost. */
   readonly serving: readonly MemberStatus[];
   readonly survivors: readonly FoundSurvivor[];
   readonly chosen: FoundSurvivor | undefined;
@@ -28,12 +28,12 @@ export interface Remains {
 interface ObserveRequest {
   readonly cluster: Cluster;
   readonly admin: MetaStoreAdmin;
-  /** As the operator named them. */
+  /** The survivors that the operator named. */
   readonly given: readonly SurvivorSource[];
   readonly extra: ExtraEvidence;
 }
 
-/** Read-only: originals are copied, and only copies are opened. */
+/** Changes nothing: the survivors are copied, and only the copies are opened. */
 export async function observeRemains({ cluster, admin, given, extra }: ObserveRequest): Promise<Remains> {
   const members = await admin.observe();
   const serving = await servingCluster(cluster, admin, members);
@@ -50,7 +50,7 @@ export async function observeRemains({ cluster, admin, given, extra }: ObserveRe
   }
 }
 
-/** Survivors are evidence, not authority: what they hold was the register once. */
+/** Survivors are evidence, not an authority: their chains were current once, but may be out of date. */
 function chainsOf(survivors: readonly FoundSurvivor[]): ChainEvidence[] {
   return survivors.flatMap(({ name, contents }) =>
     (contents?.chains ?? []).map((chain): ChainEvidence => ({ source: 'metastore', name, chain })),
@@ -98,7 +98,7 @@ const NONE: Generation = { number: 0, recoveryId: recoveryId('000000000000000000
 
 type Registers = Pick<MetaStore, 'list' | 'get'>;
 
-/** What the plan will find in the registers that it writes to. */
+/** Returns a view of the registers as the plan will find them when it writes. */
 function registersFor(
   { metaStore }: Cluster,
   admin: MetaStoreAdmin,
@@ -119,9 +119,9 @@ function registersFor(
 }
 
 /**
- * The survivor that a new cluster is made from: the one with the newest chains, then the one with the highest revision.
- * What it lacks comes from the others and from the loglets; only what is not ours (other users' keys) rests on this
- * choice. `undefined`: nothing that survived can be restored.
+ * Chooses the survivor from which to create the new cluster: the one with the newest chains, then the one with the
+ * highest revision. Anything missing from its chains comes from the other survivors and the loglets, so the choice
+ * affects only the keys of other etcd users. Returns `undefined` if no survivor can be restored.
  */
 function chooseSurvivor(survivors: readonly FoundSurvivor[]): FoundSurvivor | undefined {
   const usable = survivors.filter(({ contents }) => contents?.engine === 'etcd' && contents.sound);
@@ -130,7 +130,7 @@ function chooseSurvivor(survivors: readonly FoundSurvivor[]): FoundSurvivor | un
     (a, b) =>
       byNewestChains(chains(a), chains(b)) ||
       compareRevisions(b, a) ||
-      // The same evidence gives the same choice.
+      // Break ties by name, so that the same evidence always gives the same choice.
       (a.name < b.name ? -1 : 1),
   )[0];
 }

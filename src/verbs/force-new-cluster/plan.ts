@@ -26,15 +26,15 @@ export interface ForceNewClusterInput {
   readonly cluster: { readonly id: ForceNewClusterPlan['cluster']['id']; readonly name: string };
   readonly remains: Remains;
   readonly consent: Consent;
-  /** Drawn by this run. */
+  /** Generated at random for this run. */
   readonly recoveryId: RecoveryId;
-  /** How many members there shall be. */
+  /** The target number of members. */
   readonly growTo: number;
-  /** Losses that the configuration wants survived. */
+  /** The failures that the configuration requires the cluster to survive. */
   readonly tolerance?: Tolerance;
 }
 
-/** What will be done to have a MetaStore again (protocol §5). Pure: same evidence, same bytes. */
+/** Plans the steps that bring back a MetaStore (protocol §5). Pure: the same evidence gives a byte-identical plan. */
 export function draftForceNewCluster(
   input: ForceNewClusterInput,
   planRebuild: (input: PlanInput) => RebuildPlan,
@@ -47,7 +47,7 @@ export function draftForceNewCluster(
     clusterName: cluster.name,
     consent,
     recoveryId,
-    // The majority that is lost today may come back tomorrow: its generation must be behind us then.
+    // The lost majority may come back later, so the new generation must be higher than the old cluster's.
     renew: start !== 'running',
   });
   const placement = placeMembers({ ...remains, growTo: input.growTo }, start);
@@ -72,7 +72,7 @@ export function draftForceNewCluster(
     members,
     survivors: remains.survivors.map((one) => describeSurvivor(one, registersIn(one), one === chosen)),
     stale: chosen === undefined ? [] : findStale(chosen, rebuild),
-    // New with every recovery: who has it was made by this one.
+    // The token is unique to this recovery, so any member that has it was created by this recovery.
     token: `${cluster.id}-${recoveryId}`,
     ...placement,
     ...(engine === 'etcd' && { placement: assessPlacement(placed) }),
@@ -87,7 +87,9 @@ export function draftForceNewCluster(
   };
 }
 
-/** Members that neither serve nor are added, because they were there and are silent, count in their majority too. */
+/**
+ * Includes existing members that are unreachable. They neither serve nor get added, but they count in the quorum size.
+ */
 function placedMembers({ remains }: ForceNewClusterInput, { first, serving, additions }: Placement) {
   const peers = new Set(remains.serving.flatMap((one) => one.peers));
   const silent = remains.members.filter(
@@ -119,7 +121,7 @@ function registersIn({ contents }: FoundSurvivor): PlannedSurvivor['registers'] 
   return (contents?.chains ?? []).map((chain) => ({ logId: chain.logId, identity: identityOf(chain) }));
 }
 
-/** Segments that the evidence shows and the survivor has never heard of. */
+/** Counts, for each log, the segments that the evidence shows and the survivor does not know. */
 function findStale({ contents }: FoundSurvivor, rebuild: RebuildPlan): ForceNewClusterPlan['stale'] {
   return rebuild.logs.flatMap((log) => {
     const held = contents?.chains.find(({ logId }) => logId === log.logId);
@@ -140,7 +142,7 @@ function givenIn(consent: Consent): string[] {
 
 type Body = Omit<ForceNewClusterPlan, 'planId' | 'actions' | 'problems' | 'assumptions'>;
 
-/** What to know before saying yes. */
+/** Returns the problems that the operator should know about before confirming. */
 function findProblems(plan: Body): string[] {
   return [
     ...plan.rebuild.logs.flatMap((log) =>
@@ -158,7 +160,9 @@ function oldMember({ name, clientUrl, clusterId = '?' }: ForceNewClusterPlan['me
   return `${name} at ${clientUrl} is an old member (etcd cluster ${clusterId}) that came back: LogServers refuse its generation, and it cannot join. Clients that ask it see an old chain until it is stopped.`;
 }
 
-/** Replacing a member of a cluster that has its majority is etcd's own business, and no disaster. */
+/**
+ * Only reports unreachable members. If the cluster still has its majority, replacing one is routine etcd maintenance.
+ */
 function missingMembers({ start, members, serving, additions }: Body): string[] {
   if (start !== 'running') return [];
   const placed = new Set([...serving, ...additions].map(({ name }) => name));

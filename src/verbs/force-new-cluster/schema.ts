@@ -12,39 +12,41 @@ const survivorSchema = z.strictObject({
   registers: z.array(z.strictObject({ logId: logIdSchema, identity: chainIdentitySchema })),
 });
 
-/** `force-new-cluster`: a MetaStore again, after its majority was lost. */
+/** `force-new-cluster`: the plan to replace a MetaStore that has lost its majority. */
 export const forceNewClusterPlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('force-new-cluster'),
   engine: z.enum(['etcd', 'file']),
-  /** What the registers are made from: a survivor's copy, nothing, or the members that serve already. */
+  /**
+   * The starting point for the registers: a survivor's copy, an empty store, or the members that are already serving.
+   */
   start: z.enum(['survivor', 'empty', 'running']),
   hands: z.enum(['tool', 'operator']),
   members: z.array(plannedMemberSchema),
   survivors: z.array(survivorSchema),
-  /** Logs of which the chosen survivor knows less than the rest of the evidence. */
+  /** The logs for which the chosen survivor is behind the other evidence. */
   stale: z.array(
     z.strictObject({ logId: logIdSchema, knew: versionSchema.nullable(), segmentsUnknown: z.number().int() }),
   ),
   token: z.string(),
-  /** Absent where members serve already. */
+  /** Absent if members are already serving. */
   first: memberConfigSchema.exactOptional(),
-  /** Members of the cluster that serves, when it does. */
+  /** The members of the serving cluster, if there is one. */
   serving: z.array(memberConfigSchema),
-  /** The engine's id of the cluster that serves, when one does. */
+  /** The id that the engine gives the serving cluster, if there is one. */
   servingClusterId: z.string().exactOptional(),
-  /** Added one after the other. */
+  /** The members to add, one at a time. */
   additions: z.array(memberConfigSchema),
-  /** Where the members will stand, and which losses cost their majority. Absent for a MetaStore without members. */
+  /** The members' locations, and the failures that would cost the majority. Absent for a MetaStore without members. */
   placement: memberPlacementSchema.exactOptional(),
-  /** The chains, their generation and their proof: as `rebuild-metastore` plans them. */
+  /** The chains, their generation and their proof, as `rebuild-metastore` plans them. */
   rebuild: planSchema,
 });
 
 export type ForceNewClusterPlan = Frozen<z.infer<typeof forceNewClusterPlanSchema>>;
 export type PlannedSurvivor = ForceNewClusterPlan['survivors'][number];
 
-/** Results of steps, as a journal keeps them. */
+/** Step results, as stored in the journal. */
 export const survivorChainsSchema = z.array(
   z.strictObject({ source: z.literal('metastore'), name: z.string(), chain: chainSchema }),
 );
@@ -52,9 +54,9 @@ export const healthSchema = z.array(z.object({ name: z.string(), clientUrl: z.st
 export const logResultsSchema = z.array(logResultSchema);
 export const forceNewClusterResultSchema = plannedResult(forceNewClusterPlanSchema.shape, {
   results: rebuildResultSchema.shape.results,
-  /** Every member as it answered at the end. */
+  /** The state that each member reported at the end of the run. */
   health: healthSchema,
-  /** Where the data directories lie that were there before. Nothing is deleted. */
+  /** Where the previous data directories were moved. Nothing is deleted. */
   moved: z.array(startedMemberSchema),
   durationMs: z.number(),
 });

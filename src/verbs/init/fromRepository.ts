@@ -33,7 +33,10 @@ export async function initFromRepository(app: Cli & Files & Endpoints, options: 
   return EXIT.done;
 }
 
-/** The next command sends its token there. Whoever may write to an unsigned repository may have chosen where. */
+/**
+ * Asks the operator to confirm the addresses, because the next command sends its token to them. Anyone with write
+ * access to an unsigned repository could have chosen them.
+ */
 async function confirmAddresses(
   app: Cli & Files & Endpoints,
   { logServers, metaStore }: Config,

@@ -11,7 +11,10 @@ import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/de
 import { mergeNewest } from '../../engines/restate/observeLogs.ts';
 import { listOf } from '../../plans/text.ts';
 
-/** `init --driver restate`: everything is asked of one node; only the repository is for people to say. */
+/**
+ * `init --driver restate`: discovers the configuration through one node. Only the repository has to come from the
+ * operator.
+ */
 export async function initRestate(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
   const file = app.absolute(options.text('out') ?? 'vlog-dr.yaml');
   const message = 'Fabric address of any node (http://HOST:5122):';
@@ -23,7 +26,7 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
   if (wanted !== name) throw usageError(`The cluster at ${address} calls itself ${name}: leave --name out.`);
   const settings = await cluster.settings();
   const stated = options.texts('etcd');
-  // Every address that any node lists: one of them that is down is enough to end a node that starts.
+  // Collect every etcd address that any node lists, because a starting node can exit if just one of them is down.
   const etcd = stated.length > 0 ? stated : [...new Set(settings.flatMap((node) => node.etcd))];
   const keepsMetadata = observed.some(
     ({ answer }) => answer.kind === 'answered' && answer.ident.roles.includes('metadata-server'),
@@ -49,7 +52,7 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
     metaStore: kind === 'etcd' ? { kind, endpoints: etcd.length > 0 ? etcd : [await ask()] } : { kind },
     ...(repository === undefined ? {} : { repository }),
   });
-  // What the next command would refuse is not written.
+  // Validate first, so that we never write a file that the next command would reject.
   parseConfigText(text, file);
   await app.writeNewText(file, text);
   const found = { id: nodes?.fingerprint.toString() ?? '', name };
@@ -68,13 +71,16 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
   return EXIT.done;
 }
 
-/** A node's directory is in its `base-dir`, by its name. */
+/** A node's data directory is the subdirectory of its `base-dir` that has the node's name. */
 function dataDirOf({ id, name }: ClusterNode, settings: readonly NodeSettings[]): { dataDir?: string } {
   const baseDir = settings.find(({ nodeId }) => nodeId === id)?.baseDir;
   return baseDir === undefined ? {} : { dataDir: `${baseDir.replace(/\/+$/, '')}/${name}` };
 }
 
-/** Also of nodes that have not joined: they know the name that they are configured with. */
+/**
+ * Finds the cluster's name. This also works with nodes that have not joined, because they know their configured cluster
+ * name.
+ */
 function findOwner(
   address: string,
   observed: readonly NodeEvidence[],

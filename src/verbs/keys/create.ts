@@ -7,14 +7,17 @@ import type { AnyConfig } from '../../engines/config/config.ts';
 import { draftKeys } from '../../engines/config/draft.ts';
 import { PrivateKey } from '../../repository/signed/key.ts';
 
-/** As printed: a key is told by its public half, `ed25519:…`. */
+/** The printed result. A key is identified by its public key, `ed25519:…`. */
 export const keyMadeSchema = z.object({
   key: z.string(),
-  /** The private half. */
+  /** The file that holds the private key. */
   file: z.string(),
 });
 
-/** `keys create`: the first key of a cluster. Changes nothing but the new file: the configuration says who is trusted. */
+/**
+ * `keys create`: creates a cluster's first key. It only writes the key file, because the configuration decides which
+ * keys are trusted.
+ */
 export const keysCreateCommand: Command<Cli & Files & Clusters> = async (app, _, options) => {
   if (options.flag('encryption')) return createIdentity(app, options);
   const config = await app.anyConfig();
@@ -35,7 +38,7 @@ export const keysCreateCommand: Command<Cli & Files & Clusters> = async (app, _,
   return EXIT.done;
 };
 
-/** `keys rotate`: the next key. Every reader must trust it before anybody signs with it. */
+/** `keys rotate`: creates the next key. Every reader must trust it before any machine signs with it. */
 export const keysRotateCommand: Command<Cli & Files & Clusters> = async (app, _, options) => {
   if (options.flag('encryption')) return rotateIdentity(app, options);
   const config = await app.anyConfig();
@@ -83,7 +86,7 @@ async function createIdentity(app: Cli & Files & Clusters, options: Options): Pr
   return EXIT.done;
 }
 
-/** An identity file holds several, so that what was written before stays readable. */
+/** An identity file can hold several identities, so older backups stay readable after a rotation. */
 async function rotateIdentity(app: Cli & Files & Clusters, options: Options): Promise<ExitCode> {
   const config = await app.anyConfig();
   const { identity, recipients } = config.repository?.keys ?? {};
@@ -106,7 +109,7 @@ async function rotateIdentity(app: Cli & Files & Clusters, options: Options): Pr
 interface Made {
   readonly key: string;
   readonly file: string;
-  /** The same file as a configuration names it: relative to its own directory. */
+  /** The same file as the configuration refers to it: relative to the configuration's directory, if it is inside it. */
   readonly configured: string;
 }
 
@@ -116,7 +119,7 @@ async function makeKey(app: Cli & Files & Clusters, config: AnyConfig, options: 
   return { key: key.text, ...(await writeSecret(app, config, options, [`repository-key-${id}.pem`, pem])) };
 }
 
-/** The same file as `age-keygen` writes. */
+/** Writes the same file format as `age-keygen`. */
 async function makeIdentity(app: Cli & Files & Clusters, config: AnyConfig, options: Options): Promise<Made> {
   const { identity, recipient } = await (await import('../../repository/signed/age.ts')).newIdentity();
   const name = `repository-identity-${recipient.slice('age1'.length, 'age1'.length + 8)}.txt`;
@@ -124,7 +127,7 @@ async function makeIdentity(app: Cli & Files & Clusters, config: AnyConfig, opti
   return { key: recipient, ...(await writeSecret(app, config, options, [name, text])) };
 }
 
-/** Beside the configuration, unless it is said where. */
+/** Writes the file next to the configuration, unless `--out` gives another path. */
 async function writeSecret(
   app: Cli & Files & Clusters,
   config: AnyConfig,

@@ -29,9 +29,9 @@ import { openSigners, type Signers, unusedSchema } from './signers.ts';
 export const keysRevokeSchema = z.object({
   repository: z.string(),
   revoked: z.string(),
-  /** Objects that stay believed. */
+  /** The number of objects that stay trusted. */
   kept: z.number(),
-  /** Objects of this key that are not believed any more. */
+  /** The objects of this key that are no longer trusted. */
   unused: z.array(unusedSchema),
   applied: z.boolean(),
 });
@@ -40,8 +40,9 @@ type KeysRevoked = z.infer<typeof keysRevokeSchema>;
 const UNSIGNED = 'unsigned';
 
 /**
- * `keys revoke`: what a key signed until now stays good, object by object, because a key that stays trusted signs a list of them. What
- * is signed with the old one later is believed by nobody who does not trust it any more, whatever date it bears.
+ * `keys revoke`: signs a list of the revoked key's existing objects with a key that stays trusted, so that each listed
+ * object stays valid. Once a reader stops trusting the old key, it rejects anything else signed with that key, whatever
+ * date the object bears.
  */
 export const keysRevokeCommand: Command<Cli & Clusters & Endpoints> = async (
   app,
@@ -68,7 +69,7 @@ export const keysRevokeCommand: Command<Cli & Clusters & Endpoints> = async (
   return EXIT.done;
 };
 
-/** Durable when it resolves. */
+/** Writes the signed list. It is durable when the promise resolves. */
 export async function retainObjects(
   { signed }: Pick<Signers, 'signed'>,
   fields: Pick<RetainedDocument, 'revoked' | 'objects' | 'writtenAt' | 'writtenBy'>,
@@ -96,12 +97,12 @@ function storedBefore(options: Options): number | undefined {
 }
 
 interface Staying {
-  /** SHA-256 by name. */
+  /** The SHA-256 of each object, by name. */
   readonly objects: Record<string, string>;
   readonly unused: KeysRevoked['unused'];
 }
 
-/** Also what earlier lists kept: the key that signed these may be the one that goes. */
+/** Also includes the objects that earlier lists retained, because the key being revoked may have signed those lists. */
 export async function listRetained(
   signers: Pick<Signers, 'raw' | 'signed' | 'prefixes'>,
   revoked: string,
@@ -138,7 +139,7 @@ async function tooLate(
     : `It was stored ${momentText(storedAt)}.`;
 }
 
-/** Of the bytes as they lie there; `undefined` where they are not what was signed. */
+/** Returns the digest of the bytes as stored, or `undefined` if they differ from the bytes that were signed. */
 async function digestOf({ raw }: Pick<Signers, 'raw'>, held: Held): Promise<string | undefined> {
   const key = keyOf(held.name);
   const named = digestInKey(key);

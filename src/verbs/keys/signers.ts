@@ -13,7 +13,7 @@ export const unusedSchema = z.object({ name: z.string(), problem: z.string() });
 
 export const keysListSchema = z.object({
   repository: z.string(),
-  /** False: whoever may write to the repository can write evidence. */
+  /** If false, anyone with write access to the repository can forge evidence. */
   isSigned: z.boolean(),
   keys: z.array(
     z.object({
@@ -23,23 +23,23 @@ export const keysListSchema = z.object({
       objects: z.number(),
     }),
   ),
-  /** Who can read what this machine writes; empty where it does not encrypt. */
+  /** The recipients that can decrypt this machine's writes. Empty if it does not encrypt. */
   recipients: z.array(z.string()),
-  /** Of keys that were revoked, or from before there was one. */
+  /** The number of retained objects, which a revoked key signed or which predate signing. */
   kept: z.number(),
-  /** Objects that are not believed. */
+  /** The objects that are not trusted. */
   unused: z.array(unusedSchema),
 });
 type KeysList = z.infer<typeof keysListSchema>;
 
-/** A repository as anybody sees it, and as the trusted keys have it. */
+/** Two views of a repository: the raw objects, and the objects as verified with the trusted keys. */
 export interface Signers {
   readonly raw: Repository;
   readonly signed: SignedRepository;
   readonly keys: RepositoryKeys;
-  /** Whom this machine encrypts for. */
+  /** The recipients for which this machine encrypts. */
   readonly recipients: readonly string[];
-  /** Where this cluster's objects lie. */
+  /** The key prefixes of this cluster's objects. */
   readonly prefixes: readonly string[];
 }
 
@@ -54,7 +54,7 @@ export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Sign
   return { raw, signed, keys, recipients, prefixes: await listPrefixes(config, raw) };
 }
 
-/** Other clusters may keep their backups beside ours, with keys of their own. */
+/** Returns only this cluster's prefixes, because other clusters may share the repository and use their own keys. */
 async function listPrefixes(config: AnyConfig, raw: Repository): Promise<string[]> {
   if (config.driver === 'native') {
     const { id } = config.cluster;
@@ -67,7 +67,9 @@ async function listPrefixes(config: AnyConfig, raw: Repository): Promise<string[
   return ['restate/', 'restore-points/'];
 }
 
-/** `keys list`: who signed what is there. By names alone: `backups verify` reads the contents. */
+/**
+ * `keys list`: shows which key signed each object. It looks only at object names; `backups verify` reads the contents.
+ */
 export const keysListCommand: Command<Cli & Clusters & Endpoints> = async (app) => {
   const signers = await openSigners(app);
   const result = await listKeys(signers);
@@ -104,7 +106,7 @@ async function listKeys({ raw, signed, keys, recipients, prefixes }: Signers): P
   };
 }
 
-/** More names than this are left to `--json`. */
+/** The text output lists at most this many names. `--json` lists them all. */
 const NAMED = 20;
 
 function textOf(

@@ -14,7 +14,7 @@ type AppendedLines = Omit<Frozen<z.infer<typeof logAppendResultSchema>>, 'logId'
 const BATCH_ENTRIES = 1_000;
 const BATCH_BYTES = 1024 * 1024;
 
-/** Appends one entry for each payload, in order. Stops at the first batch that was not acknowledged whole. */
+/** Appends one entry for each payload, in order. Stops at the first batch that is not fully acknowledged. */
 export async function appendAll(
   log: VirtualLog,
   payloads: AsyncIterable<Uint8Array>,
@@ -30,7 +30,8 @@ export async function appendAll(
     for (const position of positions) extend(ranges, position);
     if (result.outcome !== 'acknowledged') return { outcome: result.outcome, entries, acknowledged, ranges };
   }
-  // Nobody was asked yet, and a log that does not exist must not look like one that took no entries.
+  // With empty input no request has been sent yet. Read the chain, so that a missing log is an error and not an empty
+  // success.
   if (entries === 0) await log.chain();
   return { outcome: 'acknowledged', entries, acknowledged, ranges };
 }
@@ -48,7 +49,8 @@ async function appendBatch(
   try {
     return await log.append(batch);
   } catch (error) {
-    // What was acknowledged before must not be hidden by the failure after it.
+    // Report a partial result instead of throwing, so that the failure does not hide the entries acknowledged before
+    // it.
     const isNone = error instanceof DrError && error.code === 'E_APPEND_FAILED';
     if (before === 0 || !isNone) throw error;
     return { outcome: 'partial', positions: [], missing: batch.length };
@@ -61,7 +63,9 @@ function extend(ranges: { from: Position; to: Position }[], position: Position):
   else ranges.push({ from: position, to: position + 1n });
 }
 
-/** Where a line is no entry, those before it go out first: whoever mends it knows from where on to append again. */
+/**
+ * If a line is invalid, the lines before it are appended first, so that the user can fix it and resume from that line.
+ */
 async function* batches(payloads: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
   let batch: Uint8Array[] = [];
   let bytes = 0;
@@ -87,10 +91,14 @@ async function* batches(payloads: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
   if (batch.length > 0) yield batch;
 }
 
-/** No entry needs a longer one, also as `log export` writes it: as text, escaped, and as base64. */
+/**
+ * The longest line that an entry can need, even in the format of `log export`, which has both escaped text and base64.
+ */
 const LONGEST_LINE = 8 * LIMITS.entryBytes;
 
-/** Lines of a stream, without their ends; the last one counts without an end too. Bytes stay as they are. */
+/**
+ * Splits a stream into lines without their terminators. The last line needs no terminator. The bytes are not decoded.
+ */
 export async function* splitLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let rest: Uint8Array = new Uint8Array();
   for await (const chunk of chunks) {
@@ -107,8 +115,8 @@ export async function* splitLines(chunks: AsyncIterable<Uint8Array>): AsyncGener
 }
 
 /**
- * The same until the signal. To run the command again with the same input would append everything twice: so it ends between
- * two lines, and says which.
+ * Passes lines through until the signal aborts. Rerunning the command with the same input would append duplicates, so
+ * an interruption stops between two lines and reports the line number.
  */
 export async function* untilInterrupted(
   lines: AsyncIterable<Uint8Array>,
@@ -132,7 +140,7 @@ function interruptedAfter(lines: number): DrError {
   });
 }
 
-/** The entries in lines that `log export` wrote. */
+/** Parses the entries from the output of `log export`. */
 export async function* exportedEntries(lines: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let number = 0;
   for await (const line of lines) {

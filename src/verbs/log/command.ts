@@ -20,7 +20,10 @@ import { holdingText, intervals, listOf } from '../../plans/text.ts';
 import { appendAll, exportedEntries, splitLines, untilInterrupted } from './appendLines.ts';
 import { dismissKind, planDismiss } from './dismissal.ts';
 
-/** `log append LOG`: one entry for each line of stdin, as it is or as `log export` wrote it. */
+/**
+ * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output of `log
+ * export`.
+ */
 export const logAppendCommand: Command<PlanApp> = async (app, [name = ''], options) => {
   if (app.stdin.isTerminal) throw usageError('`log append` takes its lines from stdin, which is a terminal.');
   const log = openLog(await app.connect(), parseLogId(name));
@@ -54,10 +57,13 @@ export const logCreateCommand: Command<PlanApp> = async (app, [name = '']) => {
   return EXIT.done;
 };
 
-/** One JSON document must fit in memory; `next` says where to go on. */
+/** The JSON document must fit in memory. Its `next` field tells the caller where to continue. */
 const JSON_LIMIT = 10_000;
 
-/** `log read LOG`: payloads, one per line; with `--json` one document. Exit 5: more may be there than can be read now. */
+/**
+ * `log read LOG`: prints one payload per line, or one document with `--json`. Exits with 5 if the log may have more
+ * entries than can be read now.
+ */
 export const logReadCommand: Command<PlanApp> = async (app, [name = ''], options) => {
   const log = openLog(await app.connect(), parseLogId(name));
   const from = options.position('from') ?? (await log.chain()).trimPoint;
@@ -81,7 +87,7 @@ interface Request {
   readonly limit: number | undefined;
 }
 
-/** Up to the end that was asked for, or the log's. */
+/** Reads up to the requested end, or to the end of the log. */
 async function readTo(
   log: VirtualLog,
   { from, to, limit }: Request,
@@ -104,7 +110,10 @@ async function printLine(app: PlanApp, { position, payload }: Entry, withPositio
   await app.out.bytes('\n');
 }
 
-/** `log tail LOG`: the exclusive end of the log. Changes nothing: without its sequencer it says a lower bound. */
+/**
+ * `log tail LOG`: prints the exclusive end of the log. It changes nothing, so without the sequencer it prints only a
+ * lower bound.
+ */
 export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
   const log = openLog(await app.connect(), parseLogId(name));
   const { tail, kind } = await log.checkTail();
@@ -119,12 +128,15 @@ export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
   return kind === 'lowerBound' ? EXIT.attention : EXIT.done;
 };
 
-/** `log trim LOG --to P`: gives up everything below a position, for good. Without `--apply` it only says so. */
+/**
+ * `log trim LOG --to P`: permanently deletes all entries below a position. Without `--apply` it only reports what it
+ * would delete.
+ */
 export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options) => {
   const trimPoint = options.position('to');
   if (trimPoint === undefined) throw usageError('--to is needed.');
   const connection = await app.connect();
-  // What is trimmed by an old register is deleted by mistake.
+  // Trimming based on an outdated register could delete entries by mistake.
   await currentRegister(connection.cluster, parseLogId(name));
   if (options.flag('apply')) await assertOneCluster(connection.cluster);
   const log = openLog(connection, parseLogId(name));
@@ -153,7 +165,7 @@ export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options
   return EXIT.done;
 };
 
-/** `log export LOG --loglet ID`: the entries of a loglet that the log itself does not serve, as lines of JSON. */
+/** `log export LOG --loglet ID`: writes the entries of a loglet that the log does not serve, as JSON lines. */
 export const logExportCommand: Command<PlanApp> = async (app, [name = ''], options) => {
   const logId = parseLogId(name);
   const request = { logId, logletId: logletId(options.required('loglet')) };
@@ -178,7 +190,7 @@ export const logExportCommand: Command<PlanApp> = async (app, [name = ''], optio
   return exit;
 };
 
-/** `log dismiss LOG`: the entries of loglets that are not in the chain were dealt with. */
+/** `log dismiss LOG`: records that the entries of loglets outside the chain have been dealt with. */
 export const logDismissCommand: Command<PlanApp> = async (app, [name = ''], options) => {
   const logId = parseLogId(name);
   const connection = await app.connect();

@@ -16,14 +16,14 @@ import type { DismissPlan } from './results.ts';
 
 interface DismissRequest {
   readonly logId: LogId;
-  /** All of the log when absent. */
+  /** If absent, all of the log's abandoned loglets are dismissed. */
   readonly logletId?: LogletId;
 }
 
 /**
- * What a recovery left out of the chain stays a finding until somebody says that its entries were dealt with. That goes into
- * the chain, where every machine sees it. Nothing is deleted, and no verdict rests on it: a rebuild from loglets alone
- * forgets it, and the finding is back.
+ * A loglet that a recovery left out of the chain remains a finding until an operator declares that its entries have
+ * been dealt with. The dismissal is stored in the chain, so that every machine sees it. Nothing is deleted, and no
+ * verdict depends on it. A rebuild from the loglets alone loses the dismissal, and the finding reappears.
  */
 export async function planDismiss(cluster: Cluster, request: DismissRequest): Promise<DismissPlan> {
   const { logId, logletId } = request;

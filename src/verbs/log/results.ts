@@ -3,7 +3,7 @@ import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/commo
 import { holdingSchema } from '../../core/reconstruct/holdings.ts';
 import { planHead, plannedResult } from '../../plans/plan.ts';
 
-/** `log dismiss`: states that the entries of loglets beside the chain were dealt with. */
+/** `log dismiss`: records that the entries of loglets outside the chain have been dealt with. */
 export const dismissPlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('dismiss'),
@@ -26,7 +26,7 @@ export const logCreateResultSchema = z.object({
 
 export const logAppendResultSchema = z.object({
   logId,
-  /** `partial`: the entries not acknowledged are certainly not in the log. `unknown`: some may be. */
+  /** `partial`: the unacknowledged entries are definitely not in the log. `unknown`: some of them may be. */
   outcome: z.enum(['acknowledged', 'partial', 'unknown']),
   entries: z.number(),
   acknowledged: z.number(),
@@ -37,9 +37,12 @@ export const logAppendResultSchema = z.object({
 export const logReadResultSchema = z.object({
   logId,
   from: positionSchema,
-  /** Where to go on reading. */
+  /** The position at which to continue reading. */
   next: positionSchema,
-  /** What may follow and cannot be read now, and who may have it; `null` at the end of the log, or of what was asked. */
+  /**
+   * The range that may follow but cannot be read now, and the servers that may hold it. `null` if the read reached the
+   * end of the log or of the requested range.
+   */
   unread: z
     .object({ from: positionSchema, to: positionSchema.exactOptional(), servers: z.array(z.string()) })
     .nullable(),
@@ -57,7 +60,7 @@ export const logReadResultSchema = z.object({
 export const logTailResultSchema = z.object({
   logId,
   tail: positionSchema,
-  /** `acknowledged` and `boundary` are linearizable; below a `lowerBound` everything is determined. */
+  /** `acknowledged` and `boundary` are linearizable. With `lowerBound`, every position below the tail is determined. */
   kind: z.enum(['acknowledged', 'boundary', 'lowerBound']),
 });
 
@@ -70,13 +73,13 @@ export const logTrimResultSchema = z.object({
 
 export const logExportResultSchema = z.object({
   logId,
-  /** What is held of the loglet, and where. */
+  /** The range of the loglet that is stored, and the servers that store it. */
   ...holdingSchema.shape,
   entries: z.number(),
-  /** Positions that nobody who was asked gives. */
+  /** The positions that none of the queried sources could supply. */
   missing: z.array(range),
   file: z.string(),
-  /** Appends these entries at the end of the log. */
+  /** The command that appends these entries to the end of the log. */
   next: z.string(),
 });
 
@@ -87,13 +90,13 @@ export const logDismissResultSchema = plannedResult(dismissPlanSchema.shape, {
 export const ackedResultSchema = z.object({
   ok: z.boolean(),
   checked: z.number(),
-  /** Positions below the trim point: given up on purpose. */
+  /** The number of positions below the trim point, which were deleted deliberately. */
   trimmed: z.number(),
   lost: z.array(
     z.object({
       logId,
       position: positionSchema,
-      /** SHA-256 of what was acknowledged. */
+      /** The SHA-256 of the acknowledged payload. */
       expected: z.string(),
       problem: z.enum(['missing', 'different', 'unreadable']),
       detail: z.string(),

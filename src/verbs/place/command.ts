@@ -43,7 +43,10 @@ import {
 } from './members.ts';
 import { placeText } from './text.ts';
 
-/** `place`: what is survived where it stands. Exit 0: what was asked, or is tolerated, is survived; 3: not all of it. */
+/**
+ * `place`: reports which losses the cluster survives with its current placement. Exits with 0 if it survives all losses
+ * given by `--lose` and `tolerate`, and with 3 otherwise.
+ */
 export const placeCommand: Command<Cli & Clusters> = async (app, _, options) => {
   const { cluster, config } = await app.connect();
   const locations = [...config.logServers, ...membersOf(config)].flatMap(({ location }) => location ?? []);
@@ -69,7 +72,10 @@ interface KnownChain {
   readonly from: 'register' | 'snapshot';
 }
 
-/** Where logs lie now. Read-only; what the MetaStore does not say is taken from the repository. */
+/**
+ * Reads the current chains, and changes nothing. If the MetaStore cannot supply them, they are taken from the
+ * repository.
+ */
 export async function readChains(
   cluster: Cluster,
 ): Promise<{ readonly chains: readonly KnownChain[]; readonly problems: readonly string[] }> {
@@ -81,7 +87,10 @@ export async function readChains(
   return { chains, problems: [`The MetaStore does not say where logs lie: ${registers}. ${instead}.`] };
 }
 
-/** Or why they say nothing. One without any is new, or lost: servers remember whether they were given loglets. */
+/**
+ * Returns the chains, or the reason why they are unavailable. An empty MetaStore is either new or has lost its data.
+ * The servers can tell which, because they remember whether they were ever given loglets.
+ */
 async function readAllRegisters({ metaStore, logServers }: Cluster): Promise<readonly Chain[] | string> {
   try {
     const chains = await readRegisters(metaStore);
@@ -112,7 +121,7 @@ async function fromSnapshots({ snapshots }: Cluster): Promise<KnownChain[]> {
   return known;
 }
 
-/** Without a list of its own, a MetaStore has an address for each member. */
+/** If the configuration has no member list, each address of the MetaStore counts as one member. */
 function membersOf({ metaStore }: Config): PlacedMember[] {
   const exists = true;
   switch (metaStore.kind) {
@@ -127,7 +136,7 @@ function membersOf({ metaStore }: Config): PlacedMember[] {
   }
 }
 
-/** `--lose zone=eu/a,eu/b --lose server=s1`: all at once. */
+/** Parses `--lose zone=eu/a,eu/b --lose server=s1`. All the losses happen at the same time. */
 function lossesIn(options: Options, placed: readonly Placed[]): Loss[] {
   const names = new Map<Level, string[]>();
   for (const text of options.texts('lose')) {
@@ -141,7 +150,7 @@ function lossesIn(options: Options, placed: readonly Placed[]): Loss[] {
   return [...names].map(([level, all]) => ({ level, names: all }));
 }
 
-/** `a` for `eu/a`, where only one zone is called so. */
+/** Expands a short name such as `a` to `eu/a`, if it is unambiguous. */
 function wholeName(level: Level, name: string, placed: readonly Placed[]): string {
   const known = [...byDomain(level, placed).keys()];
   if (known.includes(name)) return name;
@@ -159,7 +168,7 @@ interface PlaceInput {
   readonly universe: readonly PlacedServer[];
   readonly policy: LogletPolicy;
   readonly chains: readonly KnownChain[];
-  /** What could not be looked at, in whole sentences. */
+  /** Complete sentences that describe what could not be examined. */
   readonly problems: readonly string[];
   readonly asked: readonly Loss[];
   readonly tolerance?: Tolerance;
@@ -167,7 +176,7 @@ interface PlaceInput {
 
 type NotSurvived = PlaceReport['notSurvived'][number];
 
-/** Which losses the cluster survives where it stands, and which it does not. Pure. */
+/** Determines which losses the cluster survives with its current placement. Pure. */
 function placeReport(input: PlaceInput): PlaceReport {
   const { cluster, metaStore, universe, policy, chains, asked, tolerance } = input;
   const lost = new Set(universe.filter((server) => isLost(server, asked) === true).map(({ id }) => id));
@@ -239,7 +248,7 @@ function describe(
 ): PlacedLogletReport {
   const { nodeset, durability, sequencer, universe } = loglet;
   const idsOf = (servers: readonly PlacedServer[]) => new Set(servers.map(({ id }) => id));
-  // Its order differs from log to log, and says nothing.
+  // Sort by name, because the order of a nodeset differs from log to log and has no meaning here.
   const members = nodeset
     .map(({ serverId, location }) => ({ id: serverId, location }))
     .sort((a, b) => byName(a.id, b.id));
@@ -260,7 +269,7 @@ function describe(
   };
 }
 
-/** Sealed, not trimmed, and every copy that their policy vouches for is lost. */
+/** Returns the sealed, untrimmed segments that would lose every copy that their durability policy guarantees. */
 function segmentsAtRisk(chain: Chain, lost: ReadonlySet<ServerId>) {
   return chain.segments.flatMap((segment) => {
     const { index, logletId, start, end } = segment;

@@ -20,12 +20,12 @@ export interface PlacedMember extends Placed {
   readonly exists: boolean;
 }
 
-/** Wide ones first: what they cost is what a reader looks for. */
+/** The widest levels come first, because readers look for their effect first. */
 export const SHOWN_LEVELS = ['region', 'zone', 'server'] as const satisfies readonly Level[];
 
 /**
- * Members for a MetaStore of `count`: of those configured, and where they are too few, new ones in the zones that the
- * cluster already stands in.
+ * Chooses `count` members for a MetaStore. It takes configured members first. If there are too few, it adds new ones in
+ * the zones that the cluster already uses.
  */
 export function grownTo(
   configured: readonly PlacedMember[],
@@ -47,7 +47,10 @@ export function grownTo(
   );
 }
 
-/** What costs the majority. A member without a location may stand anywhere: it is lost with every domain. */
+/**
+ * Finds the losses that cost the majority. A member without a location could be anywhere, so it counts as lost with
+ * every domain.
+ */
 export function assessPlacement(members: readonly PlacedMember[]): MemberPlacement {
   const placeless = members.filter(({ location }) => location === undefined).length;
   const found = SHOWN_LEVELS.map((level) =>
@@ -71,11 +74,11 @@ export function mergeFatal(
   };
 }
 
-/** Domains of one level, named whole (`eu/a`), lost at once. */
+/** Failure domains of one level that are lost at the same time, given by their full names (`eu/a`). */
 const lossSchema = z.object({ level: z.enum(LEVELS), names: z.array(z.string()) });
 const losses = z.array(lossSchema);
 
-/** Minimal: nothing less of that level is fatal. `complete` is false where there are more. */
+/** Each loss is minimal: no smaller loss at that level is fatal. `complete` is false if more such losses exist. */
 const fatalSchema = z.object({ losses, complete: z.boolean() });
 
 const placedLogletSchema = z.object({
@@ -83,11 +86,11 @@ const placedLogletSchema = z.object({
   durability: z.string(),
   nodeset: z.array(z.object({ serverId: serverIdSchema, location: z.string() })),
   sequencer: serverIdSchema.nullable(),
-  /** After the loss that was asked about; `null` when none was. */
+  /** The outcome after the loss given by `--lose`, or `null` if none was given. */
   outcome: logletOutcomeSchema.nullable(),
-  /** Losses that may take acknowledged entries, and leave the loglet unsealable. */
+  /** The losses that may destroy acknowledged entries and that leave the loglet unsealable. */
   fatalForData: fatalSchema,
-  /** Losses after which nothing can be appended any more. */
+  /** The losses after which appends are no longer possible. */
   fatalForAppends: fatalSchema,
 });
 
@@ -98,23 +101,29 @@ export const memberPlacementSchema = z.object({
 
 export const placeResultSchema = z.object({
   cluster: z.object({ id: z.string(), name: z.string() }),
-  /** What is lost, as it was asked with `--lose`. */
+  /** The losses given by `--lose`. */
   asked: losses,
-  /** Of the configuration: so many of each, at once. */
+  /** From the configuration: how many regions, zones and servers may be lost at the same time. */
   tolerate: z.object({ region: z.number(), zone: z.number(), server: z.number() }).nullable(),
   metaStore: z.object({
     kind: z.string(),
     ...memberPlacementSchema.shape,
-    /** After the loss that was asked about; `unknown` where it is not known where a member stands. */
+    /**
+     * The quorum after the loss given by `--lose`. It is `unknown` if it depends on a member whose location is not
+     * known.
+     */
     quorum: z.enum(['kept', 'lost', 'unknown']).nullable(),
   }),
-  /** A loglet as the configuration makes it today; `null` when it cannot make one. */
+  /** The loglet that the current configuration would create, or `null` if it cannot create one. */
   newLoglet: placedLogletSchema.nullable(),
   logs: z.array(
     placedLogletSchema.extend({
       logId: logIdSchema,
       chainFrom: z.enum(['register', 'snapshot']),
-      /** Earlier segments of which the loss that was asked about may take every copy that their policy vouches for. */
+      /**
+       * The earlier segments that may lose every copy guaranteed by their durability policy, given the loss in
+       * `--lose`.
+       */
       segmentsAtRisk: z.array(
         z.object({ index: z.number(), logletId: logletIdSchema, start: positionSchema, end: positionSchema }),
       ),
@@ -126,7 +135,7 @@ export const placeResultSchema = z.object({
       logId: z.string().exactOptional(),
       what: z.enum(['data', 'appends', 'quorum']),
       losses,
-      /** Else it is what was asked. */
+      /** True if the loss comes from `tolerate` in the configuration, and false if it comes from `--lose`. */
       tolerated: z.boolean(),
     }),
   ),

@@ -7,7 +7,7 @@ import type { PlacedLogletReport, PlaceReport } from './members.ts';
 type NotSurvived = PlaceReport['notSurvived'][number];
 type Fatal = PlacedLogletReport['fatalForData'];
 
-/** What survives which losses; with a question, the answer to that first. */
+/** Formats the report of which losses are survived. If `--lose` was given, it shows the outcome of that loss. */
 export function placeText(report: PlaceReport, isVerbose = false): string {
   const { cluster, asked, logs, newLoglet, problems, notSurvived } = report;
   const question = asked.length === 0 ? '' : `, without ${describeLosses(asked)}`;
@@ -70,7 +70,7 @@ function logletText(log: PlacedLogletReport, isAsked: boolean): string {
   return [`${durability} on ${where}`, ...what].join('\n  ');
 }
 
-/** `region eu; zone eu/a+eu/b, eu/a+us/c; server s1+s2`: any one of these sets does it. */
+/** Formats fatal losses, such as `region eu; zone eu/a+eu/b, eu/a+us/c; server s1+s2`. Each set is fatal by itself. */
 export function fatalText({ losses, complete }: Fatal): string {
   if (losses.length === 0) return 'no loss at all';
   const levels = [...new Set(losses.map(({ level }) => level))];
@@ -81,7 +81,7 @@ export function fatalText({ losses, complete }: Fatal): string {
   return `${texts.join('; ')}${complete ? '' : '; …'}`;
 }
 
-/** More than a handful of sets is a pattern, not a list. */
+/** At most this many sets are listed, because a longer list only repeats a pattern. */
 const LISTED = 6;
 
 function setsText(sets: readonly Loss[]): string {
@@ -95,7 +95,7 @@ const COSTS: Readonly<Record<NotSurvived['what'], string>> = {
   quorum: 'the majority may be lost',
 };
 
-/** What the same loss costs many logs is said once. */
+/** In brief output, logs that suffer the same effect from the same loss share one line. */
 function together(all: readonly NotSurvived[], isBrief: boolean): string[] {
   const texts = (some: typeof all) => some.map((one) => `${capital(one.of)}: ${notSurvivedText(one)}`);
   if (!isBrief) return texts(all);

@@ -13,7 +13,7 @@ import { planRebuild, rebuildKind } from './native/apply.ts';
 import type { RebuildPlan } from './native/schema.ts';
 import { rebuildRegisters } from './restate/command.ts';
 
-/** `rebuild-metastore`: the registers of a cluster, from whatever is left that knows of them (protocol §5). */
+/** `rebuild-metastore`: rebuilds a cluster's registers from all surviving evidence (protocol §5). */
 export const rebuildMetastoreCommand: Command<PlanApp> = async (app, _, options): Promise<ExitCode> => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate')
@@ -54,7 +54,7 @@ export function consentFrom(options: Options, logs: readonly LogId[]): Consent {
   };
 }
 
-/** `1=LOGLET`; several may be joined by commas. */
+/** Parses values such as `1=LOGLET`. Several may be joined by commas. */
 function chosenSides(given: readonly string[]): Map<LogId, LogletId> {
   const chosen = new Map<LogId, LogletId>();
   for (const text of given.flatMap((one) => one.split(','))) {
@@ -71,7 +71,10 @@ function chosenSides(given: readonly string[]): Map<LogId, LogletId> {
   return chosen;
 }
 
-/** A loglet that the log would not have, or that nobody knows, was meant for something else. */
+/**
+ * Rejects a chosen loglet that is unknown or would not be in the rebuilt log, because the operator must have meant
+ * another one.
+ */
 function assertKnownSides(plan: RebuildPlan, { chosenSides: chosen = new Map() }: Consent): void {
   for (const [logId, loglet] of chosen) {
     const log = plan.logs.find((one) => one.logId === logId);
@@ -87,7 +90,7 @@ function assertKnownSides(plan: RebuildPlan, { chosenSides: chosen = new Map() }
   }
 }
 
-/** A consent that names nothing was meant for something else. */
+/** Rejects a consent for an unknown log, because the operator must have meant another one. */
 function assertKnownLogs(observation: Observation, named: readonly LogId[]): void {
   const known = new Set(logsIn(observation));
   const unknown = named.filter((id) => !known.has(id));
@@ -109,7 +112,10 @@ function requireEvidence(observation: Observation): void {
   });
 }
 
-/** A rebuild that cannot be written would seal the log and leave it so: then it is only planned. */
+/**
+ * If the MetaStore is unreachable, only planning is allowed. Applying would seal the log, fail to write the chain, and
+ * leave the log sealed.
+ */
 function requireRegisters(app: PlanApp, observation: Observation, options: Options): void {
   if (observation.registerReadable) return;
   const message = 'The MetaStore that is to be filled does not answer.';

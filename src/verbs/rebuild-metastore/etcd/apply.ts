@@ -35,7 +35,7 @@ export interface NewEtcdResult<T> {
   readonly moved: readonly StartedMember[];
 }
 
-/** `copy` saves every survivor before anything else is done, so that the later steps can be tried again from the copies. */
+/** `copy` saves every survivor before any other step runs, so that the later steps can be retried from the copies. */
 export function copyStep<Context, T>({ survivors }: NewMetaStore, copy: (context: Context) => Promise<T>) {
   const readable = survivors.filter(({ engine }) => engine !== undefined).map(({ name }) => name);
   const describe = `Copy what is left of the old MetaStore (${readable.join(', ')}). The originals stay as they are.`;
@@ -43,9 +43,9 @@ export function copyStep<Context, T>({ survivors }: NewMetaStore, copy: (context
 }
 
 /**
- * The registers are written in a new cluster of one member on loopback. Old members and clients cannot reach it, so a failure there
- * leaves everything as it was. That cluster then takes the place of an old member, and the others are added one by one. If members
- * serve already, they are filled in place.
+ * The registers are written to a new single-member cluster on loopback. Old members and clients cannot reach it, so a
+ * failure at that stage changes nothing. The new cluster then replaces an old member, and the other members are added
+ * one at a time. If members are already serving, the registers are written to them directly.
  */
 export function newEtcdSteps<Registers extends Closable, Context extends EtcdContext<Registers>, T>(
   { start, first, additions }: NewMetaStore,
@@ -123,7 +123,10 @@ function toNewCluster<Registers extends Closable>({ made, journal }: EtcdContext
   return { runId, token, first, ...(from && { from: { origin: from.origin, name: from.name } }) };
 }
 
-/** Throws `E_UNREACHABLE` when one of them does not serve the new cluster. `strangers`: sentences on who else answers. */
+/**
+ * Throws `E_UNREACHABLE` if an expected member is not serving the new cluster. `strangers` has a warning for each other
+ * member that still responds.
+ */
 export async function membersThatServe(
   admin: Pick<MetaStoreAdmin, 'observe'>,
   expected: { readonly serving: readonly MemberConfig[]; readonly clusterId: string },

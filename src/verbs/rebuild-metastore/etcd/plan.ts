@@ -10,7 +10,7 @@ import { OLD_METASTORE_DESTROYED } from '../../../plans/consent.ts';
 import type { PlacedMember } from '../../place/members.ts';
 import type { NewMetaStore, PlannedMember, PlannedRemains } from './schema.ts';
 
-/** Who is there, what the new cluster is made from, and how many members there shall be. */
+/** The existing members, the survivor from which the new cluster is created, and the target number of members. */
 interface Standing {
   readonly engine: 'etcd' | 'file';
   readonly members: readonly MemberStatus[];
@@ -22,7 +22,9 @@ interface Standing {
 export type Placement = Pick<NewMetaStore, 'serving' | 'additions'> &
   Partial<Pick<NewMetaStore, 'first' | 'servingClusterId'>>;
 
-/** The chosen survivor's own place is where the new cluster begins; the others follow in the configuration's order. */
+/**
+ * The new cluster starts on the chosen survivor's own member, if it has one. `additionsTo` chooses the other members.
+ */
 export function placeMembers(
   { members, serving, chosen, engine, growTo }: Standing,
   start: NewMetaStore['start'],
@@ -48,7 +50,7 @@ export function placeMembers(
   return { first, serving: [], additions: additionsTo([first], others, growTo - 1) };
 }
 
-/** Spread over regions and zones; where these say nothing, in the order of the configuration. */
+/** Spreads the new members over regions and zones. Ties are broken by the order in the configuration. */
 function additionsTo(
   members: readonly MemberConfig[],
   candidates: readonly MemberConfig[],
@@ -109,11 +111,11 @@ export function describeSurvivor<Registers>(
   };
 }
 
-/** What to know before saying yes. */
+/** Returns the problems that the operator should know about before confirming. */
 export function problemsOfMaking(made: NewMetaStore, given: readonly string[]): string[] {
   return [
     ...(given.includes(OLD_METASTORE_DESTROYED) ? [] : livingMajority(made)),
-    // What it knows may be known to nobody else.
+    // An unusable survivor may hold data that exists nowhere else.
     ...made.survivors.flatMap(({ name, engine, problems }) =>
       engine === undefined ? [`${name} survived, and is not used: ${problems.join(' ')}`] : [],
     ),
@@ -128,8 +130,9 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly string[]): 
 }
 
 /**
- * Members that are enough to serve, and may yet: silent ones, which perhaps only this machine does not reach, or ones
- * that answer without a leader, and may elect one. A minority that answers does not tell: it may be what is cut off.
+ * Returns the members that form a majority and could still serve. They are either unreachable, perhaps only from this
+ * machine, or reachable without a leader and able to elect one. A reachable minority proves nothing, because it may be
+ * the side that is cut off.
  */
 export function mayServeElsewhere({
   members,

@@ -5,9 +5,12 @@ import { type MemberConfig, memberConfigSchema } from '../../../engines/MetaStor
 export const plannedMemberSchema = z.strictObject({
   ...memberConfigSchema.shape,
   state: z.enum(['serves', 'alone', 'silent']),
-  /** Of a member of another cluster than the one that serves: it came back, and is not listened to. */
+  /**
+   * True if the member belongs to a different cluster than the serving one. It is an old member that came back, and it
+   * is ignored.
+   */
   old: z.boolean(),
-  /** Silent because its process has ended, as this machine sees. */
+  /** Set if the member is unreachable because its process has exited, as seen from this machine. */
   ended: z.literal(true).exactOptional(),
   clusterId: z.string().exactOptional(),
   memberId: z.string().exactOptional(),
@@ -17,14 +20,17 @@ export const plannedMemberSchema = z.strictObject({
   peers: z.array(z.string()).exactOptional(),
 });
 
-/** What survived of a MetaStore, whatever its registers hold. */
+/** The fields that describe a survivor of a MetaStore, regardless of what its registers hold. */
 export const survivorShape = {
   origin: z.enum(['member', 'data directory', 'snapshot']),
   name: z.string(),
-  /** Absent: nothing of it can be used, and `problems` say why. */
+  /** Absent if the survivor is unusable; `problems` gives the reason. */
   engine: z.enum(['etcd', 'file']).exactOptional(),
   revision: z.string().exactOptional(),
-  /** Keys of others in the same etcd: nothing but the chosen survivor knows them. */
+  /**
+   * The number of keys that belong to other users of the same etcd. They can be recovered only from the chosen
+   * survivor.
+   */
   otherKeys: z.number().int().min(0),
   chosen: z.boolean(),
   problems: z.array(z.string()),
@@ -38,7 +44,7 @@ export const isolatedSchema = z.object({
 
 export type PlannedRemains = Frozen<z.infer<z.ZodObject<typeof survivorShape>>>;
 
-/** How a MetaStore is made from the remains of one. Native logs and Restate share this part of their plans. */
+/** How a new MetaStore is created from the remains of the old one. Native and Restate plans share this part. */
 export interface NewMetaStore {
   readonly start: 'survivor' | 'empty' | 'running';
   readonly token: string;

@@ -46,12 +46,16 @@ export const rebuildKind: PlanKind<RebuildPlan> = {
   },
 };
 
-/** So many logs keep every server at work. More would only wait there, and a call that waits too long counts as no answer. */
+/**
+ * This many concurrent logs keep every server busy. More would only queue on the servers, and a call that waits too
+ * long counts as unanswered.
+ */
 const AT_A_TIME = 16;
 
 /**
- * Asked before anything is sealed: with the MetaStore down, a healthy log would be taken down by its rescue. A register that is there
- * may be damaged or full; of those that are missing, one speaks for all.
+ * Checks that the registers are writable before anything is sealed. Otherwise, if the MetaStore were down, the recovery
+ * would take a healthy log down. Each existing register is tested, because it may be damaged or full. One test is
+ * enough for all missing registers.
  */
 export async function proveRegisters({ logs }: RebuildPlan, into: MetaStore): Promise<void> {
   const written = logs.filter(({ decision }) => decision === 'install');
@@ -62,19 +66,23 @@ export async function proveRegisters({ logs }: RebuildPlan, into: MetaStore): Pr
 
 async function proveRegister(into: MetaStore, { logId, registerBefore }: LogPlan): Promise<void> {
   await into.proveWritable(logId).catch((error: unknown) => {
-    // That its value is damaged is said only once the register took a write.
+    // `corrupt` is reported only after the register has accepted a write, so a damaged register is still writable.
     if (registerBefore !== null || !isPortError(error, 'corrupt')) throw error;
   });
 }
 
 /**
- * Carries out a reviewed plan (protocol §5). The order matters:
+ * Applies a reviewed plan (protocol §5). The order matters:
  *
- *   - The plan is checked first. If another operator was quicker, no generation is raised that would lock that register out.
- *   - The generation is claimed in the repository, so two recoveries never raise the same one there.
- *   - After the fence only this recovery changes control state. Planning again then notices any change since the review.
+ *   - The plan is checked first. If another operator got there first, this run raises no generation that would lock out
+ *     that operator's register.
+ *   - The generation is claimed in the repository, so that two recoveries that share it never raise the same
+ *     generation.
+ *   - After the fence, only this recovery can change control state, so planning again detects any change since the
+ *     review.
  *
- * A killed run is resumed from its journal. A new run finds the earlier one's work as evidence, and ends the same.
+ * A killed run is resumed from its journal. A new run finds the earlier run's work as evidence, and reaches the same
+ * result.
  */
 export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, readonly LogResult[]> {
   const fenced = new StepResult<RebuildPlan>(planSchema);
@@ -116,7 +124,7 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
           const logs = fenced.value.logs.filter(
             ({ logId, decision }) => decision === 'install' && reviewed.has(logId),
           );
-          // Behind the fence no register looks right, so only the reviewed plan knows which ones were.
+          // After the fence every register looks outdated, so only the reviewed plan knows which ones were correct.
           const marked = logs.map((log) =>
             reviewed.get(log.logId)?.renewed ? { ...log, renewed: true as const } : log,
           );
@@ -137,7 +145,7 @@ export async function applyRebuild(input: ApplyInput): Promise<readonly LogResul
   return await runProcedure(rebuildSteps(input.plan), input);
 }
 
-/** Refuses a plan that says itself that it may not be applied: nothing was changed. Logs that are left out stop no other. */
+/** Throws, without changing anything, if the plan refuses any log. A log that is left out does not block the others. */
 export function refuseUnlessApplicable(plan: RebuildPlan): void {
   const refused = plan.logs.filter((log) => log.decision === 'refuse');
   const [first] = refused;
@@ -176,7 +184,8 @@ function contradiction(log: LogPlan): DrError {
 
 async function assertPlanHolds(input: ApplyInput): Promise<void> {
   const { plan } = input;
-  // Registers that are right by now are planned too: their values are not those that the plan was made from.
+  // Also plan the registers that have become correct in the meantime, because they no longer hold the values on which
+  // the plan was based.
   const again = await planAgain(input, { renew: true });
   if (fingerprintOf(again, plan) !== fingerprintOf(plan))
     throw outOfDate(plan, again, 'Nothing was changed.');
@@ -230,11 +239,15 @@ function whatChanged(before: RebuildPlan, after: RebuildPlan): string {
   return changed.length > 0 ? changed.join('; ') : 'evidence in detail';
 }
 
-/** Idempotent. Without a repository there is nothing to claim in: the pair still orders two recoveries. */
+/**
+ * Idempotent. Without a repository there is nowhere to record the claim, but the pair of number and recovery id still
+ * orders any two recoveries.
+ */
 async function claimGeneration(cluster: Cluster, { generation, logs }: RebuildPlan): Promise<void> {
   if (cluster.snapshots === undefined) return;
   const claim = await cluster.snapshots.claimGeneration(generation).catch((error: unknown) => {
-    // The next rebuild takes a repository that has not heard of this generation for an old copy, and it proves nothing then.
+    // The next rebuild would treat a repository without this generation's claim as an old copy, and could not use it to
+    // prove the logs that are left out now.
     const left = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
     if (left.length > 0)
       throw new DrError('E_REPOSITORY_UNAVAILABLE', {
@@ -253,8 +266,9 @@ async function claimGeneration(cluster: Cluster, { generation, logs }: RebuildPl
 }
 
 /**
- * `adopt` on every server that answered the plan. All of them must take it: one that refuses is held by another
- * recovery, and one that went silent may be used by the old control plane behind our back.
+ * Calls `adopt` on every server that answered during planning, and requires all of them to accept. A server that
+ * refuses is held by another recovery, and one that has become unreachable could still be used by the old control
+ * plane.
  */
 export async function raiseFence(cluster: Cluster, plan: RebuildPlan): Promise<void> {
   const wanted = plan.servers.filter((server) => server.state === 'answered').map((server) => server.id);
@@ -283,7 +297,10 @@ async function planBehindFence(input: ApplyInput): Promise<RebuildPlan> {
   throw outOfDate(plan, again, effect);
 }
 
-/** Log by log: one that fails does not keep the others without a register. Throws where none could be rebuilt. */
+/**
+ * Restores each log separately, so that one failure does not leave the other logs without a register. Throws if no log
+ * could be rebuilt.
+ */
 async function restoreEach(
   input: ApplyInput,
   logs: readonly LogPlan[],
@@ -315,7 +332,10 @@ async function restoreEach(
   }
 }
 
-/** With the MetaStore down, or behind another recovery's fence, each further log would be sealed and get no register. */
+/**
+ * Throws if the MetaStore is down or another recovery has raised its fence, because each further log would be sealed
+ * and then get no register.
+ */
 async function assertCanContinue({ into }: ApplyInput, log: LogPlan, error: unknown): Promise<void> {
   const isOfLog = isPortError(error) || (error instanceof DrError && !OVERTAKEN.has(error.code));
   if (!isOfLog) throw error;
@@ -324,7 +344,10 @@ async function assertCanContinue({ into }: ApplyInput, log: LogPlan, error: unkn
 
 const OVERTAKEN: ReadonlySet<string> = new Set(['E_STALE_GENERATION', 'E_FENCED']);
 
-/** Something to decide is attention, not refusal: nothing was asked for yet but a plan. No flag overrides a contradiction. */
+/**
+ * A plan that needs a decision gives `attention` rather than `refused`, because only a plan was requested. A
+ * contradiction gives `refused`, because no flag can override it.
+ */
 export function exitOfRebuild(plan: RebuildPlan): ExitCode {
   if (plan.logs.some(({ verdict, decision }) => verdict === 'contradiction' && decision !== 'left out'))
     return EXIT.refused;

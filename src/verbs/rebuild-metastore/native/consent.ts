@@ -19,7 +19,7 @@ export function consentNeeded(rebuilt: Reconstruction, observation: Observation)
   const needs: string[] = [];
   if (kinds.has('not sealable') || kinds.has('successor named, not found'))
     needs.push(`--accept-loss ${rebuilt.logId}`);
-  // Whoever chose a side has said so already, by naming it.
+  // An operator who chose a side has already consented by naming it.
   const others = [...kinds].filter(
     (kind) => !['not sealable', 'successor named, not found', 'side chosen'].includes(kind),
   );
@@ -31,8 +31,8 @@ export function consentNeeded(rebuilt: Reconstruction, observation: Observation)
 }
 
 /**
- * Silent servers are not fenced, and a stopped one whose directory was read is not either. One of which every store is out of
- * service takes no loglet from anybody.
+ * Returns the servers that the fence will not reach: unreachable ones, and stopped ones whose data directory was read.
+ * A server whose stores are all retired is excluded, because it accepts no loglet from any control plane.
  */
 const unfencedIn = once((observation: Observation): readonly ObservedServer[] => {
   const retired = storesRetired(observation);
@@ -43,7 +43,10 @@ const unfencedIn = once((observation: Observation): readonly ObservedServer[] =>
   });
 });
 
-/** If these can host a successor and no repository fence stands, the old MetaStore could still extend the old chain there. */
+/**
+ * If the unfenced servers can host a successor and there is no repository fence, the old MetaStore could still extend
+ * the old chain on them.
+ */
 function oldControlPlaneCouldExtend(
   end: EndOfChain,
   { unfenced, chains }: Pick<Observation, 'chains'> & { readonly unfenced: readonly ObservedServer[] },
@@ -51,7 +54,8 @@ function oldControlPlaneCouldExtend(
   const { proof, tip, dropped } = end;
   if (proof.kind === 'unsealed on a commit quorum' || proof.kind === 'repository fence') return false;
   if (proof.kind === 'none' && (proof.undecided.length > 0 || proof.beyond.length > 0)) return true;
-  // The old register may hold what we drop: it would extend that, under that one's rules.
+  // The old register may end in a loglet that we drop. The old control plane would extend that loglet under its own
+  // rules.
   return [tip, ...dropped].some((info) => {
     const rules = successorTerms(info, chains)?.nextRules;
     return rules === undefined ? unfenced.length > 0 : canHostSuccessor(rules, unfenced);
@@ -65,7 +69,7 @@ export function isGiven(flag: string, consent: Consent): boolean {
   return consent.oldMetaStoreDestroyed;
 }
 
-/** What was consented to when the plan was made. */
+/** Returns the consents that were given when the plan was made. */
 export function readConsent(plan: RebuildPlan): Consent {
   return {
     acceptLoss: new Set(plan.consent.acceptLoss),
@@ -98,9 +102,9 @@ export function describeServer({ serverId, answer }: ObservedServer): RebuildPla
   }
 }
 
-/** A segment with its evidence in words. */
+/** Describes each segment for the plan, with its evidence as text. */
 export function describeSegments(segments: readonly SegmentVerdict[]): LogPlan['segments'] {
-  // Most segments of a log rest on the same words: they are kept once.
+  // Most segments of a log have identical evidence lines, so each distinct string is stored only once.
   const known = new Map<string, string>();
   const once = (text: string) => known.get(text) ?? known.set(text, text).get(text) ?? text;
   return segments.map(({ missing, ...segment }) => ({
@@ -119,7 +123,7 @@ export function describeSegments(segments: readonly SegmentVerdict[]): LogPlan['
   }));
 }
 
-/** `activated on s1, s2`: one line for each kind. */
+/** Returns one line for each kind of evidence, such as `activated on s1, s2`. */
 function evidenceLines(evidence: readonly InstallEvidence[]): string[] {
   const words: Record<InstallEvidence['kind'], string> = {
     activated: 'activated on',
@@ -138,7 +142,7 @@ function evidenceLines(evidence: readonly InstallEvidence[]): string[] {
   });
 }
 
-/** What every proof of the plan rests on, printed with it. */
+/** Returns the assumptions on which the plan's proofs depend. They are printed with the plan. */
 export function assumptions(
   { observation, consent }: { observation: Observation; consent: Consent },
   all: readonly LogPlan[],
@@ -161,9 +165,12 @@ export function assumptions(
   );
 }
 
-/** Every proof takes the register for one that never went back. Where it did, only the servers of the other side can tell. */
+/**
+ * Every proof assumes that the register was never rolled back. If it was, only the servers on the other side of the
+ * fork can reveal that.
+ */
 function noUnseenFork({ servers }: Observation, logs: readonly LogPlan[]): string[] {
-  // A fork that is seen refutes this. Then each log says whether it could hide another one.
+  // A detected fork refutes this assumption. Each log then reports whether it could hide another fork.
   if (logs.some(({ sides }) => sides.length > 0)) return [];
   const unheard = servers.filter(({ answer }) => answer.kind === 'silent' || answer.kind === 'other cluster');
   return listOf(
@@ -172,7 +179,10 @@ function noUnseenFork({ servers }: Observation, logs: readonly LogPlan[]): strin
   );
 }
 
-/** Whoever may write to a repository without keys can write what a snapshot says; with keys, a client without one is not heard. */
+/**
+ * Anyone with write access to an unsigned repository can forge a snapshot. In a signed repository, the snapshots of a
+ * client without a trusted key are ignored.
+ */
 function repositoryIsOurs({ chains, repository, rejected }: Observation): string[] {
   const isUsed = chains.some(({ source }) => source === 'snapshot');
   const [first] = rejected.filter(({ source }) => source === 'object');
@@ -186,7 +196,10 @@ function repositoryIsOurs({ chains, repository, rejected }: Observation): string
 /** More logs than this are counted, not named. */
 const LOGS_NAMED = 5;
 
-/** No probe shows that nothing was taken away from a repository: the operator can tell by what its newest snapshots are. */
+/**
+ * No probe can show that nothing was deleted from a repository, so the plan names the newest snapshots for the operator
+ * to check.
+ */
 function repositoryIsCurrent(logs: readonly LogPlan[], { chains }: Observation): string[] {
   if (logs.length === 0) return [];
   const named = logs.slice(0, LOGS_NAMED).flatMap(({ logId }) => {
@@ -205,7 +218,10 @@ function formatMinute(milliseconds: number): string {
   return `${new Date(milliseconds).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 }
 
-/** What the repository says of the end of a log is not used, because something shows that it is not the latest. */
+/**
+ * Reports that the repository is not used to prove the end of a log, because other evidence shows that it is out of
+ * date.
+ */
 export function staleRepository({ logId, end }: Reconstruction): string[] {
   if (end?.staleRepository === undefined) return [];
   return [
@@ -213,7 +229,10 @@ export function staleRepository({ logId, end }: Reconstruction): string[] {
   ];
 }
 
-/** Where nobody has entries, and only a copy of the chain says that they were trimmed. */
+/**
+ * Reports the positions that no reachable server holds, and that count as trimmed only because a copy of the chain says
+ * so.
+ */
 export function trustedTrim({ logId, segments, trim }: Reconstruction): string[] {
   const { confirmed, trimPoint, claimedBy } = trim;
   const below = trimPoint > confirmed ? [{ from: confirmed, to: trimPoint }] : [];
@@ -224,7 +243,10 @@ export function trustedTrim({ logId, segments, trim }: Reconstruction): string[]
   ];
 }
 
-/** A copy counts as one until its checksums were seen to fail: said, unless all of them were read for this plan. */
+/**
+ * A copy counts as intact until one of its checksums fails. The plan states this assumption unless every copy was read
+ * for it.
+ */
 function unread({ servers }: Observation): string[] {
   const copies = servers.flatMap(({ answer }) =>
     answer.kind === 'answered' ? answer.loglets.filter((one) => one.localTail > one.firstHeld) : [],

@@ -23,28 +23,31 @@ import {
 } from './consent.ts';
 import type { LogPlan, RebuildPlan } from './schema.ts';
 
-/** How far the rebuilt version lies above everything seen: nothing that was cached anywhere is ever above it. */
+/**
+ * The amount by which the rebuilt version exceeds the highest version seen, so that no cached chain anywhere has a
+ * higher one.
+ */
 const VERSION_LIFT = 1_000;
 
 export interface PlanInput {
   readonly observation: Observation;
   readonly clusterName: string;
   readonly consent: Consent;
-  /** Drawn by this run. */
+  /** Generated at random for this run. */
   readonly recoveryId: RecoveryId;
-  /** Given when the fence already stands: the generation that it was raised with. */
+  /** Set if the fence is already raised: the generation that it was raised with. */
   readonly generation?: Generation;
-  /** Then: the greatest under which a server stood before it. */
+  /** With `generation`: the highest generation that any server had before the fence. */
   readonly stood?: Generation;
-  /** Every register gets the new generation, also one that is right: the MetaStore that it was in may come back. */
+  /** Give every register the new generation, even a correct one, because the MetaStore that held it may come back. */
   readonly renew?: boolean;
-  /** Go on in a new loglet also where the last one takes appends. */
+  /** Continue each log in a new loglet, even if the last one accepts appends. */
   readonly reconfigure?: boolean;
-  /** The directory for entries of a side that is not kept; needed where a side is chosen. */
+  /** The directory for the entries of a fork's discarded side. Required if a side is chosen. */
   readonly setAsideDir?: string;
 }
 
-/** What will be done to rebuild the registers of a cluster (protocol §5). Pure: same evidence, same bytes. */
+/** Plans the rebuild of a cluster's registers (protocol §5). Pure: the same evidence gives a byte-identical plan. */
 export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
   const { observation, consent } = input;
   const generation = input.generation ?? nextGeneration(observation, input.recoveryId);
@@ -96,7 +99,7 @@ function* generationsSeen(observation: Observation): Iterable<Generation> {
 
 interface Planned {
   readonly plan: LogPlan;
-  /** Something is wrong with its register, or it gets a new value anyway. */
+  /** True if the log's register is wrong, or gets a new value anyway. */
   readonly isOpen: boolean;
   readonly canWait: boolean;
   readonly isForked: boolean;
@@ -119,24 +122,25 @@ function planLogs(
   return { logs, trusted: all.flatMap((one) => one.trusted), stale: all.flatMap((one) => one.stale) };
 }
 
-/** Log by log: what one was rebuilt from takes many times the memory of its plan. */
+/** Plans one log at a time, because a log's reconstruction takes many times the memory of its plan. */
 function planEach(input: PlanInput, generation: Generation, forks: readonly LogPlan[]): Planned[] {
   const { observation, consent } = input;
   const now = { stood: stoodBefore(input), forked: forks.map(({ logId }) => logId) };
   const later = behindFence(observation, generation);
-  // The next recovery will not see a fork that this one ends.
+  // The next recovery will not see a fork that this recovery resolves.
   const staying = forks.filter(({ decision }) => decision === 'refuse');
   const next = { stood: generation, forked: staying.map(({ logId }) => logId) };
   return logsIn(observation).map((logId) => {
     const rebuilt = reconstructLog(observation, logId, consent, now);
     const plan = planLog(input, generation, rebuilt);
-    // What the operator consented to is something to do, though nothing else is wrong.
+    // Releasing the log from a destroyed repository is a change to apply, even if nothing else is wrong.
     const isReleased = plan.repositoryMissing !== undefined && consent.repositoryDestroyed === true;
     const isRight = !isReleased && registerIsRight(rebuilt, observation);
     return {
       plan: isRight && plan.decision === 'install' ? { ...plan, renewed: true } : plan,
       isOpen: input.renew === true || !isRight,
-      // Whoever has a register could not change it any more: the fence locks it out.
+      // A log that has a register cannot be left out, because the fence would block every later change to that
+      // register.
       canWait:
         plan.decision === 'refuse' &&
         plan.registerBefore === null &&
@@ -149,7 +153,7 @@ function planEach(input: PlanInput, generation: Generation, forks: readonly LogP
   });
 }
 
-/** What the next recovery will see of a log that this one leaves out. */
+/** Returns the observation that the next recovery will have of a log that this recovery leaves out. */
 function behindFence(observation: Observation, generation: Generation): Observation {
   const { repository } = observation;
   return repository === undefined
@@ -157,7 +161,7 @@ function behindFence(observation: Observation, generation: Generation): Observat
     : { ...observation, repository: { ...repository, greatestClaim: generation } };
 }
 
-/** What a rebuild finds of a log, as far as a later generation could change it. */
+/** Hashes the parts of a log's reconstruction that a later generation could change. */
 function fingerprintLog({ verdict, problems, segments, end, trimPoint }: Reconstruction): string {
   return digestOf({
     verdict,
@@ -172,7 +176,10 @@ function nothingToDo({ chain: _, renewed: __, ...plan }: LogPlan): LogPlan {
   return plan.decision === 'nothing left' ? plan : { ...plan, decision: 'nothing to do' };
 }
 
-/** A recovery takes the number after the largest it saw. */
+/**
+ * Returns the highest generation before the fence. A recovery takes the number after the highest it saw, so the
+ * previous number is a lower bound.
+ */
 function stoodBefore({ generation, stood }: PlanInput): Generation | undefined {
   if (generation === undefined) return undefined;
   const atLeast = { number: generation.number - 1, recoveryId: FIRST_GENERATION.recoveryId };
@@ -185,7 +192,7 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
   const version = rebuilt.versionSeen + VERSION_LIFT;
   const ruled = rebuilt.chain && snapshotRule(rebuilt.chain, input);
   const chain = ruled && { ...ruled.chain, generation, version, generationStart: version };
-  // Nobody can consent to a contradiction, nor need to for a log that is left as it is.
+  // No consent can override a contradiction, and none is needed for a log that is left unchanged.
   const isOpen = rebuilt.verdict !== 'contradiction' && hasLoglets(rebuilt);
   const needs = isOpen ? consentNeeded(rebuilt, observation) : [];
   const missing = needs.filter((flag) => !isGiven(flag, consent));
@@ -216,18 +223,18 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
 }
 
 /**
- * A creation that was cut off leaves a loglet that was never used; of a log whose servers all lost their disks, a trim point may
- * be left. There is nothing to rebuild, and the other logs do not wait for it: should a silent server return with more, the log
- * is rebuilt then.
+ * An interrupted creation leaves a loglet that was never used, and a log whose servers all lost their disks may leave
+ * only a trim point. In both cases there is nothing to rebuild, and the other logs do not wait. If an unreachable
+ * server later returns with more evidence, the log can be rebuilt then.
  */
 function hasLoglets({ segments }: Reconstruction): boolean {
   return segments.length > 0;
 }
 
 /**
- * A log whose required repository is gone cannot activate a successor any more. The rule may be loosened only when the
- * operator states that this repository will never be evidence again: a later recovery that found it, and none of this
- * one's servers, would take its newest snapshot for the end of the chain.
+ * A log whose required repository is gone can no longer activate a successor. The requirement may be relaxed only if
+ * the operator states that this repository will never be used as evidence again. Otherwise, a later recovery that found
+ * the repository but none of this recovery's servers would mistake its newest snapshot for the end of the chain.
  */
 function snapshotRule(
   chain: NonNullable<Reconstruction['chain']>,
@@ -260,8 +267,8 @@ function snapshotRule(
 }
 
 /**
- * Nothing is wrong with this register: nothing at hand is newer, it holds the rebuilt segments at the highest version
- * seen, its last loglet takes appends, and loglets alone would show the same side of a fork.
+ * A register is correct if no available evidence is newer, it holds the rebuilt segments at the highest version seen,
+ * its last loglet accepts appends, and the loglets alone would show the same side of any fork.
  */
 function registerIsRight(rebuilt: Reconstruction, observation: Observation): boolean {
   const before = registerOf(observation, rebuilt.logId);
@@ -279,7 +286,7 @@ function registerIsRight(rebuilt: Reconstruction, observation: Observation): boo
   );
 }
 
-/** The sides of a fork. The file's name has the recovery's own id: nothing else can be there. */
+/** Describes the sides of a fork. The file name contains the recovery id, so it cannot collide with another file. */
 function describeFork(
   { logId, branching, end, isForkedOnServers, chain }: Reconstruction,
   { recoveryId }: Generation,
@@ -314,8 +321,9 @@ function named(info: LogletInfo) {
 }
 
 /**
- * What a plan rests on and what it does, less what may change while a log takes appends. A register that was right when the plan was
- * `reviewed` may have got any later value: logs are trimmed and get new loglets all the time.
+ * Hashes the plan's evidence and decisions, excluding anything that may change while a log accepts appends. A register
+ * that was correct in the `reviewed` plan may have any later value by now, because logs are trimmed and reconfigured
+ * all the time.
  */
 export function fingerprintOf(plan: RebuildPlan, reviewed = plan): string {
   const renewed = new Set(reviewed.logs.flatMap((log) => (log.renewed ? log.logId : [])));

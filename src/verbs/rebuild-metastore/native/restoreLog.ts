@@ -41,10 +41,12 @@ import {
 } from './schema.ts';
 
 /**
- * The steps for one log, behind the fence. Each checks again what it relies on:
+ * The steps for one log, which run after the fence. Each step checks again the facts that it relies on:
  *
- *   - The conclusions about the last loglet and about orphans are made true, by sealing, before they are used.
- *   - The chain is installed by compare-and-set over exactly the planned value, so a concurrent write is never overwritten.
+ *   - The last loglet and the orphans are sealed first, so that the plan's conclusions about them hold before they are
+ *     used.
+ *   - The chain is installed by compare-and-set over exactly the planned value, so a concurrent write is never
+ *     overwritten.
  *   - The snapshot is written before the activation that it guards.
  */
 export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyInput, RestoredLog> {
@@ -78,7 +80,7 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
           )}: the other side takes no more appends. What it took meanwhile is added to the file. Nothing of it is deleted.`,
         run: (input) => sealOtherSide(input, log, written),
       }),
-    // A log whose register is right goes on being reconfigured until the fence, which can leave new orphans.
+    // A log with a correct register can still be reconfigured until the fence is raised, which can leave new orphans.
     (orphans.length > 0 || log.renewed) && {
       name: 'set aside',
       describe: `Seal ${orphans.join(', ') || 'any loglet that is'}${orphans.length > 0 ? ',' : ''} not part of the chain.`,
@@ -133,7 +135,7 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
   };
 }
 
-/** The newest snapshot, read again behind the repository's fence, must be the one that was planned on. */
+/** Fences the repository and reads the newest snapshot again. Its last loglet must be the one that the plan expects. */
 async function fenceRepository({ cluster, plan }: ApplyInput, log: LogPlan): Promise<void> {
   if (cluster.snapshots === undefined)
     throw new DrError('E_REPOSITORY_UNAVAILABLE', {
@@ -152,7 +154,10 @@ async function fenceRepository({ cluster, plan }: ApplyInput, log: LogPlan): Pro
 
 const MOST_TRIES = 5;
 
-/** Into an empty register, or over exactly the value that the plan was made from. Answers with what it holds now. */
+/**
+ * Writes the chain into an empty register, or over exactly the value on which the plan was based. Returns the
+ * register's new value.
+ */
 async function install({ into }: ApplyInput, log: LogPlan): Promise<Chain> {
   const { chain: planned } = log;
   if (planned === undefined) throw new Error(`log ${log.logId} is to be installed and has no chain`);
@@ -165,15 +170,16 @@ async function install({ into }: ApplyInput, log: LogPlan): Promise<Chain> {
       throw error;
     });
     if (outcome === 'installed') return chain;
-    // Our own write may be what is there: a lost reply, or a run that was killed right after it.
+    // The register may hold our own write, if the reply was lost or an earlier run was killed right after writing.
     current = await into.get(log.logId);
     if (current !== undefined && chainDigest(current) === chainDigest(chain)) return chain;
-    // A write whose answer was lost may not have come to the register yet: as long as nothing else did, it is tried again.
+    // A write with an unknown outcome may not have reached the register yet. Retry as long as the register is
+    // unchanged.
     if (outcome === 'unknown' && (current && chainDigest(current)) === expected?.digest) continue;
     if (current === undefined || log.renewed !== true || !isTrimOf(planned, current)) break;
-    // A run that was killed right after it wrote this.
+    // An earlier run wrote this value and was killed right afterwards.
     if (sameGeneration(current.generation, planned.generation)) return current;
-    // Nobody but a trim gets past the fence: its register moves first, and the servers refuse the rest.
+    // Only a trim can get past the fence, because it changes the register first. The servers refuse the rest of it.
     const version = planned.version + current.version - (log.registerBefore?.version ?? 0);
     chain = { ...current, generation: planned.generation, version, generationStart: version, frozen: true };
     expected = identityOf(current);
@@ -184,7 +190,7 @@ async function install({ into }: ApplyInput, log: LogPlan): Promise<Chain> {
   });
 }
 
-/** Whether the old control plane has changed nothing but where the log begins. */
+/** Whether the old control plane has changed nothing except the start of the log. */
 function isTrimOf({ generation, segments }: Chain, current: Chain): boolean {
   const known = new Set(segments.map(({ logletId }) => logletId));
   return (
@@ -194,7 +200,7 @@ function isTrimOf({ generation, segments }: Chain, current: Chain): boolean {
   );
 }
 
-/** Completes an activation that was left half done, under the new version. Appends that go on are not touched. */
+/** Completes a half-finished activation under the new version, without disturbing appends in progress. */
 async function activate({ cluster }: ApplyInput, chain: Chain): Promise<{ chain: Chain; writable: boolean }> {
   const loglet = openLoglet(lastSegment(chain), cluster.logServers);
   const { copies } = await loglet.states();
@@ -208,11 +214,14 @@ export interface ApplyInput extends Applying<RebuildPlan> {
   readonly into: MetaStore;
   /** The same extra evidence that the plan was made from. */
   readonly extra: ExtraEvidence;
-  /** Needed where a side of a fork is chosen: the other one goes into a file. */
+  /** Required if a side of a fork is chosen, because the other side is written to a file. */
   readonly writeLines?: WriteLines;
 }
 
-/** Seals the last loglet on everybody who answers, infers its tail from the sealed copies, and completes it on them. */
+/**
+ * Seals the last loglet on every reachable server, infers its tail from the sealed copies, and repairs those copies up
+ * to the tail.
+ */
 async function sealTip(
   { cluster, plan }: ApplyInput,
   log: LogPlan,
@@ -248,9 +257,10 @@ function lossProven(log: LogPlan, gap: Contradiction): DrError {
 }
 
 /**
- * Seals what is not part of the chain, and makes true what was concluded of it: a loglet that was called never
- * activated must turn out unactivated and empty, and be sealed on a seal quorum, before a register leaves it out. Else
- * a recovery that overtakes this one may activate it, and what this one then wrote would hide what it acknowledges.
+ * Seals the loglets that are not part of the chain, and enforces the plan's conclusions about them. Before a register
+ * leaves out a loglet classed as never activated, the loglet must prove to be unactivated and empty, and be sealed on a
+ * seal quorum. Otherwise a recovery that overtakes this one could activate it, and the chain that this recovery then
+ * wrote would hide its acknowledged entries.
  */
 async function setAside({ cluster, plan }: ApplyInput, log: LogPlan): Promise<void> {
   for (const orphan of log.orphans) {
@@ -287,13 +297,13 @@ function tookAppends(state: LogletState): boolean {
 }
 
 /**
- * The sides of a fork that are not kept (protocol §5). The order, and what it survives:
+ * Handles the sides of a fork that are not kept (protocol §5), in this order:
  *
- *   1. write   their entries to a file, before anything is changed: where that fails, nothing has happened.
- *   2. seal    behind the fence: from then on they take no appends.
- *   3. write   the file again if they took entries since, before a register leaves them out.
+ *   1. Write their entries to a file before anything is changed. If this fails, nothing has happened.
+ *   2. Seal them after the fence, so that they accept no more appends.
+ *   3. Write the file again if they have accepted entries in the meantime, before a register leaves them out.
  *
- * Nothing of them is deleted. The file's name belongs to this plan alone, so a run that was killed writes it again.
+ * None of their data is deleted. The file name is unique to this plan, so a killed run can safely write the file again.
  */
 export function otherSideStep(log: LogPlan, written: StepResult<WrittenFile>): Step<ApplyInput> {
   return written.from({
@@ -336,7 +346,7 @@ async function write(
   return { file, ...written, loglets: loglets.map(({ logletId, to }) => ({ logletId, to })) };
 }
 
-/** Those that do not answer may still take appends for clients of the other side, until they return and are fenced. */
+/** Unreachable servers may still accept appends from clients of the other side, until they return and are fenced. */
 async function seal(
   { cluster, plan }: ApplyInput,
   logId: LogId,

@@ -30,7 +30,7 @@ const plannedSegmentSchema = z.strictObject({
   underReplicated: z.boolean(),
   evidence: z.array(z.string()),
   missing: z.array(intervalSchema),
-  /** Silent servers of the nodeset, any of which may still hold what is missing. */
+  /** The unreachable servers of the nodeset, any of which may still hold the missing entries. */
   wouldReturn: z.array(serverIdSchema),
 });
 
@@ -38,15 +38,17 @@ const logPlanSchema = z.strictObject({
   logId: logIdSchema,
   verdict: z.enum(['proven', 'unproven', 'contradiction']),
   /**
-   * `install`: the chain goes into the register. `nothing to do`: the register is right. `nothing left`: nobody who answers has a
-   * loglet of it that was installed, and its register stays empty. `refuse`: see `problems`. `left out`: the same, and the other logs
-   * are rebuilt without it.
+   *   - `install`: the chain is written to the register.
+   *   - `nothing to do`: the register is correct.
+   *   - `nothing left`: no reachable server has an installed loglet of this log, and its register stays empty.
+   *   - `refuse`: the log cannot be rebuilt; see `problems`.
+   *   - `left out`: like `refuse`, but the other logs are rebuilt without it.
    */
   decision: z.enum(['install', 'nothing to do', 'nothing left', 'left out', 'refuse']),
   version: versionSchema,
   segments: z.array(plannedSegmentSchema),
   lastSegment: z.enum(['active', 'sealed', 'unsealable', 'none']),
-  /** What shows that the last loglet found is the last one. */
+  /** The proof that no loglet follows the last one found. */
   endProof: z.enum(['unsealed on a commit quorum', 'repository fence', 'no host', 'none']),
   trimPoint: positionSchema,
   loss: z.strictObject({
@@ -63,37 +65,48 @@ const logPlanSchema = z.strictObject({
       wouldSettle: serverSets,
     }),
   ),
-  /** Sets of servers; the answers of all of one set would settle a problem. */
+  /** Sets of servers. A problem would be settled if all servers of one set answered. */
   wouldSettle: serverSets,
-  /** What this recovery changes beside the register's place: whole sentences. */
+  /** Complete sentences that describe what this recovery changes besides restoring the register. */
   changes: z.array(z.string()),
-  /** The repository that the log requires, where it was not found: `--repository-destroyed` lets the log go on. */
+  /**
+   * The id of the log's required repository, if it was not found. `--repository-destroyed` lets the log continue
+   * without it.
+   */
   repositoryMissing: z.uuid().exactOptional(),
-  /** Flags without which this log is not applied. */
+  /** The flags that are required to apply the plan for this log. */
   needs: z.array(z.string()),
   orphans: z.array(
     z.strictObject({
       logletId: logletIdSchema,
       servers: z.array(serverIdSchema),
       /**
-       * `never activated`: its responders are a seal quorum and none of them has a mark. `ruled out`: another loglet
-       * is in its place, or the repository shows that it never took entries. `undecided`: left out by consent only.
+       *   - `never activated`: the servers that answered form a seal quorum, and none of them has a sign of activation.
+       *   - `ruled out`: another loglet has its place in the chain, or the repository shows that it never accepted
+       *     entries.
+       *   - `undecided`: it is left out only because the operator consented.
        */
       because: z.enum(['never activated', 'ruled out', 'undecided']),
     }),
   ),
   sides: z.array(sideSchema),
-  /** Where the entries of the sides that are not kept are written before anything is changed. */
+  /** The file to which the entries of the discarded sides are written, before anything is changed. */
   setAsideIn: z.string().exactOptional(),
-  /** Its last loglet takes appends, and gets a successor all the same: it was asked for, or loglets must show which side was kept. */
+  /**
+   * The last loglet accepts appends but still gets a successor, because the operator asked for one or because the
+   * loglets must record which side of a fork was kept.
+   */
   extend: z.literal(true).exactOptional(),
-  /** Installed once, then left out by a later recovery: their entries are kept and not served. */
+  /** Loglets that were once installed, and that a later recovery left out. Their entries are kept but not served. */
   abandoned: z.array(z.strictObject({ logletId: logletIdSchema, servers: z.array(serverIdSchema) })),
-  /** Its register is right, and only gets the new generation: over whatever value it has by then, if that continues this one. */
+  /**
+   * The register is correct and only gets the new generation. Its value at apply time is overwritten, provided that it
+   * continues the planned value.
+   */
   renewed: z.literal(true).exactOptional(),
-  /** What the register held when this was planned; it must hold exactly that when it is applied. */
+  /** The register's value at planning time. It must hold exactly this value when the plan is applied. */
   registerBefore: chainIdentitySchema.nullable(),
-  /** What the register will hold. */
+  /** The chain that the register will hold. */
   chain: chainSchema.exactOptional(),
 });
 
@@ -103,9 +116,9 @@ export const planSchema = z.strictObject({
   planId: planHead.planId,
   cluster: planHead.cluster,
   generation: generationSchema,
-  /** Whether the evidence was taken behind this generation's fence. */
+  /** Whether the evidence was collected after this generation's fence was raised. */
   fenced: z.boolean(),
-  /** Every log that is rebuilt goes on in a new loglet. */
+  /** Every rebuilt log continues in a new loglet. */
   reconfigure: z.literal(true).exactOptional(),
   assumptions: z.array(z.string()),
   consent: z.strictObject({
@@ -113,7 +126,7 @@ export const planSchema = z.strictObject({
     acceptUnproven: z.array(logIdSchema),
     oldMetaStoreDestroyed: z.boolean(),
     repositoryDestroyed: z.boolean(),
-    /** Of forked logs: a loglet of the side that stays. */
+    /** For each forked log, a loglet on the side to keep. */
     chosenSides: z.array(z.strictObject({ logId: logIdSchema, logletId: logletIdSchema })).exactOptional(),
   }),
   servers: z.array(
@@ -136,7 +149,7 @@ export type LogPlan = Frozen<z.infer<typeof logPlanSchema>>;
 export const writtenFileSchema = z.object({
   file: z.string(),
   entries: z.number(),
-  /** Positions that no server gave. */
+  /** The positions that no server could supply. */
   missing: z.array(z.strictObject({ from: positionSchema, to: positionSchema })),
   loglets: z.array(z.strictObject({ logletId: logletIdSchema, to: positionSchema })),
 });
@@ -150,9 +163,9 @@ const restoredLogSchema = z.object({
   version: versionSchema,
   segments: z.number(),
   tail: positionSchema.optional(),
-  /** False when too few servers live to take appends: the log is restored for reading only. */
+  /** False if too few servers are alive to accept appends. The log is then restored read-only. */
   writable: z.boolean(),
-  /** Where the entries of a side are that was not kept. */
+  /** The file that holds the entries of a fork's discarded side. */
   otherSide: writtenFileSchema.optional(),
 });
 export type RestoredLog = Frozen<z.infer<typeof restoredLogSchema>>;

@@ -25,7 +25,7 @@ import type { LogPlan, LogResult, RebuildPlan, WrittenFile } from './schema.ts';
 
 type Segment = LogPlan['segments'][number];
 
-/** A rebuild as the person reads it who has to say yes. */
+/** Formats a rebuild plan for the operator to review. */
 export function rebuildText(plan: RebuildPlan, isVerbose = false): string {
   const title = `Plan ${plan.planId.slice(0, 12)}: rebuild the MetaStore of ${plan.cluster.name} as generation ${describeGeneration(plan.generation)}`;
   return [title, ...rebuildLines(plan, isVerbose)].join('\n');
@@ -80,7 +80,7 @@ function logText(log: LogPlan, isVerbose: boolean): string[] {
   );
 }
 
-/** What is the same for many logs; positions are told one by one. */
+/** Returns a summary that many logs can share. It omits positions, which differ from log to log. */
 function briefText(log: LogPlan): string {
   const { needs, wouldSettle } = log;
   const { gone, silent, unknown } = lossesOf(log);
@@ -122,7 +122,10 @@ function decisionText(log: LogPlan): string {
   }
 }
 
-/** A long chain is told by its ends and by everything in between that is not plainly sealed. */
+/**
+ * For a long chain, shows only the first and last segments, and any others that are not sealed, complete and fully
+ * replicated.
+ */
 function segmentsText(segments: readonly Segment[], isVerbose: boolean): string[] {
   const lines: string[] = [];
   let hidden = 0;
@@ -146,7 +149,7 @@ function segmentsText(segments: readonly Segment[], isVerbose: boolean): string[
 }
 
 function segmentText(segment: Segment, isVerbose: boolean): string[] {
-  // One reason is enough for a person.
+  // One piece of evidence is enough for a reader, unless `--verbose` is set.
   const because = isVerbose ? segment.evidence : segment.evidence.slice(0, 1);
   const until = segment.end === undefined ? 'on' : `to ${segment.end}`;
   const others = segment.wouldReturn.length > 0 ? `; ${names(segment.wouldReturn)} may have it` : '';
@@ -173,7 +176,7 @@ function endText(log: LogPlan): string[] {
   return log.segments.length === 0 ? [] : [`  ${words[log.endProof]}`];
 }
 
-/** What is on nobody who answers: gone, on silent servers, or not known. */
+/** Classifies the positions that no reachable server holds: lost, possibly held by unreachable servers, or unknown. */
 function lossesOf({ loss, segments }: LogPlan) {
   const mayReturn = ended(
     segments.flatMap(({ missing, wouldReturn }) => (wouldReturn.length > 0 ? missing : [])),
@@ -213,7 +216,8 @@ export function nextForRebuild({ logs, consent }: RebuildPlan, typed: Typed): Ad
   const forked = logs.find((log) => log.problems.some(({ kind }) => kind === 'fork'));
   const [side] = forked?.sides ?? [];
   if (forked !== undefined && side !== undefined) {
-    // One command chooses for all logs. Without the earlier choices it would ask for them again.
+    // A single command must choose the sides for all logs, so repeat the earlier choices. Otherwise it would ask for
+    // them again.
     const earlier = (consent.chosenSides ?? []).filter(({ logId }) => logId !== forked.logId);
     const sides = [...earlier, { logId: forked.logId, logletId: side.logletId }]
       .map(({ logId, logletId }) => `${logId}=${logletId}`)
@@ -228,7 +232,7 @@ export function nextForRebuild({ logs, consent }: RebuildPlan, typed: Typed): Ad
     : `bring back what would settle it, or accept what is named above: \`${sameCommand(typed, ...needs, '--apply')}\``;
 }
 
-/** What became of it. */
+/** Formats the result of a rebuild. */
 export function restoredText(plan: RebuildPlan, results: readonly LogResult[]): string {
   const open = [
     ...results.filter((log) => 'failed' in log),
@@ -242,13 +246,13 @@ export function restoredText(plan: RebuildPlan, results: readonly LogResult[]): 
   ].join('\n');
 }
 
-/** Log by log, also those that are not rebuilt, with the command that says why. */
+/** Formats the result for each log. A log that was not rebuilt is listed with the command that explains why. */
 export function resultLines({ logs }: RebuildPlan, results: readonly LogResult[]): string[] {
   const isShort = results.length > MOST_IN_FULL;
   const again = '`vlog-dr rebuild-metastore --from-loglets` says what it needs.';
   const restored = results.map((log) => {
     if ('failed' in log) return { logId: log.logId, text: `NOT FINISHED. ${log.failed.message} ${again}` };
-    // Servers may be missing for a new segment, or the repository that the log requires.
+    // A log is read-only if too few servers are available for a new segment, or if its required repository is missing.
     const state = log.writable
       ? 'takes appends'
       : 'READ ONLY, without a new segment: `vlog-dr assess` says what is missing';
@@ -273,7 +277,7 @@ export function nextAfterRebuild({ logs, consent }: RebuildPlan): string {
     : '`vlog-dr verify`, and `vlog-dr fence` when silent servers return.';
 }
 
-/** Both sides of a fork: enough to decide which one an application has read and acted on. */
+/** Describes the sides of a fork in enough detail to decide which one the application has read and acted on. */
 function sidesText({ logId, sides, setAsideIn }: LogPlan): string[] {
   return sides.flatMap((side, index) =>
     listOf(
@@ -285,7 +289,7 @@ function sidesText({ logId, sides, setAsideIn }: LogPlan): string[] {
   );
 }
 
-/** What became of the side that was not kept, and how its entries get into the log again. */
+/** Describes what happened to the discarded side, and how to append its entries to the log again. */
 function otherSideText(logId: LogId, written: WrittenFile | undefined): string[] {
   if (written === undefined) return [];
   const { file, entries, missing } = written;

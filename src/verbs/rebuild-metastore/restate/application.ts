@@ -100,11 +100,11 @@ function describeStuck(id: string, target: string, reason: string): StuckInvocat
 }
 
 /**
- * A call whose request or response was in the lost records waits for ever. If the callee has completed, its result is sent again.
- * If the callee is gone, it is unknown whether it ran, so the decision is left to the operator.
+ * A call whose request or response was in the lost records waits forever. If the callee has completed, its result is
+ * sent again. If the callee is gone, there is no way to know whether it ran, so the decision is left to the operator.
  *
- * Calls of live traffic look the same for a moment. Flushing the outboxes before each query separates them: afterwards a callee
- * that is missing was never started, and a response that is missing was never sent.
+ * Calls from live traffic briefly look the same. Flushing the outboxes before each query tells them apart: after a
+ * flush, a missing callee was never started, and a missing response was never sent.
  */
 async function settleCalls(
   messaging: Messaging,
@@ -131,7 +131,7 @@ async function settleCalls(
   return { resent: completed.length, unanswered: orphans.filter(({ calleeId }) => !statuses.has(calleeId)) };
 }
 
-/** Waits until every message that is under way between the partitions of these calls, in one direction, has been applied. */
+/** Waits until every in-flight message between the partitions of these calls, in one direction, has been applied. */
 async function flush(
   messaging: Messaging,
   calls: readonly PendingCall[],

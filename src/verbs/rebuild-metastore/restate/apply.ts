@@ -25,10 +25,12 @@ import { type RegistersApplied, restartSteps, settleSteps } from './settle.ts';
 import { describeFill, fillSteps, prepareStoreSteps } from './write.ts';
 
 /**
- * Writes a reviewed set of registers. The values may exist only in the memory of a node that is stopped next, so they are first saved in
- * a file of the run, and nodes that outlive lost ones first flush their partitions. A killed run resumes from that file.
+ * Writes a reviewed set of registers. The values may exist only in the memory of a node that is about to be stopped, so
+ * they are first saved to a file that belongs to the run. If nodes are given up, the surviving nodes first flush their
+ * partitions. A killed run resumes from that file.
  *
- * The first step plans again, and the cluster may have moved on. Steps that the new plan can call for are listed as "if needed".
+ * The first step plans again, because the cluster may have changed. Steps that the new plan might require are listed as
+ * "if needed".
  */
 export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersApplyInput, RegistersApplied> {
   const saved = new StepResult<SavedRebuild>(savedStepSchema);
@@ -47,7 +49,9 @@ export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersA
   };
 }
 
-/** Writes the registers into the store that the cluster has. A cluster that gives up nodes may be inspected first. */
+/**
+ * Writes the registers into the cluster's existing store. If nodes are given up, the cluster may be inspected first.
+ */
 function inPlaceSteps(
   plan: Draft<RegistersPlan>,
   saved: StepResult<SavedRebuild>,
@@ -58,7 +62,7 @@ function inPlaceSteps(
   let wasInspected = mustInspect;
   const inspectOrPrepare = (): Steps<RegistersApplyInput> => {
     if (mustInspect) return inspectionSteps(plan, saved);
-    // An inspection replaces the plan in `kept`, so the decision is remembered.
+    // An inspection replaces the plan in `saved`, so remember the decision.
     const isInspected = (): boolean => {
       wasInspected ||= saved.value.plan.inspection !== undefined;
       return wasInspected;
@@ -88,8 +92,8 @@ function inPlaceSteps(
         givesUpNodes || fillers > 0n
           ? `Store about ${fillers} records that have no effect after the ends of the shortened logs. They advance each partition's sequence numbers, so that other partitions do not drop its new messages as duplicates.`
           : undefined,
-      // An inspected partition reads its old loglet up to the seal that held the log. With the lost nodes disabled, it could repair
-      // that loglet and read past the new end. So they are disabled only after the restart.
+      // An inspected partition reads its old loglet up to the seal that held the log. If the lost nodes were disabled,
+      // it could repair that loglet and read past the new end. They are therefore disabled only after the restart.
       postponed: () => (wasInspected ? NODES : undefined),
     }),
     ...restartSteps(plan, ' as written', whyRestarted(plan), isRestarted),

@@ -33,7 +33,9 @@ interface RebuildRequest {
   readonly newEtcd?: NewEtcd | undefined;
 }
 
-/** `rebuild-metastore` and `force-new-cluster`: all registers of a Restate cluster, from whatever is left that knows of them. */
+/**
+ * `rebuild-metastore` and `force-new-cluster`: rebuilds all registers of a Restate cluster from the surviving evidence.
+ */
 export async function rebuildRegisters(
   app: PlanApp,
   connection: RestateConnection,
@@ -66,7 +68,7 @@ export async function rebuildRegisters(
   return finishPlan(app, connection, { plan, evidence, kind: registersKind }, options);
 }
 
-/** Evidence that only clusters of our own have: a flag without effect would be a wrong hope. */
+/** Rejects the flags that apply only to native clusters. Silently ignoring them would mislead the operator. */
 function refuseOthers(options: Options): void {
   if (options.flag('reconfigure'))
     throw usageError('--reconfigure is not for Restate: its nodes reconfigure their logs themselves.');
@@ -84,7 +86,7 @@ function refuseOthers(options: Options): void {
 export const registersKind: PlanKind<RegistersPlan> = {
   steps: registersSteps,
   text: (plan, { isVerbose }) => registersText(plan, isVerbose),
-  // What survived and cannot be used is to be heard of before saying yes.
+  // The operator should learn about an unusable etcd survivor before confirming.
   exitCode: (plan) =>
     isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,
   refuseUnlessApplicable,
@@ -98,7 +100,7 @@ export const registersKind: PlanKind<RegistersPlan> = {
       applied.missing.length === 0 &&
       !needsAttention(applied);
     return {
-      // What was written, and lost, not what was foreseen.
+      // Report what was actually written and lost, rather than what the reviewed plan predicted.
       results: { registers: done.registers, logs: done.logs, ...applied },
       text: writtenText(done, applied),
       next: applied.results.every(({ writable }) => writable)
@@ -129,7 +131,7 @@ function refuseUnlessApplicable(plan: RegistersPlan): void {
   refuseByDecision(plan);
 }
 
-/** A rebuild of registers that are only good together, as the person reads it who has to say yes. */
+/** Formats a plan to rebuild Restate's set of registers, for the operator to review. */
 function registersText(plan: RegistersPlan, isVerbose: boolean): string {
   const isInFull = isVerbose || plan.logs.length <= MOST_IN_FULL;
   return [
@@ -149,7 +151,7 @@ function registersText(plan: RegistersPlan, isVerbose: boolean): string {
   ].join('\n');
 }
 
-/** Logs can be proven while services are missing: one word must not cover both. */
+/** The logs can be proven while services are missing, so the text reports the two separately. */
 function verdictText({ verdict, unknowns }: RegistersPlan): string {
   const word = verdict.toUpperCase();
   return unknowns.some(({ mayBeMissing }) => mayBeMissing) ? `logs ${word}, SERVICES MAY BE MISSING` : word;
@@ -166,7 +168,7 @@ function storeText({ store }: RegistersPlan): string {
   return `${STORES[store.kind]} ${words[store.state]}`;
 }
 
-/** What is left of an etcd that is made anew. */
+/** Describes the members and survivors of an etcd that is being replaced. */
 function etcdText({ newEtcd }: RegistersPlan): string[] {
   if (newEtcd === undefined) return [];
   const members = newEtcd.members.map(
@@ -187,7 +189,7 @@ function nodesText({ nodes }: RegistersPlan): string[] {
   });
 }
 
-/** Each partition has an epoch; most are raised to the same version. */
+/** Groups the epoch registers into shared lines. Each partition has one, and most are raised to the same version. */
 function epochsTogether(registers: RegistersPlan['registers']): string[] {
   const isEpoch = ({ key }: { readonly key: string }) => key.startsWith(EPOCH_PREFIX);
   const epochs = registers.filter(isEpoch).map((register) => ({
@@ -197,7 +199,7 @@ function epochsTogether(registers: RegistersPlan['registers']): string[] {
   return [...registers.filter((one) => !isEpoch(one)).map(registerText), ...byLogs(epochs, '  ')];
 }
 
-/** A log with nothing to say yes to is told with its like; `--verbose` has the segments and positions of each. */
+/** Logs that need no consent share a line with similar logs. `--verbose` shows the segments and positions of each. */
 function plainTogether(logs: readonly RestateLogPlan[]): string[] {
   const isPlain = ({ verdict, loss }: RestateLogPlan) => verdict === 'proven' && loss.lost.length === 0;
   const plain = logs.filter(isPlain).map(({ logId, verdict, lastSegment, completed, loss }) => ({
@@ -223,7 +225,7 @@ function versionText({ version, from, action, before }: RegistersPlan['registers
   return action === 'keep' ? `version ${version} is right` : `version ${version} from ${from} (${was})`;
 }
 
-/** Of many logs without their segments. */
+/** If there are many logs, the caller passes no `segments` to keep the output short. */
 function logText(log: RestateLogPlan, segments = log.segments): string[] {
   const completed = log.completed > 0 ? `, ${log.completed} of them found on the log-servers` : '';
   return listOf(

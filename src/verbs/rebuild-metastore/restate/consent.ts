@@ -13,10 +13,10 @@ import type { NewEtcd, PlannedRegister, RestateLogPlan } from './schema.ts';
 
 export interface RegistersConsent {
   readonly acceptLoss: ReadonlySet<string>;
-  /** Logs, and `cluster` for what is guessed of registers that no log-server knows. */
+  /** Log ids, and `cluster` for guesses about registers that the log-servers know nothing about. */
   readonly acceptUnproven: ReadonlySet<string>;
   readonly oldMetaStoreDestroyed: boolean;
-  /** Nodes, by their names. */
+  /** The names of the nodes that are declared lost. */
   readonly lost?: ReadonlySet<string>;
 }
 
@@ -39,7 +39,7 @@ export function consentNeeded(
   return needs;
 }
 
-/** Each node that the cluster goes on without is declared lost by its name. */
+/** Returns the nodes that the cluster will continue without. The operator must declare each of them lost by name. */
 function lostByName({ evidence }: RestateObservation, { nodes }: RebuiltSet): string[] {
   if (evidence.stated.lost === undefined) return [];
   const copy = newestCopy(NODES, evidence.sets)?.set.nodes;
@@ -49,7 +49,10 @@ function lostByName({ evidence }: RestateObservation, { nodes }: RebuiltSet): st
   );
 }
 
-/** Silent nodes that held a majority of the lost store: back with its data, they would be a second control plane. */
+/**
+ * Whether the unreachable nodes held a majority of the lost store. If they returned with their data, they would form a
+ * second control plane.
+ */
 function oldStoreCouldReturn(
   { nodes }: RebuiltSet,
   { store, nodes: answers, evidence }: RestateObservation,
@@ -61,12 +64,12 @@ function oldStoreCouldReturn(
       answer.kind === 'answered' ? [nodeIdAt(evidence, nodes, address)] : [],
     ),
   );
-  // Those that were declared lost never come back: the operator has said so.
+  // Ignore the nodes that were declared lost, because the operator has stated that they will never return.
   const silent = members.filter(({ id, storageState }) => storageState !== 'disabled' && !answering.has(id));
   return members.length > 0 && silent.length > members.length / 2;
 }
 
-/** `all` is of every log, and not of what is guessed for the cluster. A node goes by its name or its id. */
+/** `all` covers every log, but not the guesses for the cluster. A node can be given by its name or its id. */
 export function isGiven(
   flag: string,
   { acceptLoss, acceptUnproven, lost, oldMetaStoreDestroyed }: RegistersConsent,
@@ -81,7 +84,7 @@ export function isGiven(
   return oldMetaStoreDestroyed;
 }
 
-/** One log of a rebuilt set, for people and for `--json`. */
+/** Describes one log of a rebuilt set, for the text output and for `--json`. */
 export function describeLog(log: RebuiltLog, registers: readonly PlannedRegister[]): RestateLogPlan {
   return {
     logId: logIdOf(log),

@@ -2,7 +2,10 @@ import type { EtcdRemains, FoundSet } from '../../../engines/survivors.ts';
 import { describeMember, describeSurvivor, placeMembers } from '../etcd/plan.ts';
 import type { NewEtcd } from './schema.ts';
 
-/** How an etcd with a majority is made of what is left of one. `undefined`: it has one, and all its members. */
+/**
+ * Plans how to create an etcd with a majority from the remains of the old one. Returns `undefined` if the etcd already
+ * has a majority and no member needs to be added.
+ */
 export function planNewEtcd(
   remains: EtcdRemains,
   { growTo, token }: { readonly growTo: number; readonly token: string },
@@ -25,7 +28,7 @@ function versionsIn({ contents }: FoundSet): Record<string, number> {
   return Object.fromEntries([...(contents?.registers ?? [])].map(([key, { version }]) => [key, version]));
 }
 
-/** What the plan rests on, printed with it. */
+/** Returns the assumptions on which the plan depends. They are printed with the plan. */
 export function etcdAssumptions({ start }: NewEtcd): string[] {
   if (start === 'running') return [];
   return [

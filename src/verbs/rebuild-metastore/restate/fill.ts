@@ -14,7 +14,10 @@ import { chainsVersion } from './plan.ts';
 import { liveNodes, type RegistersApplyInput } from './replan.ts';
 import type { RegistersPlan, RestateLogResult } from './schema.ts';
 
-/** A booting node that finds one address of its list dead stops, and a live one fails every other change. */
+/**
+ * Requires every etcd member to be reachable. If one address in a node's list is dead, a starting node exits, and a
+ * running node fails every second change.
+ */
 export async function assertAllReachable(store: RegisterStore): Promise<void> {
   const { members } = await store.health();
   const silent = members.filter(({ state }) => state !== 'ok');
@@ -31,12 +34,13 @@ interface Filling {
   readonly clock: Clock;
 }
 
-/** A controller that cannot be asked to read the epochs does so by itself every 30 seconds. */
+/** If a controller cannot be asked to reread the epochs, it does so by itself every 30 seconds. */
 const REREAD_MS = 40_000;
 
 /**
- * Live nodes may have moved a partition through the emptied store, under a version that its log has for other members. A node that
- * reads this in the log stops itself. So they must know the raised versions before the other registers let more nodes join.
+ * Running nodes may have moved a partition through the emptied store, under a version that the partition's log already
+ * uses for a different replica set. A node that reads such a conflict in the log stops itself. The running nodes must
+ * therefore learn the raised versions before the other registers let more nodes join.
  */
 export async function replaceEpochsOfNodes(
   cluster: RestateCluster,
@@ -61,13 +65,14 @@ function isEmpty({ registers }: RegistersPlan): boolean {
   return registers.every(({ before }) => before === null);
 }
 
-/** A store that was provisioned a moment ago has no leader yet, and nodes still forward to where the old one was. */
+/** A newly provisioned store has no leader yet, and nodes still forward requests to the old leader. */
 const FILL_MS = 60_000;
 export const TRY_AGAIN_MS = 250;
 
 /**
- * Into an empty store as a whole; else register by register, each over exactly what the plan was made from. Tried again
- * while the store cannot be reached or does not say what became of a write: each write finds its own work.
+ * Fills an empty store with the whole set. Otherwise it writes one register at a time, each over exactly the value on
+ * which the plan was based. It retries while the store is unreachable or a write's outcome is unknown. Retrying is
+ * safe, because each write recognizes its own earlier result.
  */
 export async function fillStore(store: RegisterStore, { plan, values, clock }: Filling): Promise<void> {
   const fill = () => (isEmpty(plan) ? store.fill(values) : replaceAll(store, plan, values));
@@ -80,7 +85,7 @@ export async function fillStore(store: RegisterStore, { plan, values, clock }: F
   }
 }
 
-/** Each over exactly what was seen there. */
+/** Writes each register by compare-and-set over exactly the version that the plan observed. */
 export async function replaceAll(
   store: RegisterStore,
   plan: Pick<RegistersPlan, 'registers'>,
@@ -91,10 +96,11 @@ export async function replaceAll(
     if (action !== 'write') continue;
     const epoch = epochIn(key, value);
     let put = await store.compareAndSet(key, before ?? undefined, value);
-    // Leaders are elected all along, and each election writes an epoch: of two, the later one stands, whoever wrote it.
+    // Leader elections continue meanwhile, and each one writes an epoch. The later of two epochs wins, regardless of
+    // who wrote it.
     while (put.outcome === 'conflict' && epoch > epochIn(key, put.current))
       put = await store.compareAndSet(key, put.current?.version, value);
-    // Our own write may be what is there: an answer that was lost, or a run that was killed right after it.
+    // The register may hold our own write, if the reply was lost or an earlier run was killed right after writing.
     if (put.outcome === 'installed' || sameRegister(put.current, value)) continue;
     if (epochIn(key, put.current) > 0n) continue;
     throw new DrError('E_REGISTER_TAKEN', {
@@ -104,7 +110,7 @@ export async function replaceAll(
   }
 }
 
-/** 0 where it is none. */
+/** Returns 0 if the register is not an epoch register, or has no readable value. */
 function epochIn(key: string, value: RegisterValue | undefined): bigint {
   return decodedEpoch(key, value)?.epoch ?? 0n;
 }
@@ -115,7 +121,10 @@ function decodedEpoch(key: string, value: RegisterValue | undefined): PartitionE
   return decoded.ok ? decoded.value : undefined;
 }
 
-/** Until each of these, and at least one node, waits for a store to be provisioned. One that waits is enough to go on. */
+/**
+ * Waits until every started node, and at least one node overall, is waiting for a store to be provisioned. After the
+ * timeout, one waiting node is enough to continue.
+ */
 export async function awaitWaiting(
   input: RegistersApplyInput,
   started: readonly NodeLocation[],
@@ -134,8 +143,9 @@ export async function awaitWaiting(
 }
 
 /**
- * Until every node that answered when it was planned has joined, with chains of this version and all other registers that it keeps a
- * copy of: one that it cannot read is as good as lost. Answers who did not.
+ * Waits until every node that answered at planning time has joined, with the wanted version of the chains and the
+ * planned version of every other register that it caches. A register that a node cannot read is as good as lost.
+ * Returns the nodes that did not join.
  */
 export async function awaitJoined(
   input: RegistersApplyInput,
@@ -150,8 +160,9 @@ export async function awaitJoined(
 }
 
 /**
- * Each log's tail as the cluster itself finds it now. `writable`: it is open, and the partition that lives on it answers a call. A
- * listed leader is not enough: one with an epoch of before is active, writes, and is passed over.
+ * Returns each log's tail as the cluster itself finds it now. `writable` means that the log is open and that its
+ * partition answers a call. A listed leader is not enough: a leader with an outdated epoch is active and writes, but
+ * its partition skips its records.
  */
 export async function findTails(input: RegistersApplyInput, patienceMs: number): Promise<RestateLogResult[]> {
   const version = chainsVersion(input.plan);

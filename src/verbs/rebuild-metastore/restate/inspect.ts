@@ -19,16 +19,16 @@ import { type RegistersPlan, savedStepSchema } from './schema.ts';
 import { fillSteps, prepareStoreSteps } from './write.ts';
 
 /**
- * Brings the cluster up with its shortened logs held (see `core/restate/inspection.ts`), waits until the surviving workers show their
- * state, and plans again into `kept`. The new plan gives up no more than the reviewed one.
+ * Starts the cluster with its shortened logs held (see `core/restate/inspection.ts`), waits until the surviving workers
+ * report their state, and plans again into `saved`. The new plan gives up no more than the reviewed one.
  */
 export function inspectionSteps(
   plan: Draft<RegistersPlan>,
   saved: StepResult<SavedRebuild>,
 ): Step<RegistersApplyInput>[] {
   const holding = new StepResult<SavedRebuild>(savedStepSchema);
-  // A controller remembers whom it has made a leader, even if the election is frozen. So all survivors have to be down at once,
-  // unless setting their parts of the store aside has already seen to that.
+  // A controller remembers the leaders that it has chosen, even if elections are frozen. All survivors must therefore
+  // be down at the same time, unless moving their parts of the store aside has already ensured that.
   const stopped = liveNodes(plan).every(({ setAside }) => setAside) ? [] : liveNodes(plan);
   const partitions = plan.inspection?.partitions ?? [];
   const steps: Step<RegistersApplyInput>[] = [
@@ -80,7 +80,8 @@ export function inspectionSteps(
 
 function planAgain(input: SavedInput): Promise<SavedRebuild> {
   const { clock, extra, plan } = input;
-  // The final registers must be above those of the inspection, and must not run ahead of the clock.
+  // The versions of the final registers must be higher than those of the inspection, and must not run ahead of the
+  // clock.
   const stated = { ...plan.stated, plannedAt: Math.floor(clock.now() / 1_000) };
   const reviewed = { ...plan, stated, store: { kind: plan.store.kind, state: 'serves' as const } };
   return replanAndSave(
@@ -89,7 +90,7 @@ function planAgain(input: SavedInput): Promise<SavedRebuild> {
   );
 }
 
-/** A worker may have to download a snapshot first. A partition that keeps failing never shows a state. */
+/** A worker may have to download a snapshot first. A partition that keeps failing never reports a state. */
 const STATE_MS = 5 * 60_000;
 const POLL_MS = 250;
 
@@ -97,7 +98,7 @@ async function awaitState(input: SavedInput): Promise<void> {
   const { deps, clock, keep, keptAs } = input;
   const { cluster } = deps;
   const { epochs, chains } = decodeSet('store', 'the run', await keep.load(keptAs)).set;
-  // A worker whose state is below the trim point shows it for a moment, and then replaces it with a snapshot.
+  // A worker whose state is below the trim point reports that state briefly, and then replaces it with a snapshot.
   const trimmed =
     (await cluster.snapshotRepository()) === 'none' ? undefined : await findTrimPoints(input, chains);
   const isFinal = ({ partitionId, replay, appliedLsn, broken }: ReplicaStatus): boolean =>

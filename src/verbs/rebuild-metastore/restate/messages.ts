@@ -61,7 +61,7 @@ export async function storeFillers(input: SavedInput): Promise<void> {
           firstOffset += BigInt(records.length);
         }
       } catch (error) {
-        // An interrupted run has sealed the loglet, which it does only after storing everything.
+        // An interrupted run has already sealed the loglet, and it seals only after storing everything.
         if (isPortError(error, 'conflict')) continue;
         throw error;
       }
@@ -180,7 +180,7 @@ export async function removeProbes(messaging: Messaging): Promise<void> {
   }
 }
 
-/** Appends through the partition's current leader. Every record that a recovery writes may be appended twice. */
+/** Appends through the partition's current leader. Every record that a recovery writes is safe to append twice. */
 export async function append(
   { deps, clock, plan }: Messaging,
   partition: Partition,

@@ -16,7 +16,10 @@ import { describeFill } from './write.ts';
 type NewEtcdApply = SavedInput &
   EtcdContext<RegisterStore> & { readonly admin: RegisterStoreAdmin; readonly made: NewEtcd };
 
-/** Makes an etcd with a majority again. The nodes live through it on their caches, and see either none of its registers or all. */
+/**
+ * Creates an etcd with a majority again. The nodes keep running on their caches meanwhile, and see either all of its
+ * registers or none.
+ */
 export function etcdSteps(
   plan: Draft<RegistersPlan>,
   made: NewEtcd,
@@ -55,10 +58,10 @@ export function etcdSteps(
   return [{ inner: steps, run }];
 }
 
-/** What the plan was made from must still be what survives. */
+/** Copies the survivors, and checks that they still hold the registers on which the plan was based. */
 async function copySurvivors({ admin, made, journal }: NewEtcdApply): Promise<void> {
   for (const { origin, name, registers, engine } of made.survivors) {
-    // Nothing of it could be read when this was planned: nothing rests on it.
+    // This survivor was unreadable at planning time, so the plan does not depend on it.
     if (engine === undefined) continue;
     const found = await admin.read({ origin, name }, { runId: journal.runId });
     const version = found.registers.get(CHAINS)?.version;

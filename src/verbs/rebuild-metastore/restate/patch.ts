@@ -9,7 +9,7 @@ import { retry } from '../../../system/retry.ts';
 import type { SavedInput } from './replan.ts';
 import type { FeatureCheck } from './schema.ts';
 
-/** Disables the nodes that the run's own nodes configuration has disabled. */
+/** Disables the nodes that are marked as disabled in the nodes configuration that this run saved. */
 export async function disableLostNodes(input: SavedInput): Promise<void> {
   const planned = (await input.keep.load(input.keptAs)).get(NODES);
   const decoded = planned && decodeNodes(planned.bytes);

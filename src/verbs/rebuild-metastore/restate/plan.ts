@@ -22,19 +22,22 @@ export interface RegistersPlanInput {
   readonly observation: RestateObservation;
   readonly consent: RegistersConsent;
   readonly stated: RestateExtra['stated'];
-  /** The etcd is made anew of what is left of it. */
+  /** Set if a new etcd is created from the remains of the old one. */
   readonly newEtcd?: NewEtcd;
   /** Plan the registers of the inspection instead of the final ones. */
   readonly isInspection?: boolean;
 }
 
-/** A plan, and the values that it is about: these stay out of it, they may hold what services keep secret. */
+/**
+ * A plan and its register values. The values are kept out of the plan, because they may contain the secrets of
+ * services.
+ */
 interface PlannedSet {
   readonly plan: Draft<RegistersPlan>;
   readonly values: RegisterSet;
 }
 
-/** What it takes to have all registers right again. Pure: the same evidence gives the same plan. */
+/** Plans the steps that make all registers correct again. Pure: the same evidence gives the same plan. */
 export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const { observation, command, consent, stated, newEtcd } = input;
   const { evidence } = observation;
@@ -44,7 +47,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const values = new Map(written.map((register) => [register.key, registerValue(register)]));
   const registers = written.map((register) => plannedRegister(register, values, observation));
   const verdict = verdictOfSet(rebuilt);
-  // Nobody can consent to a contradiction.
+  // No consent can override a contradiction.
   const needs = verdict === 'contradiction' ? [] : consentNeeded(rebuilt, observation, newEtcd);
   const given = needs.filter((flag) => isGiven(flag, consent, rebuilt.nodes));
   const guessed = guessedSequencers(rebuilt.logs);
@@ -118,7 +121,7 @@ function plannedRegister(
   const version = value?.version ?? wanted;
   const before = store.registers.get(key);
   const digest = sha256(value?.bytes ?? new Uint8Array());
-  // What the store holds under this version is the same value, however it is written: an engine re-encodes.
+  // Compare versions, not bytes. The same version means the same value, but the engine may have re-encoded it.
   const isThere = before?.version === version;
   return {
     key,
@@ -173,7 +176,7 @@ export function chainsVersion({ registers }: Pick<RegistersPlan, 'registers'>): 
 
 type Body = Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions'>;
 
-/** The nodes as they answered, and which of them must give up their part of a lost built-in store. */
+/** Lists the nodes with their reported state, and marks those that must give up their part of a lost built-in store. */
 function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): RegistersPlan['nodes'] {
   const { nodes, evidence, locations, store, controlledBy } = observation;
   const isAnew = store.kind === 'builtin' && store.state === 'lost';
@@ -182,15 +185,18 @@ function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): Regist
     const known = rebuilt.nodes.find((node) => node.id === id);
     const node = locations.find((one) => sameAddress(one.address, address));
     const isWaiting = answer.kind === 'answered' && answer.ident.metadataServer === 'AWAITING_PROVISIONING';
-    // A silent node's directory is put aside where this machine holds it: it must not come back with the old store.
+    // An unreachable node's directory is also moved aside if it is on this machine, so that the node cannot return with
+    // the old store.
     const observed = evidence.observed.find((one) => sameAddress(one.address, address));
     const isWithinReach =
       answer.kind === 'answered' || (controlledBy === 'tool' && observed?.marker !== undefined);
-    // One that holds no part of the store goes on: it serves calls, and its cache is gone when it stops.
+    // A node that holds no part of the store keeps running, because it serves calls and would lose its cache if it
+    // stopped.
     const roles = answer.kind === 'answered' ? answer.ident.roles : known?.roles;
     const holdsPart = roles === undefined || roles.includes('metadata-server');
     const setAside = isAnew && holdsPart && !isWaiting && isWithinReach;
-    // Those that are left with shorter logs, and leaders that are passed over, go on with what they have in memory.
+    // Nodes whose logs are shortened, and leaders whose records are skipped, need a restart. Otherwise they would
+    // continue with their in-memory state.
     const isShortened =
       (evidence.stated.lost !== undefined || releasesHeldLogs(observation)) && answer.kind === 'answered';
     const isRestarted = id !== undefined && (rebuilt.passedOver.has(id) || isShortened);
@@ -205,7 +211,7 @@ function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): Regist
   });
 }
 
-/** What the plan rests on, printed with it. */
+/** Returns the assumptions on which the plan depends. They are printed with the plan. */
 function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservation): string[] {
   const names = plan.nodes.map(({ name }) => name).join(', ');
   const completed = plan.logs.some((log) => log.completed > 0);

@@ -18,8 +18,8 @@ import { draftRegisters } from './plan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 /**
- * Everything once more, right before something is changed: goes on unless it became worse, and keeps the values. `truth`: what was done
- * before.
+ * Observes and plans again right before making a change, and saves the register values. Throws if the new plan is worse
+ * than the reviewed one. `effect` tells the operator, in that error, what has already been changed.
  */
 export async function replanAndSave(
   input: RegistersApplyInput,
@@ -63,9 +63,9 @@ export function readConsent(plan: RegistersPlan): RegistersConsent {
 }
 
 /**
- * Why a plan may not be carried out any more, as whole clauses; none where it may. A cluster does not stand still between a plan
- * and its apply: leaders are elected, chains are written again, tails grow. Whoever said yes said it to risks, losses and steps, not to
- * versions, so only what makes one of these worse counts.
+ * Returns the reasons why a plan may no longer be applied, as complete clauses, or none if it may. A cluster keeps
+ * changing between plan and apply: leaders are elected, chains are rewritten, and tails grow. The operator agreed to
+ * risks, losses and steps rather than to versions, so a change counts only if it makes one of those worse.
  */
 function worsened(reviewed: RegistersPlan, now: RegistersPlan): string[] {
   const { store } = reviewed;
@@ -115,7 +115,8 @@ export function unknownsBeyond(reviewed: RegistersPlan, now: RegistersPlan): str
 }
 
 function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
-  // A leader that is passed over answers nobody: to restart it takes nothing from anyone, and elections go on all along.
+  // A leader whose records are skipped answers no calls, so restarting it is harmless. Elections also happen all the
+  // time.
   const isStopped = ({ setAside, restart }: RegistersPlan['nodes'][number]) =>
     setAside || (restart === true && now.stated.lost !== undefined);
   // The reviewed steps start only the nodes that answered, so one that has returned since would stay down.
@@ -136,13 +137,14 @@ function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
       now.guessedFeatures && !reviewed.guessedFeatures && 'the features would be guessed',
     ),
     ...now.registers
-      // Each election writes one: of two epochs the later one counts, whoever wrote it.
+      // Ignore epoch registers. Every election writes one, and the later of two epochs wins, regardless of who wrote
+      // it.
       .filter(({ key, action }) => action === 'write' && !written.has(key) && !key.startsWith(EPOCH_PREFIX))
       .map(({ key }) => `${key} would be written, too`),
   ];
 }
 
-/** A new etcd is made of exactly what was reviewed. */
+/** A new etcd must be created from exactly the survivor and members that were reviewed. */
 function etcdChanges(reviewed: NewEtcd | undefined, now: NewEtcd | undefined): string[] {
   const shape = (etcd: NewEtcd | undefined): string =>
     JSON.stringify([
@@ -161,12 +163,15 @@ export interface RegistersApplyInput {
   readonly journal: Journal;
   readonly keep: RegisterKeep;
   readonly clock: Clock;
-  /** The members of its etcd as processes, where the plan makes a new one of them. */
+  /** Controls the processes of the etcd members. Needed if the plan creates a new etcd. */
   readonly admin?: RegisterStoreAdmin | undefined;
   readonly reporter?: Reporter;
 }
 
-/** What is carried out: the reviewed plan as the cluster is now, and the file of the run that has its values. */
+/**
+ * The plan that is actually applied: the reviewed plan updated to the cluster's current state, and the run's file with
+ * its values.
+ */
 export interface SavedRebuild {
   readonly plan: RegistersPlan;
   readonly keptAs: string;
@@ -174,7 +179,10 @@ export interface SavedRebuild {
 
 export type SavedInput = RegistersApplyInput & SavedRebuild;
 
-/** The input of a step that runs after the registers were saved: it works on the plan that they belong to. */
+/**
+ * Returns the input for a step that runs after the registers were saved. The step works on the plan to which those
+ * registers belong.
+ */
 export function withSaved(input: RegistersApplyInput, { value }: StepResult<SavedRebuild>): SavedInput {
   return { ...input, ...value, extra: { ...input.extra, stated: value.plan.stated } };
 }

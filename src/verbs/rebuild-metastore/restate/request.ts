@@ -4,7 +4,7 @@ import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
 import type { RestateExtra } from '../../../engines/restate/observe.ts';
 import type { RegistersConsent } from './consent.ts';
 
-/** What the operator states because no evidence of it is left, and when. */
+/** Returns the facts that the operator states because no evidence of them survives, and the time of planning. */
 export function statedIn(app: Cli & Files, options: Options): RestateExtra['stated'] {
   const replication = replicationIn(options);
   const nodes = options.texts('node').map((text) => {

@@ -16,7 +16,7 @@ import { plannedMemberSchema, survivorShape } from '../etcd/schema.ts';
 const version = z.number().int().min(0).max(0xffff_ffff);
 const segmentSchema = z.strictObject({
   index: z.number().int().min(0),
-  /** As the engine prints it: `1_0`. */
+  /** In the format that Restate prints, such as `1_0`. */
   logletId: z.string(),
   start: positionSchema,
   end: positionSchema.exactOptional(),
@@ -54,12 +54,12 @@ const restateLogSchema = z.strictObject({
   version,
   segments: z.array(segmentSchema),
   lastSegment: z.enum(['active', 'sealed', 'undecided', 'sealed in the chain', 'unknown']),
-  /** Segments that no register had and the log-servers showed. */
+  /** The number of segments that were found on the log-servers but in no register. */
   completed: z.number().int().min(0),
   dropped: z.array(z.strictObject({ logletId: z.string(), because: z.enum(['empty', 'trimmed']) })),
   loss: z.strictObject({
     lost: z.array(intervalSchema),
-    /** Stored at the end, perhaps never acknowledged: kept. */
+    /** Records at the end of the log that were stored but perhaps never acknowledged. They are kept. */
     possiblyLost: z.array(intervalSchema),
     application: applicationLossSchema.exactOptional(),
   }),
@@ -70,7 +70,10 @@ const restateLogSchema = z.strictObject({
   orphans: z.array(z.never()),
 });
 
-/** One register as it will be. Its bytes are not in a plan: they may hold what services keep secret. */
+/**
+ * One register as it will be after the rebuild. The plan omits its bytes, because they may contain the secrets of
+ * services.
+ */
 const plannedRegisterSchema = z.strictObject({
   key: z.string(),
   from: z.string(),
@@ -78,32 +81,38 @@ const plannedRegisterSchema = z.strictObject({
   version,
   /** SHA-256 of the value's bytes. */
   digest: digestSchema,
-  /** The version that the store holds now; `null`: none. */
+  /** The version that the store holds now, or `null` if it has none. */
   before: version.nullable(),
 });
 
-/** What is left of an etcd, whose registers are only versions here. */
+/** A survivor of an etcd. Only the versions of its registers are listed. */
 const setSurvivorSchema = z.strictObject({ ...survivorShape, registers: z.record(z.string(), version) });
 
-/** An etcd with a majority again: of a survivor's copy, of nothing, or of the members that serve already. */
+/**
+ * The plan for an etcd with a majority. It starts from a survivor's copy, an empty store, or the members that are
+ * already serving.
+ */
 const newEtcdSchema = z.strictObject({
   start: z.enum(['survivor', 'empty', 'running']),
-  /** New with every plan: who has it was made by this one. */
+  /** The token is unique to this plan, so any member that has it was created by this plan. */
   token: z.string(),
-  /** How many members there shall be. */
+  /** The target number of members. */
   growTo: z.number().int().min(1),
   members: z.array(plannedMemberSchema),
   survivors: z.array(setSurvivorSchema),
-  /** Absent where members serve already. */
+  /** Absent if members are already serving. */
   first: memberConfigSchema.exactOptional(),
   serving: z.array(memberConfigSchema),
   servingClusterId: z.string().exactOptional(),
-  /** Added one after the other. */
+  /** The members to add, one at a time. */
   additions: z.array(memberConfigSchema),
 });
 export type NewEtcd = Frozen<z.infer<typeof newEtcdSchema>>;
 
-/** `rebuild-metastore` and `force-new-cluster` of a cluster whose registers are only good together. */
+/**
+ * The plan of `rebuild-metastore` and `force-new-cluster` for a Restate cluster, whose registers are usable only as a
+ * set.
+ */
 export const registersPlanSchema = z.strictObject({
   ...restateHead,
   kind: z.literal('rebuild-registers'),
@@ -111,11 +120,11 @@ export const registersPlanSchema = z.strictObject({
   verdict: z.enum(['proven', 'unproven', 'contradiction']),
   store: z.strictObject({
     kind: z.enum(STORE_KINDS),
-    /** `lost`: nothing can be read of it, it is made anew. */
+    /** `lost`: the store cannot be read at all, and a new one is created. */
     state: z.enum(['serves', 'empty', 'lost']),
     detail: z.string().exactOptional(),
   }),
-  /** `force-new-cluster` of an etcd that lost its majority. */
+  /** Present if `force-new-cluster` replaces an etcd that has lost its majority. */
   newEtcd: newEtcdSchema.exactOptional(),
   hands: z.enum(['tool', 'operator']),
   registers: z.array(plannedRegisterSchema),
@@ -126,20 +135,27 @@ export const registersPlanSchema = z.strictObject({
       name: z.string(),
       address: z.string(),
       state: z.string(),
-      /** Stopped, its part of the lost store kept aside, and started again. */
+      /** The node is stopped, its part of the lost store is moved aside, and it is started again. */
       setAside: z.boolean(),
-      /** It leads a partition that passes over what it writes: another leader takes a later epoch. */
+      /**
+       * The node is restarted, for example because it leads a partition that skips its records. A new leader then takes
+       * a later epoch.
+       */
       restart: z.literal(true).exactOptional(),
     }),
   ),
   /**
-   * Loglets with records on fewer nodes than a write quorum, whose sequencer nobody who answered told: the cluster completes
-   * them in its name only, so it is asked for again when nodes have joined.
+   * Loglets that have records on fewer nodes than a write quorum, and whose sequencer no reachable node reported. The
+   * cluster can complete such a loglet only in its sequencer's name, so the nodes are asked for the sequencer again
+   * after they have joined.
    */
   guessedSequencers: z.array(z.string()).min(1).exactOptional(),
-  /** The features that are written because they are the default. They are compared with stored invocations afterwards. */
+  /** The default features, which are written as a guess. They are compared with stored invocations afterwards. */
   guessedFeatures: z.array(z.string()).exactOptional(),
-  /** Present if the cluster first runs with logs held. `partitions` are started on every surviving worker then. */
+  /**
+   * Present if the cluster first runs with some logs held. During that time, `partitions` are started on every
+   * surviving worker.
+   */
   inspection: z
     .strictObject({
       heldLogs: z.array(z.number().int().min(0)),
@@ -164,15 +180,20 @@ export const registersPlanSchema = z.strictObject({
       mayBeMissing: z.literal(true).exactOptional(),
     }),
   ),
-  /** The operator's word, where nothing that is left tells. */
+  /** The facts that the operator stated because no surviving evidence supplies them. */
   stated: z.strictObject({
     replication: replicationSchema.exactOptional(),
     features: z.array(z.string()).exactOptional(),
     partitions: z.number().int().min(1).exactOptional(),
     nodes: z.array(z.strictObject({ name: z.string(), id: z.number().int().min(1) })),
-    /** Versions and epochs that nobody remembers begin at this second: above those of every earlier recovery. */
+    /**
+     * Unknown versions and epochs start at this time in seconds, which puts them above those of every earlier recovery.
+     */
     plannedAt: z.number().int().min(0).exactOptional(),
-    /** The cluster goes on without its silent nodes; these were declared lost by name. */
+    /**
+     * If present, the cluster continues without its unreachable nodes. It lists the nodes that were declared lost by
+     * name.
+     */
     lost: z.array(z.string()).exactOptional(),
   }),
 });
@@ -223,10 +244,10 @@ export const applicationResultSchema = z.object({
 });
 export type ApplicationResult = Frozen<z.infer<typeof applicationResultSchema>>;
 
-/** Results of steps, as a journal keeps them. */
+/** Step results, as stored in the journal. */
 export const messagesStepSchema = z.array(messageCheckSchema);
 export const savedStepSchema = z.strictObject({ plan: registersPlanSchema, keptAs: z.string() });
-/** The version of the chains with the right ones. */
+/** The version of the chains that has the correct sequencers. */
 export const sequencersStepSchema = z.number().int().nullable();
 export const tailsStepSchema = z.array(restateLogResultSchema);
 
