@@ -87,7 +87,7 @@ const registersResultSchema = plannedResult(registersPlanSchema.shape, {
   results: z.array(restateLogResultSchema),
   /** Nodes that did not join in time. */
   missing: z.array(z.string()),
-  /** The file with the registers that were written. */
+  /** The file that holds a copy of the registers that were written. */
   keptAs: z.string(),
   ...applicationResultSchema.shape,
 });
@@ -111,7 +111,7 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   'drill-run': drillRunSchema,
   'drill-shadow': shadowResultSchema,
   assess: assessmentSchema,
-  /** What any command prints with `--json` instead of its result when it cannot go on. */
+  /** With `--json`, a command that fails prints this instead of its result. */
   error: z.object({
     error: z.object({
       code: z.string(),
@@ -179,13 +179,13 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   verify: z.union([verificationSchema, ackedResultSchema]),
 };
 
-/** Every `--json` result by the name of its command: what `vlog-dr schema` lists. `runs list` is `runs-list`. */
+/** The schema of every `--json` result by command name, as `vlog-dr schema` lists them. `runs list` is `runs-list`. */
 export const RESULT_SCHEMAS = withEarlierSchemas(CURRENT_SCHEMAS, registersResultSchema);
 
-/** What every document has besides its result. */
+/** The fields that every document has in addition to its result. */
 export const versionedSchema = z.looseObject({ schemaVersion: z.literal(1) });
 
-/** Of the text on stdout, not of the values that it decodes to: a position is a string there. */
+/** Describes the JSON on stdout, not the decoded values. For example, a position is a string. */
 function toJsonSchema(name: string): object | undefined {
   const schema = Object.hasOwn(RESULT_SCHEMAS, name) ? RESULT_SCHEMAS[name] : undefined;
   if (schema === undefined) return undefined;
@@ -193,7 +193,7 @@ function toJsonSchema(name: string): object | undefined {
   return { title: name, ...z.toJSONSchema(document, { io: 'input', unrepresentable: 'any' }) };
 }
 
-/** Of the configuration, too: editors complete from it. */
+/** The configuration also has a schema, which editors use for completion. */
 const CONFIG = 'config';
 
 export const schemaCommand: Command<App> = async (app, words) => {
@@ -205,7 +205,7 @@ export const schemaCommand: Command<App> = async (app, words) => {
   }
   const schema = name === CONFIG ? configJsonSchema() : toJsonSchema(name);
   if (schema === undefined) throw usageError(`There is no schema ${name}; there are ${names.join(', ')}.`);
-  // A JSON Schema is a document of its own: it carries no schemaVersion of ours, with `--json` or without.
+  // A JSON Schema is a standalone document, so it never carries our `schemaVersion`, even with `--json`.
   await app.out.bytes(`${JSON.stringify(schema, undefined, 2)}\n`);
   return EXIT.done;
 };

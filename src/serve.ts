@@ -23,11 +23,11 @@ import type { App } from './verbs/app.ts';
 
 interface Context {
   readonly reporter: Reporter;
-  /** Takes lines for machines, as they are. */
+  /** Writes machine-readable lines without formatting them. */
   readonly log: (line: string) => void;
 }
 
-/** `serve logserver`: a store behind an address, with a sequencer for the loglets that are assigned to it. */
+/** `serve logserver`: serves a store over the network, with a sequencer for the loglets that are assigned to it. */
 export async function serveLogServer(
   launch: LogServerLaunch,
   context: Context & { readonly version: string },
@@ -59,7 +59,7 @@ export async function serveLogServer(
   });
 }
 
-/** `serve metastore`: a directory of registers behind an address. */
+/** `serve metastore`: serves a directory of registers over the network. */
 export async function serveMetaStore(
   launch: MetaStoreLaunch,
   context: Context,
@@ -82,7 +82,10 @@ export async function serveMetaStore(
   });
 }
 
-/** SIGHUP tells a server to read its files again. Ours do that by themselves, and must not end instead. */
+/**
+ * Ignores SIGHUP. It conventionally asks a server to reload its files; ours reload them automatically and must not
+ * exit.
+ */
 function outlivingHangUps(server: Omit<RunningServer, 'stop'>, stop: () => Promise<void>): RunningServer {
   const onHangUp = () => {};
   process.on('SIGHUP', onHangUp);
@@ -95,7 +98,7 @@ function outlivingHangUps(server: Omit<RunningServer, 'stop'>, stop: () => Promi
   };
 }
 
-/** Certificates and tokens count as their files say at that moment. */
+/** Certificates and tokens are reloaded whenever their files change. */
 function toServing(
   { host, port, socket, tokensFile, tls }: ServingLaunch,
   { reporter, log }: Context,
@@ -122,7 +125,7 @@ function readTls(
   const read = () => {
     const ca = clientCaFile === undefined ? {} : { ca: readSecret(clientCaFile) };
     const tls = { cert: readSecret(certFile), key: readSecret(keyFile), ...ca };
-    // Throws while only one of a pair was replaced.
+    // Throws if only one of the certificate and the key has been replaced so far.
     createSecureContext(tls);
     return tls;
   };
@@ -142,14 +145,14 @@ function readSecret(file: string): string {
   }
 }
 
-/** `GET /metrics` for Prometheus, and `GET /health`: 200 while all is well, 503 when not. Holds no secret. */
+/** Serves `GET /metrics` for Prometheus, and `GET /health` (200 if healthy, otherwise 503). Neither exposes secrets. */
 export const serveMetrics: App['serveMetrics'] = async ({ host, port, metrics, isHealthy }) => {
   const { Counter, Gauge, Registry } = await import('prom-client');
   const page = async (all: readonly Metric[]) => {
-    // Anew for each scrape: what a log no longer has must not stay on the page.
+    // Each scrape gets a new registry, so that series that no longer exist disappear from the page.
     const registry = new Registry();
     for (const { name, help, type, samples } of all) {
-      // One without samples would be printed as 0: a margin that nobody measured must not look like none.
+      // A metric without samples would be printed as 0, and an unmeasured margin must not look like a margin of zero.
       if (samples.length === 0) continue;
       const labelNames = [...new Set(samples.flatMap(({ labels }) => Object.keys(labels)))];
       const settings = { name, help, labelNames, registers: [registry] };
@@ -184,8 +187,8 @@ export const serveMetrics: App['serveMetrics'] = async ({ host, port, metrics, i
 const TIMEOUT_MS = 10_000;
 
 /**
- * Tells a dead man's switch that all is well, or a webhook what is not. Throws when it was not taken. The address may hold a secret:
- * no error repeats it.
+ * Sends a heartbeat to a dead man's switch, or a message to a webhook. Throws if the request is not accepted. Errors
+ * never include the URL, because it may hold a secret.
  */
 export const ping: App['ping'] = async (url, told) => {
   const timeout = AbortSignal.timeout(TIMEOUT_MS);
@@ -198,7 +201,7 @@ export const ping: App['ping'] = async (url, told) => {
     if (statusCode >= 300) throw new Error(`it answered ${statusCode}`);
   } catch (error) {
     if (timeout.aborted) throw new Error(`no answer within ${TIMEOUT_MS / 1_000} s`);
-    // A name with two addresses fails with an error for each, and no words.
+    // If a host name has several addresses, the error has one inner error for each, and an empty message.
     const { message, code } = error as NodeJS.ErrnoException;
     throw new Error(message || code);
   }
@@ -206,7 +209,7 @@ export const ping: App['ping'] = async (url, told) => {
 
 const REQUEST_TIMEOUT_MS = 5_000;
 
-/** A LogServer by its address alone. Its id is what it says itself. */
+/** Connects to a LogServer by its address alone. The server reports its own id. */
 export async function openLogServerAt(
   url: string,
   files: CredentialFiles,
@@ -218,7 +221,7 @@ export async function openLogServerAt(
   return new HttpLogServer({ serverId: serverId(id), url, requestTimeoutMs, credentials });
 }
 
-/** Makes a file there and takes it away again. */
+/** Checks that a directory is writable by creating and removing a file in it. */
 export async function proveWritable(directory: string): Promise<void> {
   await orDiskError(directory, () => makeDirectory(directory));
   const probe = join(directory, `.probe-${process.pid}`);

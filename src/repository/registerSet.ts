@@ -6,22 +6,22 @@ import { decodeSigned, encodeDocument, withDigest } from './snapshots/format.ts'
 
 export const registerSchema = z.strictObject({
   version: z.number().int().min(1).max(0xffff_ffff),
-  /** Base64, byte for byte as the engine keeps it. */
+  /** The exact bytes that the engine stores, in Base64. */
   bytes: z.base64(),
 });
 
-/** All registers of a Restate cluster, as they stood together. */
+/** All registers of a Restate cluster at one moment. */
 const registerSetSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('register-set'),
   engine: z.literal('restate'),
   cluster: z.strictObject({ name: z.string(), fingerprint: z.string().regex(/^\d{1,20}$/) }),
   /**
-   * `store`: read from the MetaStore, consistent. `caches`: from what nodes remember while the store is down; the
-   * newest of each that any node has, and never the registers that no node keeps.
+   * `store`: a consistent read of the MetaStore. `caches`: read from the nodes' caches while the store is down. Such a
+   * set has the newest version of each register that any node has, and lacks the registers that no node caches.
    */
   source: z.enum(['store', 'caches']),
-  /** Over names, versions and bytes: equal for equal sets, whenever they were taken. */
+  /** Covers names, versions and bytes, so equal sets have equal digests whenever they were taken. */
   setDigest: digestSchema,
   registers: z.record(z.string().min(1).max(512), registerSchema),
   takenAt: z.number().int().min(0),
@@ -34,7 +34,7 @@ export interface RegisterSetDocument {
   readonly cluster: { readonly name: string; readonly fingerprint: bigint };
   readonly source: 'store' | 'caches';
   readonly set: RegisterSet;
-  /** Milliseconds since 1970, by the clock of whoever took it. */
+  /** Milliseconds since 1970, by the clock of the machine that took the backup. */
   readonly takenAt: number;
   readonly writtenBy: string;
 }

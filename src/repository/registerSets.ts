@@ -5,13 +5,15 @@ import { listed, type Repository, readObject } from './Repository.ts';
 import { decodeRegisterSet, encodeRegisterSet, type RegisterSetDocument } from './registerSet.ts';
 import { createObject } from './snapshots/documents.ts';
 
-/** Whose registers: the engine's own identity of the cluster. */
+/** The cluster that the registers belong to, as the engine identifies it. */
 interface SetOwner {
   readonly name: string;
   readonly fingerprint: bigint;
 }
 
-/** One backup of all registers. `setDigest` (its first digits) tells without reading whether two hold the same. */
+/**
+ * One backup of all registers. `setDigest` is a prefix of the digest, so backups can be compared without being read.
+ */
 interface SetRef {
   readonly key: string;
   readonly takenAt: number;
@@ -27,8 +29,8 @@ const DIGEST_DIGITS = 32;
 const TIME_DIGITS = 16;
 
 /**
- * Register sets of clusters of other engines in a repository: immutable objects, one for each set that was seen. Keys
- * order them by the time they were taken. Reads check every digest.
+ * The backups of the register sets of non-native clusters: one immutable object for each set that was observed. Keys
+ * sort by the time of the backup. Reads check every digest.
  */
 export class SetBackups {
   readonly repository: Repository;
@@ -41,7 +43,7 @@ export class SetBackups {
     this.#writtenBy = deps.writtenBy;
   }
 
-  /** Durable when it resolves. `there`: the newest backup holds exactly this set. */
+  /** The backup is durable when this resolves. `there` means that the newest backup already holds exactly this set. */
   async write(
     owner: SetOwner,
     set: RegisterSet,
@@ -50,7 +52,7 @@ export class SetBackups {
     const setDigest = registerSetDigest(set).slice(0, DIGEST_DIGITS);
     const newest = (await this.list(owner.fingerprint)).at(-1);
     if (newest?.setDigest === setDigest && newest.source === source) return { outcome: 'there', ref: newest };
-    // Later than all that is there, whatever a clock says: the order of names is the order of writing.
+    // Keys must sort in the order of writing, so use a time after the newest backup even if the clock is behind.
     const takenAt = Math.max(this.#clock.now(), (newest?.takenAt ?? 0) + 1);
     const key = `${prefixOf(owner.fingerprint)}${String(takenAt).padStart(TIME_DIGITS, '0')}-${setDigest}-${source}.json`;
     const writtenBy = this.#writtenBy;
@@ -88,7 +90,7 @@ export class SetBackups {
     return found.ok ? { ref, document: found.value } : { ref, problem: found.problem };
   }
 
-  /** The newest, or the one whose key or time begins with `id`. Throws `E_BAD_SNAPSHOT` for a broken one. */
+  /** Finds the newest backup, or the one whose id begins with `id`. Throws `E_BAD_SNAPSHOT` if it is damaged. */
   async find(
     fingerprint: bigint,
     id?: string,
@@ -105,7 +107,7 @@ export class SetBackups {
   }
 }
 
-/** What people name a backup by. */
+/** Returns the id by which operators refer to a backup. */
 export function idOf(key: string): string {
   return key.replace(/^(.*\/)?0*/, '').replace(/\.json$/, '');
 }

@@ -33,21 +33,22 @@ export interface S3Options extends Protection {
   readonly region?: string;
   readonly pathStyle?: boolean;
   readonly requestTimeoutMs?: number;
-  /** How long the first answer may take. */
+  /** The timeout for the server's first response. */
   readonly firstAnswerMs?: number;
 }
 
-/** How often the SDK itself sends one request. */
+/** The number of times that the SDK itself tries one request. */
 const ATTEMPTS = 3;
-/** How often a conditional write is sent again when the server says that another one is under way. */
+/** The number of retries of a conditional write if the server reports that another one is in progress. */
 const CONFLICTS = 5;
 
-/** So long nobody waits again for a server that let its first question pass. */
+/** After the first request to a server has timed out, further requests fail immediately for this long. */
 const SILENCE_MS = 30_000;
 
 /**
- * Objects in a bucket of any S3-compatible store. Whether it keeps its promises is for `probe` to find out: some
- * servers answer 200 to a conditional write that overwrote, and some only in buckets that keep versions.
+ * A repository in a bucket of any S3-compatible store. `probe` checks whether the store provides the required
+ * guarantees: some servers answer 200 to a conditional write that overwrote an object, and some do so only in versioned
+ * buckets.
  */
 class S3Repository implements Repository {
   readonly url: string;
@@ -63,7 +64,7 @@ class S3Repository implements Repository {
     this.url = location.url;
   }
 
-  /** After a lost answer the object itself says whether this call wrote it. */
+  /** If the response is lost, reads the object to find out whether this call wrote it. */
   async putIfAbsent(key: string, bytes: Uint8Array, digest = sha256(bytes)): Promise<'created' | 'exists'> {
     assertValidKey(key);
     try {
@@ -118,7 +119,7 @@ class S3Repository implements Repository {
     return { ...found, problems: [...found.problems, ...problems] };
   }
 
-  /** Where the bucket keeps versions each write of a key is one of them; where it does not, there is nothing to count. */
+  /** In a versioned bucket, each write of a key is one version. Without versioning, the count is unknown. */
   async timesWritten(key: string): Promise<number | undefined> {
     const { Bucket, Key } = this.#object(key);
     try {
@@ -131,7 +132,7 @@ class S3Repository implements Repository {
         : undefined;
     } catch (error) {
       const failure = translate(`versions of ${key}`, error, { writes: false });
-      // Whoever may not list versions cannot be told.
+      // Without permission to list versions, the count is unknown.
       if (failure.failure === 'denied') return undefined;
       throw failure;
     }
@@ -158,14 +159,15 @@ class S3Repository implements Repository {
         return 'created';
       } catch (error) {
         if (statusOf(error) === 412) return 'exists';
-        // 409: another conditional write of this key had not ended. Nothing was done; the next try sees its result.
+        // 409 means that another conditional write of this key was in progress. This request had no effect, and the
+        // retry sees the result of the other write.
         if (statusOf(error) !== 409 || conflicts === CONFLICTS)
           throw translate(`put ${key}`, error, { writes: true });
       }
     }
   }
 
-  /** A Buffer, never a stream; with the algorithm named: servers check the SHA-256 only then. */
+  /** Sends a Buffer, never a stream, and names the checksum algorithm: servers check the SHA-256 only then. */
   async #send(
     key: string,
     bytes: Uint8Array,
@@ -198,7 +200,7 @@ class S3Repository implements Repository {
     }
   }
 
-  /** Some servers take the header for encryption and do nothing: only what the object itself says counts. */
+  /** Some servers accept the encryption header and ignore it, so this checks the metadata of a stored object. */
   async #protectionProblems(key: string): Promise<string[]> {
     const wanted = this.#protection.encryption;
     if (wanted === undefined) return [];
@@ -213,7 +215,7 @@ class S3Repository implements Repository {
     }
   }
 
-  /** What is written once is locked; a probe and a hint are not, they must go or change. */
+  /** Write-once objects are locked. Probe objects and hints are not, because they must be deleted or overwritten. */
   #lockOf(key: string): Partial<PutObjectCommandInput> {
     return key.startsWith('probe/') ? {} : retentionHeaders(this.#protection.retention, Date.now());
   }
@@ -224,12 +226,13 @@ class S3Repository implements Repository {
   }
 }
 
-/** Opens `s3://bucket/prefix`. Nothing is asked of the server yet. Credentials come by the SDK's own chain. */
+/** Opens `s3://bucket/prefix` without contacting the server. Credentials come from the SDK's default provider chain. */
 export async function openS3Repository(url: string, options: S3Options = {}): Promise<S3Repository> {
   const location = parseS3Url(url);
   const { endpoint, region, pathStyle = endpoint !== undefined } = options;
   const { requestTimeoutMs = 30_000, firstAnswerMs = 5_000 } = options;
-  // The SDK warns of a future need for a newer Node at every start; the lock file holds a version that runs here.
+  // At every start, the SDK warns that it will need a newer Node in future. The lock file pins a version that runs
+  // here.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
   const client = new S3Client({
     ...(endpoint === undefined ? {} : { endpoint, region: region ?? process.env.AWS_REGION ?? 'us-east-1' }),
@@ -238,7 +241,7 @@ export async function openS3Repository(url: string, options: S3Options = {}): Pr
     maxAttempts: ATTEMPTS,
     retryMode: 'standard',
     cacheMiddleware: true,
-    // Whatever is read is held against its own digest by whoever asked for it: hashing it twice proves no more.
+    // Callers check everything that they read against its own digest, so hashing it here as well would add nothing.
     responseChecksumValidation: 'WHEN_REQUIRED',
     requestHandler: {
       connectionTimeout: Math.min(requestTimeoutMs, 5_000),
@@ -246,14 +249,14 @@ export async function openS3Repository(url: string, options: S3Options = {}): Pr
       throwOnRequestTimeout: true,
     },
   });
-  // It copies every request and answer for a log that nobody keeps.
+  // This middleware copies every request and response for a log that we do not use.
   client.middlewareStack.remove('loggerMiddleware');
   signByChecksum(client);
   hurryFirst(client.config, Math.min(firstAnswerMs, requestTimeoutMs));
   return new S3Repository(client, location, options);
 }
 
-/** The signature covers the same digest as the checksum: told of it, the SDK does not compute it again. */
+/** The signature covers the same digest as the checksum. Passing it to the SDK avoids computing it twice. */
 function signByChecksum({ middlewareStack }: S3Client): void {
   middlewareStack.add(
     (next) => (args) => {
@@ -268,8 +271,9 @@ function signByChecksum({ middlewareStack }: S3Client): void {
 }
 
 /**
- * A look at a cluster asks several times, the SDK asks each time again, and a server that is not well may take every connection and never
- * answer: so there is one short try. Once it has answered, it has all the time that large objects need.
+ * Gives the first request a single try with a short timeout. An unhealthy server may accept every connection and never
+ * respond, and the waits would add up: observing a cluster takes several requests, and the SDK retries each of them.
+ * Once the server has responded, requests get the full timeout that large objects need.
  */
 function hurryFirst({ requestHandler }: S3Client['config'], firstAnswerMs: number): void {
   const handle = requestHandler.handle.bind(requestHandler);
@@ -283,7 +287,7 @@ function hurryFirst({ requestHandler }: S3Client['config'], firstAnswerMs: numbe
       hasAnswered = true;
       return answer;
     } catch (error) {
-      // By that name the SDK also calls a connection that the server ended.
+      // The SDK also reports a connection that the server closed as a `TimeoutError`.
       const isReset = errorCodes(error).some((code) => code === 'ECONNRESET' || code === 'EPIPE');
       if (error instanceof Error && error.name === 'TimeoutError' && !isReset)
         silentUntil = Date.now() + SILENCE_MS;
@@ -303,7 +307,7 @@ interface S3Location {
   readonly url: string;
 }
 
-/** Throws `E_CONFIG`. What an address holds beyond bucket and prefix is refused unseen: it may be a secret. */
+/** Throws `E_CONFIG`. A URL with more than a bucket and a prefix is rejected and not printed: it may hold a secret. */
 function parseS3Url(text: string): S3Location {
   const match = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/([A-Za-z0-9._/-]*))?$/.exec(text);
   const path = (match?.[2] ?? '').replace(/\/+$/, '');

@@ -7,11 +7,11 @@ interface S3Failure {
   readonly message: string;
   readonly status: number | undefined;
   readonly codes: readonly string[];
-  /** Where the server names it: the bucket that is not there. */
+  /** The missing bucket, if the server names it. */
   readonly bucket?: string;
 }
 
-/** Names under which the SDK says that it has no usable credentials. */
+/** The error names with which the SDK reports that it has no usable credentials. */
 const NO_CREDENTIALS = /Credential|TokenProvider|SSO/i;
 const WRONG_BYTES =
   /BadDigest|InvalidDigest|XAmzContentSHA256Mismatch|XAmzContentChecksumMismatch|Checksum mismatch/i;
@@ -22,11 +22,14 @@ export function statusOf(error: unknown): number | undefined {
 
 export function isMissingKey(error: unknown): boolean {
   const { name, status } = describe(error);
-  // A bucket that is not there must not look like one without the object.
+  // A missing bucket must not be mistaken for a missing object.
   return status === 404 && name !== 'NoSuchBucket';
 }
 
-/** `writes`: a lost answer leaves open whether it was done. Nothing of the request is repeated: it may hold secrets. */
+/**
+ * Converts an SDK error to a `PortError`. If `writes` is set, a lost response means that the outcome is unknown. The
+ * message quotes nothing from the request, which may hold secrets.
+ */
 export function translate(subject: string, error: unknown, { writes }: { writes: boolean }): PortError {
   if (error instanceof PortError) return error;
   const text = describe(error);
@@ -59,13 +62,13 @@ function describe(error: unknown): S3Failure {
   };
 }
 
-/** What S3 is asked to encrypt with. */
+/** The server-side encryption to request from S3. */
 export interface Encryption {
   readonly algorithm: 'AES256' | 'aws:kms';
   readonly kmsKeyId?: string;
 }
 
-/** How long nobody may delete or overwrite a version. `compliance`: not even the account's owner. */
+/** How long a version cannot be deleted or overwritten. In `compliance` mode, this also binds the account's owner. */
 export interface Retention {
   readonly mode: 'governance' | 'compliance';
   readonly days: number;
@@ -95,7 +98,7 @@ export function retentionHeaders(
   };
 }
 
-/** What an object says of itself, against what was asked. */
+/** Compares the encryption in an object's metadata with the encryption that was requested. */
 export function encryptionProblems(
   { algorithm, kmsKeyId }: Encryption,
   head: Pick<HeadObjectCommandOutput, 'ServerSideEncryption' | 'SSEKMSKeyId'>,

@@ -1,4 +1,6 @@
-/** At most so many at a time, begun in order. The first failure is thrown once the others have ended. */
+/**
+ * Starts tasks in order, with a limit on how many run at once. The first failure is thrown after the others have ended.
+ */
 export class TaskPool {
   readonly #most: number;
   readonly #running = new Set<Promise<void>>();
@@ -8,7 +10,7 @@ export class TaskPool {
     this.#most = most;
   }
 
-  /** Resolves when it has been begun. After a failure nothing more is. */
+  /** Resolves when the task has started. After a failure, no more tasks are started. */
   async begin(work: () => Promise<void>): Promise<void> {
     while (this.#running.size >= this.#most) await Promise.race(this.#running);
     if (this.#failed !== undefined) await this.end();
@@ -25,7 +27,9 @@ export class TaskPool {
     if (this.#failed !== undefined) throw this.#failed.error;
   }
 
-  /** All of them, in lanes of their own, and `done` after each; results in the order of the items. */
+  /**
+   * Runs `work` on every item in a new pool, and calls `done` after each. The results are in the order of the items.
+   */
   static async each<T, R>(
     items: readonly T[],
     most: number,
@@ -46,7 +50,7 @@ export class TaskPool {
   }
 }
 
-/** At most so many at a time, in the order in which they ask; one that fails stops no other. */
+/** Limits how many tasks run at once, first come first served. A task that fails does not stop the others. */
 export class Semaphore {
   readonly #waiting: (() => void)[] = [];
   #free: number;

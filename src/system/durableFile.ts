@@ -3,13 +3,13 @@ import { link, mkdir, open, rename, stat, unlink, writeFile } from 'node:fs/prom
 import { dirname } from 'node:path';
 import { PortError } from '../core/errors.ts';
 
-/** An error of the file system: one of these codes, or any. */
+/** Checks for a file system error with one of these codes, or with any code if none is given. */
 export function isFileError(error: unknown, ...codes: string[]): error is NodeJS.ErrnoException {
   if (!(error instanceof Error) || !('code' in error) || !('syscall' in error)) return false;
   return codes.length === 0 || codes.includes(String(error.code));
 }
 
-/** A port's failure of the file system; any other error as it is. */
+/** Converts a file system error to a `PortError`. Returns any other error unchanged. */
 export function fileFailure(subject: string, error: unknown): unknown {
   if (!isFileError(error)) return error;
   const isRefused = isFileError(error, 'EACCES', 'EPERM', 'EROFS');
@@ -27,12 +27,12 @@ export async function syncDirectory(dir: string): Promise<void> {
   }
 }
 
-/** Nobody else on this machine has to read logs, plans or tokens. */
+/** Other users of this machine do not need to read logs, plans or tokens. */
 const OURS = 0o700;
 
 /**
- * `mkdir -p`, with every new name durable: one that a power cut takes away takes its files with it. Node's own recursive
- * one never ends where a parent is there and takes no entries, as in /proc.
+ * Like `mkdir -p`, but makes every new directory durable: a directory lost in a power failure takes its files with it.
+ * Node's recursive `mkdir` never returns if a parent exists but accepts no new entries, as in /proc.
  */
 export async function makeDirectory(dir: string): Promise<void> {
   if (await makeOne(dir)) return;
@@ -70,7 +70,7 @@ async function isDirectory(path: string): Promise<boolean> {
   return (await stat(path).catch(() => undefined))?.isDirectory() === true;
 }
 
-/** Whole, or as it is made: a large file need not fit in memory. */
+/** The content of a file, whole or streamed. A large file need not fit in memory. */
 export type Content = Uint8Array | string | AsyncIterable<string>;
 
 /** Writes a new file and its bytes durably; its name becomes durable with its directory. */
@@ -84,15 +84,18 @@ async function writeNewFile(path: string, bytes: Content): Promise<void> {
   }
 }
 
-/** Where a file is written before it gets its name. Same file system, never mistaken for a value. */
+/**
+ * Returns the path at which a file is written before it gets its real name. The path is on the same file system, and
+ * cannot be mistaken for a stored value.
+ */
 export function temporaryName(dir: string): string {
   return `${dir}/.${randomUUID()}.tmp`;
 }
 
 /**
- * Gives bytes a name that nothing has yet: temporary file, fsync, link, fsync of the directory. A crash leaves either
- * the whole file or a temporary one. `linked` is called once others may see it: a failure after that leaves open
- * whether it stays.
+ * Creates a file unless its name exists: write a temporary file, fsync, link, fsync the directory. A crash leaves
+ * either the whole file or a temporary one. `linked` is called as soon as the file may be visible to others. After
+ * that, a failure leaves it unknown whether the file will persist.
  */
 export async function createFile(
   path: string,
@@ -103,7 +106,7 @@ export async function createFile(
   try {
     await writeNewFile(temporary, bytes);
     const outcome = await linkNew(temporary, path, options.linked);
-    // Also for a name that was there: its writer may not have made it durable yet, and ours relies on it now.
+    // Sync even if the name existed: its writer may not have made it durable yet, and our caller now relies on it.
     await syncDirectory(dirname(path));
     return outcome;
   } finally {
@@ -111,7 +114,7 @@ export async function createFile(
   }
 }
 
-/** A disk or a file server that fails while it links may have linked. */
+/** If a disk or a file server fails during the call, the link may still have been created. */
 async function linkNew(from: string, to: string, linked?: () => void): Promise<'created' | 'exists'> {
   try {
     await link(from, to);

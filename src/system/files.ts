@@ -10,7 +10,7 @@ export function replaceFile(path: string, content: durable.Content): Promise<voi
   return orDiskError(path, () => durable.replaceFile(path, content));
 }
 
-/** The same, and makes its directory where there is none. */
+/** Like `replaceFile`, but first creates the directory if it is missing. */
 export async function replaceFileAt(path: string, content: durable.Content): Promise<void> {
   await orDiskError(path, async () => {
     await durable.makeDirectory(dirname(path));
@@ -18,7 +18,7 @@ export async function replaceFileAt(path: string, content: durable.Content): Pro
   });
 }
 
-/** As `replaceFile`, but answers `false` and changes nothing when the file is there. */
+/** Like `replaceFile`, but returns `false` and changes nothing if the file exists. */
 export async function createFile(path: string, content: durable.Content): Promise<boolean> {
   return (await orDiskError(path, () => durable.createFile(path, content))) === 'created';
 }
@@ -37,7 +37,7 @@ export async function orDiskError<T>(path: string, write: () => Promise<T>): Pro
   try {
     return await write();
   } catch (cause) {
-    // What the content is made from may fail as well: that is no fault of the disk.
+    // The source of the content may also fail, and that is not a disk error.
     throw cause instanceof DrError || isPortError(cause) ? cause : diskError(path, cause);
   }
 }
@@ -56,25 +56,27 @@ export function errorCode(error: unknown): string | undefined {
 }
 
 const LITTLE_BYTES = 1024 ** 3;
-/** Less than a register may need. */
+/** With less free space than this, a register may not fit. */
 const NO_BYTES = 64 * 1024;
 
-/** What is left of some room: less than a twentieth of a small one, or than a gibibyte, is worth a warning. */
+/**
+ * Classifies free space. `little`, which merits a warning, is less than 1 GiB or 5% of the total, whichever is smaller.
+ */
 export function roomIn({ free, all }: { readonly free: number; readonly all: number }): Room | undefined {
   if (free < NO_BYTES) return 'none';
   return free < Math.min(LITTLE_BYTES, all / 20) ? 'little' : undefined;
 }
 
-/** Of the disk that a path lies on. */
+/** Classifies the free space of the disk that holds `path`. */
 export async function roomAt(path: string): Promise<Room | undefined> {
   const { bavail, blocks, bsize } = await statfs(path);
   return roomIn({ free: bavail * bsize, all: blocks * bsize });
 }
 
 /**
- * What some files say now: they are read again when one of them has changed. A token that was taken away must not work until somebody
- * restarts the process, nor a certificate expire that was renewed in time. While they cannot be used (half of a pair was replaced), what
- * was read last counts, and that is reported.
+ * Returns a getter that calls `read` again whenever one of the files has changed. Revoking a token or renewing a
+ * certificate must take effect without a restart. If the files are unusable (for example, only half of a key pair was
+ * replaced), the failure is reported and the previous value stays in use.
  */
 export function filesNow<T>(
   files: readonly string[],
@@ -100,7 +102,7 @@ function stateOf(files: readonly string[]): string {
   return files.map(stateOfFile).join(', ');
 }
 
-/** Why a file cannot be used is for whoever reads it to say. */
+/** Ignores file errors, because the code that reads the file reports them. */
 function stateOfFile(file: string): string {
   try {
     const { ino, size, mtimeMs } = statSync(file);

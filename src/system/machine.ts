@@ -6,7 +6,7 @@ import { monotonicFactory } from 'ulidx';
 import { succeeds } from './durableFile.ts';
 import type { Clock, Random } from './ports.ts';
 
-/** About 25 days. A timer that is set for longer goes off at once. */
+/** About 25 days. A timer with a longer delay fires immediately. */
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
 export const systemClock: Clock = {
@@ -45,14 +45,15 @@ export function systemRandom(): Random {
 export const BIN = fileURLToPath(new URL('../../bin/vlog-dr.js', import.meta.url));
 
 /**
- * Starts a command of this program that is to do something should this process die. It waits for the end of its standard input, which comes
- * however this one dies. Answers, once it is ready, with what ends it; `undefined` if it did not start.
+ * Starts a vlog-dr command that acts if this process dies. The watchdog waits for the end of its standard input, which
+ * happens however this process dies. Resolves, once the watchdog is ready, to a function that ends it, or to
+ * `undefined` if it did not start.
  */
 export async function startWatchdog(
   command: readonly string[],
   env: NodeJS.ProcessEnv = process.env,
 ): Promise<(() => void) | undefined> {
-  // In a session of its own: an interrupt at the terminal, or its end, is not meant for it.
+  // The watchdog has its own session, so that it survives an interrupt or the closing of the terminal.
   const child = spawn(process.execPath, [BIN, ...command], {
     detached: true,
     env,

@@ -6,31 +6,33 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { succeeds } from './durableFile.ts';
 
-/** Whether what listens there is reached from this machine only. Everything else needs TLS and credentials. */
+/** Checks whether a host is reachable only from this machine. Every other host needs TLS and credentials. */
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host);
 }
 
-/** Whether others on the way can read what is sent there: no secret may be. */
+/** Checks whether traffic to a URL crosses the network unencrypted. No secret may be sent to such a URL. */
 export function isOverheard(url: string): boolean {
   if (!URL.canParse(url)) return false;
   const { protocol, hostname } = new URL(url);
   return protocol === 'http:' && !isLoopback(hostname.replace(/^\[|\]$/g, ''));
 }
 
-/** The path in `unix:/run/vlog-dr/s1.sock`, the address of a server behind a unix socket; `undefined` of every other. */
+/**
+ * Returns the path of a unix socket address such as `unix:/run/vlog-dr/s1.sock`, or `undefined` for any other address.
+ */
 export function parseSocketPath(url: string): string | undefined {
   return /^unix:(?:\/\/)?(\/[^?#]+)$/.exec(url)?.[1];
 }
 
 /**
- * Codes of a request that never reached its server: certainly not done. Every other failure without an answer leaves
- * open whether it was; a code too many here would call a compare-and-set that happened undone. So `UND_ERR_DESTROYED` is none:
- * what was under way fails with it, too.
+ * The error codes which guarantee that a request never reached its server, and so had no effect. After any other
+ * failure without a response, the outcome is unknown. A wrong code in this list would report a successful
+ * compare-and-set as failed. `UND_ERR_DESTROYED` is not listed, because requests in flight also fail with it.
  */
 export const NOT_SENT: readonly string[] = [
   'ECONNREFUSED',
-  // Of a unix socket that is not there, or that belongs to somebody else.
+  // These two mean that a unix socket is missing or belongs to another user.
   'ENOENT',
   'EACCES',
   'ENOTFOUND',
@@ -41,7 +43,7 @@ export const NOT_SENT: readonly string[] = [
   'UND_ERR_CLOSED',
 ];
 
-/** What OpenSSL's codes mean to who reads them at night; the first that fits. */
+/** Explanations of OpenSSL's error codes for operators. The first match is used. */
 const MEANINGS: readonly (readonly [RegExp, string])[] = [
   [
     /^CERT_HAS_EXPIRED$/,
@@ -61,15 +63,15 @@ const MEANINGS: readonly (readonly [RegExp, string])[] = [
 ];
 
 /**
- * Why TLS was refused, by us or by the server; `undefined` when that is not what happened. A server that rejects our
- * certificate does so before it reads a request: nothing was done.
+ * Explains why we or the server refused the TLS connection, or returns `undefined` for any other failure. A server
+ * rejects our certificate before it reads the request, so the request had no effect.
  */
 export function tlsFailure(codes: readonly string[]): string | undefined {
   for (const [pattern, meaning] of MEANINGS) if (codes.some((code) => pattern.test(code))) return meaning;
   return undefined;
 }
 
-/** All codes in an error. A connection tried at several addresses fails with one error for each. */
+/** Collects all codes in an error. A connection that was tried at several addresses fails with one error for each. */
 export function errorCodes(error: unknown): string[] {
   if (!(error instanceof Error)) return [];
   const own = 'code' in error ? [String(error.code)] : [];
@@ -79,12 +81,12 @@ export function errorCodes(error: unknown): string[] {
 
 const LOWEST = 10_240;
 const TRIES = 1_000;
-/** For so long a port is given to nobody else: a server that was killed finds its own free when it is started again. */
+/** How long a port stays reserved, so that a killed server finds its port free when it restarts. */
 const CLAIMED_MS = 3_600_000;
 
 /**
- * Ports that are free now. Held together until all are found, so that no two are the same. None is of those that the
- * kernel gives to outgoing connections: one of them took the port of a server that was down for a moment.
+ * Finds ports that are free now. Each is held until all are found, so that they are distinct. They are below the
+ * kernel's range for outgoing connections, which could otherwise take the port of a server that is briefly down.
  */
 export async function freePorts(count: number): Promise<number[]> {
   const below = await firstOutgoingPort();
@@ -105,7 +107,7 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** One file for each port that was given away lately, by whichever process of this user. */
+/** Reserves a port. All processes of this user share the reservations, as one file for each recently allocated port. */
 async function claim(port: number): Promise<boolean> {
   const claims = join(tmpdir(), `vlog-dr-ports-${process.getuid?.() ?? 0}`);
   const file = join(claims, String(port));
@@ -116,7 +118,7 @@ async function claim(port: number): Promise<boolean> {
   return await succeeds(writeFile(file, '', { flag: 'wx' }));
 }
 
-/** Elsewhere than on Linux, and where there is hardly anything below, what Linux has by default. */
+/** Falls back to Linux's default on other systems, and if the configured range leaves too few ports below it. */
 async function firstOutgoingPort(): Promise<number> {
   const text = await readFile('/proc/sys/net/ipv4/ip_local_port_range', 'utf8').catch(() => '');
   const first = Number(text.trim().split(/\s+/)[0]);

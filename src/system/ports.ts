@@ -6,9 +6,9 @@ export interface Clock {
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
 }
 
-/** What a server's clock says, against ours. */
+/** The offset of a server's clock from ours. */
 export interface ClockReading {
-  /** `LogServer s1`, `etcd at …`. */
+  /** The server, such as `LogServer s1` or `etcd at …`. */
   readonly of: string;
   readonly aheadMs: number;
 }
@@ -23,18 +23,18 @@ export interface Random {
   below(bound: number): number;
 }
 
-/** Where an operation says what it is doing. Never results: those are returned. Everything goes to stderr. */
+/** Reports the progress of an operation on stderr. Results are returned, never reported here. */
 export interface Reporter {
-  /** A stage begins; it ends when the returned function is called, with how it went. */
+  /** Begins a stage. Calling `done` or `failed` on the result ends it. */
   stage(title: string): {
     update(detail: string): void;
     done(detail?: string): void;
     failed(detail: string): void;
   };
-  /** One line worth reading, now. */
+  /** Prints one informational line immediately. */
   note(message: string): void;
   warn(message: string): void;
-  /** Whole lines as they are, for a person who is led through something. */
+  /** Prints whole lines without formatting them, for guided procedures. */
   text(lines: string): void;
 }
 
@@ -51,7 +51,7 @@ export interface Choice {
   readonly consequence?: string;
 }
 
-/** A question of a guided recovery. Whoever does not understand it can have it explained, go back, or stop. */
+/** A question in a guided recovery. The operator can also ask for an explanation, go back, or stop. */
 export interface GuidedQuestion {
   readonly kind: 'choose' | 'many' | 'text' | 'typed';
   readonly message: string;
@@ -59,37 +59,39 @@ export interface GuidedQuestion {
   readonly choices?: readonly Choice[];
   /** The answer that is offered first. */
   readonly initial?: string;
-  /** For `typed`: what has to be typed, letter by letter. */
+  /** For `typed`: the exact word that must be typed. */
   readonly word?: string;
-  /** Why it is asked and what each answer does: shown on `?`. */
+  /** Explains why the question is asked and what each answer does. Shown on `?`. */
   readonly explanation: string;
   readonly canGoBack: boolean;
-  /** What would have answered it without a person. */
+  /** The flag that answers this question non-interactively. */
   readonly flag: string;
 }
 
 export type GuidedReply =
   | { readonly kind: 'answer'; readonly value: string | readonly string[] }
   | { readonly kind: 'back' }
-  /** The person wants to go on another time. */
+  /** The operator wants to continue later. */
   | { readonly kind: 'stop' };
 
-/** Questions to a person. Asked only where there is one; a command says which flag would have answered. */
+/**
+ * Asks the operator questions, but only in an interactive session. Otherwise a command names the flag to pass instead.
+ */
 export interface Prompter {
-  /** Whether there is a person: a terminal on stdin, and neither `--no-input` nor `CI`. */
+  /** True if stdin is a terminal and neither `--no-input` nor `CI` is set. */
   readonly interactive: boolean;
-  /** How much the person sees at once, now; nothing where it cannot be told. */
+  /** Returns the current size of the terminal, or `undefined` if it is unknown. */
   readonly screen?: () => { readonly rows: number; readonly columns: number } | undefined;
-  /** Asks to type a word. Resolves to whether exactly that word was typed. */
+  /** Asks the operator to type a word. Resolves to whether exactly that word was typed. */
   typed(question: { message: string; word: string; flag: string }): Promise<boolean>;
   text(question: { message: string; flag: string }): Promise<string>;
-  /** Yes or no; `no` unless answered. */
+  /** Asks a yes-or-no question. The default is no. */
   confirm(question: { message: string; flag: string }): Promise<boolean>;
-  /** A `typed` one is answered with what was typed, right or wrong. */
+  /** The answer to a `typed` question is the typed text, whether or not it is the right word. */
   guided(question: GuidedQuestion): Promise<GuidedReply>;
 }
 
-/** One metric as Prometheus knows it. Names are permanent: dashboards and alert rules use them. */
+/** One Prometheus metric. Names are permanent, because dashboards and alert rules use them. */
 export interface Metric {
   readonly name: string;
   readonly help: string;
@@ -98,7 +100,8 @@ export interface Metric {
 }
 
 /**
- * The same port, but for these methods. The others live on its class and use its private state: they are bound, not copied.
+ * Returns `port` with some methods replaced. The other methods are defined on its class and use its private state, so
+ * they are bound to it instead of copied.
  */
 export function withMethods<T extends object>(port: T, methods: Partial<T>): T {
   return new Proxy(port, {

@@ -10,8 +10,8 @@ import { errorCode, replaceFile } from './files.ts';
 import type { Clock } from './ports.ts';
 
 /**
- * One process and no other. A pid alone is not enough: it is given to another process sooner or later, and that
- * one must neither be killed nor taken for the holder of a lock.
+ * Identifies exactly one process. A pid alone is not enough: it is eventually reused, and the new process must not be
+ * killed or mistaken for the holder of a lock.
  */
 export const processIdentitySchema = z.strictObject({
   pid: z.number().int().min(1),
@@ -35,7 +35,7 @@ export async function identifySelf(): Promise<ProcessIdentity> {
   return self;
 }
 
-/** `paused`: stopped by SIGSTOP, it goes on when told to. */
+/** `paused` means that the process was stopped by SIGSTOP and can be continued. */
 export async function processState(
   identity: ProcessIdentity | undefined,
 ): Promise<'running' | 'paused' | 'gone'> {
@@ -47,14 +47,16 @@ export async function processState(
   return /^T/i.test(state ?? '') ? 'paused' : 'running';
 }
 
-/** Of another machine nothing can be known: it counts as alive. */
+/** A process on another machine cannot be checked, so it counts as alive. */
 export async function isAlive(identity: ProcessIdentity): Promise<boolean> {
   if (identity.host !== hostname()) return true;
   const found = await identifyProcess(identity.pid);
   return found?.startedAt === identity.startedAt;
 }
 
-/** The fields from the state on. The command name before them, in parentheses, may hold anything. */
+/**
+ * Returns the fields from the state onward. The command name before them is in parentheses and may contain anything.
+ */
 async function procStat(pid: number): Promise<string[]> {
   const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
@@ -68,7 +70,7 @@ async function startFromProc(pid: number): Promise<string | undefined> {
     ]);
     const [state] = fields;
     const [threads, ticks] = [Number(fields[17]), fields[19]];
-    // A zombie has ended, its parent has not asked yet; but while another thread of it is left, so are its sockets.
+    // A zombie has exited but has not been reaped. Its sockets stay open while another of its threads remains.
     const hasEnded = state === 'Z' && threads <= 1;
     return hasEnded || ticks === undefined ? undefined : `${bootId.trim()}:${ticks}`;
   } catch {
@@ -94,8 +96,8 @@ export async function programInPath(name: string): Promise<string | undefined> {
 }
 
 /**
- * Starts a program in a session of its own: it outlives this process and its terminal. `file` says then which process it is, and what
- * it prints is added to `output`. False: it ended at once.
+ * Starts a program in its own session, so that it outlives this process and its terminal. Writes the process's identity
+ * to `file`, and appends its output to `output`. Returns false if it exited immediately.
  */
 export async function startInBackground(
   program: string,
@@ -124,15 +126,15 @@ export async function startInBackground(
   }
 }
 
-/** The process that was started with this file; `undefined` when none was. */
+/** Returns the process that `startInBackground` recorded in this file, or `undefined` if there is none. */
 export async function processIn(file: string): Promise<ProcessIdentity | undefined> {
   const text = await readFile(file, 'utf8').catch(() => undefined);
   return text === undefined ? undefined : processIdentitySchema.parse(JSON.parse(text));
 }
 
-/** Answers whether it was there. 0 only asks. */
+/** Returns whether the process existed. Signal 0 only checks. */
 export async function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals | 0): Promise<boolean> {
-  // Not by `isAlive`: another machine's pid is somebody else here.
+  // Do not use `isAlive` here: the pid of a process on another machine belongs to an unrelated process on this one.
   if ((await identifyProcess(identity.pid))?.startedAt !== identity.startedAt) return false;
   try {
     return process.kill(identity.pid, signal);
@@ -144,7 +146,7 @@ export async function signalProcess(identity: ProcessIdentity, signal: NodeJS.Si
 
 const POLL_MS = 20;
 
-/** Resolves when it is gone: by itself within `graceMs`, else killed. */
+/** Resolves when the process is gone. It is killed if it has not exited within `graceMs` of a SIGTERM. */
 export async function endProcess(identity: ProcessIdentity, clock: Clock, graceMs = 0): Promise<void> {
   const deadline = clock.now() + graceMs;
   if (graceMs > 0) await signalProcess(identity, 'SIGTERM');

@@ -8,16 +8,19 @@ import type { RunStore } from '../plans/runs/store.ts';
 export interface App extends PlanApp, Endpoints, Servers {
   /** For commands that list or run others. */
   readonly commandTable: CommandTable<App>;
-  /** As `connect`, with this file whatever the command line says: for clusters that the tool made itself. */
+  /** Like `connect`, but uses this file regardless of the command line. For clusters that vlog-dr created itself. */
   connectTo(configFile: string, request?: { readonly create: boolean }): Promise<Connection>;
   connectRestateTo(configFile: string, request?: { readonly create: boolean }): Promise<RestateConnection>;
-  /** Runs of playbooks: beside those of commands, which they hold the lock of while they apply. */
+  /**
+   * The store of playbook runs. It is separate from that of command runs, whose lock a playbook holds while it applies.
+   */
   playbookRuns(config: AnyConfig): RunStore;
   /** The directory of the playbooks that come with the program. */
   readonly shippedPlaybooks: string;
   /**
-   * The app of a command that is run within this one. `cleanUp` undoes what it opened; also done when this one ends. `alone`: on a
-   * cluster that the tool made itself, which nothing in the environment is about.
+   * Creates the app for a command that runs inside this one. `cleanUp` closes what it opened, and also runs when the
+   * outer command ends. `alone` means that it runs on a cluster that vlog-dr created itself, to which the environment's
+   * settings do not apply.
    */
   within(
     values: Readonly<Record<string, unknown>>,

@@ -2,13 +2,13 @@ import { ignorePortError, PortError } from '../../core/errors.ts';
 import type { Repository, RepositoryGuarantees } from '../Repository.ts';
 import type { AgeKeys } from './age.ts';
 
-/** How every file in the age format begins; nothing that we write begins so. */
+/** The header of every file in the age format. None of our unencrypted objects begins with it. */
 const AGE = Buffer.from('age-encryption.org/v1\n');
 
 /**
- * A repository whose objects only the recipients can read: each is a file in the age format, under the name that it has without
- * encryption. What is encrypted says nothing of who wrote it, so a signature goes inside, and `SignedRepository` lies above. What was
- * written before there was encryption is read as it is.
+ * A repository whose objects only the recipients can read. Each object is a file in the age format, under the same name
+ * as without encryption. Encryption does not authenticate the writer, so `SignedRepository` wraps this class and the
+ * signature is inside the ciphertext. Objects from before encryption was enabled are read as they are.
  */
 export class EncryptedRepository implements Repository {
   readonly url: string;
@@ -19,7 +19,9 @@ export class EncryptedRepository implements Repository {
   #hasFailed = false;
   #hasLooked = false;
 
-  /** Without keys it only says what is encrypted; `tell` hears of the first object that was not opened. */
+  /**
+   * Without keys, it only detects encrypted objects. `tell` is called for the first object that cannot be decrypted.
+   */
   constructor(inner: Repository, age?: AgeKeys, tell: (problem: string) => void = () => {}) {
     this.url = inner.url;
     this.#inner = inner;
@@ -35,7 +37,9 @@ export class EncryptedRepository implements Repository {
     await this.#inner.put(key, await this.#encrypted(key, bytes));
   }
 
-  /** Throws `corrupt` for what cannot be decrypted: anybody can put a file there that is encrypted for somebody else. */
+  /**
+   * Throws `corrupt` if the object cannot be decrypted: anyone can store a file that is encrypted for other recipients.
+   */
   async get(key: string): Promise<Uint8Array | undefined> {
     const bytes = await this.#inner.get(key);
     if (bytes === undefined || !AGE.equals(bytes.subarray(0, AGE.length))) return bytes;
@@ -73,7 +77,10 @@ export class EncryptedRepository implements Repository {
     return this.#inner.close();
   }
 
-  /** Others encrypt here: whoever can read none of it would write in the clear, or for itself alone. */
+  /**
+   * Refuses to write if other machines encrypt here and this one can decrypt none of their objects. It would otherwise
+   * write plaintext, or objects that only it can read.
+   */
   async #encrypted(key: string, bytes: Uint8Array): Promise<Uint8Array> {
     if (this.#age?.encrypt === undefined) await this.#lookForOthers(key);
     if (!this.#hasFailed || this.#hasOpened) return (await this.#age?.encrypt?.(bytes)) ?? bytes;
@@ -82,7 +89,7 @@ export class EncryptedRepository implements Repository {
     throw new PortError('denied', { subject: `put ${key}`, message });
   }
 
-  /** Whoever encrypts has kept a configuration that says so, among the first things. */
+  /** Detects encryption by reading the saved configurations, which are among the first objects that a writer stores. */
   async #lookForOthers(key: string): Promise<void> {
     const [, cluster] = /^(?:clusters|restore-points)\/([^/]+)\//.exec(key) ?? [];
     if (this.#hasLooked || cluster === undefined) return;

@@ -19,14 +19,14 @@ import {
   splitName,
 } from './names.ts';
 
-/** Whose objects are believed, and what this machine signs with. */
+/** The keys whose signatures are trusted, and the key that this machine signs with. */
 export interface RepositoryKeys {
   readonly trusted: readonly PublicKey[];
-  /** One of the trusted; absent where this machine only reads. */
+  /** One of the trusted keys. Absent if this machine only reads. */
   readonly own?: PrivateKey;
 }
 
-/** How many places are in memory, and how many names that were passed over. */
+/** Limits on the number of cached object locations, and on the number of ignored names that are recorded. */
 const PLACES = 16_384;
 const NAMED = 1_000;
 
@@ -47,7 +47,7 @@ export class SignedRepository implements Repository {
   readonly #trusted: readonly PublicKey[];
   readonly #own: PrivateKey | undefined;
   readonly #notify: (one: PassedOver) => void;
-  /** Objects may be there under names that this machine cannot make. */
+  /** Whether other keys are trusted. If so, objects may exist under names that this machine cannot compute. */
   readonly #hasOthers: boolean;
   readonly #places = new Map<string, Held>();
   #retained: Promise<ReadonlyMap<string, Held>> | undefined;
@@ -59,7 +59,7 @@ export class SignedRepository implements Repository {
   ) {
     this.url = inner.url;
     this.#inner = inner;
-    // The private half of a key checks faster.
+    // A private key verifies signatures faster than its public key.
     this.#trusted = trusted.map((one) => (own?.text === one.text ? own : one));
     this.#own = own;
     this.#notify = tell;
@@ -79,7 +79,7 @@ export class SignedRepository implements Repository {
     await this.#inner.put(this.#ownPlace(own, key).name, closed(own, key, bytes));
   }
 
-  /** Throws `corrupt` where a trusted key wrote, and what lies there now is not what it signed. */
+  /** Throws `corrupt` if a trusted key wrote the object but its content is no longer what the key signed. */
   async get(key: string): Promise<Uint8Array | undefined> {
     if (isProbe(key)) return await this.#inner.get(key);
     for (const location of await this.#likelyLocations(key)) {
@@ -96,7 +96,7 @@ export class SignedRepository implements Repository {
     for await (const name of this.#inner.list(prefix)) {
       const key = isProbe(name) ? name : this.#keyOf(name, retained, prefix);
       if (key === undefined || !key.startsWith(prefix)) continue;
-      // Two trusted keys may each have written it, or somebody else gave it a name that is nearly right.
+      // A key appears twice if two trusted keys each wrote it, or if someone stored it under a slightly altered name.
       if (key === last.key) for (const one of [last.name, name]) this.#isExact(one);
       else yield key;
       last = { key, name };
@@ -112,7 +112,10 @@ export class SignedRepository implements Repository {
     this.#places.delete(key);
   }
 
-  /** Where several keys write, two writers can each create an object that the other does not see: no fence may rest on that. */
+  /**
+   * If several keys are trusted, two writers can each create an object without seeing the other's. Create-if-absent
+   * then does not hold, and a fence must not rely on it.
+   */
   async probe(): Promise<RepositoryGuarantees> {
     const found = await this.#inner.probe();
     if (this.#own !== undefined && !this.#hasOthers) return found;
@@ -128,7 +131,7 @@ export class SignedRepository implements Repository {
     return location && (await this.#inner.timesWritten?.(location.name));
   }
 
-  /** Every object below a prefix as it lies there; `held` where it is believed. */
+  /** Lists every object under a prefix by its stored name. `held` is set if the object is trusted. */
   async *everything(prefix: string): AsyncIterable<{ readonly name: string; readonly held?: Held }> {
     const retained = await this.#retainedObjects();
     for await (const name of this.#inner.list(prefix)) {
@@ -151,7 +154,10 @@ export class SignedRepository implements Repository {
     throw new PortError('denied', { subject: `put ${key}`, message });
   }
 
-  /** Where it may be, as far as that is known without a request. What was kept may have been pruned, and written again since. */
+  /**
+   * Returns the possible locations of an object that are known without a request. There can be two, because a retained
+   * object may have been pruned and then written again.
+   */
   async #likelyLocations(key: string): Promise<Held[]> {
     const own = this.#places.get(key) ?? (this.#own && this.#ownPlace(this.#own, key));
     return [(await this.#retainedObjects()).get(key), own].filter((location) => location !== undefined);
@@ -168,7 +174,10 @@ export class SignedRepository implements Repository {
     return location;
   }
 
-  /** Under another name than this machine gives it. Where one key writes, and always has, that takes no request. */
+  /**
+   * Checks whether the object exists under a name other than the one that this machine would give it. This needs no
+   * request if only one key has ever written.
+   */
   async #isThereOtherwise(key: string): Promise<boolean> {
     const retained = (await this.#retainedObjects()).get(key);
     if (retained !== undefined)
@@ -184,7 +193,10 @@ export class SignedRepository implements Repository {
     return undefined;
   }
 
-  /** The key of an object whose name is believed. One that is not is told of, once, when a place of this cluster was asked for. */
+  /**
+   * Returns the key of an object if its name is trusted. An untrusted name is reported once, and only if the listed
+   * prefix (`asked`) is inside a cluster's directory.
+   */
   #keyOf(name: string, retained: ReadonlyMap<string, Held>, asked = ''): string | undefined {
     const key = keyOf(name);
     if (retained.get(key)?.name === name || this.#places.get(key)?.name === name) return key;
@@ -199,8 +211,9 @@ export class SignedRepository implements Repository {
   }
 
   /**
-   * Who has the private key checks the beginning of a signature only, and the rest can be changed in a name that was seen. Such a
-   * name is never read: the right one is made anew. Here it is found out, which takes as long as signing.
+   * Detects a name whose signature was altered, which costs as much as signing. A private key checks only the beginning
+   * of a signature, so anyone who has seen a name can change the rest. An altered name is never read, because reads
+   * compute the correct name.
    */
   #isExact(name: string): boolean {
     const key = keyOf(name);
@@ -227,7 +240,7 @@ export class SignedRepository implements Repository {
     return bytes && opened(key, location, bytes);
   }
 
-  /** Read once; again after a failure. */
+  /** Loads the retained objects once. If that fails, the next call tries again. */
   async #retainedObjects(): Promise<ReadonlyMap<string, Held>> {
     this.#retained ??= this.#loadRetained();
     try {
@@ -246,7 +259,7 @@ export class SignedRepository implements Repository {
       if (key === undefined || signer === undefined) continue;
       const list = { get: () => this.#read(key, { name, signer }) };
       const retained = await readObject(list, key, (bytes) => ({ ok: true, value: parseRetained(bytes) }));
-      // A damaged list vouches for nothing: the objects that it named are passed over, and that is told.
+      // A damaged list is reported and vouches for nothing, so the objects that it named are ignored.
       if (retained?.ok === false) this.#passOver(name, retained.problem);
       else for (const [one, sha256] of retained?.value ?? []) objects.set(keyOf(one), { name: one, sha256 });
     }
@@ -254,7 +267,7 @@ export class SignedRepository implements Repository {
   }
 }
 
-/** Objects of a probe say nothing, and nobody reads them but the probe. */
+/** Probe objects carry no information, and only the probe reads them. */
 function isProbe(key: string): boolean {
   return key.startsWith('probe/');
 }

@@ -1,14 +1,14 @@
 import { Decrypter, Encrypter, generateIdentity, identityToRecipient } from 'age-encryption';
 
-/** What one machine encrypts with, and opens what was encrypted. */
+/** The functions with which one machine encrypts and decrypts objects. */
 export interface AgeKeys {
-  /** Absent where this machine only reads. */
+  /** Absent if this machine only reads. */
   readonly encrypt?: (bytes: Uint8Array) => Promise<Uint8Array>;
-  /** The content, or in one sentence why there is none. */
+  /** Returns the plaintext, or one sentence that explains why decryption failed. */
   readonly decrypt: (bytes: Uint8Array) => Promise<Uint8Array | string>;
 }
 
-/** An identity that opens files, and the recipient that they are encrypted for. */
+/** An identity that decrypts files, and the recipient that those files are encrypted for. */
 export interface AgeIdentity {
   readonly identity: string;
   readonly recipient: string;
@@ -19,7 +19,7 @@ export async function newIdentity(): Promise<AgeIdentity> {
   return { identity, recipient: await identityToRecipient(identity) };
 }
 
-/** Those in the text of an identity file, as `age-keygen` writes it; `undefined` for text that is none. */
+/** Parses an identity file as `age-keygen` writes it. Returns `undefined` if the text is not such a file. */
 export async function identitiesIn(text: string): Promise<AgeIdentity[] | undefined> {
   const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '' && !line.startsWith('#'));
   try {
@@ -29,7 +29,7 @@ export async function identitiesIn(text: string): Promise<AgeIdentity[] | undefi
     }));
     return lines.length === 0 ? undefined : await Promise.all(found);
   } catch {
-    // What the parser says may quote the file.
+    // Drop the parser's error, because it may quote the secret file.
     return undefined;
   }
 }

@@ -11,16 +11,17 @@ import {
 import { sha256 } from '../../core/canonical.ts';
 
 /**
- * A signature is 106 characters: a short MAC that only the private key can make, then the Ed25519 signature. Whoever has the
- * private key checks the MAC, a hundred times as fast: a repository has many names. Everybody else checks the signature.
+ * A signature has 106 characters: a short MAC that only the private key can compute, then the Ed25519 signature. A
+ * machine with the private key checks the MAC, which is a hundred times faster; this matters because a repository has
+ * many names. Other machines check the Ed25519 signature.
  */
 const MAC_BYTES = 15;
 const MAC_LENGTH = 20;
 export const SIGNATURE_LENGTH = MAC_LENGTH + 86;
 
-/** One that may write what is believed. */
+/** The public key of a writer whose objects may be trusted. */
 export class PublicKey {
-  /** As a configuration names it: `ed25519:` and 43 characters. */
+  /** The form used in a configuration: `ed25519:` followed by 43 characters. */
   readonly text: string;
   readonly #key: KeyObject;
 
@@ -29,26 +30,26 @@ export class PublicKey {
     this.text = `ed25519:${key.export({ format: 'jwk' }).x}`;
   }
 
-  /** `undefined` for text that is none. */
+  /** Returns `undefined` if the text is not a public key. */
   static parse(text: string): PublicKey | undefined {
     const x = /^ed25519:([A-Za-z0-9_-]{43})$/.exec(text)?.[1];
     if (x === undefined) return undefined;
     const key = new PublicKey(createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' }));
-    // Two texts of one key would be two keys to whoever compares them.
+    // Accept only the canonical encoding, because keys are compared by their text.
     return key.text === text ? key : undefined;
   }
 
   hasSigned(statement: string, signature: string): boolean {
     const [mac, text] = [signature.slice(0, MAC_LENGTH), signature.slice(MAC_LENGTH)];
     const bytes = Buffer.from(text, 'base64url');
-    // Text that only decodes to the same would be a second name for the same object.
+    // Accept only the canonical encoding. Any other would give the same object a second name.
     return (
       bytes.toString('base64url') === text && verify(null, Buffer.from(mac + statement), this.#key, bytes)
     );
   }
 }
 
-/** The same with its private half. The same statement always gets the same signature: names are made of it. */
+/** A key pair. The same statement always gets the same signature, which is required because object names contain it. */
 export class PrivateKey extends PublicKey {
   readonly #key: KeyObject;
   readonly #secret: Buffer;
@@ -60,13 +61,15 @@ export class PrivateKey extends PublicKey {
     this.#secret = Buffer.from(sha256(Buffer.concat([Buffer.from('vlog-dr MAC\n'), der])), 'hex');
   }
 
-  /** PEM, as `openssl genpkey -algorithm ed25519` writes it. `undefined` for text that is none. */
+  /**
+   * Parses PEM as `openssl genpkey -algorithm ed25519` writes it. Returns `undefined` if the text is not such a key.
+   */
   static fromPem(pem: string): PrivateKey | undefined {
     try {
       const key = createPrivateKey(pem);
       return key.asymmetricKeyType === 'ed25519' ? new PrivateKey(key) : undefined;
     } catch {
-      // What the parser says may quote the file.
+      // Drop the parser's error, because it may quote the secret file.
       return undefined;
     }
   }

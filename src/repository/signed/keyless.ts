@@ -4,8 +4,9 @@ import type { Repository } from '../Repository.ts';
 import { splitName } from './names.ts';
 
 /**
- * A repository for whoever has no key. To him, what was written since it is signed does not exist: it would look like one that ends
- * where signing began, and prove that nothing came later. So a cluster with signed objects is not read at all.
+ * Wraps a repository for a machine that has no key, and refuses to list a cluster that has signed objects. Such a
+ * machine cannot see signed objects, so the repository would appear to end when signing began, and would falsely prove
+ * that nothing was written later.
  */
 export function keyless(repository: Repository): Repository {
   if (repository.signed !== undefined) return repository;
@@ -22,7 +23,7 @@ async function* unsignedNames(repository: Repository, prefix: string): AsyncIter
       unsigned.add(cluster);
       yield name;
     } else if (isOfOne || unsigned.has(cluster)) throw isSigned(repository);
-    // Another cluster beside ours may have a key of its own.
+    // Another cluster in the same repository may have its own key.
     else hasSigned = true;
   }
   if (hasSigned && unsigned.size === 0) throw isSigned(repository);

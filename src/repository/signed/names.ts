@@ -5,17 +5,17 @@ import { PortError } from '../../core/errors.ts';
 import { decodeSigned } from '../snapshots/format.ts';
 import { type PrivateKey, type PublicKey, SIGNATURE_LENGTH } from './key.ts';
 
-/** How an object of a signed repository is named and closed. `docs/formats.md` has the same for other tools. */
+/** The format of the name and the signature line of a signed object. `docs/formats.md` specifies it for other tools. */
 const SIGNED_NAME = new RegExp(`^(.+)\\.([A-Za-z0-9_-]{${SIGNATURE_LENGTH}})$`);
 const LINE = '\nsigned ';
 const CLOSING_LENGTH = LINE.length + SIGNATURE_LENGTH + 1;
 
-/** Where an object lies that is believed. */
+/** The location of a trusted object. */
 export interface Held {
   readonly name: string;
-  /** Who signed it; absent for what a later key vouches for (kept.ts). */
+  /** The key that signed the object. Absent if a later key vouches for it instead (see `RETAINED_PREFIX`). */
   readonly signer?: PublicKey;
-  /** Of the bytes as they lie there, where a later key vouches for them. */
+  /** The digest of the stored bytes, if a later key vouches for them. */
   readonly sha256?: string;
 }
 
@@ -23,7 +23,7 @@ export function signedName(own: PrivateKey, key: string): string {
   return `${key}.${own.sign(nameStatement(key))}`;
 }
 
-/** A name taken apart; `undefined` where it has no signature. */
+/** Splits a name into key and signature. Returns `undefined` if it has no signature. */
 export function splitName(name: string): { readonly key: string; readonly signature: string } | undefined {
   const [, key, signature] = SIGNED_NAME.exec(name) ?? [];
   return key === undefined || signature === undefined ? undefined : { key, signature };
@@ -43,7 +43,7 @@ export function closed(own: PrivateKey, key: string, bytes: Uint8Array): Uint8Ar
   return Buffer.concat([bytes, Buffer.from(`${LINE}${own.sign(contentStatement(key, bytes))}\n`)]);
 }
 
-/** The bytes that were signed. Throws `corrupt` where these are not they. */
+/** Returns the content without its signature line. Throws `corrupt` if the content is not what was signed. */
 export function opened(key: string, { name, signer, sha256: digest }: Held, bytes: Uint8Array): Uint8Array {
   if (hasDigestInKey(key)) return bytes;
   if (digest !== undefined && sha256(bytes) !== digest) throw changed(key);
@@ -57,7 +57,7 @@ export function opened(key: string, { name, signer, sha256: digest }: Held, byte
   return content;
 }
 
-/** Entries are named by their SHA-256, and whoever reads them checks it: the name vouches for the content. */
+/** Objects with entries have their SHA-256 in the key, and readers check it, so the name authenticates the content. */
 function hasDigestInKey(key: string): boolean {
   return digestInKey(key) !== undefined;
 }
@@ -80,27 +80,27 @@ function changed(key: string): PortError {
 }
 
 /**
- * What stays believed though no trusted key signed it: of a key that was revoked, or from before there was one. It is a list, with
- * the SHA-256 of each object as it lies there, signed by a key that is trusted now. A date could not say it: whoever has an old
- * key can write any date.
+ * The prefix of the lists of objects that stay trusted although no trusted key signed them: objects signed by a revoked
+ * key, or written before signing was enabled. A list has the SHA-256 of each stored object, and is signed by a
+ * currently trusted key. A cutoff date would not work, because the holder of an old key can write any date.
  */
 export const RETAINED_PREFIX = 'kept/';
 
 const retainedSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('kept'),
-  /** The key that is not trusted any more; `unsigned` for objects that had none. */
+  /** The revoked key, or `unsigned` for objects that had no signature. */
   revoked: z.string().max(64),
   writtenAt: z.number().int().min(0),
   writtenBy: z.string().max(256),
-  /** By their names in the repository. */
+  /** The digest of each object, by its stored name. */
   objects: z.record(z.string().min(1).max(1024), digestSchema),
   digest: digestSchema,
 });
 
 export type RetainedDocument = z.infer<typeof retainedSchema>;
 
-/** Name and SHA-256 of each. Nothing of a list that cannot be read. */
+/** Returns the name and SHA-256 of each listed object, or nothing if the list cannot be decoded. */
 export function parseRetained(bytes: Uint8Array): (readonly [name: string, sha256: string])[] {
   const decoded = decodeSigned(retainedSchema, bytes);
   return decoded.ok ? Object.entries(decoded.value.objects) : [];

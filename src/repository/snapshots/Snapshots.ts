@@ -41,8 +41,8 @@ import {
 import { type Ensured, type EnsureOptions, ensureSnapshot } from './write.ts';
 
 /**
- * The chains of one cluster in a repository. Objects are immutable and created only where nothing is; every read
- * checks digests. Calls may throw `PortError`, and `DrError` for what a person has to decide.
+ * The chains of one cluster in a repository. Objects are immutable and written with create-if-absent, and every read
+ * checks digests. Calls may throw `PortError`, or `DrError` if an operator has to decide.
  */
 export class Snapshots {
   readonly repository: Repository;
@@ -54,7 +54,7 @@ export class Snapshots {
     readonly clusterId: ClusterId;
     readonly clock: Clock;
     readonly random: Random;
-    /** Who writes, for people: `vlog-dr backup on host-1`. */
+    /** Describes the writer to operators, such as `vlog-dr backup on host-1`. */
     readonly writtenBy: string;
   }) {
     const { random, ...writer } = deps;
@@ -64,15 +64,18 @@ export class Snapshots {
   }
 
   /**
-   * Idempotent. When it resolves, this version and all lower ones of its generation are durable there. `E_FENCED`: a
-   * recovery closed the generation. `E_CONTRADICTION`: another chain has that version. `E_SNAPSHOT_GAP`: a lower
-   * version is missing and `lower` does not have it. Nothing was written at this version in any of these cases.
+   * Idempotent. When it resolves, this version and all lower versions of its generation are durable in the repository.
+   * Nothing was written at this version if it throws one of these errors:
+   *
+   *   - `E_FENCED`: a recovery closed the generation.
+   *   - `E_CONTRADICTION`: a different chain has that version.
+   *   - `E_SNAPSHOT_GAP`: a lower version is missing, and `lower` does not supply it.
    */
   ensureSnapshot(chain: Chain, options: EnsureOptions = {}): Promise<Ensured> {
     return ensureSnapshot(this.#writer, chain, options);
   }
 
-  /** The newest snapshot of the highest generation; a broken one is not hidden by an older sound one. */
+  /** Returns the newest snapshot of the highest generation, even if it is damaged and an older one is intact. */
   newest(logId: LogId): Promise<SnapshotItem | undefined> {
     return newestSnapshot(this.#writer, logId);
   }
@@ -81,7 +84,7 @@ export class Snapshots {
     yield* newestFirst(this.#writer, await documentRefs(this.#writer, logId));
   }
 
-  /** The snapshots of a log, oldest first. A broken one comes as `{ref, problem}`. */
+  /** Lists the snapshots of a log, oldest first. A damaged snapshot is returned as `{ref, problem}`. */
   async *list(logId: LogId): AsyncIterable<SnapshotItem> {
     for await (const found of this.documents(logId)) {
       const item = found.ref.version === 0 ? undefined : asSnapshot(found);
@@ -89,7 +92,7 @@ export class Snapshots {
     }
   }
 
-  /** Fences, openings and gaps too, oldest first, each read and checked when it is asked for. */
+  /** Lists all documents, including fences, openings and gaps, oldest first. Each is read and checked on demand. */
   async *documents(logId: LogId): AsyncIterable<Found> {
     for (const ref of await documentRefs(this.#writer, logId)) {
       const found = await findDocument(this.#writer, ref);
@@ -97,7 +100,7 @@ export class Snapshots {
     }
   }
 
-  /** `undefined` when no snapshot stands there. */
+  /** Returns `undefined` if there is no snapshot at `ref`. */
   async find(ref: SnapshotRef): Promise<SnapshotItem | undefined> {
     const found = await findDocument(this.#writer, ref);
     return found && asSnapshot(found);
@@ -119,14 +122,14 @@ export class Snapshots {
     return loggedIds(this.#writer);
   }
 
-  /** Whether anything of this log was ever written here: then an empty register is a lost one. */
+  /** Checks whether the repository has any document of this log. If it does, an empty register must have been lost. */
   async knows(logId: LogId): Promise<boolean> {
     return (await documentRefs(this.#writer, logId)).length > 0;
   }
 
   /**
-   * Keeps a chain that a register held and that does not belong to the history here: for people, when two histories have
-   * to be told apart. It is no snapshot, and nothing restores from it. Idempotent. Answers with its key.
+   * Saves a chain that a register held but that is not part of the repository's history, so that operators can compare
+   * the two histories. It is not a snapshot, and is never restored from. Idempotent. Returns the object's key.
    */
   async keepDivergent(chain: Chain): Promise<string> {
     const { clusterId, clock, writtenBy } = this.#writer;
@@ -144,29 +147,30 @@ export class Snapshots {
       writtenBy,
     });
     const key = divergentKey(clusterId, chain, document.chainDigest);
-    // Whoever kept the same chain before did so at another time: its bytes differ, and it serves as well.
+    // An earlier copy of the same chain has another timestamp and so other bytes, but it serves equally well.
     await createObject(this.repository, key, encodeDocument(document));
     return key;
   }
 
-  /** How often the place of a snapshot was written, where the repository can tell: more than once is one too many. */
+  /** Returns the number of writes to a snapshot's key, if the repository can tell. It should never exceed one. */
   async timesWritten(ref: SnapshotRef): Promise<number | undefined> {
     return await this.repository.timesWritten?.(documentKey(this.#writer.clusterId, ref));
   }
 
-  /** The same chains, with every request through another view of the repository. */
+  /** Returns the same snapshots, with every request sent through a wrapped repository. */
   through(change: (repository: Repository) => Repository): Snapshots {
     return new Snapshots({ ...this.#writer, repository: change(this.repository), random: this.#random });
   }
 
-  /** Idempotent. The caller has made sure that this is no log's newest. */
+  /** Idempotent. The caller must have checked that this is not the newest snapshot of its log. */
   remove(ref: SnapshotRef): Promise<void> {
     return this.repository.delete(documentKey(this.#writer.clusterId, ref));
   }
 
   /**
-   * Closes every generation before `recovery` to its writers: what the repository does not list now was never
-   * activated under it, and never will be. `seen`: generations that others (servers, the register) told of.
+   * Closes every generation before `recovery` to its writers. A chain that the repository does not list now was never
+   * activated in such a generation, and never will be. `seen` has the generations that servers or the register
+   * reported.
    */
   async fence(logId: LogId, recovery: Generation, seen: readonly Generation[] = []): Promise<LogFence> {
     const claimed = await claims(this.#writer, await this.claimedNumbers());
@@ -176,27 +180,27 @@ export class Snapshots {
     return fenceLog(this.#writer, logId, { recovery, generations });
   }
 
-  /** Takes a number of generation. Idempotent. */
+  /** Claims a generation number. Idempotent. */
   claimGeneration(generation: Generation): Promise<Claim> {
     return claimGeneration(this.#writer, generation);
   }
 
-  /** Ascending. They stay taken, whatever else can be read here. */
+  /** Returns the claimed generation numbers, ascending. A number stays claimed even if its claim is unreadable. */
   claimedNumbers(): Promise<number[]> {
     return claimedNumbers(this.#writer);
   }
 
-  /** Throws where one of them cannot be read. */
+  /** Throws if one of the claims cannot be read. */
   async greatestClaim(numbers: readonly number[]): Promise<Generation | undefined> {
     return greatestGeneration(await claims(this.#writer, numbers));
   }
 
-  /** The identity that chains name this repository by; `undefined` when nobody gave it one. */
+  /** Returns the id by which chains refer to this repository, or `undefined` if it has none yet. */
   repositoryId(): Promise<string | undefined> {
     return repositoryIdentity(this.repository);
   }
 
-  /** Gives it an identity if it has none. */
+  /** Gives the repository an id if it has none. */
   ensureRepositoryIdentity(): Promise<string> {
     const now = this.#writer.clock.now();
     return ensureRepositoryIdentity(this.repository, { repositoryId: this.#random.uuid(), now });

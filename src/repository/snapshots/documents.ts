@@ -20,7 +20,7 @@ export interface SnapshotWriter extends SnapshotStore {
   readonly writtenBy: string;
 }
 
-/** `undefined` when it was written; what stands there otherwise. */
+/** Returns `undefined` if the document was written, and otherwise the document that already has its key. */
 export async function putDocument(
   writer: SnapshotWriter,
   document: LogDocument,
@@ -79,17 +79,17 @@ function stamp(writer: SnapshotWriter, { logId, generation }: Pick<SnapshotRef, 
   };
 }
 
-/** How often a write whose outcome stays unknown is tried before that is said. */
+/** The number of tries of a write before an unknown outcome is reported. */
 const TRIES = 3;
 
 type Created =
   | { readonly outcome: 'created' }
-  /** Something else has the key; what it is. */
+  /** A different object already has the key. `bytes` is its content. */
   | { readonly outcome: 'exists'; readonly bytes: Uint8Array };
 
 /**
- * Create-if-absent whose outcome is settled: after a lost answer the object itself says who wrote it. Throws
- * `PortError` when the repository cannot be asked.
+ * A create-if-absent with a definite outcome: if the response is lost, it reads the object to find out who wrote it.
+ * Throws `PortError` if the repository is unreachable.
  */
 export async function createObject(repository: Repository, key: string, bytes: Uint8Array): Promise<Created> {
   for (let tries = 1; ; tries += 1) {

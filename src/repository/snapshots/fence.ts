@@ -32,21 +32,21 @@ import {
 } from './read.ts';
 import { sound } from './write.ts';
 
-/** How many versions a living writer may put in our way before we say that it goes on. */
+/** The number of versions that a live writer may write ahead of the fence before fencing gives up. */
 const CHASES = 1_000;
 
 export interface LogFence {
   readonly logId: LogId;
-  /** One for every earlier generation. */
+  /** One fence for every earlier generation. */
   readonly fences: readonly { readonly ref: SnapshotRef; readonly recovery: Generation }[];
-  /** Read again behind the fences: nothing newer of those generations will ever be there. */
+  /** Read after fencing, so those generations will never have a newer snapshot. */
   readonly newest: SnapshotItem | undefined;
 }
 
 /**
- * Occupies, in each of these generations and in every one that the log has in the repository, the place that its next
- * snapshot would take (protocol §5). Idempotent: a fence that is there already serves, whoever put it there. Throws
- * `E_STALE_GENERATION` when a later recovery has been here.
+ * Writes a fence at the key of the next snapshot of each of `generations`, and of every generation that the log has in
+ * the repository (protocol §5). Idempotent: an existing fence suffices, whichever recovery wrote it. Throws
+ * `E_STALE_GENERATION` if the repository knows a later recovery.
  */
 export async function fenceLog(
   writer: SnapshotWriter,
@@ -80,7 +80,7 @@ async function fenceGeneration(writer: SnapshotWriter, last: SnapshotRef, recove
   });
 }
 
-/** Puts the fence at this place, or says which place comes next. */
+/** Writes the fence at `ref`. If another kind of document is there, returns the next version to try. */
 async function occupy(
   writer: SnapshotWriter,
   ref: SnapshotRef,
@@ -119,7 +119,7 @@ export type Claim =
   /** Another recovery has this number. */
   | { readonly outcome: 'held'; readonly by: RecoveryId };
 
-/** Takes a number of generation for a recovery. Idempotent. */
+/** Claims a generation number for a recovery. Idempotent. */
 export async function claimGeneration(writer: SnapshotWriter, generation: Generation): Promise<Claim> {
   const document = withDigest({
     schemaVersion: 1,
@@ -137,12 +137,15 @@ export async function claimGeneration(writer: SnapshotWriter, generation: Genera
     : { outcome: 'held', by: held.recoveryId };
 }
 
-/** Every number that a recovery took here, ascending, whether or not its claim can be read. */
+/** Lists every generation number that a recovery has claimed, ascending, whether or not its claim can be read. */
 export async function claimedNumbers({ repository, clusterId }: SnapshotStore): Promise<number[]> {
   return await listed(repository, generationsPrefix(clusterId), parseClaimNumber);
 }
 
-/** The generations that these numbers were taken for. A claim that cannot be read stops the caller: its number is taken. */
+/**
+ * Returns the generations that claimed these numbers. Throws if a claim is unreadable, because its number is still
+ * taken.
+ */
 export async function claims(store: SnapshotStore, numbers: readonly number[]): Promise<Generation[]> {
   const found: Generation[] = [];
   for (const one of numbers) {

@@ -15,7 +15,7 @@ import { SameText } from '../../core/codec/remembered.ts';
 import type { Generation } from '../../core/generation.ts';
 import { logId as asLogId, type ClusterId, type LogId, recoveryId } from '../../core/ids.ts';
 
-/** Which document of a log: a snapshot, a fence, or (version 0) the opening of a generation. */
+/** Identifies a document of a log: a snapshot, a fence, or (at version 0) the opening of a generation. */
 export interface SnapshotRef {
   readonly logId: LogId;
   readonly generation: Generation;
@@ -23,8 +23,8 @@ export interface SnapshotRef {
 }
 
 /**
- * Keys, padded so that the order of names is the order of numbers. `docs/formats.md` promises them: another tool may
- * read a repository that we wrote.
+ * Numbers in keys are padded so that keys sort in numeric order. The keys are specified in `docs/formats.md`, because
+ * other tools may read a repository that we wrote.
  */
 const GENERATION_DIGITS = 10;
 const VERSION_DIGITS = 16;
@@ -56,7 +56,7 @@ export function documentKey(cluster: ClusterId, ref: SnapshotRef): string {
   return `${logPrefix(cluster, ref.logId)}${generation}/${padded(ref.version, VERSION_DIGITS)}.json`;
 }
 
-/** Beside the logs, so that nobody takes it for a snapshot. */
+/** The key is outside `logs/`, so that the object cannot be mistaken for a snapshot. */
 export function divergentKey(cluster: ClusterId, ref: SnapshotRef, chainDigest: string): string {
   const { number, recoveryId } = ref.generation;
   const generation = `${padded(number, GENERATION_DIGITS)}-${recoveryId}`;
@@ -64,7 +64,7 @@ export function divergentKey(cluster: ClusterId, ref: SnapshotRef, chainDigest: 
   return `clusters/${cluster}/divergent/${ref.logId}/${generation}/${name}.json`;
 }
 
-/** The reverse of `documentKey`; `undefined` for a key of something else. */
+/** The inverse of `documentKey`. Returns `undefined` for any other key. */
 export function refOfKey(cluster: ClusterId, key: string): SnapshotRef | undefined {
   const prefix = logsPrefix(cluster);
   if (!key.startsWith(prefix)) return undefined;
@@ -91,7 +91,7 @@ const place = {
 };
 const made = { takenAt: z.number().int().min(0), writtenBy: z.string().max(256), digest: digestSchema };
 
-/** One version of a chain. `previous` is the snapshot that it follows: a history that was altered does not link up. */
+/** One version of a chain. `previous` links it to the preceding snapshot, so altering the history breaks a link. */
 const snapshotSchema = z.strictObject({
   kind: z.literal('snapshot'),
   ...place,
@@ -104,17 +104,17 @@ const snapshotSchema = z.strictObject({
   ...made,
 });
 
-/** Stands where a generation's next snapshot would stand: no writer of that generation gets past it. */
+/** Occupies the key of a generation's next snapshot, so that no writer of that generation can continue. */
 const fenceSchema = z.strictObject({
   kind: z.literal('fence'),
   ...place,
   version: z.number().int().min(0).max(Number.MAX_SAFE_INTEGER),
-  /** The recovery that put it there. */
+  /** The recovery that wrote the fence. */
   recovery: generationSchema,
   ...made,
 });
 
-/** The first object of a generation, at version 0: says at which version its snapshots begin. */
+/** The first object of a generation, at version 0. It records the version of the generation's first snapshot. */
 const openingSchema = z.strictObject({
   kind: z.literal('opening'),
   ...place,
@@ -124,8 +124,8 @@ const openingSchema = z.strictObject({
 });
 
 /**
- * Fills the place of a version that nobody has any more. It keeps the order of writers: the one whose version it was
- * cannot put it there later, behind a fence.
+ * Occupies the key of a version that is no longer available anywhere. This keeps writers in order: the writer of that
+ * version cannot store it later, after the generation was fenced.
  */
 const gapSchema = z.strictObject({
   kind: z.literal('gap'),
@@ -142,11 +142,11 @@ export type OpeningDocument = z.infer<typeof openingSchema>;
 type GapDocument = z.infer<typeof gapSchema>;
 export type LogDocument = SnapshotDocument | FenceDocument | OpeningDocument | GapDocument;
 
-/** A bound on what is taken into memory: a chain of a million segments fits. */
+/** Limits the size of a document in memory. A chain of a million segments fits. */
 const DOCUMENT_BYTES = 1024 * 1024 * 1024;
 const TOO_LARGE = { ok: false, problem: 'It is too large to be one.' } as const;
 
-/** Adds the SHA-256 over the canonical document without it. */
+/** Adds `digest`, the SHA-256 of the canonical form of the rest of the document. */
 export function withDigest<T extends object>(document: T): T & { digest: string } {
   return { ...document, digest: digestOf(document) };
 }
@@ -158,7 +158,8 @@ export function encodeDocument(document: object): Uint8Array {
 export function decodeLogDocument(bytes: Uint8Array): Decoded<LogDocument> {
   if (bytes.length > DOCUMENT_BYTES) return TOO_LARGE;
   const text = new TextDecoder().decode(bytes);
-  // Each is read as what was written, as what is there, and as what the next one follows.
+  // Cache the result: a document is decoded after it is written, when it is looked up, and as the next one's
+  // predecessor.
   return logDocuments.take(text, () => {
     const decoded: Decoded<LogDocument> = decodeSignedText(documentSchema, text);
     if (!decoded.ok || decoded.value.kind !== 'snapshot') return decoded;
@@ -200,7 +201,7 @@ function decodeSignedText<T extends { digest: string }>(schema: z.ZodType<T>, te
   return digestOf(rest) === digest ? decoded : { ok: false, problem: 'It does not match its own digest.' };
 }
 
-/** `repository.json`: by this identity a chain names the repository that binds its activations. */
+/** `repository.json`. A chain uses this id to name the repository that its activations depend on. */
 export const repositoryIdentitySchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('repository'),
@@ -209,7 +210,7 @@ export const repositoryIdentitySchema = z.strictObject({
   digest: digestSchema,
 });
 
-/** A number of generation that a recovery took: no other recovery gets it. */
+/** A generation number that one recovery has claimed. No other recovery can use it. */
 export const claimSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('claim'),
@@ -222,7 +223,7 @@ export const claimSchema = z.strictObject({
 
 export type ClaimDocument = z.infer<typeof claimSchema>;
 
-/** The cluster's own configuration, so that a lost laptop is not a second disaster. */
+/** The cluster's configuration, saved so that it survives the loss of the operator's machine. */
 export const savedConfigSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('config'),

@@ -16,13 +16,13 @@ import {
 } from './format.ts';
 import type { SnapshotStore } from './read.ts';
 
-/** The identity that chains name the repository by; `undefined` when it was never given one. */
+/** Returns the id by which chains refer to the repository, or `undefined` if it has none yet. */
 export async function repositoryIdentity(repository: Repository): Promise<string | undefined> {
   const found = await readObject(repository, REPOSITORY_KEY, decodeIdentity);
   return found === undefined ? await assertUnsigned(repository) : identityIn(repository, found);
 }
 
-/** Gives the repository an identity unless it has one. Of several who try, one wins and all get its answer. */
+/** Gives the repository an id unless it has one. Among concurrent callers, one wins and all return its id. */
 export async function ensureRepositoryIdentity(
   repository: Repository,
   { repositoryId, now }: { repositoryId: string; now: number },
@@ -45,7 +45,7 @@ function identityIn({ url }: Repository, found: ReturnType<typeof decodeIdentity
   });
 }
 
-/** To whoever has no key a signed repository looks unused, and a second history would begin in it. */
+/** Without a key, a signed repository looks unused. This check prevents starting a second history in it. */
 async function assertUnsigned(repository: Repository): Promise<undefined> {
   if (repository.signed !== undefined) return undefined;
   for await (const _ of repository.list(`${REPOSITORY_KEY}.`)) throw isSigned(repository);
@@ -57,7 +57,7 @@ export interface SavedConfig {
   readonly savedAt: number;
 }
 
-/** Keeps the cluster's configuration. Nothing is written when the newest one kept is the same. */
+/** Saves the cluster's configuration, unless the newest saved one is identical. */
 export async function saveConfig(writer: SnapshotWriter, text: string): Promise<'saved' | 'there'> {
   const newest = await loadConfig(writer);
   if (newest?.text === text) return 'there';
@@ -65,7 +65,7 @@ export async function saveConfig(writer: SnapshotWriter, text: string): Promise<
     schemaVersion: 1,
     kind: 'config',
     clusterId: writer.clusterId,
-    // After one of a clock that was ahead, too: the last one counts.
+    // The last save must sort last, even if an earlier writer's clock was ahead.
     savedAt: Math.max(writer.clock.now(), (newest?.savedAt ?? 0) + 1),
     text,
   });
@@ -74,13 +74,13 @@ export async function saveConfig(writer: SnapshotWriter, text: string): Promise<
   return 'saved';
 }
 
-/** The clusters that keep something here. For whoever has lost everything but the repository's address. */
+/** Lists the clusters that have objects in the repository, for an operator who has lost everything but its address. */
 export async function clustersIn(repository: Repository): Promise<ClusterId[]> {
   const ids = await listed(repository, CLUSTERS_PREFIX, (key) => key.split('/')[1]);
   return [...new Set(ids)].map(clusterId);
 }
 
-/** The configuration saved last, by the clocks of those who saved. Damaged ones are passed over. */
+/** Returns the configuration with the latest `savedAt`. Damaged ones are skipped. */
 export async function loadConfig(store: SnapshotStore): Promise<SavedConfig | undefined> {
   let newest: SavedConfig | undefined;
   for await (const key of store.repository.list(configPrefix(store.clusterId))) {

@@ -23,14 +23,14 @@ export interface SnapshotStore {
   readonly clusterId: ClusterId;
 }
 
-/** A document that is there, or why what is there is none. A broken one never hides the others. */
+/** A stored document, or the reason why the object is not a valid one. A damaged document never hides the others. */
 export type Found<Document = LogDocument> =
   | { readonly ref: SnapshotRef; readonly document: Document; readonly sizeBytes: number }
   | { readonly ref: SnapshotRef; readonly problem: string };
 
 export type SnapshotItem = Found<SnapshotDocument>;
 
-/** `undefined` when nothing has the key. */
+/** Returns `undefined` if no object has the key. */
 export async function findDocument(store: SnapshotStore, ref: SnapshotRef): Promise<Found | undefined> {
   const key = documentKey(store.clusterId, ref);
   const found = await readObject(store.repository, key, (bytes) => {
@@ -39,7 +39,7 @@ export async function findDocument(store: SnapshotStore, ref: SnapshotRef): Prom
   return found && (found.ok ? found.value : { ref, problem: found.problem });
 }
 
-/** Checks digests, and that the document says itself what its key says of it. */
+/** Checks the digests, and that the document's fields match its key. */
 export function examine(store: SnapshotStore, ref: SnapshotRef, bytes: Uint8Array): Found {
   const decoded = decodeLogDocument(bytes);
   if (!decoded.ok) return { ref, problem: decoded.problem };
@@ -54,21 +54,21 @@ export function examine(store: SnapshotStore, ref: SnapshotRef, bytes: Uint8Arra
     : { ref, problem: 'It is the document of another key: it was moved or copied here.' };
 }
 
-/** Every document of a log, by generation and version. Only the keys are held in memory. */
+/** Lists every document of a log, sorted by generation and version. Only the keys are held in memory. */
 export async function documentRefs(store: SnapshotStore, logId: LogId): Promise<SnapshotRef[]> {
   const { repository, clusterId } = store;
   const refs = await listed(repository, logPrefix(clusterId, logId), (key) => refOfKey(clusterId, key));
   return refs.sort(compareMoments);
 }
 
-/** A broken document counts as a snapshot: nothing says that it was something less. */
+/** A damaged document counts as a snapshot, because nothing shows that it was not one. */
 export function asSnapshot(found: Found): SnapshotItem | undefined {
   if ('problem' in found) return found;
   const { document } = found;
   return document.kind === 'snapshot' ? { ...found, document } : undefined;
 }
 
-/** The snapshots among these, newest first, broken or not. Each is read when it is asked for. */
+/** Yields the snapshots among `refs`, newest first, including damaged ones. Each is read on demand. */
 export async function* newestFirst(
   store: SnapshotStore,
   refs: readonly SnapshotRef[],
@@ -80,13 +80,13 @@ export async function* newestFirst(
   }
 }
 
-/** The newest snapshot of the highest generation, broken or not. */
+/** Returns the newest snapshot of the highest generation, even if it is damaged. */
 export async function newestSnapshot(store: SnapshotStore, logId: LogId): Promise<SnapshotItem | undefined> {
   for await (const item of newestFirst(store, await documentRefs(store, logId))) return item;
   return undefined;
 }
 
-/** The last sound snapshot among these; broken ones are passed over. */
+/** Returns the last intact snapshot among `refs`. Damaged ones are skipped. */
 export async function findLastSnapshot(
   store: SnapshotStore,
   refs: readonly SnapshotRef[],
@@ -95,7 +95,7 @@ export async function findLastSnapshot(
   return undefined;
 }
 
-/** The logs that the repository knows something of. */
+/** Lists the logs that have at least one document in the repository. */
 export async function* loggedIds(store: SnapshotStore): AsyncIterable<LogId> {
   let last: LogId | undefined;
   for await (const key of store.repository.list(logsPrefix(store.clusterId))) {
@@ -142,7 +142,7 @@ export function givenUp(ref: SnapshotRef, by: string): DrError {
   });
 }
 
-/** `truth` says what is true of the log. */
+/** `effect` is a sentence that describes the resulting state of the log. */
 export function wrongRepository(
   { url }: Pick<Repository, 'url'>,
   { logId, repositoryId, found }: { logId: LogId; repositoryId: string; found: string | undefined },

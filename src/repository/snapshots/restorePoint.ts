@@ -25,18 +25,20 @@ const head = {
   kind: z.literal('restore-point'),
   id: pointIdSchema,
   name: pointNameSchema.exactOptional(),
-  /** When it was seen that no log takes an append. Milliseconds since 1970, by the clock of whoever made it. */
+  /** The time at which all logs were seen to be paused, in milliseconds since 1970 by the writer's clock. */
   at: z.number().int().min(0),
-  /** The longest time that a log took no appends. */
+  /** The longest time for which a log accepted no appends. */
   pauseMs: z.number().min(0),
   writtenBy: z.string().max(256),
   digest: digestSchema,
 };
 
-/** Of one log, what lies before `end` belongs to the point. */
+/** The point includes the entries of this log before `end`. */
 const logEnd = { logId: logIdSchema, end: positionSchema };
 
-/** The entries are in the repository: the manifests name them, and every object by its digest. */
+/**
+ * The entries of a native point are in the repository. The manifests list them, and identify each object by its digest.
+ */
 const nativePointSchema = z.strictObject({
   ...head,
   engine: z.literal('native'),
@@ -44,11 +46,11 @@ const nativePointSchema = z.strictObject({
   logs: z.array(
     z.strictObject({
       ...logEnd,
-      /** The first position held: the trim point, or behind what an operator gave up. */
+      /** The first position in the point: the trim point, or the position after a range that an operator gave up. */
       from: positionSchema,
       /** The chain at that moment. */
       chain: z.strictObject({ generation: generationSchema, version: versionSchema }),
-      /** Ascending; together they hold [from, end). */
+      /** Ascending. Together, the segments cover [from, end). */
       segments: z
         .array(
           z.strictObject({
@@ -63,15 +65,17 @@ const nativePointSchema = z.strictObject({
   ),
 });
 
-/** The entries are on the volumes of the nodes; the registers say how they fit together. */
+/** The entries of a Restate point are on the nodes' volumes. The registers describe how they fit together. */
 const restatePointSchema = z.strictObject({
   ...head,
   engine: z.literal('restate'),
   cluster: z.strictObject({ name: z.string(), fingerprint: z.string().regex(/^\d{1,20}$/) }),
   logs: z.array(z.strictObject(logEnd)),
-  /** All registers as they stood at that moment: chains, nodes, partitions, services. */
+  /** All registers at that moment: chains, nodes, partitions and services. */
   registers: z.record(z.string().min(1).max(512), registerSchema),
-  /** Restate's own snapshots, newest of each partition, whole before the moment. Absent where it kept none. */
+  /**
+   * Restate's own newest snapshot of each partition that was complete before that moment. Absent if Restate kept none.
+   */
   partitionSnapshots: z
     .array(
       z.strictObject({
@@ -82,7 +86,9 @@ const restatePointSchema = z.strictObject({
     .exactOptional(),
 });
 
-/** One consistent moment of a whole cluster, whichever engine runs it. Written last: what it needs is durable before. */
+/**
+ * One consistent moment of a whole cluster, for either engine. It is written after everything that it needs is durable.
+ */
 const restorePointSchema = z.discriminatedUnion('engine', [nativePointSchema, restatePointSchema]);
 
 export type RestorePoint = Frozen<z.infer<typeof restorePointSchema>>;

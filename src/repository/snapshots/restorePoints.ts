@@ -4,10 +4,10 @@ import { createObject } from './documents.ts';
 import { encodeDocument, withDigest } from './format.ts';
 import { decodeRestorePoint, type RestorePoint } from './restorePoint.ts';
 
-/** What the name of a restore point tells without reading it. */
+/** The facts about a restore point that its key reveals without a read. */
 export interface PointRef {
   readonly key: string;
-  /** As `clusterKey` tells it. */
+  /** The result of `clusterKey`. */
   readonly cluster: string;
   readonly id: string;
   readonly name?: string;
@@ -18,7 +18,7 @@ export type PointItem =
   | { readonly ref: PointRef; readonly point: RestorePoint }
   | { readonly ref: PointRef; readonly problem: string };
 
-/** A point without the digest that the repository gives it. */
+/** A point before it is written, without its digest. */
 export type NewPoint<P extends RestorePoint = RestorePoint> = P extends RestorePoint
   ? Omit<P, 'digest'>
   : never;
@@ -27,7 +27,7 @@ const TIME_DIGITS = 16;
 const PREFIX = 'restore-points/';
 const NAMED = /^restore-points\/([0-9a-f-]+)\/(\d{16})-([0-9A-Z]{26})(?:-([A-Za-z][A-Za-z0-9._-]*))?\.json$/;
 
-/** What tells the clusters of a repository apart: the id of a native one, the fingerprint that Restate gives. */
+/** Identifies a cluster within a repository: the id of a native cluster, or the fingerprint of a Restate cluster. */
 type PointCluster = RestorePoint['cluster'];
 
 export function clusterKey(cluster: PointCluster): string {
@@ -35,9 +35,9 @@ export function clusterKey(cluster: PointCluster): string {
 }
 
 /**
- * The restore points of a repository. They have a place of their own, not one beside the data of their cluster: whoever has lost
- * everything but the repository finds them with one short listing. Immutable objects, created only where nothing is; each is
- * read back before it counts as written. Calls may throw `PortError`.
+ * The restore points of a repository. They have their own prefix, separate from their cluster's data, so that an
+ * operator who has lost everything but the repository finds them with one short listing. The objects are immutable and
+ * written with create-if-absent, and each is read back before it counts as written. Calls may throw `PortError`.
  */
 export class RestorePoints {
   readonly repository: Repository;
@@ -47,8 +47,9 @@ export class RestorePoints {
   }
 
   /**
-   * Durable when it resolves. The caller has made everything that the point names durable before. Its time is later than that of all
-   * others of its cluster: by a clock that was ahead once, an older one would stay the latest.
+   * The point is durable when this resolves. The caller must first make everything that the point refers to durable.
+   * The point gets a later time than all others of its cluster; otherwise an older point from a clock that was ahead
+   * would remain the latest.
    */
   async write<P extends NewPoint>(made: P): Promise<P> {
     const newest = (await this.list(clusterKey(made.cluster))).at(-1);
@@ -64,7 +65,7 @@ export class RestorePoints {
     throw bad(this.repository, ref, 'problem' in written ? written.problem : 'It is another one.');
   }
 
-  /** Oldest first; of one cluster (by `clusterKey`), or of all. */
+  /** Lists the points of one cluster (by `clusterKey`) or of all clusters, oldest first. */
   async list(cluster?: string): Promise<PointRef[]> {
     const prefix = cluster === undefined ? PREFIX : `${PREFIX}${cluster}/`;
     return (await listed(this.repository, prefix, parseRef)).sort((a, b) => a.at - b.at);
@@ -80,7 +81,10 @@ export class RestorePoints {
     return { ref, point: found.value };
   }
 
-  /** As `pickPoint`. Throws where there is none, a damaged one, or one of another cluster that could be meant as well. */
+  /**
+   * Selects a point as `pickPoint` does. Throws if there is none, if it is damaged, or if a point of another cluster
+   * also matches.
+   */
   async find(wanted: string, cluster?: string): Promise<RestorePoint> {
     const refs = await this.list(cluster);
     const ref = pickPoint(refs, wanted);
@@ -96,13 +100,16 @@ export class RestorePoints {
     throw bad(this.repository, ref, item.problem);
   }
 
-  /** Idempotent. What it names stays: other points may need it. */
+  /** Idempotent. The objects that the point refers to are kept, because other points may need them. */
   async remove(ref: PointRef): Promise<void> {
     await this.repository.delete(ref.key);
   }
 }
 
-/** By id, by the beginning of an id, or by name: the newest of that name. `latest`: the newest of all. `refs`: oldest first. */
+/**
+ * Selects a point by id, id prefix or name. A name selects the newest point with that name, and `latest` the newest of
+ * all. `refs` must be sorted oldest first.
+ */
 export function pickPoint(refs: readonly PointRef[], wanted: string): PointRef | undefined {
   if (wanted === 'latest') return refs.at(-1);
   return (
@@ -111,7 +118,7 @@ export function pickPoint(refs: readonly PointRef[], wanted: string): PointRef |
   );
 }
 
-/** `undefined` for a key of something else. */
+/** Returns `undefined` if the key is not that of a restore point. */
 export function parseRef(key: string): PointRef | undefined {
   const [, cluster, at, id, name] = NAMED.exec(key) ?? [];
   if (cluster === undefined || at === undefined || id === undefined) return undefined;

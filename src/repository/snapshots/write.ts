@@ -29,46 +29,46 @@ import {
 } from './read.ts';
 
 /**
- * Versions of one generation are written without a hole, each by create-if-absent:
+ * The versions of one generation are written without holes, each with create-if-absent:
  *
- *   1. the generation is opened: an object at a fixed key says at which version it begins;
- *   2. every missing lower version, ascending; one that nobody has any more is marked as a gap;
- *   3. the version itself, and it is read back.
+ *   1. Open the generation: an object at a fixed key records the version at which it begins.
+ *   2. Write every missing lower version, ascending. Mark a version that is no longer available as a gap.
+ *   3. Write the version itself, and read it back.
  *
- * So a recovery that occupies the version after the newest (or the opening) stops every slower writer: it cannot pass
- * that place, whatever version it meant to write.
+ * A recovery that occupies the version after the newest one (or the opening) therefore stops every slower writer. The
+ * writer cannot get past that key, whichever version it meant to write.
  */
 export interface EnsureOptions {
-  /** An earlier value of the register, of the same generation, if somebody still has it. */
+  /** Returns an earlier value of the register from the same generation, if it is still available. */
   readonly lower?: (version: number) => Promise<Chain | undefined>;
-  /** Marks lower versions that nobody has as gaps; they are an error otherwise. */
+  /** Marks unavailable lower versions as gaps. Otherwise they are an error. */
   readonly fillGaps?: boolean;
-  /** Must resolve before anything is written; asked beside the look at what is there. */
+  /** Must resolve before anything is written. It runs concurrently with the lookup of existing documents. */
   readonly guard?: () => Promise<void>;
   /**
-   * The snapshot of the version before, written by the caller a moment ago: nothing is looked for then, and the write
-   * itself says what stands there. Only where create-if-absent can be relied on.
+   * The snapshot of the previous version, if the caller has just written it. The lookups are then skipped, and the
+   * write itself reveals an existing document. Use this only if create-if-absent is reliable.
    */
   readonly after?: SnapshotDocument | undefined;
-  /** Reads back what was written and checks its digests; true unless told otherwise. */
+  /** Whether to read the snapshot back and check its digests. Defaults to true. */
   readonly readBack?: boolean;
 }
 
 export interface Ensured {
   readonly ref: SnapshotRef;
-  /** `superseded`: a higher version is there, and this one was pruned. */
+  /** `superseded` means that a higher version exists and this one was pruned. */
   readonly outcome: 'written' | 'there' | 'superseded';
-  /** Lower versions that were missing, and are there now. */
+  /** The lower versions that were missing and have now been written. */
   readonly added: readonly number[];
-  /** Lower versions that nobody has. */
+  /** The lower versions that were unavailable. */
   readonly gaps: readonly number[];
-  /** What stands there now; absent when it was pruned. */
+  /** The stored snapshot. Absent if it was pruned. */
   readonly document?: SnapshotDocument;
-  /** Of the document, when this call wrote it. */
+  /** The size of the document, if this call wrote it. */
   readonly sizeBytes?: number;
 }
 
-/** Idempotent. When it resolves, this chain is in the repository, or was and a later one is. */
+/** Idempotent. When it resolves, the repository has this chain, or had it and now has a later one. */
 export async function ensureSnapshot(
   writer: SnapshotWriter,
   chain: Chain,
@@ -98,11 +98,11 @@ export async function ensureSnapshot(
 interface Base {
   /** The lowest missing version. */
   readonly next: number;
-  /** The snapshot that it follows. */
+  /** The snapshot that precedes `next`. */
   readonly previous: SnapshotDocument | undefined;
 }
 
-/** The version before, in the same generation: there nearly always. */
+/** Finds the previous version in the same generation, which almost always exists. */
 async function findBefore(writer: SnapshotWriter, chain: Chain): Promise<Found | undefined> {
   if (chain.version === chain.generationStart) return undefined;
   return await findDocument(writer, refOf(chain, chain.version - 1));
@@ -173,7 +173,7 @@ async function lowerChain(chain: Chain, version: number, options: EnsureOptions)
   });
 }
 
-/** Answers with the snapshot, when the version came in after all. */
+/** Returns the snapshot if another writer has stored that version in the meantime. */
 async function addGap(writer: SnapshotWriter, ref: SnapshotRef): Promise<SnapshotDocument | undefined> {
   const there = await putDocument(writer, gapDocument(writer, ref));
   if (there?.kind === 'fence') throw fenced(writer, ref, there.recovery);
@@ -194,12 +194,12 @@ async function addSnapshot(
   if (options.readBack === false) return written;
   const back = await writer.repository.get(documentKey(writer.clusterId, ref));
   if (back === undefined) throw badSnapshot(writer, ref, 'It was written, and is not there when it is read.');
-  // The very bytes that were sent decode to what is in hand.
+  // If the bytes are identical to those sent, there is no need to decode them.
   if (sameBytes(back, bytes)) return written;
   return { ...written, document: assertHolds(writer, chain, sound(writer, examine(writer, ref, back))) };
 }
 
-/** What stands at a chain's place must be that very chain. */
+/** Throws unless the document at a chain's key is a snapshot of exactly that chain. */
 function assertHolds(writer: SnapshotWriter, chain: Chain, there: LogDocument): SnapshotDocument {
   const ref = refOf(chain, chain.version);
   if (there.kind === 'fence') throw fenced(writer, ref, there.recovery);

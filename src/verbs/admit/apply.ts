@@ -52,7 +52,7 @@ async function admit({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
     throw new Error(`a plan to admit ${id} names no store`);
   const [reply] = await askAll(cluster.logServers, [id], (server) => server.admit(generation, storeId));
   if (reply?.kind === 'yes') return;
-  // Somebody else may have admitted it, or a recovery fenced it since.
+  // Another operator may have admitted the store, or a recovery may have fenced it in the meantime.
   if (reply?.kind === 'no' && reply.refusal.code === 'alreadyAdmitted') return;
   throw new DrError(reply?.kind === 'no' ? 'E_PLAN_OUT_OF_DATE' : 'E_UNREACHABLE', {
     message: `${id} was not admitted: ${describeReplies(reply === undefined ? [] : [reply])}. Nothing was changed.`,
@@ -75,7 +75,7 @@ export const admitKind: PlanKind<AdmitPlan> = {
   },
 };
 
-/** An admission as the person reads it who has to say yes. */
+/** Formats the plan for the operator who has to confirm it. */
 function admitText(plan: AdmitPlan): string {
   return listOf(
     titleOf(plan, `admit ${plan.server}${plan.storeId === undefined ? '' : ` (store ${plan.storeId})`}`),

@@ -12,7 +12,7 @@ export async function observeAdmit(cluster: Cluster, server: ServerId): Promise<
     });
   const observation = await observe(cluster);
   const { repository } = cluster.snapshots ?? {};
-  // One that does not answer may know a whole cluster: then this one is not taken for a new one.
+  // An unreachable repository may know an existing cluster, so this cluster must not be treated as new.
   const repositoryKnows =
     repository !== undefined && observation.repository === undefined && !(await isNotMade(repository.url));
   return { observation, clusterName: cluster.name, server, repositoryKnows };

@@ -15,7 +15,7 @@ export const admitPlanSchema = z.strictObject({
   server: serverIdSchema,
   storeId: storeIdSchema.exactOptional(),
   generation: generationSchema.exactOptional(),
-  /** Who told the generation. */
+  /** The sources that reported the generation. */
   toldBy: z.array(z.string()),
 });
 
@@ -29,7 +29,7 @@ export interface AdmitPlanInput {
   readonly observation: Observation;
   readonly clusterName: string;
   readonly server: ServerId;
-  /** Whether a repository may know this cluster: one that is configured and did not answer. */
+  /** True if a configured repository was unreachable, and so may know this cluster. */
   readonly repositoryKnows: boolean;
 }
 
@@ -66,7 +66,10 @@ export function draftAdmit(input: AdmitPlanInput): Draft<AdmitPlan> {
   };
 }
 
-/** The first server of a cluster that was never used: everybody answers, and nobody knows anything. */
+/**
+ * Detects a cluster that was never used: every server is reachable and unadmitted, and no source knows a log or a
+ * recovery.
+ */
 function founding({ observation, repositoryKnows }: AdmitPlanInput): GenerationsSeen | undefined {
   const isNew =
     !repositoryKnows &&
@@ -97,12 +100,12 @@ function storeProblems(
   ];
 }
 
-/** It may have told of a later generation. */
+/** A damaged register may have held a later generation. */
 function hasDamagedRegister({ rejected }: Observation): boolean {
   return rejected.some(({ source }) => source === 'register');
 }
 
-/** A generation is the highest only if whoever could know a higher one was asked. */
+/** A generation is known to be the highest only if every source that could know a higher one has answered. */
 function generationProblems({ observation, server }: AdmitPlanInput, seen: GenerationsSeen): string[] {
   const { generation, registered } = seen;
   const silent = observation.servers.filter((one) => one.serverId !== server && one.answer.kind === 'silent');

@@ -3,7 +3,7 @@ import { logsText } from '../../core/logNames.ts';
 import { listOf, names, SEVERITY_WORD, versionsText } from '../../plans/text.ts';
 import type { AssessedServer, Assessment } from './result.ts';
 
-/** What the logs live on: one line each for the MetaStore, the servers by state, and the backup. */
+/** Summarizes the infrastructure: one line each for the MetaStore, the servers in each state, and the backup. */
 export function clusterText(assessment: Assessment, isVerbose = false): string[] {
   return [
     '',
@@ -33,7 +33,7 @@ function metaStoreText({ metaStore, cluster, findings, logs }: Assessment): stri
   return folded(`${kind}${generation}${state}${missing}`, `MetaStore   ${word.padEnd(4)}  `);
 }
 
-/** Weighs as much as the finding does. */
+/** The MetaStore's state for each finding. It is shown with the severity of the finding. */
 const METASTORE_STATES: Readonly<Record<string, string>> = {
   METASTORE_UNREACHABLE: ', does not answer',
   METASTORE_ACCESS_FAILED: ', no access',
@@ -52,7 +52,7 @@ function serversText({ logServers }: Assessment): string[] {
   });
 }
 
-/** People know a Restate node by its name, and `restatectl` by its id. */
+/** Operators know a Restate node by its name and `restatectl` knows it by its id, so show both. */
 function serverName({ id, node }: AssessedServer): string {
   return node === undefined ? id : `${id} (${node.id ?? 'id not known'})`;
 }
@@ -77,7 +77,7 @@ function ageText(seconds: number): string {
   return seconds < 172_800 ? `${Math.round(seconds / 3_600)} h` : `${Math.round(seconds / 86_400)} days`;
 }
 
-/** What the nodes of a Restate cluster remember of a lost MetaStore is all that is left of it. */
+/** Shows the registers that Restate nodes have cached. If the MetaStore is lost, these are all that remains of it. */
 function memoryText({ metaStore, logServers }: Assessment, isVerbose: boolean): string[] {
   if (metaStore.health !== 'lost' && !isVerbose) return [];
   const registers = metaStore.registers ?? {};

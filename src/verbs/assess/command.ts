@@ -12,7 +12,10 @@ import { openWebhook } from './webhook.ts';
 
 const DEFAULT_INTERVAL_S = 5;
 
-/** `assess`: a read-only look at everything. Exit 0: nothing is wrong; 3: something is; 5: nothing answers. */
+/**
+ * `assess`: a read-only check of the whole cluster. Exits with 0 if all is well, 3 if not, and 5 if nothing is
+ * reachable.
+ */
 export const assessCommand: Command<Cli & Files & Clusters & Endpoints> = async (app, _, options) => {
   const isWatch = options.flag('watch');
   const page = options.text('html');
@@ -42,7 +45,9 @@ export function assessAny(connection: AnyConnection): Promise<Assessment> {
     : assess(connection.cluster);
 }
 
-/** Until interrupted: one screen, or a line for each look where nothing can be drawn over. */
+/**
+ * Assesses until interrupted. Redraws one screen, or prints a line for each assessment if the output cannot be redrawn.
+ */
 async function watch(
   app: Cli & Files & Clusters & Endpoints,
   connection: AnyConnection,
@@ -52,7 +57,7 @@ async function watch(
   const troubles: string[] = [];
   const webhook = await openWebhook(app, options, (text) => {
     app.reporter.warn(text);
-    // The screen is drawn over it.
+    // The next redraw erases the warning, so keep it for the screen.
     troubles.push(text);
   });
   for (;;) {

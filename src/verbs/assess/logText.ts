@@ -5,7 +5,10 @@ import type { AssessedLog, Assessment } from './result.ts';
 
 type Segment = AssessedLog['segments'][number];
 
-/** One log in full: its chain, what it can still bear, what is lost, and what a rebuild would give. */
+/**
+ * Describes one log in full: its chain, the failures that it can still tolerate, its losses, and the verdict of a
+ * rebuild.
+ */
 export function logText(log: AssessedLog, engine: Assessment['cluster']['engine']): string[] {
   const isEvidence = log.chainFrom === 'evidence';
   const version = isEvidence ? `possibly version ${log.version}` : `version ${log.version}`;
@@ -48,7 +51,7 @@ function tailText({ tail, tailKind, tailIfSealed }: AssessedLog): string {
   return tailIfSealed <= tail ? `tail ${tail}` : `tail ${tail} to ${tailIfSealed}`;
 }
 
-/** A long chain is told by its ends and by all between that is not plainly whole. */
+/** For a long chain, shows only the first and last segments and those in between that are not OK. */
 function segmentsText(segments: readonly Segment[]): string[] {
   const lines: string[] = [];
   let hidden = 0;
@@ -111,7 +114,7 @@ function lossText({ loss }: AssessedLog, engine: Assessment['cluster']['engine']
     loss.unknownOutcomeResolved.length > 0 &&
       `  Stored, perhaps not acknowledged, kept: ${intervals(loss.unknownOutcomeResolved)}`,
   );
-  // Whether each of Restate's records is there, only `verify` finds out.
+  // For Restate, do not claim that nothing is lost: only `verify` checks that every record exists.
   return lines.length > 0 || engine === 'restate' ? lines : ['  Lost now: nothing.'];
 }
 

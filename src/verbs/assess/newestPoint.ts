@@ -2,7 +2,10 @@ import type { Repository } from '../../repository/Repository.ts';
 import { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
 import type { Assessment } from './result.ts';
 
-/** The newest restore point of a cluster, by names alone. Of a repository that fails nothing is said: that is a finding of its own. */
+/**
+ * Finds the newest restore point of a cluster from object names alone. Repository failures are ignored, because they
+ * are reported as a separate finding.
+ */
 export async function newestPoint(
   repository: Repository | undefined,
   cluster: string | undefined,

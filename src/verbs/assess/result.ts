@@ -4,7 +4,7 @@ import { type Frozen, generationSchema, logIdSchema, positionSchema } from '../.
 import type { NextCommand } from '../../core/commandLine.ts';
 import { type Cause, causeSchema, findingSchema, type ReportedFinding } from '../../core/findings/causes.ts';
 
-/** As its engine names it: Restate has names of its own for nodes and loglets. */
+/** A plain string, because Restate has its own format for the names of nodes and loglets. */
 const logletName = z.string();
 const serverName = z.string();
 const interval = z.object({ from: positionSchema, to: positionSchema.exactOptional() });
@@ -18,15 +18,15 @@ const assessedSegmentSchema = z.object({
   state: z.enum(['active', 'sealed', 'lost', 'trimmed', 'archived']),
   durability: z.string().nullable(),
   nodeset: z.array(serverName),
-  /** Members that answer with the very store that the nodeset names. */
+  /** The members that are reachable with exactly the store that the nodeset names. */
   responders: z.array(serverName),
-  /** Servers that answer with a copy which was made after the end. They count for no quorum. */
+  /** Reachable servers with a copy that was made after the segment ended. They do not count toward any quorum. */
   laterCopies: z.array(serverName).exactOptional(),
   sealable: z.boolean(),
-  /** 0: not sealable now. `null`: no loss can make it so. */
+  /** 0 if the segment is already unsealable. `null` if no loss of servers can make it unsealable. */
   lossesUntilUnsealable: z.number().nullable(),
   underReplicated: z.boolean(),
-  /** Positions that no server that answers holds. */
+  /** Positions that no reachable server holds. */
   missing: z.array(interval),
 });
 
@@ -41,25 +41,31 @@ const backupSchema = z.object({
 
 const assessedLogSchema = z.object({
   logId: logIdSchema,
-  /** `register`: as it is. `evidence`: the MetaStore does not say; this is what servers and backups give. */
+  /**
+   * `register`: read from the MetaStore. `evidence`: derived from servers and backups, because the MetaStore did not
+   * supply it.
+   */
   chainFrom: z.enum(['register', 'evidence']),
-  /** Of the register; without one, the highest that any evidence names. */
+  /** The register's version or, without a register, the highest version in any evidence. */
   version: z.number(),
   trimPoint: positionSchema,
   tail: positionSchema.nullable(),
-  /** `acknowledged`: its sequencer said so. `lowerBound`: everything below it is determined. */
+  /** `acknowledged`: reported by the sequencer. `lowerBound`: every position below it is committed. */
   tailKind: z.enum(['acknowledged', 'lowerBound', 'unknown']),
-  /** Where the log would go on if it were sealed now; `null` while it takes appends, and when it cannot be sealed. */
+  /**
+   * The position at which the log would continue if it were sealed now. `null` while it accepts appends, or if it
+   * cannot be sealed.
+   */
   tailIfSealed: positionSchema.nullable(),
   segments: z.array(assessedSegmentSchema),
   writable: z.boolean(),
-  /** The server with the sequencer of the last loglet; `null` when nobody tells. */
+  /** The server that runs the sequencer of the last loglet, or `null` if that is unknown. */
   sequencer: serverName.nullable(),
-  /** What is in the way of appends; `appends` when nothing is. */
+  /** The reason why appends are blocked, or `appends` if they are not. */
   taking: z.string(),
-  /** Single losses, each of which would make the last loglet unsealable. */
+  /** The servers and zones whose loss alone would make the last loglet unsealable. */
   unsealableAfterLossOf: z.object({ servers: z.array(serverName), zones: z.array(z.string()) }),
-  /** With those servers that answer now. */
+  /** The loss, judged by the servers that are reachable now. */
   loss: z.object({
     lost: z.array(interval),
     possiblyLost: z.array(interval),
@@ -76,18 +82,18 @@ const assessedLogSchema = z.object({
   /** Restate only: whether the last loglet can be sealed. `with risk`: only by counting nodes that lost data. */
   sealable: z.enum(['yes', 'with risk', 'no']).exactOptional(),
   backup: backupSchema,
-  /** How far its entries are in the repository, as names there tell; `null`: nothing of them, or it does not answer. */
+  /** How much of the log the repository has, judging by object names. `null` if it has no entries or is unreachable. */
   data: z.object({ upTo: positionSchema, whole: z.number() }).nullable(),
 });
 
 const restateNodeSchema = z.object({
-  /** `N3`, as Restate's own tools take it; `null` when nothing that is left tells it. */
+  /** The id that Restate's tools accept, such as `N3`. `null` if no surviving source knows it. */
   id: z.string().nullable(),
   address: z.string(),
   storage: z.string().nullable(),
-  /** Versions of the registers that it has in its memory: what a lost MetaStore is rebuilt from. */
+  /** The versions of the registers that the node has cached. A lost MetaStore is rebuilt from these caches. */
   remembers: z.record(z.string(), z.number()),
-  /** Present if the node is unreachable from this machine and yet takes part in the cluster: how that is known. */
+  /** The evidence that the node takes part in the cluster, if it does so while unreachable from this machine. */
   signOfLife: z.string().exactOptional(),
   /** Present if the node rejected our credentials, or the TLS handshake failed. */
   accessFailure: z.enum(['credentials', 'tls']).exactOptional(),
@@ -95,18 +101,18 @@ const restateNodeSchema = z.object({
   isStorageFailed: z.literal(true).exactOptional(),
 });
 
-/** What only Restate has: a part of its state, fed by one log. */
+/** Restate only: a part of the cluster's state, fed by one log. */
 const partitionSchema = z.object({
   id: z.number(),
   leader: z.string().nullable(),
   replicas: z.array(z.string()),
   broken: z.array(z.string()),
-  /** How many replicas keep up with the log or advance, and how many should. Absent if the log takes no records. */
+  /** How many replicas keep up with the log or advance, and how many should. Absent if the log accepts no records. */
   working: z.object({ replicas: z.number(), wanted: z.number() }).exactOptional(),
-  /** Whether it answered a call, as a client makes it; absent where it was not called: the MetaStore is lost. */
+  /** Whether the partition answered a client call. Absent if it was not called because the MetaStore is lost. */
   answers: z.enum(['yes', 'no', 'unknown']).exactOptional(),
   detail: z.string().exactOptional(),
-  /** Highest LSN that a snapshot repository has; `null`: none. */
+  /** The highest LSN in a snapshot repository, or `null` if there is none. */
   archivedLsn: z.string().nullable(),
 });
 
@@ -116,16 +122,16 @@ export const assessmentSchema = z.object({
     id: z.string(),
     name: z.string(),
     engine: z.enum(['native', 'restate']),
-    /** `null` when no server tells it, and for engines that have none. */
+    /** `null` if no server reports it, or if the engine has no generations. */
     generation: generationSchema.nullable(),
   }),
   takenAt: z.number(),
   metaStore: z.object({
     kind: z.string(),
-    /** `lost` also when it answers and has lost the chain of a log. */
+    /** `health` is also `lost` if the MetaStore is reachable but has lost the chain of a log. */
     ...metaStoreHealthSchema.shape,
     problem: z.string().nullable(),
-    /** Of Restate: the version of each register; empty when none can be read. */
+    /** Restate only: the version of each register. Empty if none can be read. */
     registers: z.record(z.string(), z.number()).exactOptional(),
   }),
   logServers: z.array(
@@ -143,16 +149,16 @@ export const assessmentSchema = z.object({
   partitions: z.array(partitionSchema).exactOptional(),
   /** Restate only: whether its partitions have a snapshot repository. */
   snapshotRepository: z.enum(['configured', 'none', 'unknown']).exactOptional(),
-  /** Of the log whose backup lies farthest behind. */
+  /** The backup of the log that is farthest behind. */
   backup: backupSchema,
-  /** The newest one in the repository; absent where there is none. */
+  /** The newest restore point in the repository, if there is one. */
   restorePoint: z
     .object({ id: z.string(), name: z.string().exactOptional(), ageSeconds: z.number() })
     .exactOptional(),
   findings: z.array(findingSchema),
-  /** The findings by cause, worst first: what people are shown. */
+  /** The findings grouped by cause, most severe first. The text report shows these. */
   causes: z.array(causeSchema),
-  /** The command to type now; `null` when none helps. */
+  /** The command to run next, or `null` if none helps. */
   next: z.object({ command: z.string(), playbook: z.string().nullable(), because: z.string() }).nullable(),
   /** `unreachable`: nothing answers, so nothing is known. */
   verdict: z.enum(['ok', 'attention', 'unreachable']),

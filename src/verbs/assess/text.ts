@@ -6,7 +6,7 @@ import { clusterText } from './clusterText.ts';
 import { logText } from './logText.ts';
 import type { Assessment } from './result.ts';
 
-/** What is told in full: a few logs always are, of many only those that are asked for. */
+/** How much detail to show. A few logs are always shown in full; if there are many, only the requested ones are. */
 interface Detail {
   readonly log?: string;
   readonly isVerbose?: boolean;
@@ -14,17 +14,17 @@ interface Detail {
   readonly without?: number;
 }
 
-/** What is left out of a text that is longer than the screen, in this order. */
+/** The parts that are omitted, in this order, if the text is longer than the screen. */
 const GIVES_WAY = ['segments', 'notes', 'warnings', 'cluster'] as const;
 
-/** The same assessment, shorter each time, for screens on which its first sentence would scroll off. */
+/** Returns ever shorter versions of the assessment, so that its first sentence need not scroll off a small screen. */
 export function assessTexts(assessment: Assessment, detail: Detail = {}): string[] {
   const isAsked = detail.isVerbose === true || detail.log !== undefined;
   const shorter = isAsked ? [] : GIVES_WAY.map((_, index) => ({ ...detail, without: index + 1 }));
   return [detail, ...shorter].map((one) => assessText(assessment, one));
 }
 
-/** An assessment for people: what can be done with the logs now, what is wrong, and the cluster. */
+/** Formats an assessment: what clients can do with the logs now, what is wrong, and the state of the cluster. */
 export function assessText(assessment: Assessment, detail: Detail = {}): string {
   const { cluster, logs } = assessment;
   const isLeftOut = (part: (typeof GIVES_WAY)[number]) => GIVES_WAY.indexOf(part) < (detail.without ?? 0);
@@ -55,13 +55,13 @@ function moreText({ logs }: Assessment, { without = 0 }: Detail): string {
 
 type Shown = Pick<Assessment['findings'][number], 'severity' | 'code' | 'message'>;
 
-/** By cause, or one by one where that was asked for. */
+/** Groups the findings by cause, unless `--log` or `--verbose` asks for individual ones. */
 function selectFindings({ causes, findings }: Assessment, { log, isVerbose }: Detail): readonly Shown[] {
   if (log !== undefined) return findings.filter(({ logId }) => logId === undefined || logId === log);
   return isVerbose === true ? findings : causes;
 }
 
-/** One line for those who watch. */
+/** Formats an assessment as one line, for `--watch`. */
 export function assessLine(assessment: Assessment): string {
   const { cluster, takenAt, causes, logs } = assessment;
   const wrong = causes.filter((one) => one.severity !== 'info').map((one) => one.code);
@@ -94,7 +94,7 @@ function findingText(finding: Shown): string[] {
   return folded(`${finding.code}: ${finding.message}`, `  ${SEVERITY_WORD[finding.severity].padEnd(9)}`);
 }
 
-/** What the findings do not say of many logs. */
+/** Summarizes what the findings do not cover: whether the chains of all logs could be proven. */
 function logsSummary({ logs }: Assessment): string[] {
   if (logs.length === 0) return [];
   const unproven = logs.filter((log) => log.ifMetaStoreLost.verdict !== 'proven').map((log) => log.logId);
@@ -116,7 +116,7 @@ function noted(told: readonly Shown[]): string[] {
   return info.length === 0 ? [] : ['', ...info.flatMap(findingText)];
 }
 
-/** The worst finding that a command answers decides what comes next. */
+/** The next step comes from the most severe finding that a command can fix. */
 export function nextAfterAssess(assessment: Assessment): string {
   const { next, verdict, cluster, findings } = assessment;
   if (verdict === 'ok') return 'nothing to do.';
@@ -127,13 +127,15 @@ export function nextAfterAssess(assessment: Assessment): string {
   if (next === null) return withoutCommand(assessment);
   const playbook = next.playbook === null ? '' : ` (playbook ${next.playbook})`;
   const command = `\`${next.command}\`${playbook}`;
-  // More copies of what is left are good, and no answer to what only the silent servers can mend.
+  // Making more copies of the surviving data helps, but does not fix a problem that needs the unreachable servers back.
   const isSecond =
     next.command.args.includes('--replace') && findings.some(({ severity }) => severity === 'critical');
   return isSecond ? `bring back the servers named above. Meanwhile: ${command}` : command;
 }
 
-/** A server that never returns is waited for until an operator says so: nobody else can know. */
+/**
+ * We wait for an unreachable server until an operator retires it, because only the operator can know that it is gone.
+ */
 function withoutCommand({ logServers, cluster, findings }: Assessment): string {
   const silent = logServers.find(({ state }) => state === 'unreachable');
   if (silent === undefined) return 'no command can do more now.';

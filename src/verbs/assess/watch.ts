@@ -2,19 +2,19 @@ import type { Assessment } from './result.ts';
 import { assessTexts } from './text.ts';
 import type { AlarmMessage } from './webhook.ts';
 
-/** What somebody who watches has seen: the last look, how fast logs grew up to it, and what came and went. */
+/** The state of `--watch`: the last assessment, the append rate, and the findings that appeared or cleared. */
 export interface Watched {
   readonly last: Assessment;
   readonly entriesPerSecond?: number;
   /** Newest first. */
   readonly changes: readonly string[];
-  /** What the last look brought. */
+  /** The findings that appeared or cleared in the last assessment. */
   readonly news: readonly AlarmMessage[];
 }
 
 const MOST_CHANGES = 4;
 
-/** With one look more, and what went wrong with watching itself. */
+/** Updates the state with a new assessment. `troubles` are failures of the watch itself. */
 export function seenSince(
   before: Watched | undefined,
   now: Assessment,
@@ -38,7 +38,7 @@ export function seenSince(
   };
 }
 
-/** One screen: when, what changed, then the assessment, shorter each time. */
+/** Returns ever shorter versions of one screen: the time, the recent changes, then the assessment. */
 export function watchTexts({ last, entriesPerSecond, changes }: Watched, intervalS: number): string[] {
   const rate = entriesPerSecond === undefined ? '' : `${entriesPerSecond} entries/s, `;
   const head = [`${timeOf(last)} UTC  ${rate}every ${intervalS} s, Ctrl-C ends`, ...changes, ''];
@@ -56,7 +56,7 @@ function missingIn(some: Problems, others: Problems) {
   return [...others.values()].filter(({ code }) => !some.has(code));
 }
 
-/** Of logs whose tail was told by a sequencer both times: a lower bound jumps. */
+/** Counts only logs whose sequencer reported the tail both times, because a lower bound can jump. */
 function computeRate(before: Assessment, now: Assessment): Pick<Watched, 'entriesPerSecond'> {
   const seconds = (now.takenAt - before.takenAt) / 1_000;
   const tails = new Map(before.logs.map((log) => [log.logId, log]));

@@ -2,7 +2,7 @@ import type { Cli, Clusters, Endpoints, Files } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { messageOf } from '../../core/errors.ts';
 
-/** What begins or ends to be wrong, as `backup --follow` and `assess --watch` tell it to an address. */
+/** The start or end of a problem, as `backup --follow` and `assess --watch` post it to a webhook. */
 export interface AlarmMessage {
   readonly event: 'alarm' | 'cleared';
   /** A kind of alarm of `backup --follow`, or the code of a finding. */
@@ -13,12 +13,12 @@ export interface AlarmMessage {
 
 const TRIES = 5;
 const FIRST_PAUSE_MS = 1_000;
-/** While the address is silent. What is older is of no use any more. */
+/** The queue limit while the webhook is unreachable. Older alarms are no longer useful, and are dropped. */
 const MOST_WAITING = 100;
-/** For all that still waits when the command ends. */
+/** The total time for sending the queued alarms when the command ends. */
 const LAST_CHANCE_MS = 5_000;
 
-/** `--webhook-file`: answers a function that takes alarms and returns at once. */
+/** Implements `--webhook-file`. Returns a function that queues an alarm without blocking. */
 export async function openWebhook(
   app: Cli & Files & Clusters & Endpoints,
   options: Options,
@@ -27,7 +27,7 @@ export async function openWebhook(
   const file = options.text('webhookFile');
   if (file === undefined) return () => {};
   const url = (await app.readText(file)).trim();
-  // Whoever knows the address may post to it: it is never repeated.
+  // Anyone who knows the URL can post to it, so it is never printed.
   if (!/^https?:\/\/\S+$/.test(url) || !URL.canParse(url))
     throw usageError(`${file} must hold one address, http:// or https://, and nothing else.`);
   const webhook = new Webhook(app, { url, cluster: (await app.anyConfig()).cluster.name, warn });
@@ -41,7 +41,7 @@ interface Receiver {
   readonly warn: (text: string) => void;
 }
 
-/** Sends alarms one after the other, beside the work. One that is not taken is said, and stops nothing. */
+/** Sends alarms in order, in the background. An alarm that cannot be delivered causes a warning, and stops nothing. */
 class Webhook {
   readonly #app: Cli & Files & Clusters & Endpoints;
   readonly #to: Receiver;
@@ -61,7 +61,7 @@ class Webhook {
     this.#sending ??= this.#sendAll();
   }
 
-  /** What still waits is tried once more; a silent address does not hold up the end of the command. */
+  /** Tries the queued alarms once more, with a timeout so that an unreachable webhook cannot block the exit. */
   async end(): Promise<void> {
     this.#ended.abort();
     const isSent = new AbortController();

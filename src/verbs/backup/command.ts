@@ -18,16 +18,19 @@ import { backupSet } from './restate.ts';
 import type { BackupResult } from './results.ts';
 import { PastVersions, saveBeside, versionsInHistory } from './versions.ts';
 
-/** A bucket answers each question late, and many at once. */
+/** S3 has high latency but handles concurrent requests well. */
 const LOGS_AT_A_TIME = 16;
 
-/** What makes no sense without `--follow`. */
+/** The options that require `--follow`. */
 const OF_FOLLOW = [
   ...['checkEvery', 'assessEvery', 'metricsPort', 'metricsHost', 'heartbeatUrl', 'webhookFile'],
   ...['restorePoints', 'keepPoints', 'keepPointsFor'],
 ];
 
-/** `backup`: a snapshot of every chain, now, and of the configuration; `--data`: of entries too. `--follow`: see `follow`. */
+/**
+ * `backup`: snapshots every chain and saves the configuration. `--data` also copies the entries. For `--follow`, see
+ * `follow`.
+ */
 export const backupCommand: Command<BackupApp> = async (app, _, options) => {
   const isFollow = options.flag('follow');
   if (!isFollow && OF_FOLLOW.some((name) => options.text(name) !== undefined))
@@ -36,7 +39,7 @@ export const backupCommand: Command<BackupApp> = async (app, _, options) => {
   if (isFollow) return await follow(app, connection, options);
   if (connection.engine === 'restate') return await backupRegisters(app, connection, options);
   const chains = await orInterrupted(app, backupChains(app, connection, options));
-  // After the chains: whoever restores finds entries only by a chain that names their segment.
+  // Entries are copied after the chains, because a restore finds them only through a chain that names their segment.
   const logIds = chains.logs.map((log) => logId(log.logId));
   const data = options.flag('data')
     ? await orInterrupted(app, backupData(dataDeps(connection), logIds))
@@ -47,7 +50,7 @@ export const backupCommand: Command<BackupApp> = async (app, _, options) => {
   return ok ? EXIT.done : EXIT.attention;
 };
 
-/** Of a Restate cluster: all registers together. */
+/** Backs up all registers of a Restate cluster as one set. */
 async function backupRegisters(
   app: BackupApp,
   connection: RestateConnection,
@@ -72,7 +75,7 @@ async function backupRegisters(
 async function backupChains(app: BackupApp, connection: Connection, options: Options): Promise<BackupResult> {
   const logs = options.texts('log').map(logId);
   const stage = app.reporter.stage('backing up the chains');
-  // An old register that is backed up as the newest one hides what came after it from the next recovery.
+  // If a stale register were backed up as the newest, it would hide later versions from the next recovery.
   await assertCurrent(connection.cluster, logs.length === 0 ? {} : { logs });
   const result = await backupNow(backupDeps(connection), {
     ...(logs.length === 0 ? {} : { logs }),
@@ -82,7 +85,7 @@ async function backupChains(app: BackupApp, connection: Connection, options: Opt
   return result;
 }
 
-/** Logs of which the same is true share a line: in a table of a thousand nobody finds the one that was refused. */
+/** Logs with the same outcome share a line, so that a refused log stands out even among a thousand. */
 function chainText({ logs, repository }: BackupResult): string {
   const refused = logs.filter(({ problem }) => problem !== undefined);
   const retained = logs.filter(({ problem }) => problem === undefined);
@@ -115,15 +118,16 @@ function dataText(out: Output, data: readonly LogDataBackup[]): string {
 }
 
 interface BackupOptions {
-  /** Only these; every log that the MetaStore or the repository knows otherwise. */
+  /** The logs to back up. Defaults to every log that the MetaStore or the repository knows. */
   readonly logs?: readonly LogId[];
-  /** Text of the cluster's configuration, to be kept with the chains. */
+  /** The text of the cluster's configuration, to save with the chains. */
   readonly config?: string;
 }
 
 /**
- * Snapshots every chain, after the versions below it that the MetaStore still keeps or the LogServers still tell. Looks at all logs first: when
- * the MetaStore lost or forgot one, it throws `E_METASTORE_LOST` and writes nothing at all.
+ * Snapshots every chain, preceded by its lower versions that the MetaStore or the LogServers can still supply. All logs
+ * are checked first: if the MetaStore has lost one or has an older version, this throws `E_METASTORE_LOST` and writes
+ * nothing.
  */
 export async function backupNow(deps: BackupDeps, options: BackupOptions = {}): Promise<BackupResult> {
   const { snapshots } = deps;
@@ -180,7 +184,7 @@ function describeLoss(state: RegisterState, newest: string, chain: Chain | undef
   return undefined;
 }
 
-/** What is wrong with one log does not keep the others from being backed up. */
+/** A problem with one log does not prevent the backup of the others. */
 async function backupLog(deps: BackupDeps, chain: Chain): Promise<BackupResult['logs'][number]> {
   const { logId, version } = chain;
   try {

@@ -9,7 +9,7 @@ import {
 import { idOf } from '../../repository/registerSets.ts';
 import type { BackupResult, BackupsListResult } from './results.ts';
 
-/** One backup of everything that the cluster's registers hold, now. Idempotent: an equal set is there once. */
+/** Takes one backup of all of the cluster's registers. Idempotent: an unchanged set is not stored again. */
 export async function backupSet(deps: SetBackupDeps): Promise<BackupResult> {
   const taken = await takeSet(deps.cluster, deps.expected);
   const registers = await saveSet(deps, taken);
@@ -24,7 +24,7 @@ export async function backupSet(deps: SetBackupDeps): Promise<BackupResult> {
   };
 }
 
-/** Oldest first; damaged ones are among the others. */
+/** Lists the backups oldest first, including damaged ones. */
 export async function listSets({ backups, expected }: SetBackupDeps): Promise<BackupsListResult> {
   const fingerprint = expected.fingerprint ?? (await theOnlyCluster(backups));
   const snapshots: BackupsListResult['snapshots'] = [];

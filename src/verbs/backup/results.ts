@@ -14,7 +14,7 @@ const snapshot = {
 export const backupResultSchema = z.object({
   ok: z.boolean(),
   repository: z.string(),
-  /** `null` for Restate: nothing there rests on whose the repository is. */
+  /** `null` for Restate, where nothing depends on the repository's identity. */
   repositoryId: z.string().nullable(),
   logs: z.array(
     z.object({
@@ -22,9 +22,9 @@ export const backupResultSchema = z.object({
       /** `refused`: nothing was written for this log, and `problem` says why. */
       outcome: z.enum(['written', 'there', 'refused']),
       version: z.number(),
-      /** Lower versions that were missing and are there now. */
+      /** The lower versions that were missing and have now been written. */
       added: z.array(z.number()),
-      /** Lower versions that nobody has any more. */
+      /** The lower versions that are no longer available. */
       gaps: z.array(z.number()),
       problem: z.object({ code: z.string(), message: z.string() }).exactOptional(),
     }),
@@ -32,7 +32,7 @@ export const backupResultSchema = z.object({
   config: z.enum(['saved', 'there', 'none']),
   /** With `--data`. */
   data: z.array(logDataBackupSchema).exactOptional(),
-  /** Of Restate: where the chains of all `logs` are. */
+  /** Restate only: the backup of the registers, which holds the chains of all `logs`. */
   registers: registersBackupSchema.exactOptional(),
 });
 
@@ -43,7 +43,7 @@ export const backupsListResultSchema = z.object({
   snapshots: z.array(
     z.object({
       id: z.string(),
-      /** The chain that it holds; of Restate one snapshot holds all of them. */
+      /** The log whose chain the snapshot holds. Absent for Restate, where one snapshot holds all chains. */
       logId: z.string().exactOptional(),
       generation: generationSchema.exactOptional(),
       version: z.number().exactOptional(),
@@ -53,7 +53,7 @@ export const backupsListResultSchema = z.object({
       segments: z.number().exactOptional(),
       trimPoint: positionSchema.exactOptional(),
       sizeBytes: z.number().exactOptional(),
-      /** Of Restate: the versions that it holds. */
+      /** Restate only: the version of each register in the snapshot. */
       registers: z.record(z.string(), z.number()).exactOptional(),
       source: registersBackupSchema.shape.source.exactOptional(),
       problem: z.string().exactOptional(),
@@ -106,7 +106,7 @@ export const backupsPruneResultSchema = z.object({
     z.object({
       logId: z.string(),
       kept: z.number(),
-      /** Oldest first: a prune that was cut short leaves no hole. */
+      /** Oldest first, so that an interrupted prune leaves no hole. */
       deleted: z.array(z.string()),
       /** Why nothing of this log is deleted. */
       skipped: z.string().exactOptional(),

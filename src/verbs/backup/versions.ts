@@ -9,12 +9,13 @@ import type { MetaStore } from '../../log/MetaStore.ts';
 import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';
 import type { Reporter } from '../../system/ports.ts';
 
-/** How many loglets one question names. */
+/** The maximum number of loglets in one request. */
 const LOGLETS_AT_ONCE = 256;
 
 /**
- * Past versions of a chain, asked for in ascending order: first from the MetaStore's history; what that has forgotten
- * is made again from the descriptors on the LogServers, and is exact or absent. They are asked once, and only then.
+ * Supplies past versions of a chain, which must be requested in ascending order. It tries the MetaStore's history
+ * first. A version that is missing there is reconstructed from the descriptors on the LogServers, either exactly or not
+ * at all. The LogServers are queried at most once, and only if that is needed.
  */
 export class PastVersions {
   readonly reconstructed: number[] = [];
@@ -27,7 +28,7 @@ export class PastVersions {
 
   constructor(deps: {
     readonly above: Chain;
-    /** The newest version that the repository has; asked once, when it is needed. */
+    /** Returns the newest version in the repository. Called lazily, when a reconstruction needs it. */
     readonly below: () => Promise<Chain | undefined>;
     readonly history: PastVersion;
     readonly logServers: ReadonlyMap<ServerId, LogServer>;
@@ -54,7 +55,7 @@ export class PastVersions {
   }
 }
 
-/** What the members of the chain's segments hold of its loglets. Those whose digest is wrong are left out. */
+/** Reads the descriptors of the chain's loglets from their nodesets. Descriptors with a wrong digest are skipped. */
 async function readDescriptors(
   chain: Chain,
   logServers: ReadonlyMap<ServerId, LogServer>,
@@ -84,7 +85,10 @@ async function heldBy(server: LogServer, logletIds: readonly LogletId[]): Promis
 
 type PastVersion = (version: number) => Promise<Chain | undefined>;
 
-/** Past versions, asked for in ascending order: the MetaStore's history is read once, as far as it is needed. */
+/**
+ * Supplies past versions, which must be requested in ascending order. The MetaStore's history is read once, as far as
+ * needed.
+ */
 export function versionsInHistory(
   { metaStore, reporter }: { readonly metaStore: MetaStore; readonly reporter: Reporter },
   { logId, generation }: Chain,
@@ -114,8 +118,8 @@ export function versionsInHistory(
 }
 
 /**
- * Keeps a value of the register that does not continue what the repository, or `who`, has. Both histories stay, and only the one that
- * was there first is a backup. Answers with what to tell.
+ * Saves a value of the register that does not continue the history in the repository (or at `who`). Both histories are
+ * kept, but only the first counts as a backup. Returns the message for the operator.
  */
 export async function saveBeside(
   snapshots: Snapshots,
@@ -127,12 +131,13 @@ export async function saveBeside(
 }
 
 /**
- * A version of a chain that the MetaStore forgot, from its neighbours and the descriptors of the loglets. Either way
- * the result is exact, or there is none:
+ * The input for reconstructing a version that the MetaStore no longer has, from neighbouring versions and loglet
+ * descriptors. There are two methods, and each gives either the exact chain or nothing:
  *
- *   - the loglet that this version installed names the digest of the chain that it extended: on exactly that chain the
- *     version is made as its reconfigurer made it. That it was installed, and no rival, the later chain says;
- *   - the loglet that the *next* version installed names the digest of this one: what has another digest is not it.
+ *   - The loglet that this version installed records the digest of the chain that it extended. Extending exactly that
+ *     chain repeats the reconfiguration. The later chain proves that this loglet was installed, and not a rival.
+ *   - The loglet that the *next* version installed records the digest of this version, which rules out every other
+ *     candidate.
  */
 interface Forgotten {
   readonly version: number;
@@ -140,7 +145,7 @@ interface Forgotten {
   readonly below: Chain | undefined;
   /** A later version of the same generation. */
   readonly above: Chain;
-  /** Of this log, whatever the LogServers hold. */
+  /** All descriptors of this log that the LogServers returned. */
   readonly descriptors: readonly Descriptor[];
 }
 
@@ -166,7 +171,10 @@ function isIn(chain: Chain, { logletId }: Descriptor): boolean {
   return chain.segments.some((segment) => segment.logletId === logletId);
 }
 
-/** All that the version can have been, given which segments were installed by then. Only one has the digest. */
+/**
+ * Yields every chain that the version could have been, given the segments installed by then. Only one matches the
+ * digest.
+ */
 function* candidates(forgotten: Forgotten): Generator<Chain> {
   const { version, below, above, descriptors } = forgotten;
   const installed = descriptors.find((one) => belongsTo(one, above, version) && isIn(above, one));
@@ -192,13 +200,15 @@ function* candidates(forgotten: Forgotten): Generator<Chain> {
 
 function lastIndexes({ version, below, above, descriptors }: Forgotten, installed?: Descriptor): number[] {
   if (installed !== undefined) return [installed.index];
-  // It installed nothing: a trim, say. Its last segment is the one before the next that was installed.
+  // This version installed no loglet (a trim, for example), so its last segment precedes the next one installed.
   const later = descriptors.filter((one) => belongsTo(one, above, version + 1)).map((one) => one.index - 1);
   const held = sameAs(below, above) ? below?.segments.at(-1)?.index : undefined;
   return [...new Set([...later, ...(held === undefined ? [] : [held])])];
 }
 
-/** Those not wholly below the trim point, as `trimChain` leaves them; the last one without its end. */
+/**
+ * Returns the segments that are not entirely below the trim point, as `trimChain` leaves them. The last one has no end.
+ */
 function segmentsUpTo(
   last: number,
   trimPoint: bigint,

@@ -18,7 +18,7 @@ import type {
   ChainChange,
 } from '../backup/results.ts';
 
-/** `backups list`: every snapshot that the repository holds of this cluster. */
+/** `backups list`: lists every snapshot of this cluster in the repository. */
 export const backupsListCommand: Command<Cli & Clusters> = async (app, _, options) => {
   const logs = options.texts('log').map(logId);
   const connection = await app.connectAny();
@@ -64,7 +64,7 @@ export const backupsDiffCommand: Command<Cli & Clusters> = async (app, [from = '
   return EXIT.done;
 };
 
-/** What the repository holds, read and checked. Damaged snapshots are among the others. */
+/** Reads and checks every snapshot in the repository. Damaged snapshots are included in the list. */
 export async function listBackups(
   { snapshots }: BackupDeps,
   options: { readonly logs?: readonly LogId[] } = {},
@@ -101,7 +101,7 @@ function add(result: BackupsListResult, found: Found): void {
   result.snapshots.push({ ...named, state: 'sound', ...about });
 }
 
-/** One snapshot as it is stored. `id`: see `findSnapshot`. */
+/** Returns one snapshot as it is stored. See `findSnapshot` for the format of `id`. */
 export async function showBackup(deps: BackupDeps, id: string): Promise<BackupsShowResult> {
   const ref = await findSnapshot(deps, id);
   const document = await deps.snapshots.read(ref);
@@ -128,7 +128,7 @@ export async function diffBackups(
   };
 }
 
-/** What changed from one chain of a log to another, in words. Pure. */
+/** Describes the changes from one chain of a log to another. Pure. */
 export function diffChains(from: Chain, to: Chain): ChainChange[] {
   const changes: ChainChange[] = [];
   const add = (change: ChainChange['change'], message: string) => changes.push({ change, message });

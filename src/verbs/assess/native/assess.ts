@@ -13,8 +13,9 @@ import { assessData, buildReport } from './report.ts';
 import { withUnfinishedRestore } from './unfinishedRestore.ts';
 
 /**
- * A look at everything, read-only. Registers and servers are asked at the same time, so a reconfiguration that happens
- * meanwhile looks like an old register or a loglet without a successor: what can pass by itself is looked at twice.
+ * Assesses the whole cluster, read-only. Registers and servers are queried concurrently, so a reconfiguration in
+ * progress can look like a stale register or a loglet without a successor. Findings that may be transient are therefore
+ * confirmed by a second observation.
  */
 export async function assess(cluster: Cluster): Promise<Assessment> {
   const first = await judge(cluster);
@@ -44,18 +45,21 @@ export async function assess(cluster: Cluster): Promise<Assessment> {
   return { ...report, ...point };
 }
 
-/** What the repository has of lost positions, as the names there tell, is read back before anybody gives it up. */
+/**
+ * Recommends `restore` for lost positions that the repository has, judging by object names, before the operator gives
+ * them up.
+ */
 async function withRestore({ archive }: Cluster, { state, findings }: Judged): Promise<readonly Finding[]> {
   const lost = state.logs.flatMap(({ logId, register, rebuilt }) =>
     rebuilt.segments.flatMap(({ logletId, missing }) => {
-      // Only an ended segment is read from a repository.
+      // A segment can be read from the repository only if it has an end.
       const isEnded = register?.segments.some((one) => one.logletId === logletId && one.end !== undefined);
       return isEnded === true ? missing.filter(isLost).map((gap) => ({ ...gap, logId })) : [];
     }),
   );
   const held = new Set<LogId>();
   for (const { logId, logletId, ...gap } of archive === undefined ? [] : lost) {
-    // One that does not answer is a finding of its own.
+    // An unreachable repository is reported as a separate finding.
     const objects = held.has(logId) ? [] : await archive?.objects(logId, logletId).catch(() => []);
     if (coverageOf(objects ?? [], gap).used.length > 0) held.add(logId);
   }
@@ -66,7 +70,7 @@ async function withRestore({ archive }: Cluster, { state, findings }: Judged): P
   });
 }
 
-/** What a reconfiguration under way looks like from outside. */
+/** The findings that a reconfiguration in progress can cause temporarily. */
 const PASSING: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'METASTORE_STALE',
   'METASTORE_LOST',
@@ -78,7 +82,7 @@ const PASSING: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'BACKUP_BEHIND',
 ]);
 
-/** The second look, less what was not so in the first one too. */
+/** Returns the second observation, without the transient findings that the first one did not also have. */
 function confirmed(first: Judged, second: Judged): Judged {
   const before = new Set(first.findings.map(nameOf));
   const findings = second.findings.filter(

@@ -4,7 +4,7 @@ import type { Finding } from '../../../core/findings/finding.ts';
 import { listed } from '../../../core/logNames.ts';
 import type { Assessment } from '../result.ts';
 
-/** Reports that the restore point is the way back if the MetaStore is empty and no server holds a loglet. */
+/** Recommends the restore point if the MetaStore is empty and no server holds a loglet. */
 export function findClusterLost(
   { observation, unreadable, servers }: ClusterState,
   point: Assessment['restorePoint'],

@@ -67,7 +67,7 @@ const BLOCK_ALL: ReadonlySet<Finding['code']> = new Set<Finding['code']>([
   'METASTORE_ACCESS_FAILED',
 ]);
 
-/** `null` when no command helps now: servers must come back, or what is lost is lost. */
+/** Returns `null` if no command helps now: either servers must come back, or the loss is permanent. */
 export function nextStep(
   cluster: Cluster,
   state: ClusterState,
@@ -96,7 +96,7 @@ export function nextStep(
   return null;
 }
 
-/** One command for all logs that it helps. */
+/** Merges the proposals into one command for all logs that it helps. */
 function forAll(
   { finding, command }: Proposal,
   proposals: readonly Proposal[],
@@ -127,20 +127,23 @@ function canAdmit(cluster: Cluster, { observation }: ClusterState, { finding }: 
   );
 }
 
-/** By a register that is out of date, nothing is released and no loss is recorded. */
+/** A stale register is no basis for releasing anything or recording a loss. */
 function canRelease(_: Cluster, state: ClusterState, { finding }: Proposal): boolean {
   const log = state.logs.find(({ logId }) => logId === finding.logId);
   return log !== undefined && isUsable(log, runChecks(state));
 }
 
-/** With the silent servers that the command names: their copies are made elsewhere. */
+/** Plans with the unreachable servers that the command names in `--replace`, whose copies are recreated elsewhere. */
 function canRepair({ clusterId: id, name }: Cluster, observed: ClusterState, { command }: Proposal): boolean {
   const replace = (command.args.find((_, index, args) => args[index - 1] === '--replace')?.split(',') ??
     []) as ServerId[];
   return isToDo(planRepair({ cluster: { id, name }, observed, replace }));
 }
 
-/** Also a refusal is worth reading: it says whose return, or which consent, would settle it. */
+/**
+ * A rebuild is proposed even if it would be refused, because the refusal names the servers or the consent that it
+ * needs.
+ */
 function canRebuild(cluster: Cluster, { observation }: ClusterState, { command }: Proposal): boolean {
   const repositoryDestroyed = command.args.includes('--repository-destroyed');
   return isRebuildNeeded({
@@ -152,8 +155,9 @@ function canRebuild(cluster: Cluster, { observation }: ClusterState, { command }
 }
 
 /**
- * Needs an end that nothing contradicts, a place to go on, a register that no later generation has locked out, and the repository that the log
- * requires. Where too few servers answer, only their return helps.
+ * A reconfiguration needs an uncontradicted end of the log, servers for the successor, a register that no later
+ * generation has fenced, and the repository that the log requires. If too few servers are reachable, only bringing them
+ * back helps.
  */
 function canReconfigure(
   _: Cluster,

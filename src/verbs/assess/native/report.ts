@@ -35,7 +35,7 @@ interface ReportInput {
   readonly data?: ReadonlyMap<LogId, DataStanding>;
 }
 
-/** A situation and its findings, as they are printed. Pure. */
+/** Converts the cluster's state and findings to the printed report. Pure. */
 export function buildReport(input: ReportInput): Assessment {
   const { state, findings, takenAt } = input;
   const logs = state.logs.map((log) => reportLog(log, input));
@@ -47,7 +47,7 @@ export function buildReport(input: ReportInput): Assessment {
     takenAt,
     metaStore: {
       ...metaStore,
-      // It answers, and what it was for is gone: whoever asks for its health must hear that.
+      // A MetaStore that is reachable but has lost a chain must not be reported as healthy.
       ...(hasLostLog && { health: 'lost' }),
       problem: problem ?? null,
     },
@@ -110,7 +110,7 @@ function reportLog(log: LogState, { sequencers, takenAt, state, data }: ReportIn
   };
 }
 
-/** The last segment as it is now, not as a recovery would leave it: nobody has ended it yet. */
+/** Returns the last segment as it is now, without an end, instead of as a recovery would leave it. */
 function asItStands({ last, rebuilt }: LogState, segment: SegmentVerdict): SegmentVerdict {
   if (segment.logletId !== rebuilt.end?.tip.logletId || last === undefined || last.live.length === 0)
     return segment;
@@ -157,7 +157,7 @@ function reportBackup(log: LogState, now: number, { observation }: ClusterState)
   };
 }
 
-/** A log without a backup is the farthest behind; then versions count, then age. */
+/** A log without a backup is the worst. The others are ranked by versions behind, then by age. */
 function worstBackup(logs: readonly AssessedLog[]): Assessment['backup'] {
   const distance = ({ backup }: AssessedLog): number =>
     backup.lastVersion === null ? Number.POSITIVE_INFINITY : (backup.behind ?? 0);
@@ -182,17 +182,19 @@ export function reportFinding(finding: Finding): Assessment['findings'][number] 
   };
 }
 
-/** How far the entries of a log are in the repository, as the names there tell. */
+/** How much of a log's entries the repository has, judging by object names. */
 interface DataStanding {
-  /** Held without a hole from the trim point up to here. */
+  /** The repository has every entry from the trim point up to this position. */
   readonly upTo: Position;
-  /** Segments of which a manifest says that they are whole. */
+  /** The number of segments that are complete according to a manifest. */
   readonly whole: number;
 }
 
 const MAX_POSITION = (1n << 63n) - 1n;
 
-/** Of the logs that the repository has entries of. Nothing is read but names, of manifests and of one loglet's objects. */
+/**
+ * Covers the logs that have entries in the repository. It only lists names: the manifests, and one loglet's objects.
+ */
 export async function assessData(
   cluster: Cluster,
   { logs }: ClusterState,
@@ -208,7 +210,7 @@ export async function assessData(
   return new Map(found.flat());
 }
 
-/** A repository that fails, in whatever way, is a finding of its own. */
+/** Ignores every repository failure, because that is reported as a separate finding. */
 async function standingOrNothing(archive: LogArchive, chain: Chain): Promise<DataStanding | undefined> {
   try {
     const standing = await assessArchive(archive, chain);
@@ -249,15 +251,15 @@ interface KnownTail {
   readonly kind: 'acknowledged' | 'lowerBound';
 }
 
-/** The tail of each log: what its sequencer has acknowledged, else what is known to be determined. */
+/** Returns the tail that the sequencer has acknowledged, or else a lower bound of the committed tail. */
 function tailOf(last: LastLoglet, { acknowledged }: Sequencers): KnownTail | undefined {
-  // Without any copy, the start of the loglet would pass for its tail.
+  // Without any copy, the start of the loglet would be mistaken for its tail.
   if (last.live.length === 0 && last.info.segment?.loss === undefined) return undefined;
   const tail = acknowledged.get(last.info.logletId);
   return tail === undefined ? { tail: lowerBound(last), kind: 'lowerBound' } : { tail, kind: 'acknowledged' };
 }
 
-/** On a commit quorum of those who answer, or known by a store to have been acknowledged. */
+/** Returns the tail that a commit quorum of reachable stores holds, or that a store knows to be acknowledged. */
 export function lowerBound({ info, live }: LastLoglet): Position {
   const answers = live.map(({ serverId, state }) => tailAnswer(serverId, state));
   const { durability } = info;

@@ -8,12 +8,13 @@ import { isRestoredFrom } from '../../../core/restorePoint.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import { RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
 
-/** Of a log that the restore came to, which it takes to its end. */
+/** Findings on a log that the restore has begun. Resuming the restore clears them. */
 const HALF_DONE: ReadonlySet<FindingCode> = new Set(['LOG_STUCK_SEALED', 'LOG_NOT_ACTIVATED']);
 
 /**
- * A restore that was killed leaves a cluster of a few sound logs: only the point tells that others are missing. What the restore mends is not
- * said beside it. While a server is silent nothing is said, for it may have the logs.
+ * Detects an interrupted restore. It leaves a cluster with a few healthy logs, and only the restore point shows that
+ * others are missing. Findings that the restore will fix are suppressed. Nothing is reported while a server is
+ * unreachable, because that server may hold the missing logs.
  */
 export async function withUnfinishedRestore(
   seen: { readonly state: ClusterState; readonly findings: readonly Finding[] },
@@ -56,14 +57,14 @@ function pointsIn({ observation }: ClusterState): ReadonlySet<string> {
   return points;
 }
 
-/** A log that has gone on from there is not missing: its register is lost. */
+/** A log that has continued since the restore is not missing, even without a register: the register was lost. */
 function isThere({ logs }: ClusterState, point: string, logId: LogId): boolean {
   const log = logs.find((one) => one.logId === logId);
   if (log?.register !== undefined) return true;
   return log?.rebuilt.segments.some(({ logletId }) => !isRestoredFrom(point, logId, logletId)) ?? false;
 }
 
-/** Of a repository that fails, or has lost the point, nothing is said: that is a finding of its own. */
+/** Returns no logs if the repository fails or has lost the point. That is reported as a separate finding. */
 async function logsOf(repository: Repository, id: string): Promise<readonly LogId[]> {
   try {
     const points = new RestorePoints(repository);

@@ -22,13 +22,13 @@ const CLASS: Readonly<Record<State, string>> = {
   'stored, not known to be acknowledged': 'hatch warn',
 };
 
-/** Without an end: on, as far as it goes. */
+/** A part without an end extends to the right edge of the figure. */
 interface Part extends Interval {
   readonly name: string;
   readonly state: State;
 }
 
-/** The chain of a log over its positions, and below it what is missing of it. Nothing for a log without segments. */
+/** Draws a log's chain along its positions, with the missing ranges below it. Empty for a log without segments. */
 export function chainFigure(log: AssessedLog): Markup {
   if (log.segments.length === 0) return html``;
   const rows = [
@@ -38,7 +38,8 @@ export function chainFigure(log: AssessedLog): Markup {
   const parts = rows.flatMap(([, all]) => all);
   const positions = [...new Set(parts.flatMap(({ from, to }) => (to === undefined ? [from] : [from, to])))];
   positions.sort(ascending);
-  // A column for each length between two positions. Three entries beside a million must still be seen: by their square root.
+  // Each range between two positions is a column. Widths grow with the square root of the length, so that three entries
+  // stay visible next to a million.
   const columns = positions.map((position, index) => {
     const length = Number((positions[index + 1] ?? position) - position);
     return `minmax(max-content, ${Math.ceil(Math.sqrt(length)) + 1}fr)`;
@@ -63,7 +64,10 @@ export function chainFigure(log: AssessedLog): Markup {
   )}</figcaption></figure>\n`;
 }
 
-/** Drawn one by one up to so many; of more, those between the ends that are plainly sealed become one part. */
+/**
+ * Up to this many segments are drawn individually. In a longer chain, consecutive sealed segments in the middle are
+ * merged.
+ */
 const MOST_PARTS = 12;
 const KEPT_AT_ENDS = 4;
 

@@ -1,4 +1,4 @@
-/** Text that is HTML already. Whatever else is put into a page is escaped on its way in. */
+/** Text that is already HTML. Every other value is escaped when it is inserted into a page. */
 export class Markup {
   readonly text: string;
 
@@ -29,22 +29,22 @@ const ENTITIES: Readonly<Record<string, string>> = {
   "'": '&#39;',
 };
 
-/** Control characters have no place in a page either: a terminal's escape sequence in an error message, say. */
+/** Also replaces control characters, such as a terminal escape sequence in an error message. */
 function escaped(text: string): string {
   return text
     .replace(/[&<>"']/g, (character) => ENTITIES[character] ?? character)
     .replace(/\p{Cc}/gu, (character) => (character === '\n' || character === '\t' ? character : '�'));
 }
 
-/** As long as an id that is made here: those stay on one line, also in a narrow column. */
+/** The length of our own ids. Words up to this length stay on one line, even in a narrow column. */
 const WHOLE = 26;
-/** After these a name may go on in the next line, as a reader would break it. */
+/** The natural places for a line break inside a long name: after punctuation. */
 const JOINTS = /(?<=[-_./:=@,+])(?=[^-_./:=@,+])/;
 
-/** Text, in which what stands between backticks is code. */
+/** Renders text, with the parts between backticks as code. */
 export function inline(text: string): Markup {
   const pieces = text.split('`');
-  // An odd one out is a character, not the start of code.
+  // With an odd number of backticks, they are all ordinary characters.
   if (pieces.length % 2 === 0) return words(text);
   const parts = pieces.map((piece, index) =>
     index % 2 === 1 ? html`<code>${code(piece)}</code>` : words(piece),
@@ -52,12 +52,12 @@ export function inline(text: string): Markup {
   return html`${parts}`;
 }
 
-/** Long names may break, and nothing else; what is copied out of the page is the text as it was. */
+/** Allows line breaks inside long names only. Text copied from the page is unchanged. */
 function words(text: string): Markup {
   return html`${text.split(/(\s+)/).map((word) => (word.length > WHOLE ? breakable(word) : html`${word}`))}`;
 }
 
-/** A flag must not lose its dashes to the line before: what is short enough stays whole. */
+/** Keeps short words whole, so that a line break cannot separate a flag from its dashes. */
 function code(text: string): Markup {
   const parts = text.split(/(\s+)/).map((word) => {
     if (word.length > WHOLE) return breakable(word);

@@ -10,8 +10,8 @@ type Tone = 'good' | 'warn' | 'bad' | 'quiet';
 type Cell = string | Markup;
 
 /**
- * What `assess` found, for people who were not there. One self-contained page: no script, and by its own policy no
- * resource from anywhere. Read on a phone at night and printed for a meeting.
+ * Renders an assessment as one self-contained HTML page for sharing. It has no scripts, and its content security policy
+ * forbids external resources. It is designed for both phones and print.
  */
 export function assessmentPage(assessment: Assessment): string {
   const { cluster, takenAt, causes, logs } = assessment;
@@ -123,7 +123,7 @@ function backupCells({ lastVersion, behind, ageSeconds }: Assessment['backup']):
     : [pill('good', 'ok'), `version ${lastVersion}${age}`];
 }
 
-/** Those that are not well. */
+/** Lists only the servers that have a problem. */
 function serversTable({ logServers }: Assessment): Markup {
   return table(
     ['Server', 'State', 'Where', 'Detail'],
@@ -133,7 +133,7 @@ function serversTable({ logServers }: Assessment): Markup {
   );
 }
 
-/** Of Restate nodes: what their own tools call them, and what is left in their memory. */
+/** Lists Restate nodes, with the ids that Restate's tools use and the registers that each has cached. */
 function nodesTable({ logServers }: Assessment): Markup {
   return table(
     ['Node', 'Id', 'Storage', 'Where', 'Remembers'],
@@ -173,7 +173,7 @@ function logSection(log: AssessedLog, { logServers }: Assessment): Markup {
   );
 }
 
-/** The newest segments of a long chain are enough to see who has what. */
+/** For a long chain, the table of copies shows only this many of the newest segments. */
 const MOST_SEGMENTS = 12;
 
 function copiesTable({ segments }: AssessedLog, servers: Assessment['logServers']): Markup {
@@ -208,7 +208,7 @@ function marginText({ sealable, lossesUntilUnsealable: losses }: AssessedLog['se
   return `${losses} more ${losses === 1 ? 'loss' : 'losses'} of servers would make the last segment unsealable.`;
 }
 
-/** Nothing where nothing is to be said in it. */
+/** A section without content is omitted. */
 function section(title: string, ...content: readonly Markup[]): Markup {
   if (content.every(({ text }) => text === '')) return html``;
   return html`<section>\n<h2>${inline(title)}</h2>\n${content}</section>\n`;
@@ -236,7 +236,7 @@ function pill(tone: Tone, text: string): Markup {
   return html`<span class="pill ${tone}">${inline(text)}</span>`;
 }
 
-/** All of a page's looks. Colour never says anything alone: words and hatching say it too. */
+/** The page's stylesheet. Colour never carries information alone: words and hatching repeat it. */
 const STYLE = `
 :root {
   --paper: #fbfbfa; --card: #ffffff; --ink: #1c2126; --soft: #5a646e; --line: #dfe2e6; --code: #f1f2f4;

@@ -25,15 +25,21 @@ import { runChecks } from './findings.ts';
 import { assessLog } from './logs.ts';
 import { assessNodes } from './servers.ts';
 
-/** A new leader or a new node has a log sealed, and extended a moment later: no operator has to. */
+/**
+ * How long a transient finding must last to be reported. A new leader or node seals a log and extends it a moment
+ * later, without an operator.
+ */
 const PASSING_MS = 5_000;
-/** Of many logs, some log may be between two segments in every look. */
+/** The overall time limit. With many logs, every observation may catch some log between two segments. */
 const PATIENCE_MS = 20_000;
 const POLL_MS = 250;
 
-/** A read-only look at everything, also with most nodes dead. Nodes go by their names: people know them by nothing else. */
+/**
+ * Assesses a Restate cluster read-only, even if most nodes are down. Nodes are reported by name, as operators know
+ * them.
+ */
 export async function assessRestate(deps: RestateDeps, clock: Clock): Promise<Assessment> {
-  // Each finding has its own time: what is new in the last look is no more lasting than what was in the first.
+  // Each finding has its own timer, because one that first appears in a late observation may be transient too.
   const firstSeenAt = new Map<string, number>();
   let deadline: number | undefined;
   for (;;) {
@@ -47,7 +53,7 @@ export async function assessRestate(deps: RestateDeps, clock: Clock): Promise<As
       firstSeenAt.set(key, now);
       callIfSealed(deps, finding);
     }
-    // From the end of the first look on, which can take longer than that where there are many logs.
+    // The deadline starts after the first observation, which can itself exceed the limit if there are many logs.
     deadline ??= now + PATIENCE_MS;
     const haveLasted = [...passing.keys()].every((key) => now - (firstSeenAt.get(key) ?? now) > PASSING_MS);
     if (haveLasted || now > deadline) return seen;
@@ -62,14 +68,17 @@ function findingKey({ code, logId, servers }: ReportedFinding, { logs, metaStore
 }
 
 /**
- * Restate extends a sealed log with its next record: one to which nobody writes stays sealed, and is well. A call without effect makes a
- * record. Nobody waits for the answer: the next look shows what became of it.
+ * Restate extends a sealed log only when its next record arrives, so an idle log stays sealed although it is healthy. A
+ * no-op call appends a record. The call is not awaited, because the next observation shows its result.
  */
 function callIfSealed({ cluster }: RestateDeps, { code, logId }: ReportedFinding): void {
   if (code === 'LOG_STUCK_SEALED') cluster.answers(Number(logId)).catch(() => undefined);
 }
 
-/** A log between two segments, a node that catches up, or a log whose nodes all answer: they are slow, or are just joining. */
+/**
+ * Checks whether a finding may be transient: a log is between two segments, a node is catching up, or all nodes of a
+ * log are reachable but slow or still joining.
+ */
 function mayPass({ code, servers }: ReportedFinding, { logServers }: Assessment): boolean {
   const isJoining = (name: string) => logServers.some(({ id, state }) => id === name && state === 'waiting');
   return (
@@ -154,7 +163,7 @@ async function assessOnce(deps: RestateDeps, clock: Clock): Promise<Assessment> 
   };
 }
 
-/** Nodes go on learning while the store is read: what it lacks is asked for once more. */
+/** Nodes keep learning new versions while the store is read, so a store that seems out of date is read once more. */
 async function outdatedIn(
   { registers }: RestateDeps['cluster'],
   { store, nodes, evidence }: RestateObservation,
@@ -162,7 +171,8 @@ async function outdatedIn(
   const { table } = evidence.sets.find(({ source }) => source === 'store') ?? {};
   const lacks = (versions: ReadonlyMap<string, number>): string | undefined => {
     const without = table?.partitions.find(({ id }) => !versions.has(`${EPOCH_PREFIX}${id}`));
-    // No node remembers these, and every node stops itself that remembers a later leader than the first.
+    // No node caches the epoch registers. If one is missing, every node that remembers a later leader than the first
+    // stops itself.
     return without === undefined
       ? outdatedStore(versions, nodes)
       : `it has no ${EPOCH_PREFIX}${without.id}, and nodes stop themselves at the next change of a leader`;
@@ -223,7 +233,10 @@ async function assessLogs(
   return await Promise.all(assessed);
 }
 
-/** A reachable node finds the tail with the cluster's own connections, so it sees log-servers that this machine cannot reach. */
+/**
+ * A reachable node finds the tail over the cluster's own connections, so it sees log-servers that this machine cannot
+ * reach.
+ */
 async function isTailOpen(cluster: RestateDeps['cluster'], logId: number): Promise<boolean> {
   return (await ignorePortError(() => cluster.findTail(logId)))?.state === 'open';
 }
@@ -267,7 +280,7 @@ function assessPartitions(
   });
 }
 
-/** Copies whose next record is in a segment of a lost node, or in one that has left the chain. */
+/** Lists the replicas whose next record is in a segment of a lost node, or in a segment that has left the chain. */
 function waitingCopies({ evidence }: RestateObservation, { nodes }: RebuiltSet, chains: Chains | undefined) {
   const byId = new Map(nodes.map((node) => [node.id, node]));
   const givenUp = listGivenUp(nodes, chains);
@@ -280,7 +293,7 @@ function waitingCopies({ evidence }: RestateObservation, { nodes }: RebuiltSet, 
   });
 }
 
-/** Restate's `seal` and `reconfigure` take one log at a time: the first of them is named. */
+/** For Restate, `seal` and `reconfigure` take one log at a time, so each cause gets the command for its first log. */
 function causesIn(findings: Assessment['findings']): Assessment['causes'] {
   return groupByCause(findings).map((cause) => ({
     ...cause,

@@ -7,11 +7,11 @@ import { CHAINS } from '../../../core/restate/values.ts';
 import type { SetBackups } from '../../../repository/registerSets.ts';
 import type { Assessment } from '../result.ts';
 
-/** How the newest backup stands to the registers. `lastVersion` and `behind` are of the chains and of all registers. */
+/** Compares the newest backup with the registers. `lastVersion` refers to the chains, and `behind` to all registers. */
 export interface RegistersBackupState extends Readonly<Assessment['backup']> {
-  /** Registers whose newest value is not in it. */
+  /** The registers whose newest value is not in the backup. */
   readonly without: readonly string[];
-  /** Why nothing is known of it. */
+  /** A problem with the backup or the repository, if there is one. */
   readonly problem?: { readonly code: FindingCode; readonly message: string };
 }
 
@@ -38,7 +38,7 @@ export async function assessBackup(
         problem: { code: 'UNSIGNED_OBJECTS', message: unsignedText(unsigned, url) },
       }),
       lastVersion: set.get(CHAINS)?.version ?? null,
-      // Registers, not versions: a recovery raises those by a billion.
+      // Count registers, not versions, because a recovery raises versions by a billion.
       behind: registers.size === 0 ? null : without.length,
       ageSeconds: Math.max(0, Math.round((now - newest.ref.takenAt) / 1_000)),
       last: newest.ref.takenAt,

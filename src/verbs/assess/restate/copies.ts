@@ -22,7 +22,7 @@ export interface PartitionCopies {
 }
 
 export interface CopyInfo {
-  /** Only partitions whose log takes records: the replicas of the others cannot advance. */
+  /** Only partitions whose log accepts records, because the replicas of the others cannot advance. */
   readonly partitionCopies: readonly PartitionCopies[];
   readonly snapshots:
     | { readonly state: 'checked'; readonly url: string; readonly defects: readonly SnapshotDefect[] }
@@ -31,7 +31,7 @@ export interface CopyInfo {
   readonly replication: {
     /** The lower of the cluster's settings for logs and for partitions. */
     readonly actual: number | undefined;
-    /** What the nodes' configuration files ask for, if the nodes can hold it. */
+    /** The replication that the nodes' configuration files request, if there are enough nodes for it. */
     readonly configured: Replication | undefined;
     /** The log-servers that could hold a copy. */
     readonly nodes: number;
@@ -45,7 +45,7 @@ interface Observed {
   readonly settings: readonly NodeSettings[];
 }
 
-/** Counts the copies that work, as opposed to the nodes that answer. */
+/** Counts working copies, which can be fewer than the reachable nodes. */
 export async function assessCopies(context: RestateContext, observed: Observed): Promise<CopyInfo> {
   const { observation, rebuilt, settings } = observed;
   const { sets } = observation.evidence;

@@ -13,7 +13,7 @@ import { COPY_CHECKS } from './copyFindings.ts';
 import { isDown, LOST_SERVERS, NODE_CHECKS } from './nodeFindings.ts';
 import type { Checks, RestateState } from './state.ts';
 
-/** Every check is asked, whatever the others say; the worst comes first. */
+/** Runs every check independently, and sorts the findings with the most severe first. */
 export function runChecks(state: RestateState): ReportedFinding[] {
   const found = Object.entries({ ...CHECKS, ...NODE_CHECKS, ...COPY_CHECKS }).flatMap(([code, check]) =>
     [check(state) ?? []].flat().map((one) => ({ code: code as FindingCode, ...one })),
@@ -124,7 +124,7 @@ const CHECKS: Checks = {
 
   LOG_NOT_WRITABLE: (state) =>
     stuckLogs(state, 'nothing: members missing').map(({ logId, segments }) => {
-      // One that waits for the store answers for what it holds, and takes nothing.
+      // A node that is waiting for the metadata store reports the records that it holds, but accepts no new ones.
       const find = (id: string) => state.logServers.find((one) => one.id === id);
       const nodeset = segments.at(-1)?.nodeset ?? [];
       const servers = nodeset.filter((id) => find(id)?.state !== 'ok' || find(id)?.node?.isStorageFailed);
@@ -157,7 +157,7 @@ const CHECKS: Checks = {
     withLast(state)
       .filter(({ last }) => last.lossesUntilUnsealable === 1)
       .map(({ logId, last }) => ({
-        // With every node there it is what the replication was chosen to give.
+        // If every node is up, this margin is simply the result of the chosen replication.
         ...(silentIn(last).length === 0 && { severity: 'info' }),
         logId,
         message: `One more lost log-server, and log ${logId} cannot be ended without loss.`,
@@ -177,7 +177,7 @@ const CHECKS: Checks = {
 
   PARTITION_UNUSABLE: ({ partitions, partitionCopies, logs, outdated, staleEpochs }) =>
     partitions.flatMap(({ id, leader, replicas, answers, broken, detail }) => {
-      // A log that takes no records keeps its partition from answering, and has a finding of its own.
+      // A log that accepts no records blocks its partition, and is reported as a separate finding.
       const log = logs.find(({ logId, writable }) => logId === String(id) && writable);
       if (answers !== 'no' || broken.length > 0 || log === undefined) return [];
       const head = { logId: log.logId };
@@ -276,7 +276,7 @@ function isStoreHidden({ storeAccessFailure, logServers, metaStore }: RestateSta
   return isRefused && logServers.every(({ state }) => state === 'unreachable');
 }
 
-/** The logs whose last loglet can be judged. That of a log with a node that refuses us cannot. */
+/** Lists the logs whose last loglet can be assessed. It cannot be if one of its nodes refuses our connection. */
 function withLast({ logs, logServers }: RestateState) {
   const refusing = logServers.filter(({ node }) => node?.accessFailure !== undefined).map(({ id }) => id);
   return logs.flatMap(({ logId, segments, taking }) => {
@@ -287,7 +287,7 @@ function withLast({ logs, logServers }: RestateState) {
   });
 }
 
-/** Their names, with one for all epochs: each partition has one. */
+/** Returns the register names for a message. Each partition has an epoch register, so many of those are summarized. */
 function registersIn(keys: readonly string[]): string[] {
   const others = keys.filter((key) => !key.startsWith(EPOCH_PREFIX));
   const epochs = keys.length - others.length;
@@ -302,15 +302,21 @@ function serves(
   return state === 'ok' && (kind === 'etcd' || detail?.startsWith('MEMBER') === true);
 }
 
-/** Where nobody remembers, other evidence is asked for, and the nodes themselves say what not to do. */
+/**
+ * If no node has cached the registers, another playbook applies: it asks for other evidence, and the nodes themselves
+ * say what not to do.
+ */
 function playbookFor(kind: string, isRemembered: boolean): { readonly playbook?: string } {
-  // The next command is all there is to do: no node is stopped, and nothing has to be started.
+  // The recommended command is enough here, because no node has to be stopped or started.
   if (kind === 'object-store') return {};
   if (kind === 'etcd') return { playbook: 'restate-etcd-lost' };
   return { playbook: isRemembered ? 'restate-metadata-lost' : 'restate-awaiting-provisioning' };
 }
 
-/** With the store lost, or segments withheld, there is one thing to do, and this is not it; nor where a log cannot be ended. */
+/**
+ * Lists the logs in this state that need their own advice. There are none if the store is lost or stale, or if segments
+ * are withheld, because that must be fixed first. Logs that cannot be sealed are also excluded.
+ */
 function stuckLogs({ logs, metaStore, outdated, isWithheld }: RestateState, taking: string): AssessedLog[] {
   if (metaStore.health === 'lost' || outdated !== undefined || isWithheld) return [];
   return logs.filter((log) => log.taking === taking && log.segments.at(-1)?.sealable !== false);

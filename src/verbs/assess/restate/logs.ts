@@ -22,7 +22,7 @@ import type { AssessedLog, Assessment } from '../result.ts';
 
 interface LogContext {
   readonly nodes: readonly ClusterNode[];
-  /** Nodes that answer for what they stored, joined or not. */
+  /** Nodes that respond to queries about their stored records, whether or not they have joined the cluster. */
   readonly alive: ReadonlySet<number>;
   /** Nodes that take part in the cluster, including those that this machine cannot reach. */
   readonly running: ReadonlySet<number>;
@@ -30,7 +30,7 @@ interface LogContext {
   readonly version: number;
   readonly chainFrom: AssessedLog['chainFrom'];
   readonly backup: Assessment['backup'];
-  /** What a rebuild would not be sure of if the MetaStore were lost now. */
+  /** The problems that a rebuild would have if the MetaStore were lost now. */
   readonly withoutMetaStore: readonly Problem[];
 }
 
@@ -38,7 +38,7 @@ type Loglet = Extract<Segment, { readonly kind: 'replicated' }>;
 
 type AssessedSegment = AssessedLog['segments'][number];
 
-/** A log as it stands. Whether every record is there, `verify` reads; a look knows of those that cannot be. */
+/** Assesses the current state of a log. It reports only records that must be missing; `verify` checks every record. */
 export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
   const { version, chainFrom, backup, withoutMetaStore: problems } = context;
   const loglets = log.segments.flatMap((one) =>
@@ -64,7 +64,7 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
     taking: describeAppends(context.appends, isSealed),
     unsealableAfterLossOf: {
       servers: (margin?.servers ?? []).map((id) => nameIn(context, Number(id.slice(1)))),
-      // Nodes without a location stand in one zone without a name.
+      // Nodes without a location all belong to one unnamed zone.
       zones: (margin?.zones ?? []).filter((zone) => zone !== '/'),
     },
     loss: {

@@ -20,7 +20,7 @@ export interface NodeInfo {
     readonly address: string;
     readonly movedTo?: string;
   }[];
-  /** Nodes that answer for another cluster under another `node-name` than the configuration gives for their address. */
+  /** Nodes that belong to another cluster, and whose `node-name` differs from the one configured for their address. */
   readonly renamed: readonly { readonly name: string; readonly newName: string; readonly dataDir?: string }[];
   /** Nodes that should be members of the built-in metadata store, and are not. */
   readonly outsideStore: readonly string[];
@@ -100,7 +100,7 @@ function findRename(
   const id = observed.answer.kind === 'answered' ? observed.answer.ident.node?.id : undefined;
   const newName = cachedNodes(observed)?.nodes.find((node) => node.id === id)?.name;
   const node = locations.find(({ address }) => sameAddress(address, observed.address));
-  // Without `nodes` in the configuration, a place is named by its address.
+  // If the configuration has no `nodes`, a node's name is its address.
   if (newName === undefined || node === undefined || [newName, node.address].includes(node.name))
     return undefined;
   return { name: node.name, newName, ...(node.dataDir !== undefined && { dataDir: node.dataDir }) };

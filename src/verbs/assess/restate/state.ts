@@ -19,13 +19,15 @@ export interface RestateState extends Pick<Assessment, 'metaStore' | 'logs'>, No
   readonly snapshotRepository: 'configured' | 'none' | 'unknown';
   /** The newest version of the services that a partition works with. */
   readonly appliedSchema: number;
-  /** The settings let no log have a new segment, because a restore point is being created or was interrupted. */
+  /**
+   * True if the settings block new segments for all logs, because a restore point is being created or was interrupted.
+   */
   readonly isWithheld: boolean;
-  /** Copies of new records, and of records that were written before nodes were given up. */
+  /** The number of copies of new records, and of records that were written before nodes were given up. */
   readonly copies: { readonly now: number; readonly before: number };
   /** The nodes that were given up, and that the nodes configuration or a chain still names. */
   readonly givenUp: readonly string[];
-  /** Replicas that have yet to read records of which a lost node may have had the last copy. */
+  /** Replicas that still have to read records whose last copy may have been on a lost node. */
   readonly waiting: readonly { readonly partitionId: number; readonly node: string }[];
   /** Logs whose last loglet is not replicated, such as a `local` one. */
   readonly otherLoglets: readonly { readonly logId: AssessedLog['logId']; readonly kind: string }[];
@@ -33,7 +35,7 @@ export interface RestateState extends Pick<Assessment, 'metaStore' | 'logs'>, No
   readonly staleEpochs: readonly number[];
 }
 
-/** A finding without `playbook` or `next` has none: those of the catalogue are for native clusters. */
+/** `playbook` and `next` have no defaults here, because those in the catalogue apply to native clusters. */
 export interface Found {
   readonly message: string;
   readonly severity?: Severity;

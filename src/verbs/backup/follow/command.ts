@@ -24,8 +24,8 @@ import { backOff, FOLLOW_DEFAULTS, type FollowDeps, type FollowEvent } from './s
 export type BackupApp = Cli & Files & Clusters & Endpoints & Servers;
 
 /**
- * `backup --follow`: every version of every log, until it is told to stop; then it ends after the snapshot in hand.
- * Exit 0: everything is backed up; 3: something is not.
+ * `backup --follow`: backs up every version of every log until it is told to stop, then finishes the current snapshot.
+ * Exits with 0 if everything is backed up, and with 3 otherwise.
  */
 export async function follow(app: BackupApp, connection: AnyConnection, options: Options): Promise<ExitCode> {
   if (options.texts('log').length > 0) throw usageError('--follow follows every log; leave --log out.');
@@ -100,7 +100,7 @@ async function beginRestate(
 
 const POINTS = { keep: 100, keepMs: 86_400_000 } as const;
 
-/** `--restore-points`: one moment of the whole cluster at intervals, beside every version of the chains. */
+/** `--restore-points`: creates restore points of the whole cluster at intervals, in addition to the chain snapshots. */
 function createKeeper(
   app: BackupApp,
   connection: AnyConnection,
@@ -155,7 +155,9 @@ async function serveMetrics(
   return server.url;
 }
 
-/** A dead man's switch, told only when everything is backed up. One that does not answer is said once, and stops nothing. */
+/**
+ * Pings a dead man's switch, but only while everything is backed up. If it is unreachable, warns once and continues.
+ */
 function heartbeat(app: BackupApp, url: string | undefined, follower: BackupFollower): () => Promise<void> {
   let isSilent = false;
   return async () => {
@@ -221,7 +223,7 @@ function formatEvent(event: FollowEvent): string {
 
 const PATIENCE_MS = 30_000;
 
-/** Tries again while it fails for what may pass. `undefined`: told to stop before. */
+/** Retries `begin` after transient failures. Returns `undefined` if it is told to stop before it succeeds. */
 async function whenReady<T>(
   context: Pick<Cluster, 'clock' | 'random' | 'reporter'>,
   signal: AbortSignal,

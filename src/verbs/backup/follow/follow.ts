@@ -16,21 +16,23 @@ import {
   rest,
 } from './status.ts';
 
-/** What a follower knows now: for metrics, and for its last word. */
+/** The current state of a follower, for the metrics and the final `ended` event. */
 export interface FollowStatus {
   readonly logs: readonly LogStatus[];
   readonly alarms: readonly Alarm[];
   readonly metaStore: MetaStoreHealth['health'] | undefined;
-  /** What it has left for registers; absent where nobody asked. */
+  /** The MetaStore's free space for registers. Absent if it was not checked. */
   readonly metaStoreRoom?: Room | 'enough';
-  /** Whether the newest version of everything is in the repository, or became due only a moment ago. */
+  /**
+   * Whether the newest version of everything is in the repository, or has been missing for less than the grace period.
+   */
   readonly isBackedUp: boolean;
-  /** Of Restate, which keeps the chains of all logs in one of them. */
+  /** Restate only. Restate keeps the chains of all logs in one register. */
   readonly registers?: RegistersStatus;
 }
 
 export interface RegistersStatus {
-  /** In the newest backup, by register. */
+  /** The version of each register in the newest backup. */
   readonly versions: ReadonlyMap<string, number>;
   readonly snapshots: number;
   readonly failures: number;
@@ -40,26 +42,30 @@ export interface RegistersStatus {
 
 /** What `backup --follow` runs, for every engine. */
 export interface BackupFollower {
-  /** What runs beside it raises its own here, so that its status, metrics and last word have all of them. */
+  /**
+   * Concurrent tasks also raise their alarms here, so that the status, the metrics and the final event include them.
+   */
   readonly alarms: Alarms;
   status(): FollowStatus;
   /** Resolves when it was told to stop and everything has ended. `checked` is called after every check. */
   run(signal: AbortSignal, checked?: () => Promise<void>): Promise<void>;
 }
 
-/** How soon after a register moved it is looked at; and so many times longer than it took to ask which did. */
+/**
+ * The interval for polling which registers changed: at least `ms`, and at least `times` the duration of the last poll.
+ */
 const POLL = { ms: 50, times: 4 } as const;
 
 /**
- * Follows every log of a cluster until it is told to stop: again and again each register is looked at, several at a time,
- * and what is new in it is backed up. Those that moved are looked at as soon as their marks show it.
+ * Follows every log of a cluster until it is told to stop. It checks every register periodically, several at a time,
+ * and backs up new versions. A register is also checked as soon as its mark shows that it has changed.
  */
 export class Follower implements BackupFollower {
   readonly alarms: Alarms;
   readonly #deps: FollowDeps;
   readonly #guarantees: RepositoryGuarantees;
   readonly #followers = new Map<LogId, LogFollower>();
-  /** Taken right before the registers were looked at last. */
+  /** The marks that were read just before the last check of the registers. */
   #marks: ReadonlyMap<LogId, string> = new Map();
   #pollMs: number = POLL.ms;
   #metaStore: MetaStoreHealth['health'] | undefined;
@@ -101,7 +107,7 @@ export class Follower implements BackupFollower {
     const { clock } = cluster;
     let allDueAt = 0;
     for (let failures = 0; !signal.aborted; ) {
-      // What failed is tried again whether it moves or not.
+      // After a failure, check every register, whether or not it has changed.
       const which = failures > 0 || clock.now() >= allDueAt ? 'all' : 'moved';
       failures = (await this.#check(which, signal)) ? 0 : failures + 1;
       if (which === 'all') {
@@ -113,7 +119,7 @@ export class Follower implements BackupFollower {
     }
   }
 
-  /** Answers whether everything came through. */
+  /** Returns whether every check succeeded. */
   async #check(which: 'all' | 'moved', signal: AbortSignal): Promise<boolean> {
     const { snapshots, options } = this.#deps;
     try {
@@ -166,7 +172,7 @@ export class Follower implements BackupFollower {
     );
   }
 
-  /** A log that only the repository knows has lost its register: it is followed too, and alarmed. */
+  /** A log that only the repository knows has lost its register. It is followed too, so that it raises an alarm. */
   async #followKnown(): Promise<void> {
     if (this.#knowsRepository) return;
     try {
@@ -195,13 +201,13 @@ export class Follower implements BackupFollower {
   }
 }
 
-/** How far each log is from trouble: the margin of its last loglet, and what a rebuild would find now. */
+/** Records each log's safety margin: the losses that its last loglet can tolerate, and the verdict of a rebuild now. */
 async function assessLogs(
   { cluster, snapshots }: FollowDeps,
   guarantees: RepositoryGuarantees,
   statusOf: (logId: LogId) => LogStatus | undefined,
 ): Promise<void> {
-  // A probe writes, and where objects are locked it stays for ever: one when the follower starts is enough.
+  // Reuse the probe from the follower's start. Each probe writes an object, which stays forever if objects are locked.
   const known = snapshots.through((repository) => withMethods(repository, { probe: async () => guarantees }));
   try {
     const assessment = await assess({ ...cluster, snapshots: known });

@@ -18,21 +18,23 @@ import {
   mayHeal,
 } from './status.ts';
 
-/** How many failures in a row are an alarm; fewer are what a network does. */
+/** The number of consecutive failures that raises an alarm. Fewer are normal on a network. */
 const ALARMING = 3;
 
 /**
- * Follows one log. Each check holds the register against what the repository has, and brings every later value there, in
- * order: what the repository has says where to go on, so a killed follower loses nothing. A value that does not continue
- * it is kept beside it, and is never called a backup.
+ * Follows one log. Each check compares the register with the repository, and writes every later version in order. The
+ * repository determines where to resume, so a killed follower loses nothing. A value that does not continue the
+ * repository's history is saved separately, and never counts as a backup.
  */
 export class LogFollower {
   readonly status: LogStatus;
   readonly #deps: FollowDeps;
   readonly #alarms: Alarms;
-  /** Whether the repository needs to be watched for second writers. */
+  /** True if the repository does not enforce create-if-absent, so that it must be checked for second writers. */
   readonly #isUnsafe: boolean;
-  /** The last version was written by this follower: nobody else writes them first, as a `required` client does. */
+  /**
+   * True if this follower wrote the last version, which suggests that no client in `required` mode writes them first.
+   */
   #isFirst = false;
   #isResumed = false;
   #failures = 0;
@@ -44,7 +46,7 @@ export class LogFollower {
     this.#isUnsafe = options.isUnsafe;
   }
 
-  /** Answers whether it came through; what failed is tried again by the next one. Ends early when it is told to stop. */
+  /** Returns whether the check succeeded. The next check retries whatever failed. Ends early if it is told to stop. */
   async check(signal: AbortSignal): Promise<boolean> {
     const { logId } = this.status;
     try {
@@ -65,8 +67,8 @@ export class LogFollower {
   }
 
   /**
-   * What the repository and this machine know is looked at *before* the register is read: one that is older than that went
-   * backwards, whatever happened in between.
+   * The repository's chain and this machine's cached chain are taken *before* the register is read. A register that is
+   * older than either has then certainly gone backwards, whatever happened in between.
    */
   async #follow(signal: AbortSignal): Promise<void> {
     const { status } = this;
@@ -87,17 +89,18 @@ export class LogFollower {
     else this.#alarms.raise('backwards', status.logId, backwardsMessage(other.who, other.known, register));
     if (register === undefined) return;
     if (repository.state === 'older') return await this.#passed(register);
-    // What only this machine has passed may still be missing in the repository, and belongs there.
+    // Even if the register is older than this machine's cache, the repository may lack its versions and should get
+    // them.
     if (repository.state === 'newer')
       for await (const chain of cluster.metaStore.history(status.logId, held && identityOf(held))) {
         await this.#keep(chain);
         if (signal.aborted) return;
       }
-    // So that this machine still knows it when the repository is gone too.
+    // Cache the chain, so that this machine still has it if the repository is lost too.
     if (machine.state === 'newer') await this.#remember(register);
   }
 
-  /** A damaged newest one is no place to go on from: nobody knows what stood there. */
+  /** Resumes from the newest snapshot. Throws if it is damaged, because its chain is then unknown. */
   async #resume(): Promise<void> {
     const { logId } = this.status;
     const newest = await this.#deps.snapshots.newest(logId);
@@ -184,7 +187,7 @@ export class LogFollower {
       );
   }
 
-  /** Nothing was written, for a reason that waiting does not change. */
+  /** Handles a write that was refused for a reason that a retry would not change. */
   async #refused(chain: Chain, error: DrError): Promise<void> {
     const { logId, version, generation } = chain;
     switch (error.code) {
@@ -195,7 +198,7 @@ export class LogFollower {
           `${error.message} The register still has generation ${describeGeneration(generation)}.`,
         );
       case 'E_CONTRADICTION':
-        // What stands there is what later values are held against.
+        // Reload the newest snapshot, because later values must be compared with what the repository really has.
         await this.#resume();
         return await this.#keepBeside(chain);
       case 'E_SNAPSHOT_GAP':
@@ -210,7 +213,10 @@ export class LogFollower {
     }
   }
 
-  /** A value that the repository has passed: one that it knows, or one of another history. */
+  /**
+   * Handles a value that is older than the newest snapshot. Unless the repository has it, it belongs to another
+   * history.
+   */
   async #passed(chain: Chain): Promise<void> {
     const there = await this.#deps.snapshots.find(chain);
     const isKnown =
@@ -218,7 +224,7 @@ export class LogFollower {
     if (!isKnown) await this.#keepBeside(chain);
   }
 
-  /** Both histories are kept, and only the one that was here first is a backup. */
+  /** Both histories are kept, but only the one that reached the repository first counts as a backup. */
   async #keepBeside(chain: Chain, who?: string): Promise<void> {
     this.#alarms.raise('diverged', chain.logId, await saveBeside(this.#deps.snapshots, chain, who));
   }
@@ -235,15 +241,15 @@ function backwardsMessage(who: string, known: Chain | undefined, register: Chain
 }
 
 /**
- * Where a repository does not enforce create-if-absent, two writers of one place are found afterwards: the document is
- * another one than was read there, or the bucket keeps both. The chain may be the same, and then nothing is lost;
- * that the place can be written twice is what a recovery must know.
+ * If a repository does not enforce create-if-absent, a second writer of a key is detected afterwards: the document
+ * differs from the one read earlier, or the bucket has two versions of it. If the chain is the same, nothing is lost,
+ * but a recovery must still know that a key can be written twice.
  */
 async function detectSecondWriter(snapshots: Snapshots, alarms: Alarms, log: LogStatus): Promise<void> {
   const held = log.held;
   if (held === undefined) return;
   const there = await snapshots.find(held);
-  // Pruned since: nothing to compare with.
+  // The snapshot has been pruned, so there is nothing to compare.
   if (there === undefined) return;
   const now = 'document' in there ? there.document : await snapshots.read(held);
   if (now.digest !== held.digest) {
@@ -268,7 +274,7 @@ function overwritten(held: SnapshotDocument, now: SnapshotDocument): string {
   return `The snapshot of ${describeRef(held)} was overwritten, by ${now.writtenBy}. ${chains} ${ADVICE}`;
 }
 
-/** What is wrong now, each said when it begins and when it ends. A message that only changes is not said again. */
+/** The active alarms. Each is reported when it is raised and when it clears, but not when only its message changes. */
 export class Alarms {
   readonly #standing = new Map<string, Alarm>();
   readonly #notify: (event: FollowEvent) => void;
@@ -294,7 +300,7 @@ export class Alarms {
     }
   }
 
-  /** Something that happened, and that nothing can undo. */
+  /** Reports an irreversible event, which does not become an active alarm. */
   once(kind: AlarmKind, logId: LogId | null, message: string): void {
     this.#notify({ event: 'alarm', kind, logId, message });
   }

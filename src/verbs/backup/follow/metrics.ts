@@ -100,7 +100,7 @@ export function listMetrics(status: FollowStatus, now: number): Metric[] {
   );
 }
 
-/** The same metrics of a Restate cluster, whose registers are backed up together. */
+/** Returns the samples of the same metric for a Restate cluster, whose registers are backed up together. */
 function ofRegisters(name: string, registers: RegistersStatus | undefined): Metric['samples'] {
   if (registers === undefined) return [];
   const { versions, snapshots, failures } = registers;

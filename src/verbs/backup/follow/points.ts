@@ -7,15 +7,15 @@ import { type FollowEvent, rest } from './status.ts';
 
 interface KeeperOptions {
   readonly everyMs: number;
-  /** So many of the newest stay. */
+  /** The number of newest points to keep. */
   readonly keep: number;
-  /** Of the others, those that are not older stay too. */
+  /** Other points are also kept until they are older than this. */
   readonly keepMs: number;
 }
 
 interface KeeperDeps {
   readonly points: RestorePoints;
-  /** Whose points these are, by `clusterKey`; where it is not configured, the first point tells. */
+  /** The `clusterKey` of the cluster. If it is not configured, it is taken from the first point that is created. */
   readonly cluster?: string;
   readonly clock: Clock;
   readonly reporter: Pick<Reporter, 'warn'>;
@@ -24,14 +24,14 @@ interface KeeperDeps {
   readonly make: () => Promise<PointCreated>;
 }
 
-/** After a failure it is tried again soon: each try pauses the appends of all logs. */
+/** The delay before a retry. It is not shorter, because each try pauses the appends of all logs. */
 const RETRY_MS = 60_000;
 
 /** Makes restore points at intervals until it is told to stop, and deletes old ones. */
 export class PointKeeper {
   readonly #deps: KeeperDeps;
   readonly #options: KeeperOptions;
-  /** Whether it was said that old points stay. */
+  /** Whether the warning that old points cannot be deleted has been printed. */
   #saidThatTheyStay = false;
 
   constructor(deps: KeeperDeps, options: KeeperOptions) {
@@ -39,7 +39,7 @@ export class PointKeeper {
     this.#options = options;
   }
 
-  /** Resolves after the point in hand. */
+  /** When told to stop, resolves after the point that is being created. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps;
     const { everyMs } = this.#options;
@@ -51,7 +51,10 @@ export class PointKeeper {
     }
   }
 
-  /** Who is started again does not begin with another point. One of a clock that was ahead says nothing of when. */
+  /**
+   * After a restart, continues the schedule from the newest point. A point dated in the future came from a clock that
+   * was ahead, and is ignored.
+   */
   async #firstDue(): Promise<number> {
     const { points, cluster, clock } = this.#deps;
     if (cluster === undefined) return 0;
@@ -74,7 +77,10 @@ export class PointKeeper {
     }
   }
 
-  /** The new point is good, whatever becomes of the old ones: an account that may not delete is a wise choice. */
+  /**
+   * A failure to delete old points only causes a warning: the new point is valid, and an account without permission to
+   * delete is a sensible setup.
+   */
   async #prune(newest: string): Promise<string[]> {
     const { points, reporter } = this.#deps;
     const deleted: string[] = [];
@@ -102,7 +108,7 @@ export class PointKeeper {
   }
 }
 
-/** `refs`: oldest first. One that has a name was made for a reason: it stays until somebody deletes it. Pure. */
+/** `refs` must be sorted oldest first. A named point was created deliberately, so it is never pruned. Pure. */
 export function prunablePoints(
   refs: readonly PointRef[],
   { keep, keepMs, now }: Pick<KeeperOptions, 'keep' | 'keepMs'> & { readonly now: number },

@@ -14,8 +14,8 @@ interface FollowSetsDeps extends SetBackupDeps {
 }
 
 /**
- * A backup at every change of any register, until it is told to stop. Restate tells nobody of a change, so versions
- * are asked for: what stands for less than one interval can be missed, what stands longer is there.
+ * Takes a backup whenever any register changes, until it is told to stop. Restate sends no change notifications, so the
+ * versions are polled. A value that lasts less than one interval can be missed; any other is backed up.
  */
 export class SetFollower implements BackupFollower {
   readonly alarms: Alarms;

@@ -11,20 +11,22 @@ import type { Clock, Random } from '../../../system/ports.ts';
 /** What the follower knows of one log. */
 export interface LogStatus {
   readonly logId: LogId;
-  /** The newest snapshot that is known to be in the repository. One of each log is held, whatever is written. */
+  /** The newest snapshot known to be in the repository. Only one per log stays in memory, however many are written. */
   held?: SnapshotDocument | undefined;
-  /** Of the register, when it was last read. */
+  /** The version of the register when it was last read. */
   registerVersion?: number | undefined;
   behind: number;
-  /** Since when it is behind, in milliseconds since 1970. */
+  /** The time at which the backup fell behind, in milliseconds since 1970. */
   behindSince?: number | undefined;
-  /** Written by this follower, lower versions included. */
+  /** The number of snapshots that this follower wrote, including lower versions. */
   snapshots: number;
   bytes: number;
   gaps: number;
   reconstructed: number;
   failures: number;
-  /** Losses until its last loglet is unsealable; `null`: no loss can make it so; absent: not assessed. */
+  /**
+   * The number of server losses that makes the last loglet unsealable. `null` if no loss can, absent if not assessed.
+   */
   margin?: number | null;
   /** What a rebuild would find if the MetaStore were lost now. */
   verdict?: 'proven' | 'unproven' | 'contradiction';
@@ -34,7 +36,7 @@ export function newLogStatus(logId: LogId): LogStatus {
   return { logId, behind: 0, snapshots: 0, bytes: 0, gaps: 0, reconstructed: 0, failures: 0 };
 }
 
-/** What may heal: a part of the cluster failed, or gave out what it should not. Anything else is a bug. */
+/** Checks whether an error may clear by itself: a component failed or returned bad data. Any other error is a bug. */
 export function mayHeal(error: unknown): error is Error {
   if (isPortError(error)) return true;
   return (
@@ -45,7 +47,7 @@ export function mayHeal(error: unknown): error is Error {
 
 const FIRST_PAUSE_MS = 200;
 
-/** After a failure it is tried again soon, then at the usual pace; somewhere in that time, so that followers do not march in step. */
+/** Sleeps with exponential backoff up to `mostMs`. Jitter keeps followers from retrying in lockstep. */
 export async function backOff(
   { clock, random }: { readonly clock: Clock; readonly random: Random },
   { failures, mostMs }: { readonly failures: number; readonly mostMs: number },
@@ -64,30 +66,30 @@ export async function rest(clock: Clock, ms: number, signal: AbortSignal): Promi
   }
 }
 
-/** What `backup --follow` says, one document per line. */
+/** The events that `backup --follow` prints, one document per line. */
 const logId = z.string();
 
-/** Permanent: alert rules name them. */
+/** These names are permanent, because alert rules use them. */
 export const ALARM_KINDS = [
   /** The register is empty, and the repository knows a chain. */
   'lost',
   /** The register is older than the repository. */
   'backwards',
-  /** The register holds another chain than the repository, or one that does not continue it. */
+  /** The register's chain differs from the repository's, or does not continue it. */
   'diverged',
   /** A recovery closed the generation that the register still has. */
   'fenced',
-  /** A version that nobody has any more, or whose place was given up. */
+  /** A version is no longer available, or was already marked as a gap. */
   'gap',
-  /** The repository does not take the snapshots. */
+  /** Snapshots cannot be written to the repository. */
   'repositoryFailing',
-  /** It does not guarantee what recovery rests on. */
+  /** The repository lacks a guarantee that recovery relies on. */
   'repositoryUnsafe',
-  /** A document that is written once was written twice. */
+  /** A write-once document was written twice. */
   'twoWriters',
   'metaStoreFailing',
   'metaStoreDegraded',
-  /** What answers is another cluster than the configured one. */
+  /** The cluster that responds is not the configured one. */
   'wrongCluster',
   /** No restore point could be made when one was due. */
   'restorePointFailing',
@@ -106,7 +108,7 @@ export const followEventSchema = z.discriminatedUnion('event', [
       readAfterWrite: z.boolean(),
       listAfterWrite: z.boolean(),
     }),
-    /** What is not guaranteed, in whole sentences. */
+    /** The missing guarantees, as full sentences. */
     problems: z.array(z.string()),
     /** Where to scrape; `null` without `--metrics-port`. */
     metrics: z.string().nullable(),
@@ -117,16 +119,16 @@ export const followEventSchema = z.discriminatedUnion('event', [
     logId,
     generation: generationSchema,
     version: z.number(),
-    /** `there`: somebody else had written it. */
+    /** `there` means that another writer had already written it. */
     outcome: z.enum(['written', 'there']),
-    /** Lower versions that were missing and are there now. */
+    /** The lower versions that were missing and have now been written. */
     added: z.array(z.number()),
-    /** Those of them that the MetaStore had forgotten, made again from what the LogServers hold. */
+    /** The added versions that the MetaStore no longer had, and that were reconstructed from the LogServers. */
     reconstructed: z.array(z.number()),
-    /** Lower versions that nobody has any more. */
+    /** The lower versions that are no longer available. */
     gaps: z.array(z.number()),
   }),
-  /** Of Restate: all of them, after a change of any. */
+  /** Restate only: a backup of all registers, taken after any of them changed. */
   z.object({ event: z.literal('registers'), ...registersBackupSchema.shape }),
   z.object({
     event: z.literal('restorePoint'),
@@ -134,7 +136,7 @@ export const followEventSchema = z.discriminatedUnion('event', [
     at: z.number(),
     pauseMs: z.number(),
     tries: z.number(),
-    /** Older ones that were deleted after it. */
+    /** The older points that were deleted afterwards. */
     deleted: z.array(z.string()),
   }),
   z.object({ event: z.literal('alarm'), ...alarm }),
@@ -153,7 +155,6 @@ export const followEventSchema = z.discriminatedUnion('event', [
 export type FollowEvent = Frozen<z.output<typeof followEventSchema>>;
 export type Alarm = Extract<FollowEvent, { event: 'ended' }>['alarms'][number];
 
-/** What a follower works with. */
 export interface FollowDeps {
   readonly cluster: Cluster;
   readonly snapshots: Snapshots;
@@ -163,7 +164,7 @@ export interface FollowDeps {
 }
 
 export interface FollowOptions {
-  /** How often registers are looked at, and new logs looked for. */
+  /** The interval for checking the registers and discovering new logs. */
   readonly checkMs: number;
   /** How often the whole cluster is assessed; 0: never. */
   readonly assessMs: number;
@@ -171,7 +172,7 @@ export interface FollowOptions {
   readonly graceMs: number;
   /** Reads every snapshot back after it was written. */
   readonly verifyAfterUpload: boolean;
-  /** Logs that are looked at, and backed up, at the same time. */
+  /** The number of logs that are checked and backed up concurrently. */
   readonly uploads: number;
 }
 
