@@ -5,12 +5,12 @@ export type Part = 'logServer' | 'metaStore' | 'repository';
 
 const origins = new WeakMap<PortError, Part>();
 
-/** Which part an error came from, if it came through one. */
+/** Returns the part that an error came from, if it was thrown by a port that `from` wrapped. */
 export function originOf(error: PortError): Part | undefined {
   return origins.get(error);
 }
 
-/** The same port; its errors are remembered as this part's, so that main can say which part did not answer. */
+/** Wraps a port so that its errors are attributed to `part`. This lets main report which part did not answer. */
 export function from<T extends object>(part: Part, port: T): T {
   return new Proxy(port, {
     get: (target, key) => {
@@ -21,7 +21,7 @@ export function from<T extends object>(part: Part, port: T): T {
   });
 }
 
-/** As `from`, of a port that is being opened: that it cannot be is the part's failure, too. */
+/** Like `from`, for a port that is still being opened. A failure to open it is also attributed to `part`. */
 export async function openedFrom<T extends object>(part: Part, opening: Promise<T>): Promise<T> {
   try {
     return from(part, await opening);

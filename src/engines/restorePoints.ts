@@ -14,7 +14,7 @@ export function openPoints(connection: AnyConnection): RestorePoints {
   return new RestorePoints(repository);
 }
 
-/** Whose points those of this cluster are, by `clusterKey`; `undefined` where the configuration does not tell. */
+/** The `clusterKey` of this cluster's restore points; `undefined` if the configuration does not specify it. */
 export function ownClusterKey({ config: { cluster } }: AnyConnection): string | undefined {
   return 'id' in cluster ? cluster.id : cluster.fingerprint?.toString();
 }
@@ -27,16 +27,16 @@ export function requireNative(point: RestorePoint): NativePoint {
   });
 }
 
-/** A restore point of a Restate cluster, and what belongs to it. */
+/** A restore point of a Restate cluster, and the repositories that it needs. */
 export interface FoundPoint {
   readonly point: RestatePoint;
-  /** Where it was found. */
+  /** The URL of the repository that holds the point. */
   readonly repository: string;
   /** Where Restate keeps snapshots of its partitions. */
   readonly partitionSnapshots?: Repository;
 }
 
-/** By its id, its name or `latest`. */
+/** Finds a restore point by its id, by its name, or as `latest`. */
 export async function restatePoint(connection: RestateConnection, wanted: string): Promise<FoundPoint> {
   const { partitionSnapshots } = connection;
   const points = openPoints(connection);
@@ -48,7 +48,10 @@ export async function restatePoint(connection: RestateConnection, wanted: string
   });
 }
 
-/** Of each log, the first position that a restore point needs; `undefined` when one is damaged: what it needs is not known. */
+/**
+ * Returns, for each log, the first position that any restore point needs. Returns `undefined` if a point is damaged,
+ * because its needs are then unknown.
+ */
 export async function neededByPoints({
   repository,
   clusterId,

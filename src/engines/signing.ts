@@ -10,7 +10,7 @@ import { readCredential } from './credentials.ts';
 
 type KeysConfig = NonNullable<RepositoryConfig['keys']>;
 
-/** The same repository, of which only that is believed which the configured keys signed. */
+/** Wraps a repository so that only objects signed by the configured keys are trusted. */
 export async function signedRepository(
   repository: Repository,
   keys: KeysConfig,
@@ -22,7 +22,7 @@ export async function signedRepository(
   );
 }
 
-/** The same repository, read and written in the clear. */
+/** Wraps a repository so that callers read and write plaintext, whether or not it is encrypted. */
 export async function decryptedRepository(
   repository: Repository,
   { file, recipients, identity }: Pick<KeysConfig, 'file' | 'recipients' | 'identity'>,
@@ -75,7 +75,7 @@ function publicKey(text: string): PublicKey {
   throw new DrError('E_CONFIG', { message: `${text} is no public key. Nothing was asked of the cluster.` });
 }
 
-/** Never says what is in the file. */
+/** Errors never reveal the content of the file. */
 export async function readPrivateKey(file: string): Promise<PrivateKey> {
   const key = PrivateKey.fromPem(await readSecret(file, 'private key'));
   if (key !== undefined) return key;
@@ -84,7 +84,7 @@ export async function readPrivateKey(file: string): Promise<PrivateKey> {
   });
 }
 
-/** A recovery must be possible without it. */
+/** The hint for a missing key. A recovery must be possible without the key. */
 const LOST =
   'Put a copy of it there. If there is none: docs/operations/backup.md, "A key was lost". Servers can be recovered from without the repository.';
 

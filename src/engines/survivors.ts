@@ -10,7 +10,7 @@ import type {
   SurvivorSource,
 } from './MetaStoreAdmin.ts';
 
-/** One that was found, and what it holds; or why nothing of it can be read. */
+/** A survivor that was found, with its contents or the reason why it cannot be read. */
 export interface FoundSurvivor<Contents = SurvivorContents> extends SurvivorSource {
   readonly contents?: Contents;
   readonly problem?: string;
@@ -18,7 +18,10 @@ export interface FoundSurvivor<Contents = SurvivorContents> extends SurvivorSour
 
 type Reading<Contents> = Pick<MetaStoreAdmin<unknown, Contents>, 'read' | 'leftHere'>;
 
-/** Members that answer and do not serve, what the operator named, and what lies here. Only copies are opened. */
+/**
+ * Reads the members that answer but do not serve, the sources that the operator named, and the data found on this
+ * machine. Only copies are opened.
+ */
 export async function readSurvivors<Contents>(
   admin: Reading<Contents>,
   { members, serving }: Pick<EtcdRemains, 'members' | 'serving'>,
@@ -30,13 +33,16 @@ export async function readSurvivors<Contents>(
   const here = serving.length > 0 ? [] : await admin.leftHere(silent);
   const unnamed = here.filter(({ name }) => !given.some((one) => one.name === name));
   const survivors: FoundSurvivor<Contents>[] = [];
-  // One after the other: each costs an engine on a copy.
+  // Read them one at a time, because each read runs an engine on a copy.
   for (const place of [...answering, ...given, ...unnamed])
     survivors.push(await readSurvivor(admin, place, unnamed.includes(place)));
   return survivors;
 }
 
-/** `unnamed`: found here. A member may wait on it for a majority, in silence: that is said, and no obstacle. */
+/**
+ * `unnamed` means that the source was found on this machine, not named by the operator. An unreachable member may hold
+ * its lock while it waits for a majority; that is reported as a problem, not thrown.
+ */
 async function readSurvivor<Contents>(
   admin: Reading<Contents>,
   source: SurvivorSource,
@@ -45,7 +51,7 @@ async function readSurvivor<Contents>(
   try {
     return { ...source, contents: await admin.read(source) };
   } catch (error) {
-    // A wrong password is not a reason to begin with nothing.
+    // A wrong password must fail the command, not lead to a recovery from nothing.
     const isOurFault = isPortError(error, 'denied');
     const isItsFault =
       isPortError(error) ||
@@ -59,10 +65,10 @@ async function readSurvivor<Contents>(
 
 export type FoundSet = FoundSurvivor<SurvivorSet>;
 
-/** Everything that is left of an etcd that holds registers of Restate. */
+/** Everything that survives of an etcd cluster that holds Restate's registers. */
 export interface EtcdRemains {
   readonly members: readonly MemberStatus[];
-  /** Members of one cluster that a linearizable read goes through. Empty: the majority is lost. */
+  /** The members, all of one cluster, that serve a linearizable read. Empty if the majority is lost. */
   readonly serving: readonly MemberStatus[];
   readonly survivors: readonly FoundSet[];
   readonly chosen: FoundSet | undefined;
@@ -80,7 +86,7 @@ export async function observeEtcd(
   return { members, serving, survivors, chosen: serving.length > 0 ? undefined : chooseSet(survivors) };
 }
 
-/** An old majority that came back: nodes ask now one store, now the other. */
+/** If an old majority has come back, the nodes would alternate between two stores. */
 function assertOneCluster(serving: readonly MemberStatus[]): void {
   const ids = [...new Set(serving.map(({ clusterId }) => clusterId))];
   if (ids.length <= 1) return;
@@ -94,8 +100,9 @@ function assertOneCluster(serving: readonly MemberStatus[]): void {
 }
 
 /**
- * The survivor that a new cluster is made from: the one with the newest registers, then with the highest revision. What
- * it lacks comes from the others, from the nodes and from the log-servers; only other users' keys rest on this choice.
+ * Chooses the survivor from which a new cluster is built: the one with the newest registers, then the one with the
+ * highest revision. Whatever it lacks comes from the other survivors, the nodes and the log-servers, so only the keys
+ * of other etcd users depend on this choice.
  */
 function chooseSet(survivors: readonly FoundSet[]): FoundSet | undefined {
   const usable = survivors.filter(({ contents }) => contents?.sound === true);

@@ -8,14 +8,16 @@ import type { ConsentFlag, RunStep } from './format.ts';
 import { commandText, consentExplained, describePlan, stepExplained } from './text.ts';
 
 /**
- * A command that plans, through the same plan, review, apply as at the command line.
+ * Runs a command that makes a plan, with the same plan, review and apply flow as on the command line.
  *
- * 1. Plan, and keep the plan in a file; written down with its identity.
- * 2. Where it needs consents that the playbook may offer: ask for each, and plan again with the flags.
- * 3. Apply the file: the plan is shown and the ordinary question asked there.
- * 4. Again from 1 for logs that the plan left out: the others do not wait for a person to decide about these.
- * Killed between 1 and 3, nothing was changed: planned again.
- * Killed in 3: the run of that plan is found and resumed.
+ *   1. Make the plan, save it in a file, and record its id in the journal.
+ *   2. If it needs consents that the playbook may offer, ask for each one and plan again with those flags.
+ *   3. Apply the file, which shows the plan and asks for the usual confirmation.
+ *   4. Repeat from step 1 for logs that the plan left out, so that the other logs need not wait for a decision about
+ *      them.
+ *
+ * If the process is killed before step 3, nothing has changed and the command is planned again. If it is killed during
+ * step 3, the run of that plan is found and resumed.
  */
 export const applyPlanned = { hasBegun, goOn: resumeEarlierRun, fromNew };
 
@@ -29,7 +31,7 @@ async function hasBegun({ runner, progress }: Context, step: RunStep): Promise<b
   return false;
 }
 
-/** Goes on with the run of an earlier plan of this step, if there is one. */
+/** Resumes the run of an earlier plan of this step, if there is one. */
 async function resumeEarlierRun(context: Context, step: RunStep, item: string): Promise<boolean> {
   const { runner, progress } = context;
   const planned = progress.planned(step.id, item);
@@ -58,13 +60,13 @@ async function fromNew(context: Context, step: RunStep, { item, command }: Work)
     if (options.dryRun) return runner.say(describePlan(made.text, missing, isApplicable(made.plan)));
     if (missing.length > 0) {
       runner.say(made.text);
-      // All that this plan needs: with silent servers, each further plan would take its time.
+      // Ask for all consents before planning again, because each plan is slow while servers are unreachable.
       for (const flag of missing) await askConsent(context, step, item, flag);
     } else if ((await isApplied(context, step, work, made)) && !leavesOut(made.plan)) return;
   }
 }
 
-/** False where what the plan rests on has changed meanwhile: then it is planned again. */
+/** Returns false if the plan's evidence has changed in the meantime, so that it must be made again. */
 async function isApplied(context: Context, step: RunStep, work: Work, made: Planned): Promise<boolean> {
   const { runner } = context;
   const confirm = confirmFor(context, step, work.item, made);
@@ -119,7 +121,9 @@ export function assertSucceeded(step: RunStep, { exit, text }: Outcome): void {
   });
 }
 
-/** Flags, with their values, that a plan asks for and was not given; empty where it cannot be accepted by any. */
+/**
+ * The flags, with their values, that a plan requires but was not given. Empty if no flag can make the plan acceptable.
+ */
 function missingConsents(plan: AnyPlan): string[] {
   switch (plan.kind) {
     case 'rebuild-metastore': {
@@ -131,7 +135,7 @@ function missingConsents(plan: AnyPlan): string[] {
       ]);
       const refused = plan.logs.filter((log) => log.decision === 'refuse' && log.verdict !== 'contradiction');
       const needs = refused.flatMap((log) => log.needs);
-      // Not needed by the plan, but by the log; only a playbook about lost repositories offers it.
+      // The log needs this flag although the plan does not. Only a playbook about lost repositories offers it.
       const isStranded = plan.logs.some((log) => log.repositoryMissing !== undefined);
       if (isStranded && !consent.repositoryDestroyed) needs.push('--repository-destroyed');
       return [...new Set(needs)].filter((flag) => !given.has(flag));
@@ -160,7 +164,7 @@ function isApplicable(plan: AnyPlan): boolean {
   }
 }
 
-/** A risk is taken by typing the flag that takes it: never by a yes. */
+/** The operator accepts a risk by typing the name of its flag, never by answering yes. */
 async function askConsent(context: Context, step: RunStep, item: string, flag: string): Promise<void> {
   await ask(context, {
     step: step.id,
@@ -177,7 +181,7 @@ function nameOfFlag(flag: string): ConsentFlag {
   return flag.slice(2).split(' ')[0] as ConsentFlag;
 }
 
-/** The ordinary question, with what the playbook says about the step. */
+/** The usual confirmation prompt, together with the playbook's explanation of the step. */
 function confirmFor(context: Context, step: RunStep, item: string, made: Planned): Confirm {
   return async ({ message, word }) => {
     await requireApproval(context, step, item, made);

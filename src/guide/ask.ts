@@ -14,13 +14,13 @@ interface Question extends Omit<GuidedQuestion, 'flag' | 'canGoBack'> {
   readonly step: string;
   /** Empty for the step's own question. */
   readonly question: string;
-  /** What of several things the step is being done for. */
+  /** The log or server that the step is running for, if it runs for several. */
   readonly item?: string;
-  /** Describes the word to type in messages, if they must not reveal it. */
+  /** The description that messages use for the expected word, if they must not reveal it. */
   readonly secret?: string;
 }
 
-/** Asks, and writes the answer down. Throws `Navigation` where the person went back or stopped. */
+/** Asks a question and records the answer. Throws `Navigation` if the operator goes back or stops. */
 export async function ask(context: Context, question: Question): Promise<AnswerValue> {
   const { step, item, question: asked } = question;
   const { value } = await context.record<Answer>(`answer ${answerKey(question)}`, async () => ({
@@ -33,7 +33,7 @@ export async function ask(context: Context, question: Question): Promise<AnswerV
   return value;
 }
 
-/** As `ask`, for what need not be written down: whether to look again. */
+/** Like `ask`, but does not record the answer. Used for questions such as whether to check again. */
 export async function answerTo(context: Context, question: Question): Promise<Pick<Answer, 'value' | 'by'>> {
   const { runner, options } = context;
   const prepared = options.answers?.answers[answerKey(question)];
@@ -56,7 +56,10 @@ async function askPerson({ runner, progress }: Context, question: Question): Pro
   }
 }
 
-/** An answers file may have been written for another situation: only what would be offered now is taken. */
+/**
+ * An answers file may have been written for another situation, so an answer is accepted only if it would be offered
+ * now.
+ */
 function accepted(question: Question, value: AnswerValue): AnswerValue {
   const { kind, choices, word } = question;
   const key = answerKey(question);
@@ -93,13 +96,16 @@ export function answerKey({ step, item, question }: Pick<Question, 'step' | 'ite
     .join('.');
 }
 
-/** What was answered in a run. */
+/** Returns the answers that were given in a run. */
 export function answersOf({ id }: Playbook, events: readonly PlaybookEvent[]) {
   const answers = events.filter((event) => event.type === 'answer');
   return { playbook: id, answers: Object.fromEntries(answers.map((one) => [answerKey(one), one.value])) };
 }
 
-/** Resolves to the text of the stop that was chosen, if it was one. What was answered before a crash is not asked again. */
+/**
+ * Returns the text of the stop if the chosen option is one. A question that was answered before a crash is not asked
+ * again.
+ */
 export async function decide(context: Context, step: DecideStep): Promise<string | undefined> {
   const value = context.progress.answers.get(step.id) ?? (await chosen(context, step));
   return step.options.find((option) => option.id === value)?.stop;
@@ -126,7 +132,9 @@ async function chosen(context: Context, step: DecideStep): Promise<AnswerValue> 
   });
 }
 
-/** A question for something of this cluster; not asked where only one thing can be meant. */
+/**
+ * Asks for a value from this cluster, such as a log or a server. The question is skipped if there is only one choice.
+ */
 export async function askFor(context: Context, step: AskStep): Promise<void> {
   if (context.progress.answers.has(step.id)) return;
   const assessment = await context.runner.observe();
@@ -135,7 +143,7 @@ export async function askFor(context: Context, step: AskStep): Promise<void> {
     throw unfit(`There is nothing to choose for "${step.question}".`, assessment, context.playbooks);
   const [only] = choices ?? [];
   const isPrepared = context.options.answers?.answers[step.id] !== undefined;
-  // To name servers is a statement about each of them, also where there is one only.
+  // Naming servers is a statement about each of them, so the operator is asked even if there is only one.
   if (choices?.length === 1 && only !== undefined && !takesSeveral(step) && !isPrepared) {
     await context.record(`answer ${step.id}`, async () => ({
       type: 'answer',
@@ -148,7 +156,7 @@ export async function askFor(context: Context, step: AskStep): Promise<void> {
     return;
   }
   const named = choices?.map((value) => ({ value, title: value }));
-  // Nothing of this cluster is chosen for a person; what depends on it is told as not planned.
+  // A dry run never chooses for the operator. Steps that depend on the answer are reported as not planned.
   if (context.options.dryRun && !isPrepared && !context.runner.prompter.interactive)
     return context.runner.say(wouldBeAskedText(step.question, named));
   await ask(context, {
@@ -165,7 +173,7 @@ function takesSeveral({ of }: AskStep): boolean {
   return of === 'servers' || of === 'sides';
 }
 
-/** `undefined` where it is free text. */
+/** Returns the choices for a question, or `undefined` if it takes free text. */
 function offered({ of, from }: AskStep, { findings, logs, logServers }: Assessment): string[] | undefined {
   if (of === 'path' || of === 'text') return undefined;
   if (of === 'sides') return findings.flatMap((finding) => finding.sides ?? []);

@@ -6,7 +6,7 @@ import type { Playbook } from './format.ts';
 
 const NO_ANSWERS = { answers: new Map(), files: new Map() } as const;
 
-/** Playbooks that fit what was seen, the most urgent first. Pure. */
+/** Returns the playbooks that fit the assessment, the most urgent first. Pure. */
 export function fitting(playbooks: readonly Playbook[], assessment: Assessment): Playbook[] {
   const input = { assessment, ...NO_ANSWERS };
   return playbooks
@@ -27,26 +27,26 @@ const RANK: ReadonlyMap<string, number> = new Map(Object.keys(EXPLAINED).map((co
 const worstRank = (codes: readonly string[]) =>
   Math.min(RANK.size, ...codes.map((code) => RANK.get(code) ?? RANK.size));
 
-/** By its own severity, then by the worst finding that it answers. */
+/** Ranks a playbook by its own severity, then by the worst finding that it addresses. */
 function urgency(playbook: Playbook, assessment: Assessment): number {
   const codes = reasonsFor(playbook, assessment).map(({ code }) => code);
   return WEIGHT[playbook.severity] * 1_000 + worstRank(codes);
 }
 
 /**
- * Whether the first playbook answers something worse than the second one was ever for: a run that was left for a damaged disk
- * waits while the MetaStore is gone.
+ * Whether the first playbook addresses a worse finding than any that the other one is meant for. For example, an
+ * unfinished run for a damaged disk must wait while the MetaStore is lost.
  */
 export function comesBefore(first: Playbook, other: Playbook, assessment: Assessment): boolean {
   const now = worstRank(reasonsFor(first, assessment).map(({ code }) => code));
-  // What it must not be used for is no reason for it.
+  // Findings that rule a playbook out do not count as reasons for it.
   const { not: _, ...isFor } = other.appliesWhen;
   return first.id !== other.id && now < worstRank(codesIn(isFor));
 }
 
 const DRIVER = { native: 'native', restate: 'Restate' } as const;
 
-/** Throws `E_PLAYBOOK_UNFIT` where a playbook is not for what is seen, and names those that are. */
+/** Throws `E_PLAYBOOK_UNFIT` if the playbook does not fit the assessment, and names the playbooks that do. */
 export function assertFits(playbook: Playbook, assessment: Assessment, others: readonly Playbook[]): void {
   const driver = assessment.cluster.engine;
   if (!playbook.drivers.includes(driver))
@@ -60,7 +60,7 @@ export function assertFits(playbook: Playbook, assessment: Assessment, others: r
   throw unfit(`Playbook ${playbook.id} is not for this: ${reasons.join(' ')}`, assessment, others);
 }
 
-/** The refusal of a step or of a playbook, with the playbooks that fit instead. */
+/** Builds the error that refuses a step or a playbook, and lists the playbooks that fit instead. */
 export function unfit(message: string, assessment: Assessment, playbooks: readonly Playbook[]): DrError {
   const right = fitting(playbooks, assessment).filter((one) => one.severity !== 'planned');
   const [first] = right;

@@ -13,7 +13,7 @@ import type { Outcome, Planned, Runner } from './context.ts';
 import { playbookCommands } from './library.ts';
 import { Pages } from './pages.ts';
 
-/** Flags by which a cluster is chosen: given on to every command that a playbook runs. */
+/** The flags that select a cluster. They are passed on to every command that a playbook runs. */
 const CHOOSING = [
   'config',
   'cluster',
@@ -26,18 +26,21 @@ const CHOOSING = [
 ];
 
 export interface CliRunner extends Runner {
-  /** A question before anything has begun: what was seen still holds. */
+  /** Asks a question before any step has begun, so the cached assessment stays valid. */
   readonly ask: Prompter['guided'];
-  /** What was seen before this does not hold after it. */
+  /** Runs `work`, and discards the cached assessment because `work` may change the cluster. */
   anew<T>(work: () => Promise<T>): Promise<T>;
-  /** Another command in the place of this one: its result is the result. */
+  /** Runs another command in place of this one, and returns its exit code. */
   pass(command: readonly string[]): Promise<ExitCode>;
 }
 
 const PAUSE_MS = 2_000;
 const LOOK_HOLDS_MS = 60_000;
 
-/** The commands of the tool as the engine of playbooks uses them: through the same parser, plan flow and consents. */
+/**
+ * Lets the playbook engine run the tool's commands, through the same parser, plan flow and consents as the command
+ * line.
+ */
 export function createRunner(app: App, options: Options, onResult?: (document: object) => void): CliRunner {
   const chosen = CHOOSING.flatMap((name) => {
     const value = options.text(name);
@@ -51,7 +54,8 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
     if (invocation === undefined) throw new Error(`${command.join(' ')} is not a command to run`);
     return invocation;
   };
-  // What was seen last, until something is done or a minute has passed: with a thousand logs a look takes seconds.
+  // The last assessment is cached until an action runs or a minute passes, because assessing a thousand logs takes
+  // seconds.
   let seen: { readonly at: number; readonly assessment: Promise<Assessment> } | undefined;
   const anew = <T>(work: () => Promise<T>): Promise<T> => {
     seen = undefined;
@@ -59,7 +63,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       seen = undefined;
     });
   };
-  // Whoever has answered beforehand is not asked whether to go on.
+  // With an answers file, the output does not pause between pages.
   const { screen, ...prompter } = app.prompter;
   const isRead = screen !== undefined && options.text('answers') === undefined;
   const pages = new Pages(app.reporter, isRead ? app.prompter : prompter);
@@ -72,7 +76,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       // The command's own advice is dropped, because the playbook says what comes next.
       result: (document, text) => {
         onResult?.(document);
-        // What scrolls here is read a page at a time: all of it is shown.
+        // The pager shows long output a page at a time, so use the full text.
         const [all = ''] = [text()].flat();
         const { runId } = document as { readonly runId?: unknown };
         ran = { text: all.trimEnd(), ...(typeof runId === 'string' && { runId }) };
@@ -96,7 +100,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
     }
   };
   return {
-    // Who was asked in a step may have done what it is about.
+    // The operator may have changed the cluster while a step's question was open.
     prompter: { ...app.prompter, guided: (question) => anew(() => pages.ask(question)) },
     ask: (question) => pages.ask(question),
     anew,
@@ -117,7 +121,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       const { stateDir } = await app.anyConfig();
       await app.proveWritable(`${stateDir}/plans`);
       const file = `${stateDir}/plans/${app.random.ulid()}.json`;
-      // The engine itself says where the plan is, with the line that applies it.
+      // Suppress the command's note, because the engine prints the plan's location and the command that applies it.
       const reporter = { ...pages.reporter, note: () => {} };
       const { text } = await runCommand([...command, '--plan-out', file], { reporter });
       return { plan: decodePlanFile(file, await app.readText(file)).plan, file, text };
@@ -133,7 +137,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
   };
 }
 
-/** With connections of its own: what a recovery changed must not be seen through an old one. */
+/** Assesses over new connections, because an old connection might not show what a recovery has changed. */
 async function observe(app: App, { values }: Invocation<App>): Promise<Assessment> {
   const inner = await app.within(values, {});
   try {

@@ -14,7 +14,7 @@ import { eventsIn, loadRun } from './session.ts';
 import { continuePlaybook, startPlaybook } from './start.ts';
 import { playbookText } from './text.ts';
 
-/** `playbook answers ID`: what was answered in a run, for `playbook run --answers FILE`. */
+/** `playbook answers ID`: prints the answers of a run, for use with `playbook run --answers FILE`. */
 export const playbookAnswersCommand: Command<App> = async (app, [runId = '']) => {
   const { planJson, records } = await app.playbookRuns(await app.anyConfig()).show(runId);
   const { playbook } = loadRun(runId, planJson);
@@ -24,7 +24,7 @@ export const playbookAnswersCommand: Command<App> = async (app, [runId = '']) =>
   return EXIT.done;
 };
 
-/** `playbook lint FILE|DIR…`: everything that is wrong, at once. */
+/** `playbook lint FILE|DIR…`: reports all problems at once. */
 export const playbookLintCommand: Command<App> = async (app, paths) => {
   const found: string[] = [];
   for (const path of paths) found.push(...(await yamlFiles(app, app.absolute(path))));
@@ -61,7 +61,7 @@ export const playbookListCommand: Command<App> = async (app, _, options) => {
     return { id, title, severity, symptom, drivers, minutes, file, shipped: isShipped };
   });
   const driver = (await configIfAny(app))?.driver;
-  // A person looks for what fits the cluster at hand; a program gets all of them.
+  // The text lists only the playbooks for the configured kind of cluster. The JSON lists all of them.
   const shown = playbooks.filter(({ drivers }) => driver === undefined || drivers.includes(driver));
   app.out.result({ playbooks }, () =>
     listOf(
@@ -78,7 +78,7 @@ export const playbookListCommand: Command<App> = async (app, _, options) => {
   return EXIT.done;
 };
 
-/** `playbook report ID`: who was asked what, what was done, what each command said, what is left. */
+/** `playbook report ID`: prints the questions and answers, the commands and their output, and the remaining work. */
 export const playbookReportCommand: Command<App> = async (app, [runId = '']) => {
   const store = app.playbookRuns(await app.anyConfig());
   const { head, records, summary, planJson } = await store.show(runId);
@@ -91,13 +91,13 @@ export const playbookReportCommand: Command<App> = async (app, [runId = '']) => 
   return EXIT.done;
 };
 
-/** `playbook resume ID`: goes on at the same step, with the playbook and the answers that it was begun with. */
+/** `playbook resume ID`: continues a run at the same step, with its original playbook and answers. */
 export const playbookResumeCommand: Command<App> = async (app, [runId = ''], options) => {
   const playbooks = (await loadPlaybooks(app, options)).map((one) => one.playbook);
   return continuePlaybook(app, options, { runner: createRunner(app, options), playbooks, runId });
 };
 
-/** `playbook run ID`: leads through one, step by step. Refused where what is seen is not what it is for. */
+/** `playbook run ID`: runs a playbook step by step. Refuses if the playbook does not fit the cluster's state. */
 export const playbookRunCommand: Command<App> = async (app, [id = ''], options) => {
   const known = await loadPlaybooks(app, options);
   const { playbook } = findPlaybook(known, id);
@@ -105,7 +105,7 @@ export const playbookRunCommand: Command<App> = async (app, [id = ''], options) 
   return startPlaybook(app, options, { runner: createRunner(app, options), playbooks, playbook });
 };
 
-/** `playbook show ID`: all of it, to be read before it is needed. */
+/** `playbook show ID`: prints a whole playbook, so that it can be read before it is needed. */
 export const playbookShowCommand: Command<App> = async (app, [id = ''], options) => {
   const { playbook, file, isShipped } = findPlaybook(await loadPlaybooks(app, options), id);
   app.out.result({ playbook, file, shipped: isShipped }, () => playbookText(playbook));

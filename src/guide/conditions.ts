@@ -3,23 +3,28 @@ import type { Assessment } from '../verbs/assess/result.ts';
 import type { Condition } from './format.ts';
 import type { AnswerValue } from './progress.ts';
 
-/** What conditions are held against: one look, the answers so far, and the files of this machine. */
+/**
+ * The input against which conditions are evaluated: one assessment, the answers so far, and the files on this machine.
+ */
 export interface ConditionInput {
   readonly assessment: Assessment;
   readonly answers: ReadonlyMap<string, AnswerValue>;
-  /** What was looked for because of `file` conditions, by the name that they give. */
+  /** The files that `file` conditions refer to, keyed by the name in the condition. */
   readonly files: ReadonlyMap<string, FoundFile>;
 }
 
 export interface FoundFile {
-  /** Absolute: whoever makes the file may do so in another directory than the one that the playbook was begun in. */
+  /**
+   * An absolute path, because the operator may create the file from another directory than the one where the playbook
+   * started.
+   */
   readonly path: string;
   readonly exists: boolean;
 }
 
 /**
- * What of a condition is not so, as whole sentences; empty where it holds. Pure. One that does not hold always says
- * why: a refusal without a reason helps nobody.
+ * Returns the reasons why a condition does not hold, as full sentences; empty if it holds. Pure. A condition that fails
+ * always gives a reason, so that every refusal can be explained.
  */
 export function unmet({ any: alternatives = [], not, ...atoms }: Condition, input: ConditionInput): string[] {
   const isOneSo = alternatives.some((one) => holds(one, input));
@@ -34,7 +39,7 @@ export function holds(condition: Condition, input: ConditionInput): boolean {
   return unmet(condition, input).length === 0;
 }
 
-/** Only findings say more than that it is so. */
+/** Explains why a `not` condition fails. Only findings have details; for other conditions, the keys are listed. */
 function describeUnmet({ finding, ...rest }: Condition, { assessment }: ConditionInput): string {
   const found = assessment.findings.find((one) => finding?.includes(one.code));
   if (found !== undefined) return `${found.code}: ${found.message}`;
@@ -43,7 +48,7 @@ function describeUnmet({ finding, ...rest }: Condition, { assessment }: Conditio
 
 type Atoms = Omit<Condition, 'any' | 'not'>;
 
-/** For each key: the sentences that say what is so instead; none where it is as the condition wants it. */
+/** One check for each key. A check returns sentences that describe the actual state, or none if the condition holds. */
 const CHECKS: {
   readonly [Key in keyof Atoms]-?: (
     wanted: NonNullable<Atoms[Key]>,
@@ -56,7 +61,8 @@ const CHECKS: {
       `There is no finding ${codes.join(' or ')}.`,
     ),
 
-  // Restate backs all registers up together: there is a backup also while nobody tells which logs there are.
+  // All registers of a Restate cluster are backed up together, so a backup may exist even if the list of logs is
+  // unknown.
   backup: (wanted, { assessment: { backup, logs } }) =>
     asWanted(
       wanted === 'some',
@@ -69,14 +75,14 @@ const CHECKS: {
     unless(wanted.includes(metaStore.health), `The MetaStore is ${metaStore.health}.`),
 
   metaStoreKind: (wanted, { assessment: { metaStore } }) => {
-    // How a file MetaStore is reached makes no difference to what is done about it.
+    // A file MetaStore is recovered in the same way whether or not it is accessed over HTTP.
     const actual = metaStore.kind.replace(/^file-http$/, 'file');
     const isSo = wanted.some((kind) => kind === actual);
     return unless(isSo, `The MetaStore is of kind ${actual}.`);
   },
 
   rebuild: (wanted, { assessment: { logs } }) => {
-    // A cluster is only as provable as its worst log.
+    // The cluster's verdict is that of its worst log.
     const verdicts = logs.map((log) => log.ifMetaStoreLost.verdict);
     const weakest =
       (['contradiction', 'unproven'] as const).find((verdict) => verdicts.includes(verdict)) ?? 'proven';
@@ -112,7 +118,7 @@ const CHECKS: {
     );
   },
 
-  // Whether they are the ones that are missing, the plan of a restore says.
+  // Only the plan of a restore can tell whether the backed-up entries are the missing ones.
   entriesBackedUp: (wanted, { assessment: { logs } }) =>
     asWanted(
       wanted,
@@ -183,12 +189,14 @@ function unless(isSo: boolean, otherwise: string): string[] {
   return isSo ? [] : [otherwise];
 }
 
-/** Says how it is, where it is not as wanted. */
+/** Describes the actual state if it differs from the wanted one. */
 function asWanted(wanted: boolean, isSo: boolean, so: string, notSo: string): string[] {
   return unless(wanted === isSo, isSo ? so : notSo);
 }
 
-/** Zones of `region/zone/rack` whose servers are all silent, where some other zone is heard. */
+/**
+ * The zones (from `region/zone/rack`) whose servers are all unreachable, provided that some other zone is reachable.
+ */
 function lostZones({ logServers }: Assessment): string[] {
   const inService = logServers.filter((server) => server.state !== 'retired');
   const zones = grouped(inService, ({ location }) => location.split('/').slice(0, 2).join('/'));
@@ -196,7 +204,7 @@ function lostZones({ logServers }: Assessment): string[] {
   return lost.length < zones.size ? lost.map(([zone]) => zone).sort() : [];
 }
 
-/** The condition itself, and all that it is made of. */
+/** Returns the condition and all conditions nested in it. */
 function flatten(condition: Condition | undefined): Condition[] {
   if (condition === undefined) return [];
   return [condition, ...(condition.any ?? []).flatMap(flatten), ...flatten(condition.not)];
@@ -217,18 +225,21 @@ export function answersIn(condition: Condition | undefined): (readonly [step: st
   );
 }
 
-/** `${name}` replaced by the answer to that step; several answers joined by commas. */
+/** Replaces each `${name}` with the answer to that step. Several answers are joined by commas. */
 export function filled(text: string, answers: ReadonlyMap<string, AnswerValue>): string {
   return text.replace(/\$\{([a-z0-9-]+)\}/g, (_, name: string) => [answers.get(name) ?? ''].flat().join(','));
 }
 
 export const ADDRESS_NAMES = ['metastore-host', 'metastore-port'] as const;
 
-/** Where an instruction has clients look for the MetaStore: whoever starts one must start it there. */
+/**
+ * The host and port at which clients look for the MetaStore. An instruction tells the operator to start a new one
+ * there.
+ */
 export function addressIn({ metaStore }: Assessment): ReadonlyMap<string, AnswerValue> {
   const endpoint = metaStore.members[0]?.endpoint ?? '';
   const url = URL.canParse(endpoint) ? new URL(endpoint) : undefined;
-  // A directory or a socket has neither.
+  // A directory or a socket has no host and no port.
   const host = url?.hostname.replace(/^\[|\]$/g, '') || 'HOST';
   const port = url?.port || { 'http:': '80', 'https:': '443' }[url?.protocol ?? ''] || 'PORT';
   return new Map([
@@ -237,7 +248,7 @@ export function addressIn({ metaStore }: Assessment): ReadonlyMap<string, Answer
   ]);
 }
 
-/** The steps whose answers a text has a place for. */
+/** The ids of the steps whose answers appear as placeholders in a text. */
 export function placeholdersIn(text: string): string[] {
   return [...text.matchAll(/\$\{([a-z0-9-]+)\}/g)].map(([, name = '']) => name);
 }

@@ -5,11 +5,11 @@ import { type ConditionInput, type FoundFile, filesIn, filled } from './conditio
 import type { Condition, Playbook } from './format.ts';
 import type { AnswersFile, PlaybookEvent, Progress } from './progress.ts';
 
-/** How a run was asked for. */
+/** The options with which a run was started. */
 export interface PlaybookOptions {
-  /** What a person would have typed; without it, or where it does not say, a person is asked. */
+  /** Prepared answers. The operator is asked any question that they do not cover. */
   readonly answers?: AnswersFile | undefined;
-  /** Answers the ordinary question before an apply; never a consent. */
+  /** Skips the confirmation prompt before an apply. Never gives a consent. */
   readonly yes: boolean;
   /** Only plans: nothing is applied, written or journaled. */
   readonly dryRun: boolean;
@@ -17,21 +17,21 @@ export interface PlaybookOptions {
   readonly twoPerson?: boolean;
 }
 
-/** What every step is given. */
+/** The context that every step receives. */
 export interface Context {
   readonly runner: Runner;
   readonly playbook: Playbook;
-  /** All that are known: a refusal names the right one. */
+  /** All known playbooks, so that a refusal can name the one that fits. */
   readonly playbooks: readonly Playbook[];
   readonly options: PlaybookOptions;
   readonly progress: Progress;
-  /** What `playbook resume` goes on with; absent where nothing is kept. */
+  /** The id for `playbook resume`; absent if the run is not journaled. */
   readonly runId?: string;
-  /** Does something and writes it down: before it is begun, and what came of it. */
+  /** Runs an action and journals both its start and its result. */
   record<E extends PlaybookEvent>(label: string, make: () => Promise<E>): Promise<E>;
 }
 
-/** A person turned round at a question: not an error, and nothing was done. */
+/** The operator chose to go back or to stop at a question. This is not an error, and nothing was changed. */
 export class Navigation extends Error {
   readonly to: 'back' | 'stop';
 
@@ -42,7 +42,7 @@ export class Navigation extends Error {
   }
 }
 
-/** A look now, with the answers so far. */
+/** Collects the input for these conditions: the current assessment, the answers so far and the files that they name. */
 export async function gatherInput(
   { runner, progress }: Context,
   ...conditions: readonly (Condition | undefined)[]
@@ -55,11 +55,11 @@ export async function gatherInput(
   return { assessment, answers, files };
 }
 
-/** What a command came to: its exit code, and what it printed for a person. */
+/** The result of a command: its exit code and its human-readable output. */
 export interface Outcome {
   readonly exit: number;
   readonly text: string;
-  /** The run that applied it; absent for a command that plans nothing, and where nothing had to be done. */
+  /** The run that applied the plan; absent if the command makes no plan, or if there was nothing to do. */
   readonly runId?: string;
 }
 
@@ -71,40 +71,40 @@ export interface Work {
 
 export interface Planned {
   readonly plan: AnyPlan;
-  /** Where it is kept: `vlog-dr apply FILE` carries it out. */
+  /** The file that holds the plan, for `vlog-dr apply FILE`. */
   readonly file: string;
   readonly text: string;
 }
 
-/** Asks before a plan is applied, and answers whether it was consented to. */
+/** Asks for confirmation before a plan is applied, and returns whether it was given. */
 export type Confirm = (question: { message: string; word: string }) => Promise<boolean>;
 
 /**
- * What the engine works with: the commands of the tool, and nothing else. A playbook can do what a person at the
- * command line can, with the same consents. A command is what is typed after `vlog-dr`, word by word.
+ * The engine acts only through the tool's own commands, so a playbook can do exactly what an operator can do on the
+ * command line, with the same consents. A command is the list of words that follow `vlog-dr`.
  */
 export interface Runner {
   readonly prompter: Prompter;
-  /** Text for the person, whole lines. */
+  /** Prints whole lines of text for the operator. */
   say(text: string): void;
-  /** Resolves when a person has read it, as far as it would scroll off for this text. */
+  /** Resolves when the operator has read the earlier output that `next` would scroll off the screen. */
   read(next: string): Promise<void>;
-  /** A look at the cluster, now. */
+  /** Returns a current assessment of the cluster. */
   observe(): Promise<Assessment>;
   findFile(name: string): Promise<FoundFile>;
-  /** Waits a little before the next look, or until interrupted: then it throws. */
+  /** Waits briefly before the next assessment. Throws if interrupted. */
   pause(): Promise<void>;
   /** Whether the command makes a plan that has to be applied. */
   plans(command: readonly string[]): boolean;
-  /** The line to type by hand, with the flags that this cluster was chosen with. */
+  /** The equivalent shell command, including the flags that selected this cluster. */
   commandLine(command: readonly string[]): string;
-  /** Runs a command that makes no plan. Its output is shown as it would be. */
+  /** Runs a command that makes no plan. Its output is shown as usual. */
   run(command: readonly string[]): Promise<Outcome>;
   /** Makes a plan and keeps it in a file. Changes nothing. */
   plan(command: readonly string[]): Promise<Planned>;
   /** Reads a plan that was saved earlier. Returns `undefined` if the file is gone or unusable. */
   savedPlan(file: string): Promise<Planned | undefined>;
-  /** `vlog-dr apply FILE`: shows the plan, asks by `confirm`, applies it in a run of its own. */
+  /** `vlog-dr apply FILE`: shows the plan, asks through `confirm`, and applies the plan in a separate run. */
   apply(file: string, confirm: Confirm): Promise<Outcome>;
   /** The run that was begun for a plan, if there was one. */
   findRun(planId: string): Promise<{ readonly runId: string; readonly isDone: boolean } | undefined>;

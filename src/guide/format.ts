@@ -2,15 +2,15 @@ import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
 
 /**
- * A playbook as people write it: one YAML file for one kind of disaster. Version 1; documented in docs/playbooks.md.
- * Unknown keys are refused: a misspelt `needs` must not silently be a step without a precondition.
+ * The playbook format, version 1: one YAML file for one kind of disaster. It is documented in docs/playbooks.md.
+ * Unknown keys are rejected, so that a misspelt `needs` cannot silently remove a step's precondition.
  */
 const slug = z
   .string()
   .max(64)
   .regex(/^[a-z][a-z0-9]*(-[a-z0-9]+)*$/, 'small letters, digits and dashes, a letter first');
 const line = z.string().trim().min(1).max(200);
-/** Line breaks of the file are none of the text; an empty line begins a paragraph. */
+/** Line breaks in the file are ignored, except that an empty line begins a new paragraph. */
 const prose = z
   .string()
   .trim()
@@ -22,41 +22,41 @@ const prose = z
       .map((part) => part.replace(/\s+/g, ' '))
       .join('\n\n'),
   );
-/** Lines as they are written: commands among words. */
+/** Text whose line breaks are kept, because it mixes commands with prose. */
 const lines = z.string().trim().min(1).max(2_000);
 /** `x` is short for `[x]`. */
 const oneOrMore = <T extends z.ZodType>(one: T) =>
   z.preprocess((given) => (Array.isArray(given) ? given : [given]), z.array(one).min(1));
-/** `waiting`: a Restate node that answers and has not joined. */
+/** `waiting` means a Restate node that answers but has not joined. */
 const serverState = z.enum(['ok', 'unreachable', 'stale', 'foreign', 'unadmitted', 'retired', 'waiting']);
 const findingCode = z.string().regex(/^[A-Z][A-Z_]+$/, 'the code of a finding, such as METASTORE_LOST');
 
 const atomsSchema = z.strictObject({
-  /** `assess` reports one of these. Within `each`, about that log or server. */
+  /** `assess` reports one of these findings. Within `each`, the finding must concern that log or server. */
   finding: oneOrMore(findingCode).optional(),
-  /** The repository holds a snapshot of a log of this cluster, or of none. */
+  /** Whether the repository holds a snapshot of any log of this cluster. */
   backup: z.enum(['some', 'none']).optional(),
   metaStore: oneOrMore(z.enum(['ok', 'degraded', 'lost'])).optional(),
   metaStoreKind: oneOrMore(z.enum(['file', 'etcd', 'restate'])).optional(),
-  /** The weakest verdict over all logs of what a rebuild would find now. */
+  /** The weakest verdict, over all logs, that a rebuild would reach now. */
   rebuild: oneOrMore(z.enum(['proven', 'unproven', 'contradiction'])).optional(),
-  /** The cluster has logs, or it is empty. */
+  /** Whether the cluster has any logs. */
   logs: z.enum(['some', 'none']).optional(),
-  /** All logs take appends, or not all do. */
+  /** Whether all logs accept appends. */
   writable: z.boolean().optional(),
-  /** All servers of some zone are silent, and others are not. */
+  /** Whether all servers of some zone are unreachable while other servers are reachable. */
   zoneLost: z.boolean().optional(),
-  /** Of some log that cannot be sealed no member of the last loglet answers, or of each one does. */
+  /** Whether some log cannot be sealed and has no reachable member in its last loglet. */
   lastLogletSilent: z.boolean().optional(),
-  /** Of some log with positions on no server that answers, the repository holds entries; or of none. */
+  /** Whether the repository holds entries of a log that has positions which no reachable server stores. */
   entriesBackedUp: z.boolean().optional(),
-  /** Some node of a Restate cluster still has the registers in its memory, or none has. */
+  /** Whether some node of a Restate cluster still has the registers in memory. */
   remembered: z.boolean().optional(),
-  /** Something needs attention, or nothing does. */
+  /** Whether the cluster needs no attention. */
   healthy: z.boolean().optional(),
   /** Every server that is named is in one of these states. */
   servers: z.strictObject({ ids: oneOrMore(z.string().min(1)), state: oneOrMore(serverState) }).optional(),
-  /** No last loglet of these logs (of any, when absent) has one of these servers. */
+  /** None of these servers is in the last loglet of these logs, or of any log if `logs` is absent. */
   avoids: z
     .strictObject({
       servers: oneOrMore(z.string().min(1)),
@@ -69,7 +69,7 @@ const atomsSchema = z.strictObject({
   file: z.string().min(1).optional(),
 });
 
-/** What must be so. Several keys in one condition: all of them. */
+/** A condition on the cluster, the answers or local files. If it has several keys, all of them must hold. */
 export type Condition = Frozen<z.infer<typeof atomsSchema>> & {
   readonly any?: readonly Condition[] | undefined;
   readonly not?: Condition | undefined;
@@ -81,7 +81,7 @@ const conditionSchema: z.ZodType<Condition> = z.lazy(() =>
     .refine((condition) => Object.keys(condition).length > 0, 'at least one of its keys'),
 );
 
-/** Once for each log or server that a look finds, or that an answer names; for all of them when neither is said. */
+/** Repeats a step for each log or server that a finding or an answer names, or for all of them if neither is given. */
 const eachSchema = z.strictObject({
   of: z.enum(['log', 'server']),
   finding: oneOrMore(findingCode).optional(),
@@ -90,16 +90,16 @@ const eachSchema = z.strictObject({
 
 const stepHead = {
   id: slug,
-  /** As in NIST SP 800-34: notice and contain; bring back; make whole. */
+  /** The phases of NIST SP 800-34: detect and contain the failure, restore the service, return to normal operation. */
   phase: z.enum(['activation', 'recovery', 'reconstitution']),
   title: line,
-  /** Why it is done now, and what it means for the data. */
+  /** Why the step is needed now, and what it means for the data. */
   why: prose,
-  /** The step is left out where this is not so. */
+  /** The step is skipped if this condition does not hold. */
   when: conditionSchema.optional(),
 };
 
-/** Flags by which a person takes a risk; a playbook can only offer them, never give them. */
+/** The flags with which the operator accepts a risk. A playbook can offer them, but never pass them by itself. */
 export const CONSENT_FLAGS = [
   'accept-loss',
   'accept-unproven',
@@ -114,31 +114,31 @@ export type ConsentFlag = (typeof CONSENT_FLAGS)[number];
 const runStepSchema = z.strictObject({
   do: z.literal('run'),
   ...stepHead,
-  /** A command line without `vlog-dr` and without `--apply` where it plans: `rebuild-metastore --from-loglets`. */
+  /** A command line without `vlog-dr`, and without `--apply` if it makes a plan: `rebuild-metastore --from-loglets`. */
   command: line,
   each: eachSchema.optional(),
-  /** A plan that is only shown, and never applied. */
+  /** The plan is only shown, and never applied. */
   review: z.literal(true).optional(),
-  /** What must be so just before; where it is not, and `verify` holds already, there is nothing to do. */
+  /** The precondition. If it does not hold but `verify` already does, there is nothing to do. */
   needs: conditionSchema.optional(),
-  /** Risks that the plan may ask for, each with what saying yes would mean. */
+  /** The consents that the plan may ask for, each with an explanation of what accepting it means. */
   consents: z.partialRecord(z.enum(CONSENT_FLAGS), prose).optional(),
-  /** What must be so afterwards, seen by a look of its own. */
+  /** The postcondition, which is checked by a new assessment. */
   verify: conditionSchema.optional(),
-  /** Exit codes that let the playbook go on. 0 and 3 unless it is said. */
+  /** The exit codes that let the playbook continue. The default is 0 and 3. */
   exits: z.array(z.number().int().min(0).max(255)).min(1).optional(),
-  /** What is true of the data when it fails here. */
+  /** The state of the data if this step fails. */
   ifItFails: prose,
-  /** How it is undone, or that it cannot be. */
+  /** How to undo the step, or a statement that it cannot be undone. */
   undo: prose,
 });
 
 const manualStepSchema = z.strictObject({
   do: z.literal('manual'),
   ...stepHead,
-  /** What a person does, outside of this tool. */
+  /** What the operator must do outside of this tool. */
   instruction: lines,
-  /** What proves that it was done. */
+  /** The condition that proves that the step was done. */
   check: conditionSchema,
   ifItFails: prose,
   undo: prose,
@@ -147,11 +147,11 @@ const manualStepSchema = z.strictObject({
 const optionSchema = z.strictObject({
   id: slug,
   title: line,
-  /** What choosing it does, and what it costs. */
+  /** The effect and the cost of choosing this option. */
   consequence: prose,
-  /** The answer to be recommended where this is so; the first such option wins over `recommended`. */
+  /** Recommends this option if the condition holds. The first such option overrides `recommended`. */
   recommendedWhen: conditionSchema.optional(),
-  /** The playbook ends with this answer; the text says what is true then. */
+  /** Choosing this option ends the playbook. The text describes the resulting state. */
   stop: prose.optional(),
 });
 
@@ -167,9 +167,9 @@ const askStepSchema = z.strictObject({
   do: z.literal('ask'),
   ...stepHead,
   question: line,
-  /** `servers` and `sides` take several; `sides` are those of every forked log. */
+  /** `servers` and `sides` take several values. `sides` offers the sides of every forked log. */
   of: z.enum(['log', 'server', 'servers', 'sides', 'path', 'text']),
-  /** Which ones are offered: those that a finding is about, or in a state. All when absent. */
+  /** Limits the choices to those that a finding concerns, or that are in a given state. By default, all are offered. */
   from: z
     .strictObject({
       finding: oneOrMore(findingCode).optional(),
@@ -182,16 +182,16 @@ export const playbookSchema = z.strictObject({
   schemaVersion: z.literal(1),
   id: slug,
   title: line,
-  /** One sentence: what one sees. */
+  /** One sentence that describes what the operator observes. */
   symptom: prose,
   severity: z.enum(['critical', 'warning', 'planned']),
-  /** Engines that it knows the ways of. */
+  /** The engines that the playbook supports. */
   drivers: z.array(z.enum(['native', 'restate'])).min(1),
-  /** How long it takes a person who reads, in minutes. */
+  /** How many minutes it takes, including the time to read the output. */
   minutes: z.strictObject({ least: z.number().int().min(1), most: z.number().int().min(1) }),
-  /** Where this is not so, it is refused. */
+  /** The playbook is refused if this condition does not hold. */
   appliesWhen: conditionSchema,
-  /** What is lost, and what works on. */
+  /** What is lost, and what still works. */
   now: prose,
   doNot: z
     .array(z.strictObject({ command: line, because: prose }))
@@ -201,7 +201,7 @@ export const playbookSchema = z.strictObject({
     .array(z.discriminatedUnion('do', [runStepSchema, manualStepSchema, decideStepSchema, askStepSchema]))
     .min(1)
     .max(64),
-  /** What to do in the days after; with `when`, only where that is so in the end. */
+  /** Follow-up tasks for the next days. A task with `when` is shown only if the condition holds at the end. */
   afterwards: z
     .array(z.union([prose, z.strictObject({ when: conditionSchema, text: prose })]))
     .max(9)

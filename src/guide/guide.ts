@@ -27,8 +27,8 @@ interface Guide {
 }
 
 /**
- * `guide`: looks, says in one sentence what is wrong and what still works, asks at most three questions, and leads
- * through the playbook that fits. Without a person it only says what it would propose.
+ * `guide`: assesses the cluster, says in one sentence what is wrong and what still works, asks at most three questions,
+ * and runs the playbook that fits. If it cannot prompt, it only prints its proposal.
  */
 export const guideCommand: Command<App> = async (app, _, options): Promise<ExitCode> => {
   const playbooks = (await loadPlaybooks(app, options)).map((one) => one.playbook);
@@ -60,7 +60,7 @@ export const guideCommand: Command<App> = async (app, _, options): Promise<ExitC
   return chooseExit(assessment);
 };
 
-/** What was left unfinished is offered first, unless something worse has happened since. */
+/** An unfinished run is offered first, unless something worse has happened since. */
 function isNext(
   { runner, playbooks }: Guide,
   assessment: Assessment,
@@ -100,7 +100,7 @@ async function guidanceFor({ app, playbooks }: Guide, assessment: Assessment): P
   };
 }
 
-/** Newest first. What failed can be gone on with as well as what was interrupted. */
+/** Lists the resumable runs, newest first. A failed run can be resumed just like an interrupted one. */
 async function openRuns(app: App) {
   const runs = await app.playbookRuns(await app.anyConfig()).list();
   return runs
@@ -126,7 +126,7 @@ async function askToResume(guide: Guide, { command, startedAt }: Guidance['open'
   return answer === 'go-on';
 }
 
-/** Which one, where several fit; the most urgent is offered first. */
+/** Asks which playbook to run if several fit. The most urgent one is offered first. */
 async function choose(guide: Guide, { proposals }: Guidance): Promise<string> {
   const [first, ...others] = proposals;
   if (first !== undefined && others.length === 0) return first.playbook;
@@ -142,7 +142,7 @@ async function choose(guide: Guide, { proposals }: Guidance): Promise<string> {
   });
 }
 
-/** The reasons, and the question whether to begin. */
+/** Shows the reasons for the proposed playbook, and asks whether to begin. */
 async function proposed(guide: Guide, { proposals }: Guidance, id: string): Promise<ExitCode> {
   const { app, options, runner, playbooks } = guide;
   const proposal = proposals.find((one) => one.playbook === id);
@@ -174,7 +174,7 @@ async function proposed(guide: Guide, { proposals }: Guidance, id: string): Prom
   }
 }
 
-/** Nothing is wrong: the best time to practise. */
+/** Offers a drill or a planned playbook, because a healthy cluster is the best time to practise. */
 async function offerPractice(
   guide: Guide,
   assessment: Assessment,
@@ -227,7 +227,7 @@ async function ask(
 
 function whereNothingAnswers({ driver, repository }: AnyConfig): string {
   const check = 'Check the network and the addresses: `vlog-dr doctor`.';
-  // A restore point lies in a repository.
+  // Without a repository there are no restore points.
   if (repository === undefined) return `${check} Keep every disk: no repository is configured.`;
   const lost =
     driver === 'restate'
@@ -242,7 +242,7 @@ function noPlaybook(next: Guidance['next']): string {
 
 type Proposal = Guidance['proposals'][number];
 
-/** The first thing that a person reads: what is wrong, what works on, and what not to do. */
+/** The first text that the operator reads: what is wrong, what still works, and what not to do. */
 function situationText({ situation, cluster }: Pick<Guidance, 'situation' | 'cluster'>): string {
   const { wrong, works, doNot } = situation;
   const sentence = listOf(wrong, works, doNot).join(' ');
@@ -263,7 +263,7 @@ function minutesText({ least, most }: Proposal['minutes']): string {
   return least === most ? `${least} minutes` : `${least} to ${most} minutes`;
 }
 
-/** All of it at once, where nobody can be asked. */
+/** The complete guidance as one text, for when the tool cannot prompt. */
 function guidanceText(guidance: Guidance, config: AnyConfig): string {
   const { proposals, open } = guidance;
   const [first, ...others] = proposals;

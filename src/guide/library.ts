@@ -14,9 +14,9 @@ interface KnownPlaybook {
 }
 
 /**
- * All playbooks: those that come with the program, and those of `--playbooks DIR` and the configuration, which win
- * over shipped ones of the same id. A broken one of the user is said and left out: it must not stand in the way of a
- * recovery.
+ * Loads the shipped playbooks, and the user's playbooks from `--playbooks DIR` and the configuration. A user's playbook
+ * overrides a shipped one with the same id. An invalid user playbook is skipped with a warning, so that it cannot block
+ * a recovery.
  */
 export async function loadPlaybooks(app: App, options: Options): Promise<KnownPlaybook[]> {
   const known = new Map<string, KnownPlaybook>();
@@ -38,7 +38,7 @@ export async function loadPlaybooks(app: App, options: Options): Promise<KnownPl
   return [...known.values()];
 }
 
-/** Throws `E_USAGE`, with those that there are. */
+/** Throws `E_USAGE`, with a list of the known playbooks, if none has this id. */
 export function findPlaybook(known: readonly KnownPlaybook[], id: string): KnownPlaybook {
   const found = known.find(({ playbook }) => playbook.id === id);
   if (found !== undefined) return found;
@@ -64,19 +64,22 @@ export function configIfAny(app: App): Promise<AnyConfig | undefined> {
   });
 }
 
-/** The flag's, then the configuration's; without a configuration there are only the others. */
+/**
+ * The configuration's directory, if there is one, followed by those of `--playbooks`, which therefore take precedence.
+ */
 async function ownDirectories(app: App, options: Options): Promise<string[]> {
   const given = options.texts('playbooks').map(app.absolute);
   const config = await configIfAny(app);
   return config?.playbooksDir === undefined ? given : [config.playbooksDir, ...given];
 }
 
-/** What only a person may begin, what never ends, and what is not about this cluster. */
+/** Commands that only an operator may start, that never end, or that do not concern this cluster. */
 const NOT_IN_PLAYBOOKS =
   /^(sandbox|drill|serve|playbook|guide|schema|completion|apply|init|log create|log append|runs)\b/;
 /**
- * A step works on the cluster that the person chose, as the person chose: of the global options it may give only harmless
- * ones, so it names no other cluster and no file of secrets. The engine gives the others itself, after asking, or they keep a command from ending.
+ * The flags that a step may not pass. A step must work on the cluster that the operator chose, so it may pass only
+ * harmless global options, and cannot name another cluster or a file of secrets. The remaining flags are passed by the
+ * engine itself after asking, or would keep a command from ending.
  */
 const NOT_GIVEN = [
   ...GLOBAL_OPTIONS.map(([flags]) => flags.split(' ')[0] ?? '').filter(
@@ -86,7 +89,7 @@ const NOT_GIVEN = [
   '--ca-file',
 ];
 
-/** Asks commander itself, so that a playbook takes exactly what the command line takes. */
+/** Validates commands with commander itself, so that a playbook accepts exactly what the command line accepts. */
 export function playbookCommands(table: CommandTable<App>): Commands {
   const takes: Commands['takes'] = (command, flag) => {
     const { options = [], hiddenOptions = [] } = findSpec(table, command) ?? {};
@@ -109,7 +112,7 @@ export function playbookCommands(table: CommandTable<App>): Commands {
   return { findProblem, plans, takes };
 }
 
-/** The command of a command line: the longest path that it begins with. */
+/** Finds the command whose path is the longest prefix of this command line. */
 function findSpec({ commands }: CommandTable<App>, command: readonly string[]): CommandSpec<App> | undefined {
   const [first = '', second = ''] = command;
   return (

@@ -3,15 +3,15 @@ import { DrError } from '../core/errors.ts';
 import type { GuidedQuestion, Prompter, Reporter } from '../system/ports.ts';
 
 const SMALLEST_SCREEN = 10;
-/** What the stages of a command may add while nobody can be asked. */
+/** The rows reserved for a command's stages, which are printed while no prompt is possible. */
 const ROWS_OF_A_COMMAND = 6;
 
 /**
- * What is said to a person, a screen at a time: nothing scrolls off before a key was pressed below it. What has no room yet waits
- * for the next `read`. Where the size of the screen is not known everything is written at once.
+ * A pager: no output scrolls off the screen before the operator has pressed a key below it. Lines that do not fit wait
+ * for the next `read`. If the screen size is unknown, everything is written at once.
  */
 export class Pages {
-  /** The same reporter, counted. */
+  /** A reporter whose output is counted and paged. */
   readonly reporter: Reporter;
   readonly #inner: Reporter;
   readonly #prompter: Prompter;
@@ -35,7 +35,7 @@ export class Pages {
     this.#show();
   }
 
-  /** Resolves when everything was shown, and what comes next has room below what was not read yet. */
+  /** Resolves when all waiting lines have been shown, and `next` fits on the screen below the unread lines. */
   async read(next: string | number = ROWS_OF_A_COMMAND): Promise<void> {
     const rows = typeof next === 'number' ? next : this.#linesOf(next).length;
     while (this.#waiting.length > 0 || (this.#used > 0 && this.#used + rows > this.#room)) {
@@ -45,7 +45,7 @@ export class Pages {
     }
   }
 
-  /** A question, with room for it. Its answer is a key, too. */
+  /** Makes room for a question and asks it. The answer also counts as a key press. */
   async ask(question: GuidedQuestion): ReturnType<Prompter['guided']> {
     await this.read(this.#rowsOf(question));
     const reply = await this.#prompter.guided(question);
@@ -53,19 +53,20 @@ export class Pages {
     return reply;
   }
 
-  /** For what nobody can wait for any more. */
+  /** Writes the waiting lines at once, for when no further prompt is possible. */
   showRest(): void {
     if (this.#waiting.length > 0) this.#inner.text(this.#waiting.splice(0).join('\n'));
   }
 
   #rowsOf({ message, choices = [] }: GuidedQuestion): number {
     const heights = choices.map(({ consequence = '' }) => this.#linesOf(consequence).length);
-    // Below the choices: three that are always there, an empty line, what the chosen one does, and how to choose.
+    // The list has three standard choices more. Below it are an empty line, the selected choice's consequence and a key
+    // hint.
     const list = choices.length === 0 ? 1 : Math.min(10, choices.length + 3) + Math.max(...heights) + 3;
     return this.#linesOf(message).length + list;
   }
 
-  /** The last row is where the cursor stands. */
+  /** The usable rows. The last row is reserved for the cursor. */
   get #room(): number {
     const rows = this.#prompter.screen?.()?.rows ?? Number.POSITIVE_INFINITY;
     return Math.max(SMALLEST_SCREEN, rows) - 1;
@@ -77,7 +78,7 @@ export class Pages {
   }
 
   #show(): void {
-    // One row is for the question whether to go on.
+    // One row is reserved for the prompt to continue.
     const lines = this.#waiting.splice(0, Math.max(0, this.#room - 1 - this.#used));
     if (lines.length === 0) return;
     this.#used += lines.length;

@@ -20,7 +20,7 @@ export type Parsed =
   | { readonly playbook: Playbook; readonly problems: readonly [] }
   | { readonly playbook?: undefined; readonly problems: readonly ConfigProblem[] };
 
-/** Shape first; the rules between the parts can only be held against what has the shape. */
+/** Checks the schema first, because the rules between the parts can only be checked on a well-formed playbook. */
 export function parsePlaybook(text: string, commands: Commands): Parsed {
   const shaped = shapedAs(playbookSchema, text);
   if ('problems' in shaped) return shaped;
@@ -29,7 +29,7 @@ export function parsePlaybook(text: string, commands: Commands): Parsed {
   return problems.length > 0 ? { problems } : { playbook, problems: [] };
 }
 
-/** Throws `E_CONFIG` with everything that is wrong. */
+/** Throws `E_CONFIG` with a list of all problems. */
 export function parseAnswers(text: string, file: string): AnswersFile {
   const shaped = shapedAs(answersFileSchema, text);
   if ('value' in shaped) return shaped.value;
@@ -60,7 +60,8 @@ function shapedAs<T>(
   let document: unknown;
   try {
     document = parseYaml(text);
-    // Its texts are shown on terminals: none may hold what steers one, overwrites a line or turns it round.
+    // These texts are shown on terminals, so they must not contain escape sequences, overwrite a line or reverse its
+    // direction.
     if (textsIn(document).some((one) => /(?![\t\n])[\p{Cc}\p{Bidi_Control}]/u.test(one)))
       throw new Error('It holds control characters.');
   } catch (error) {
@@ -71,7 +72,7 @@ function shapedAs<T>(
   return shaped.success ? { value: shaped.data } : { problems: toProblems(shaped.error, document) };
 }
 
-/** Keys and values. An alias can lead back to where it stands. */
+/** Collects all strings, both keys and values. A YAML alias can form a cycle. */
 function textsIn(document: unknown): string[] {
   // Iterating a set also visits the values added meanwhile, and each of them only once.
   const seen = new Set([document]);
@@ -81,9 +82,9 @@ function textsIn(document: unknown): string[] {
   return [...seen].filter((value) => typeof value === 'string');
 }
 
-/** What the command line knows of a command. */
+/** What the command-line parser knows about a command. */
 export interface Commands {
-  /** What is wrong with it as a step of a playbook; `undefined` when nothing is. */
+  /** Returns why the command cannot be a playbook step, or `undefined` if it can. */
   findProblem(command: readonly string[]): string | undefined;
   /** Whether it makes a plan that has to be applied. */
   plans(command: readonly string[]): boolean;
@@ -94,7 +95,9 @@ type AddProblem = (path: string, expected: string, received: string) => void;
 
 const PHASES = ['activation', 'recovery', 'reconstitution'];
 
-/** What a schema cannot say: every reference leads somewhere, and no step changes anything unasked. */
+/**
+ * Checks the rules that a schema cannot express: every reference resolves, and no step changes anything without asking.
+ */
 function ruleProblems(playbook: Playbook, commands: Commands): ConfigProblem[] {
   const problems: ConfigProblem[] = [];
   const say: AddProblem = (path, expected, received) => problems.push({ path, expected, received });

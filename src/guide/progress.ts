@@ -8,15 +8,15 @@ export type AnswerValue = string | readonly string[];
 
 /** One thing that happened in a run of a playbook: the result of one step of its journal. */
 export const playbookEventSchema = z.discriminatedUnion('type', [
-  /** `question` is empty for the step's own one; else `apply`, `approval` or the flag of a consent. */
+  /** `question` is empty for the step's own question. Otherwise it is `apply`, `approval` or the flag of a consent. */
   z.strictObject({
     type: z.literal('answer'),
     step: z.string(),
-    /** What the step is done for, where it is done for several things: a consent for one server is none for another. */
+    /** The log or server, if the step runs for several. A consent for one server does not apply to another. */
     item: z.string().exactOptional(),
     question: z.string(),
     value: answerValue,
-    /** Who answered: a person at the prompt, a file, a flag, or the playbook because there was one choice only. */
+    /** Who answered: the operator at the prompt, a file, a flag, or the playbook because there was only one choice. */
     by: z.enum(['person', 'answers', 'flag', 'only choice']),
   }),
   /** The answers of this step and of those after it no longer count. */
@@ -65,7 +65,10 @@ export function stepEvents<Type extends Exclude<PlaybookEvent['type'], 'back'>>(
   );
 }
 
-/** What a run of a playbook is kept with: the playbook as it was when it was begun, so that a resume follows that one. */
+/**
+ * The data saved with a run. It includes the playbook as it was at the start, so that a resumed run follows the same
+ * one.
+ */
 export const playbookRunSchema = z.strictObject({
   schemaVersion: z.literal(1),
   playbook: playbookSchema,
@@ -73,7 +76,7 @@ export const playbookRunSchema = z.strictObject({
 });
 export type PlaybookRun = Frozen<z.infer<typeof playbookRunSchema>>;
 
-/** `--answers FILE`: what a person would have typed, by step; `rebuild.accept-loss` for a consent of a step. */
+/** `--answers FILE`: prepared answers, keyed by step. A step's consent has a key such as `rebuild.accept-loss`. */
 export const answersFileSchema = z.strictObject({
   schemaVersion: z.literal(1),
   playbook: z.string(),
@@ -85,8 +88,8 @@ export const answersFileSchema = z.strictObject({
 export type AnswersFile = Frozen<z.infer<typeof answersFileSchema>>;
 
 /**
- * How far a run of a playbook came: a fold over its events, so that a resume stands exactly where the journal ends.
- * Events are only ever added; an answer that was taken back is followed by an event that says so.
+ * The progress of a playbook run. It is a fold over the run's events, so a resumed run continues exactly where the
+ * journal ends. The journal is append-only: a withdrawn answer is followed by a `back` event.
  */
 export class Progress {
   readonly #order: readonly string[];
@@ -108,7 +111,7 @@ export class Progress {
     }
   }
 
-  /** All that counts, oldest first. */
+  /** The events that have not been withdrawn, oldest first. */
   get events(): readonly PlaybookEvent[] {
     return this.#events;
   }
@@ -117,7 +120,7 @@ export class Progress {
     return stepEvents(this.#events, 'finished', step).length > 0;
   }
 
-  /** What the decision that ended the playbook says; `undefined` while none did. */
+  /** The text of the decision that ended the playbook; `undefined` if none has. */
   get stopped(): string | undefined {
     return this.#events.find((event) => event.type === 'stopped')?.because;
   }
@@ -129,12 +132,12 @@ export class Progress {
     return new Map(own.map(({ step, value }) => [step, value]));
   }
 
-  /** The last answer to a question that was asked about one thing. */
+  /** The last answer to a question for one item of a step. */
   answered(step: string, item: string, question: string): AnswerValue | undefined {
     return this.#answersTo(step, item).findLast((one) => one.question === question)?.value;
   }
 
-  /** Flags accepted for one thing that a step is done for, with their values. */
+  /** The consent flags, with their values, that were accepted for one item of a step. */
   consents(step: string, item: string): string[] {
     return this.#answersTo(step, item).flatMap(({ question }) => (question.startsWith('--') ? question : []));
   }
@@ -151,7 +154,7 @@ export class Progress {
     return stepEvents(this.#events, 'ran', step).some((event) => event.item === item);
   }
 
-  /** The last question that can still be answered otherwise: nothing was applied since. */
+  /** The step of the last question that can still be answered differently, because nothing has been applied since. */
   backFrom(step: string): string | undefined {
     const applied = this.#events.findLastIndex((event) => event.type === 'ran' && event.runId !== undefined);
     const index = this.#order.indexOf(step);
@@ -167,14 +170,16 @@ export class Progress {
   }
 }
 
-/** An event, and when it was written down. */
+/** An event, and when it was journaled. */
 export interface TimedEvent {
   readonly event: PlaybookEvent;
   readonly begunAt: number;
   readonly at: number;
 }
 
-/** Everything that was written down, oldest first, less what a step back took away. */
+/**
+ * Lists all journaled events, oldest first. This includes those that a `back` event withdrew; `Progress` drops them.
+ */
 export function listEvents(records: readonly JournalRecord[]): TimedEvent[] {
   const begun = new Map<string, number>();
   const events: TimedEvent[] = [];

@@ -12,7 +12,10 @@ interface PlaybookStory {
   readonly records: readonly JournalRecord[];
 }
 
-/** What was seen, who was asked what, what was done, and what is left: for those who were not there. */
+/**
+ * A report for readers who were not present: the situation, the questions and answers, the actions, and the remaining
+ * work.
+ */
 export function playbookReport(story: PlaybookStory): string {
   const { playbook, head, records, runId } = story;
   const events = listEvents(records);
@@ -39,7 +42,7 @@ export function describeRunHead({ cluster, at, by }: RunHead, records: readonly 
   ];
 }
 
-/** Decisions, steps, and their times: also part of the report of a drill. */
+/** The sections on decisions, steps and their times. A drill's report includes them too. */
 export function playbookSections(playbook: Playbook, events: readonly TimedEvent[]): string[] {
   return [
     section('Who was asked what', asked(playbook, events) || 'Nobody was asked anything.'),
@@ -65,7 +68,7 @@ function decideVerdict({ state, records }: PlaybookStory, events: readonly Timed
 }
 
 function nextSteps({ state, runId, playbook }: PlaybookStory): string[] {
-  // What depends on the cluster of that moment was said when the playbook ended.
+  // Conditional tasks depend on the cluster's state at the end of the playbook, and were printed then.
   const always = (playbook.afterwards ?? []).filter((one) => typeof one === 'string');
   if (state === 'done') return [...always, '`vlog-dr assess`'];
   if (state === 'running') return [`\`vlog-dr playbook report ${runId}\` when it is through.`];
@@ -133,8 +136,8 @@ function printed(events: readonly TimedEvent[]): string[] {
 }
 
 /**
- * Parts of a report for a ticket, in Markdown. Texts are plain; what stands between backticks is code. Nothing in them
- * is trusted: no text becomes markup. A part without content is '', and left out.
+ * Builds a Markdown report for a ticket. Texts are plain, except that text between backticks is code. They are
+ * untrusted, so they never become markup. An empty part is '', and is left out.
  */
 export function report(title: string, ...parts: readonly string[]): string {
   return `${joined([`# ${inline(title)}`, ...parts])}\n`;
@@ -162,7 +165,7 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
     .join('\n');
 }
 
-/** As it was printed, or as it is typed. Its fence is longer than any within. */
+/** Formats output or a command as a code block. The fence is longer than any run of backticks in the text. */
 export function fenced(text: string): string {
   const longest = Math.max(2, ...[...text.matchAll(/`+/g)].map(([ticks]) => ticks.length));
   const fence = '`'.repeat(longest + 1);
@@ -175,7 +178,7 @@ function inline(text: string): string {
   return pieces.map((piece, index) => (index % 2 === 1 ? `\`${oneLine(piece)}\`` : escaped(piece))).join('');
 }
 
-/** What a message says must not become markup, nor a new line of it a heading. */
+/** Escapes a message so that it cannot become markup, and so that a line break in it cannot start a heading. */
 function escaped(text: string): string {
   return oneLine(text).replace(/[\\`*_[\]<>#]/g, (character) => `\\${character}`);
 }

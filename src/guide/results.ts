@@ -4,16 +4,16 @@ import { findingSchema, type ReportedFinding, type WithCommand } from '../core/f
 import { playbookSchema } from './format.ts';
 import { playbookEventSchema } from './progress.ts';
 
-/** What `guide` says where nobody can be led. */
+/** The result of `guide` when it cannot prompt. */
 export const guideSchema = z.object({
   cluster: z.object({ id: z.string(), name: z.string() }),
   verdict: z.enum(['ok', 'attention', 'unreachable']),
-  /** What a person must know in the first seconds: one sentence each. */
+  /** What the operator must know first, in one sentence each. */
   situation: z.object({
     wrong: z.string(),
     /** What still works, and what does not. */
     works: z.string(),
-    /** The reflex that would make it worse; absent where there is none. */
+    /** The tempting action that would make things worse; absent if there is none. */
     doNot: z.string().exactOptional(),
   }),
   /** The most urgent first. */
@@ -29,7 +29,7 @@ export const guideSchema = z.object({
   ),
   /** The command that `assess` proposes; `null` when none helps. */
   next: z.string().nullable(),
-  /** The drill that practises the worst of it on a throw-away cluster: `vlog-dr drill run`. */
+  /** The drill for `vlog-dr drill run` that rehearses the worst case on a temporary cluster. */
   practice: z.string(),
   /** Runs of playbooks on this machine that were not finished. */
   open: z.array(z.object({ runId: z.string(), command: z.string(), startedAt: z.number() })),
@@ -44,7 +44,7 @@ const entry = z.object({
   drivers: z.array(z.string()),
   minutes: z.object({ least: z.number(), most: z.number() }),
   file: z.string(),
-  /** Comes with the program. */
+  /** Whether the playbook ships with the program. */
   shipped: z.boolean(),
 });
 
@@ -58,7 +58,7 @@ export const playbookShowSchema = z.object({
 
 export const playbookRunResultSchema = z.object({
   playbook: z.string(),
-  /** `null` for a dry run: nothing is written down of it. */
+  /** `null` for a dry run, which is not journaled. */
   runId: z.string().nullable(),
   outcome: z.enum(['done', 'stopped by decision']),
   because: z.string().exactOptional(),
@@ -66,10 +66,10 @@ export const playbookRunResultSchema = z.object({
     z.object({
       step: z.string(),
       title: z.string(),
-      /** `planned`: told in a dry run, and not done. */
+      /** `planned` means that a dry run described the step but did not run it. */
       outcome: z.enum(['done', 'planned', 'left out', 'already so', 'not reached']),
       because: z.string().exactOptional(),
-      /** Commands that it ran, as typed after `vlog-dr`, and the runs that they were applied in. */
+      /** The commands that the step ran, as typed after `vlog-dr`, and the runs that applied them. */
       commands: z.array(
         z.object({ command: z.array(z.string()), exit: z.number(), runId: z.string().exactOptional() }),
       ),
@@ -82,7 +82,7 @@ export const playbookRunResultSchema = z.object({
       by: z.enum(['person', 'answers', 'flag', 'only choice']),
     }),
   ),
-  /** What a look at the end still finds. */
+  /** The findings of the final assessment. */
   findings: z.array(findingSchema),
 });
 export type PlaybookRunResult = Omit<Frozen<z.infer<typeof playbookRunResultSchema>>, 'findings'> & {
@@ -107,7 +107,7 @@ export const playbookLintSchema = z.object({
 
 export type LintedFile = z.infer<typeof playbookLintSchema>['files'][number];
 
-/** What is in the journal of a run, event by event. */
+/** The journal of a run, event by event. */
 export const playbookReportSchema = z.object({
   runId: z.string(),
   playbook: z.string(),

@@ -10,7 +10,7 @@ import type { Condition, Each, ManualStep, RunStep } from './format.ts';
 import { stepEvents } from './progress.ts';
 import { commandText, filledLines, notPlannedText, stepExplained, wouldBeDoneText } from './text.ts';
 
-/** Runs the step's command, once or for each thing that it is about, and looks whether it came to what it was for. */
+/** Runs the step's command, once or for each of its items, and then verifies that it had the intended effect. */
 export async function run(context: Context, step: RunStep): Promise<'done' | 'already so'> {
   const items = await listItems(context, step);
   let wasNeeded = false;
@@ -26,14 +26,16 @@ export async function run(context: Context, step: RunStep): Promise<'done' | 'al
   return (context.options.dryRun ? wasNeeded : didSomething(context, step)) ? 'done' : 'already so';
 }
 
-/** A plan in which nothing had to be done has no run. */
+/** Whether the step did any work. A plan with nothing to do has no run. */
 function didSomething({ runner, progress }: Context, step: RunStep): boolean {
   return stepEvents(progress.events, 'ran', step.id).some(
     ({ runId, command }) => runId !== undefined || step.review !== undefined || !runner.plans(command),
   );
 }
 
-/** What the step is done for, as the first look found it: a resume goes on with the same list. */
+/**
+ * The logs or servers that the step runs for. The list is journaled, so that a resumed run continues with the same one.
+ */
 async function listItems(context: Context, step: RunStep): Promise<readonly string[]> {
   const { each } = step;
   if (each === undefined) return [''];
@@ -60,13 +62,14 @@ function thingsFor({ of, finding }: Each, { findings, logs, logServers }: Assess
   return [...new Set(named.map(String))].sort();
 }
 
-/** False where nothing had to be done. */
+/** Returns false if there was nothing to do. */
 async function runFor(context: Context, step: RunStep, item: string): Promise<boolean> {
   const { runner, progress, playbooks, options } = context;
   const unanswered = placeholdersIn(step.command).filter(
     (id) => id !== step.each?.of && !progress.answers.has(id),
   );
-  // Only where a dry run had nobody to ask: otherwise an earlier question is answered, or the step left out with it.
+  // This happens only in a dry run that cannot prompt. Otherwise the earlier question is answered, or both steps are
+  // skipped.
   if (options.dryRun && unanswered.length > 0) {
     runner.say(notPlannedText(unanswered.map((id) => `The answer to ${id}.`)));
     return true;
@@ -104,15 +107,16 @@ async function runPlain(
   });
 }
 
-/** Word by word, so that an answer with a blank stays one word. */
+/** Fills in the placeholders word by word, so that an answer that contains a space stays one word. */
 function buildCommand(step: RunStep, item: string, answers: ConditionInput['answers']): string[] {
   const withItem = step.each === undefined ? answers : new Map([...answers, [step.each.of, item]]);
   return step.command.split(/\s+/).map((word) => filled(word, withItem));
 }
 
 /**
- * Until something is so, seen by a look each time. A person is asked whether to look again; without one the answers
- * file says `wait` for the step, or it is an error. Only looking: nothing is written down but the end.
+ * Assesses the cluster until the condition holds. The operator is asked whether to check again. If the tool cannot
+ * prompt, the answers file must say `wait` for the step, or this throws. The checks only read, so only the end of the
+ * step is journaled.
  */
 async function untilSo(
   context: Context,
@@ -166,7 +170,7 @@ function unverified({ runId }: Context, step: string, reasons: readonly string[]
   });
 }
 
-/** Something that a person does elsewhere; done when the check says so. */
+/** Runs a step that the operator performs outside of this tool. It is done when its check holds. */
 export async function manual(context: Context, step: ManualStep): Promise<'done' | 'already so'> {
   const { runner, options, progress } = context;
   const input = await gatherInput(context, step.check);

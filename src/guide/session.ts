@@ -15,7 +15,7 @@ import { listEvents, type PlaybookEvent, type PlaybookRun, Progress, playbookRun
 import { manual, run } from './run.ts';
 import { leftOutText, stepHead, wouldStopText } from './text.ts';
 
-/** What a run of a playbook came to. `runId` is absent for a dry run: nothing is written down of it. */
+/** The result of a playbook run. `runId` is absent for a dry run, which is not journaled. */
 export interface SessionResult extends Ended {
   readonly runId?: string;
 }
@@ -43,7 +43,7 @@ export async function beginPlaybook(app: App, session: Session): Promise<Session
   return journaled(app, session, run, []);
 }
 
-/** Goes on where the journal of an earlier run ends. */
+/** Resumes an earlier run at the point where its journal ends. */
 export async function resumePlaybook(app: App, runId: string, session: Session): Promise<SessionResult> {
   const store = app.playbookRuns(await app.anyConfig());
   const { records } = await store.show(runId);
@@ -60,7 +60,7 @@ export function loadRun(runId: string, planJson: string): PlaybookRun {
   });
 }
 
-/** Everything that happened in a run, oldest first; what was only begun is not in it. */
+/** The events of a run, oldest first. Actions that began but did not finish are not included. */
 export function eventsIn(records: readonly JournalRecord[]): PlaybookEvent[] {
   return listEvents(records).map(({ event }) => event);
 }
@@ -73,7 +73,7 @@ async function journaled(
 ): Promise<SessionResult> {
   const { runId, journal } = run;
   const progress = new Progress(playbook, eventsIn(records));
-  // Names are unique in a journal, also over resumes.
+  // Step names must be unique within a journal, even across resumes.
   let count = new Set(records.flatMap((record) => (record.type === 'begin' ? [record.step] : []))).size;
   const record: Context['record'] = async (label, make) => {
     count += 1;
@@ -95,7 +95,7 @@ async function journaled(
     await finish('done');
     return { ...ended, runId };
   } catch (error) {
-    // Wherever a person stops: one answer, with the way on.
+    // However the operator stops, throw the same error, which says how to resume.
     const isStopped =
       error instanceof Navigation || (error instanceof DrError && error.code === 'E_INTERRUPTED');
     if (!isStopped) tellOpen();
@@ -125,22 +125,23 @@ async function walkWithout({ playbook, options, context }: Session): Promise<Ses
 
 export interface Ended {
   readonly outcome: 'done' | 'stopped by decision';
-  /** What a decision that ends the playbook says is true then. */
+  /** If a decision ended the playbook, its description of the resulting state. */
   readonly because?: string;
   readonly events: readonly PlaybookEvent[];
 }
 
 /**
- * Walks a playbook from wherever its progress stands.
+ * Runs a playbook from its current progress.
  *
- * 1. A step that is finished is not looked at again.
- * 2. `when` is held against a look made now; where it is not so, the step is left out, and that is written down. One that
- *    has begun to change things goes on: half of a change can end the very finding that called for it.
- * 3. The step is done. Whatever it asks or runs is written down before and after, so that a process that dies
- *    anywhere goes on at the same step: a plan without a run is planned again, a run is resumed.
- * 4. It is written down as finished, with what came of it.
+ *   1. A finished step is never evaluated again.
+ *   2. `when` is checked against a current assessment. If it does not hold, the step is skipped, and that is journaled.
+ *      A step that has begun to change things continues regardless, because a half-done change can clear the very
+ *      finding that called for it.
+ *   3. The step runs. Each question and command is journaled before and after, so a process that dies at any point
+ *      resumes at the same step: a plan without a run is made again, and a run is resumed.
+ *   4. The step is journaled as finished, with its outcome.
  *
- * Throws `Navigation` with `stop` where a person wants to go on another time; any other error leaves the step open.
+ * Throws `Navigation` with `stop` if the operator wants to continue later. Any other error leaves the step open.
  */
 export async function walk(context: Context): Promise<Ended> {
   const { playbook, progress } = context;

@@ -15,7 +15,7 @@ import { concludedText, introText } from './text.ts';
 
 type Given = Pick<Context, 'runner' | 'playbooks'>;
 
-/** Leads through a playbook from its beginning. Throws `E_PLAYBOOK_UNFIT` where it is not for what is seen. */
+/** Runs a playbook from its beginning. Throws `E_PLAYBOOK_UNFIT` if it does not fit the cluster's state. */
 export async function startPlaybook(
   app: App,
   options: Options,
@@ -34,7 +34,7 @@ export async function startPlaybook(
   return conclude(app, runner, playbook, result);
 }
 
-/** Goes on with a run at the same step. */
+/** Resumes a run at the step where it stopped. */
 export async function continuePlaybook(
   app: App,
   options: Options,
@@ -52,7 +52,7 @@ export async function continuePlaybook(
   return conclude(app, runner, playbook, result);
 }
 
-/** Those of another playbook would be taken for what they are not. */
+/** Reads the answers file. Answers for another playbook are rejected, because they would be misinterpreted. */
 async function answersFor(app: App, options: Options, playbook: Playbook) {
   const file = options.text('answers');
   if (file === undefined) return undefined;
@@ -61,7 +61,10 @@ async function answersFor(app: App, options: Options, playbook: Playbook) {
   throw usageError(`${file} answers playbook ${answers.playbook}, not ${playbook.id}.`);
 }
 
-/** Says how a run of a playbook ended, and what is still wrong. Exit 0: it is done, and nothing is. */
+/**
+ * Reports how a playbook run ended, and what is still wrong. Exit code 0 means that it is done and the cluster is
+ * healthy.
+ */
 async function conclude(
   app: App,
   runner: Runner,
@@ -88,7 +91,7 @@ async function conclude(
   const text = concludedText(playbook, document, afterwardsNow(playbook, assessment));
   await runner.read(text);
   app.out.result(document, () => text);
-  // A walk with plans only has done what it was for, whatever the cluster is like.
+  // A dry run has succeeded, whatever the state of the cluster.
   if (isDry) return EXIT.done;
   return outcome === 'done' && assessment.verdict === 'ok' ? EXIT.done : EXIT.attention;
 }
@@ -108,7 +111,10 @@ function stepResult(
   return { step: id, title, outcome, ...(because !== undefined && { because }), commands };
 }
 
-/** What is still to do after a playbook, as the cluster is now: nobody is sent after what was never lost. */
+/**
+ * The follow-up tasks that apply to the cluster's current state, so that the operator is not told to recover something
+ * intact.
+ */
 export function afterwardsNow({ afterwards = [] }: Playbook, assessment: Assessment): string[] {
   const input = { assessment, answers: new Map(), files: new Map() };
   return afterwards.flatMap((one) => {

@@ -3,7 +3,7 @@ import { describeService } from '../core/findings/service.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import type { Guidance } from './results.ts';
 
-/** What each finding is called when it is the worst one, and the reflex to hold back. */
+/** For each finding: the summary to show if it is the worst one, and a warning against the tempting wrong action. */
 const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string]>> = {
   RESTORE_UNFINISHED: [
     'The restore of this cluster was not finished: logs are missing.',
@@ -103,7 +103,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   SNAPSHOT_REPOSITORY_NONE: ['Partitions are kept in no snapshot repository.'],
 };
 
-/** Where a Restate cluster has other reflexes to hold back. */
+/** The texts that differ for a Restate cluster. */
 const TOLD_OF_RESTATE: Partial<typeof TOLD> = {
   WRONG_CLUSTER: [
     'A node is part of another cluster. That happens after `restatectl provision`, or if its `node-name` changes.',
@@ -127,7 +127,7 @@ const TOLD_OF_RESTATE: Partial<typeof TOLD> = {
   BACKUP_BEHIND: ['The backup is older than the metadata.'],
 };
 
-/** What is wrong and what still works. Pure; findings come worst first. */
+/** Summarizes what is wrong and what still works. Pure. Expects the findings to be sorted worst first. */
 export function summarize(assessment: Assessment): Guidance['situation'] {
   const { verdict, cluster, findings } = assessment;
   if (verdict === 'unreachable')

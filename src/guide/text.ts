@@ -11,7 +11,7 @@ const PHASE: Readonly<Record<Step['phase'], string>> = {
   reconstitution: 'Reconstitution',
 };
 
-/** Prose as YAML gives it, in lines of at most 80 columns; an empty line begins a new paragraph. */
+/** Wraps prose from YAML into lines of at most 80 columns. An empty line begins a new paragraph. */
 export function paragraph(text: string, label: string): string[] {
   const [first = '', ...rest] = text
     .trim()
@@ -23,7 +23,7 @@ export function paragraph(text: string, label: string): string[] {
   ];
 }
 
-/** What a step opens with: where one is, what is done, and why. */
+/** The heading of a step: its number, phase and title, and why it is needed. */
 export function stepHead({ title, phase, why }: Step, number: number, total: number): string {
   return ['', `[${number}/${total}] ${PHASE[phase]}: ${title}`, ...paragraph(why, '  ')].join('\n');
 }
@@ -41,7 +41,7 @@ export function filledLines(head: string, text: string): string {
   return [`  ${head}:`, ...instructionLines(text, '    ')].join('\n');
 }
 
-/** An indented line is something to type: it is never broken. */
+/** An indented line is a command to type, so it is never wrapped. */
 function instructionLines(text: string, indent: string): string[] {
   return text
     .trim()
@@ -75,13 +75,13 @@ export function consentExplained(flag: string, meaning: string): string {
   ].join('\n\n');
 }
 
-/** What a walk with plans only tells where a real one would ask, wait or change something. */
+/** The note that a dry run prints in place of asking, waiting or changing something. */
 
 function dryRunText(text: string): string {
   return folded(`Dry run: ${text}`, '  ').join('\n');
 }
 
-/** A question that nobody was there to answer; it goes on as with the answer that is recommended, if one is. */
+/** Describes a question that a dry run cannot ask. The run continues with the recommended answer, if there is one. */
 export function wouldBeAskedText(message: string, choices: readonly Choice[] = [], goesOn?: string): string {
   return listOf(
     dryRunText(`it would ask: ${message}`),
@@ -92,7 +92,7 @@ export function wouldBeAskedText(message: string, choices: readonly Choice[] = [
   ).join('\n');
 }
 
-/** Something that a person would do elsewhere, and how it would be seen to be done. */
+/** Describes a manual step in a dry run, and the check that would show that it is done. */
 export function wouldBeDoneText(instruction: string, notYet: readonly string[]): string {
   return [
     filledLines('You would be asked to do this', instruction),
@@ -108,7 +108,7 @@ export function wouldStopText(because: string): string {
   return dryRunText(`the playbook would end here. ${because.replace(/\s+/g, ' ').trim()}`);
 }
 
-/** A plan, with what it would ask for. */
+/** Describes a plan in a dry run, with the consents that it would ask for. */
 export function describePlan(text: string, needs: readonly string[], hasWork: boolean): string {
   const asked =
     needs.length > 0
@@ -119,7 +119,7 @@ export function describePlan(text: string, needs: readonly string[], hasWork: bo
   return [text, '', `Dry run: nothing was applied. ${asked}`].join('\n');
 }
 
-/** What a person reads before the first step: what is true, what not to do, how long it takes. */
+/** The introduction before the first step: the current state, what not to do, and how long the playbook takes. */
 export function introText(playbook: Playbook): string {
   const { title, now, doNot, minutes, steps } = playbook;
   return [
@@ -137,7 +137,7 @@ export function introText(playbook: Playbook): string {
   ].join('\n');
 }
 
-/** All of a playbook, to be read before it is needed. */
+/** The full text of a playbook, for reading before it is needed. */
 export function playbookText(playbook: Playbook): string {
   const { id, symptom, steps, afterwards = [] } = playbook;
   return [
@@ -206,7 +206,7 @@ export function concludedText(
     ...(because === undefined ? [] : paragraph(`Stopped by decision: ${because}`, '')),
     wrong.length === 0 ? 'Nothing is wrong with the cluster any more.' : 'Still to be looked at:',
     ...wrong.flatMap((one) => paragraph(`${one.code}: ${one.message}`, '  ')),
-    // Folded where they are shown: their commands get longer until then.
+    // These lines are wrapped only when they are shown, because their commands still get longer before then.
     ...(because === undefined ? afterwards.map((one) => `- ${one.trim().replace(/\s+/g, ' ')}`) : []),
     '',
     `The record of it: \`vlog-dr playbook report ${runId}\``,

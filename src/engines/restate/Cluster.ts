@@ -15,7 +15,7 @@ import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
 import type { Loglet, Replication, Value } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 
-/** What a new segment is made like. */
+/** The parameters of a new segment. */
 export interface ExtendRequest {
   readonly logId: number;
   readonly replication: Replication;
@@ -54,49 +54,59 @@ export interface RecordAccess {
 }
 
 /**
- * A running Restate cluster, reached through its own API. Reads change nothing. Every call may throw
- * `PortError`; `notFound` where this version of the engine does not offer what is asked, with what it lacks.
+ * A running Restate cluster, reached through its own API. Reads change nothing. Every call may throw `PortError`. If
+ * this version of Restate does not offer a call, the error is `notFound` and names the missing feature.
  */
 export interface RestateCluster {
   readonly kind: 'restate';
-  /** Its MetaStore, by whatever way the configuration gives. */
+  /** The cluster's MetaStore, accessed as the configuration specifies. */
   readonly registers: RegisterStore;
   readonly records: RecordAccess;
 
-  /** Asks every address of the configuration, and those that the nodes' own caches name. Never throws for a silent one. */
+  /**
+   * Queries every configured address and every address in the nodes' own caches. Never throws for an unreachable node.
+   */
   observe(): Promise<readonly NodeEvidence[]>;
 
-  /** Asks one address that `look` does not know. The node is not used for anything else. */
+  /** Queries one address that `observe` does not know. The node is not used for anything else. */
   observeNode(address: string): Promise<NodeEvidence>;
 
-  /** Evidence that nodes which are silent in `looks` are running. Takes a few seconds if a node has only just stopped. */
+  /**
+   * Looks for evidence that nodes which are unreachable in `observed` are running. Takes a few seconds if a node has
+   * only just stopped.
+   */
   signsOfLife(observed: readonly NodeEvidence[]): Promise<readonly SignOfLife[]>;
 
-  /** What one log-server stored of these loglets. Answered also before it has joined a cluster. */
+  /**
+   * Returns one log-server's copies of these loglets. A log-server answers this even before it has joined a cluster.
+   */
   copies(address: string, logletIds: readonly bigint[]): Promise<readonly ScatteredCopy[]>;
 
-  /** Which offsets of [from, to] it holds. */
+  /** Returns the offsets in [from, to] that one log-server holds. */
   digest(
     address: string,
     request: { readonly logletId: bigint; readonly from: bigint; readonly to: bigint },
   ): Promise<readonly DigestRange[]>;
 
-  /** As the first node that can answer shows them; `undefined` when none can: none has joined. */
+  /** The partitions as reported by the first node that can answer; `undefined` if none can, because none has joined. */
   partitions(): Promise<readonly PartitionStatus[] | undefined>;
-  /** Of the nodes that answer; one that applied nothing yet is no help to a partition whose log was trimmed. */
+  /**
+   * The replicas on the reachable nodes. A replica that has applied nothing yet cannot help a partition whose log was
+   * trimmed.
+   */
   replicas(): Promise<readonly ReplicaStatus[] | undefined>;
   /**
-   * Whether a partition serves its clients, found out by a call that makes its leader write a record and apply it. The record has
-   * no effect.
+   * Tests whether a partition serves its clients, with a call that makes its leader write and apply a record. The
+   * record has no effect.
    */
   answers(partitionId: number): Promise<PartitionAnswer>;
-  /** Of the nodes that have joined; empty where this version shows none. */
+  /** The settings of the nodes that have joined; empty if this version does not expose them. */
   settings(): Promise<readonly NodeSettings[]>;
-  /** Whether partitions are kept in a snapshot repository, as the node that answers is configured. Never where. */
+  /** Whether the answering node is configured with a partition snapshot repository. Never returns its location. */
   snapshotRepository(): Promise<'configured' | 'none' | 'unknown'>;
   /** The features that the nodes would give a new cluster; `undefined` if no node reports them. Provisions nothing. */
   defaultFeatures(): Promise<readonly string[] | undefined>;
-  /** Of the loglets that nodes have in memory. */
+  /** The sequencers of the loglets that nodes have in memory. */
   sequencers(): Promise<readonly SequencerStatus[] | undefined>;
 
   /** Runs a SQL query on the application's tables, such as `sys_invocation_status`, through the admin API. */
@@ -105,34 +115,47 @@ export interface RestateCluster {
   /** The tail as the cluster's own client finds it. */
   findTail(logId: number): Promise<{ readonly state: 'open' | 'sealed'; readonly lsn: bigint }>;
 
-  /** Seals the end of a chain and records it there; with `tail`, at that LSN. Needs an f-majority and a writable store. */
+  /**
+   * Seals the last segment and records the seal in the chain, at LSN `tail` if given. Needs an f-majority and a
+   * writable store.
+   */
   seal(request: { readonly logId: number; readonly tail?: bigint; readonly reason: string }): Promise<{
     readonly lsn: bigint;
   }>;
 
-  /** Seals the end of a chain and puts a new segment behind it. Needs an f-majority and a writable store. */
+  /** Seals the last segment and appends a new one to the chain. Needs an f-majority and a writable store. */
   sealAndExtend(request: ExtendRequest): Promise<void>;
 
-  /** What new segments and partitions are made like. Durable when it resolves; nodes hear of it from each other. */
+  /**
+   * Sets the replication of new segments and partitions. The change is durable when this resolves; nodes learn of it
+   * from each other.
+   */
   setReplication(replication: { readonly log: Replication; readonly partition?: Replication }): Promise<void>;
 
-  /** Asks the controller to read the partitions' epochs from the store now. It does so by itself every 30 seconds. */
+  /**
+   * Asks the controller to read the partitions' epochs from the store now. The controller also does so every 30
+   * seconds.
+   */
   rereadEpochs(): Promise<void>;
 
-  /** Has a node write to its disk what its partitions have applied: they begin there when it is restarted. */
+  /**
+   * Makes a node flush the applied state of its partitions to disk. After a restart, the partitions resume from that
+   * state.
+   */
   flushPartitions(address: string): Promise<void>;
 
   /**
-   * Puts a partition's state as it is now into the snapshot repository: a node that is new to it begins there.
-   * With `minLsn`, it fails unless the snapshot covers that record.
+   * Writes a partition's current state to the snapshot repository, from which new replicas start. With `minLsn`, the
+   * call fails unless the snapshot covers that record.
    */
   snapshotPartition(partitionId: number, minLsn?: bigint): Promise<void>;
 
-  /** Nobody needs the records up to this one any more: whoever would read them begins with a snapshot. */
+  /** Deletes the records up to and including `upTo`. A replica that would need them starts from a snapshot instead. */
   trim(logId: number, upTo: bigint): Promise<void>;
 
   /**
-   * Takes a lost node out of the store that is in the nodes: it would count for the majority for ever. Nothing where it is no member.
+   * Removes a lost node from the built-in store, where it would otherwise count towards the majority forever. Does
+   * nothing if the node is not a member.
    */
   removeFromStore(nodeId: number): Promise<void>;
 
@@ -143,39 +166,46 @@ export interface RestateCluster {
 export interface NodeLocation {
   readonly name: string;
   readonly address: string;
-  /** Where it is known. A path of this machine only where the tool has hands. */
+  /** Set if the directory is known. It is a path on this machine only if the tool controls the node's process. */
   readonly dataDir?: string;
-  /** Where Docker runs it under another name. */
+  /** Set if Docker runs the node under a different name. */
   readonly container?: string;
 }
 
 /**
- * Who stops and starts nodes. With `operator`, each call says what is to be done and waits until its effect is seen.
- * Every call is idempotent.
+ * Stops and starts nodes. If the operator controls them, each call prints instructions and waits until it observes
+ * their effect. Every call is idempotent.
  */
 export interface NodeControl {
   readonly controlledBy: 'tool' | 'operator';
   readonly locations: readonly NodeLocation[];
   /**
-   * `in order`: it may take a while, and what the node knows is on its disk afterwards. Its log-server writes down every ten
-   * seconds only up to where records were acknowledged; killed before, it serves none of those behind that.
+   * `in order` is a graceful shutdown: it may take a while, and the node's state is on disk afterwards. A log-server
+   * persists the acknowledged tail only every ten seconds. If it is killed before that, it serves no records beyond the
+   * persisted tail.
    */
   stop(node: NodeLocation, how: 'in order' | 'at once'): Promise<void>;
-  /** Copies the stopped node's part of the built-in store, then takes it out of its place. Answers where it lies now. */
+  /** Copies the stopped node's part of the built-in store, then moves it aside. Returns its new location. */
   setMetadataAside(node: NodeLocation, runId: string): Promise<string>;
-  /** Takes the state of the stopped node's partitions out of its place: it is made again from their logs. Deletes nothing. */
+  /** Moves the state of the stopped node's partitions aside, so that it is rebuilt from their logs. Deletes nothing. */
   setPartitionsAside(node: NodeLocation, runId: string): Promise<void>;
   /** Moves everything in the stopped node's directory into a subdirectory, so that it starts as a new node. Deletes nothing. */
   setDataAside(node: NodeLocation, runId: string): Promise<void>;
   start(node: NodeLocation): Promise<void>;
-  /** Reads what a stopped node's directory says of whose it is. Never opens a database. */
+  /** Reads from a stopped node's directory which node and cluster it belongs to. Never opens a database. */
   marker(dataDir: string, nodeName?: string): Promise<OfflineMarker>;
 }
 
-/** Registers that a run is about, on this machine: they may hold what services keep secret, so no plan has them. */
+/**
+ * Local storage for the registers that a run works on. They may contain secrets of services, so plans never include
+ * them.
+ */
 export interface RegisterKeep {
-  /** Durable when it resolves, readable by its owner only; an earlier one of the run stays beside it. Answers where. */
+  /**
+   * Saves the registers durably, in a file that only its owner can read, and returns the location. Earlier saves of the
+   * run are kept.
+   */
   save(runId: string, set: RegisterSet): Promise<string>;
-  /** By where `save` put them. Throws `PortError` `corrupt` or `notFound`. */
+  /** Loads registers from the location that `save` returned. Throws `PortError` `corrupt` or `notFound`. */
   load(node: string): Promise<RegisterSet>;
 }

@@ -13,7 +13,10 @@ export interface SetBackupDeps {
   readonly expected: ExpectedOwner;
 }
 
-/** All chains are in one register. One that cannot be read is backed up as it is. */
+/**
+ * Lists the logs in the register that holds all chains. A register that cannot be decoded lists none, and is backed up
+ * as it is.
+ */
 export function logsIn(set: RegisterSet): { readonly logId: string; readonly version: number }[] {
   const register = set.get(CHAINS);
   const chains = decodedOrUndefined(register, decodeChains);
@@ -49,22 +52,22 @@ export async function theOnlyCluster(backups: SetBackups): Promise<bigint> {
   });
 }
 
-/** All registers of a cluster, and whose they are. */
+/** All registers of a cluster, and the cluster that they belong to. */
 export interface TakenSet {
   readonly owner: { readonly name: string; readonly fingerprint: bigint };
   readonly source: 'store' | 'caches';
   readonly set: RegisterSet;
-  /** Why not from the store. */
+  /** The reason why the registers were not read from the store. */
   readonly because?: string;
 }
 
-/** Whose registers are expected: as it is configured. */
+/** The cluster that the registers must belong to, according to the configuration. */
 export interface ExpectedOwner {
   readonly name: string;
   readonly fingerprint?: bigint;
 }
 
-/** Throws where nothing is left of them, or where they are another cluster's. */
+/** Throws if neither the store nor any cache has the registers, or if they belong to another cluster. */
 export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner): Promise<TakenSet> {
   const { set, ...from } = await readRegisters(cluster);
   if (!set.has(NODES))
@@ -76,8 +79,9 @@ export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner):
 }
 
 /**
- * The registers as the store holds them together; while it is down, what nodes remember of it: the newest copy of each
- * that any of them has. What no node keeps (leader epochs, rules) is then missing, and the set says so by its source.
+ * Reads a consistent set of registers from the store. If the store is down, takes the newest copy of each register from
+ * the nodes' caches instead. Registers that no node caches (leader epochs, rules) are then missing, which `source`
+ * indicates.
  */
 export async function readRegisters(cluster: RestateCluster): Promise<Omit<TakenSet, 'owner'>> {
   const observed = await cluster.observe();
@@ -112,17 +116,17 @@ function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner
   return { owner: { name, fingerprint }, set };
 }
 
-/** All registers of a Restate cluster: they are only good together, so a backup holds every one. */
+/** A backup of a Restate cluster's registers. They are only useful together, so a backup holds all of them. */
 export const registersBackupSchema = z.object({
   id: z.string(),
   cluster: z.object({ name: z.string(), fingerprint: z.string() }),
   outcome: z.enum(['written', 'there']),
-  /** `caches`: what nodes remember. The registers that none of them keeps are missing. */
+  /** `caches` means the nodes' cached copies. Registers that no node caches are then missing. */
   source: z.enum(['store', 'caches']),
-  /** Why not from the store. */
+  /** The reason why the registers were not read from the store. */
   because: z.string().exactOptional(),
   takenAt: z.number(),
-  /** By Restate's own names. */
+  /** Keyed by Restate's own register names. */
   versions: z.record(z.string(), z.number()),
 });
 

@@ -16,39 +16,42 @@ interface Deps {
 }
 
 export interface BarrierDeps extends Deps {
-  /** Starts who puts the settings back if this process dies; answers what ends it. */
+  /** Starts a watchdog that restores the settings if this process dies. Returns a function that stops the watchdog. */
   readonly watch: () => Promise<(() => void) | undefined>;
 }
 
-/** One moment at which no log of the cluster took a record, and its registers then. */
+/** A moment at which no log of the cluster accepted records, and the registers at that moment. */
 interface Standstill {
   readonly at: number;
   readonly ends: ReadonlyMap<number, bigint>;
   readonly registers: RegisterSet;
-  /** From the first seal until every log had a segment that takes records. */
+  /** The time from the first seal until every log had a writable segment again. */
   readonly pauseMs: number;
   readonly tries: number;
 }
 
 const TRIES = 5;
-/** Nodes tell each other of new settings within a second; one that is frozen is not waited for. */
+/** Nodes propagate new settings within a second. The timeout avoids waiting forever for a frozen node. */
 const HEARD = { forMs: 15_000, everyMs: 10 };
-/** Another restore point that is being made ends within this time, or its maker is gone. */
+/** A concurrent restore point finishes within this time, unless its process has died. */
 const OTHERS = { forMs: 15_000, everyMs: 100 };
 const GOES_ON = { forMs: 60_000, everyMs: 10 };
 
 /**
- * Stands all logs still at once, and lets them go on.
+ * Pauses all logs at the same moment, then resumes them.
  *
- *   1. withhold  settings that no new segment can satisfy. Leaders that find their log sealed would extend it within milliseconds,
- *                long before the last log is sealed. This write also proves that the store takes a seal.
- *   2. seal      all logs at the same time. Appends wait from here on; none fails.
- *   3. read      the chains, once. Each ends with a seal: this version is the moment. Else there was none, and all is done again.
- *   4. release   the settings as they were. Leaders extend their logs with the next record; where none is due, a call that has no
- *                effect makes them.
+ *   1. Withhold: write settings that no new segment can satisfy. Otherwise a leader that finds its log sealed would
+ *      extend it within milliseconds, long before the last log is sealed. This write also proves that the store can
+ *      record a seal.
+ *   2. Seal all logs concurrently. From here on, appends wait; none fails.
+ *   3. Read the chains once. If every chain ends with a seal, this version is the consistent moment. Otherwise start
+ *      again.
+ *   4. Release: restore the original settings. A leader extends its log at the next record; a no-op call triggers this
+ *      on idle logs.
  *
- * Killed between 1 and 4, logs would stand still until the settings are put back. Another process watches over this one, and does it. If
- * the machine died with both, the settings tell what they were: `resumeLogs` puts them back, and so does the next call of this.
+ * If this process is killed between steps 1 and 4, the logs stay paused until the settings are restored. A watchdog
+ * process restores them. If both processes die, the original settings can be derived from the withheld ones:
+ * `resumeLogs` restores them, and so does the next call of this function.
  */
 export async function pauseLogs(deps: BarrierDeps): Promise<Standstill> {
   const endWatch = await deps.watch();
@@ -63,7 +66,7 @@ export async function pauseLogs(deps: BarrierDeps): Promise<Standstill> {
   }
 }
 
-/** Puts back what a restore point that was broken off has withheld. Answers whether there was anything. */
+/** Restores the settings that an interrupted restore point withheld. Returns whether there was anything to restore. */
 export async function resumeLogs(deps: Deps): Promise<boolean> {
   const { logs, defaultReplication: usual, isWithheld } = await readChains(deps.cluster);
   if (usual === undefined || !isWithheld) return false;
@@ -99,10 +102,10 @@ async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | {
     await cluster.setReplication({ log: withheld(usual) });
     await everyNodeHeard(deps);
     sealedFrom = clock.now();
-    // A seal that failed shows in the chains.
+    // Errors are ignored here, because a failed seal is visible in the chains.
     const seal = (logId: number) => attempt(() => cluster.seal({ logId, reason: 'restore point' }));
     await Promise.all([...logs.keys()].map(seal));
-    // All that was acknowledged until now is in the point, if there is one.
+    // If this attempt succeeds, the restore point contains every record that was acknowledged before this time.
     const at = clock.now();
     const register = await cluster.registers.get(CHAINS);
     const registers = register === undefined ? before : new Map([...before, [CHAINS, register]]);
@@ -118,14 +121,17 @@ async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | {
   return { at: found.at, ends, pauseMs, registers: asConfigured(found.registers, usual) };
 }
 
-/** The chains with the settings that people gave them. */
+/** Returns the registers with the operator's replication setting in place of the withheld one. */
 function asConfigured(registers: RegisterSet, usual: Replication): RegisterSet {
   const chains = registers.get(CHAINS);
   if (chains === undefined) return registers;
   return new Map([...registers, [CHAINS, { ...chains, bytes: patchLogReplication(chains.bytes, usual) }]]);
 }
 
-/** Whoever withheld the settings is still at it, or was killed. */
+/**
+ * If the settings are withheld, another process is either still working or was killed. Waits for it, then releases
+ * them.
+ */
 async function releaseLeftBehind(deps: BarrierDeps): Promise<void> {
   const { defaultReplication: usual, isWithheld } = await pollUntil(
     deps.clock,
@@ -140,7 +146,7 @@ async function releaseLeftBehind(deps: BarrierDeps): Promise<void> {
   await release(deps, usual);
 }
 
-/** Logs stand still until this is done: it is tried for as long as a person would. */
+/** The logs stay paused until this succeeds, so it retries for as long as an operator would wait. */
 async function release({ cluster, clock }: Deps, log: Replication): Promise<void> {
   const outcome = await attempt(() => retry(clock, GOES_ON, () => cluster.setReplication({ log })));
   if (isPortError(outcome)) throw notReleased(log, outcome);
@@ -155,7 +161,10 @@ function notReleased(log: Replication, cause: Error): DrError {
   });
 }
 
-/** A node that has not heard would still extend its logs. That would show: it costs a try, not the truth. */
+/**
+ * Waits until the nodes have the new settings. A node without them would still extend its logs. That would be detected,
+ * so it costs an attempt but cannot produce a wrong restore point.
+ */
 async function everyNodeHeard({ cluster, clock }: BarrierDeps): Promise<void> {
   const { version } = await readChains(cluster);
   const hasHeard = ({ answer }: NodeEvidence) =>
@@ -164,8 +173,8 @@ async function everyNodeHeard({ cluster, clock }: BarrierDeps): Promise<void> {
 }
 
 /**
- * Until no chain ends with a seal; answers when that was. An idle log would stay sealed until its next record: a call without effect
- * makes one.
+ * Waits until no chain ends with a seal, and returns that time. An idle log would stay sealed until its next record, so
+ * a no-op call appends one.
  */
 async function resume({ cluster, clock, reporter }: Deps, logIds: readonly number[]): Promise<number> {
   const calls = Promise.all(logIds.map((id) => cluster.answers(id)));

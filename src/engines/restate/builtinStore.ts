@@ -30,7 +30,7 @@ const MEMBER = 'MEMBER';
 /** Nodes that were just started take three to eight seconds to elect a leader; on a busy machine, longer. */
 const ELECTION = { forMs: 20_000, everyMs: 250 };
 
-/** Restate's own metadata store, in its nodes. */
+/** Restate's built-in metadata store, which runs inside the nodes. */
 export class BuiltinStore extends NodeRegisters {
   constructor(client: RestateClient, addresses: () => readonly string[]) {
     super(client, addresses, 'restate');
@@ -41,8 +41,9 @@ export class BuiltinStore extends NodeRegisters {
   }
 
   /**
-   * Provisions an empty store with the original nodes configuration, on one waiting node: same fingerprint, same ids. A crash after that
-   * or any register leaves what is exactly ours, which a second run finds and passes over.
+   * Provisions an empty store on one waiting node with the original nodes configuration, so the fingerprint and ids
+   * stay the same. After a crash at any point, the store holds only values that we wrote. A second run recognizes and
+   * skips them.
    */
   override async fill(set: RegisterSet): Promise<void> {
     await this.#provision(set);
@@ -57,7 +58,7 @@ export class BuiltinStore extends NodeRegisters {
     return { health: !isReadable ? 'lost' : isWhole ? 'ok' : 'degraded', members: voting };
   }
 
-  /** Only the leader can: the others refuse, and it is whoever does not. */
+  /** Only the leader can remove a member. The other nodes refuse, so this tries each node until one accepts. */
   async removeMember(nodeId: number): Promise<void> {
     let failure: unknown;
     for await (const address of answering(this.client, this.addresses())) {
@@ -77,7 +78,10 @@ export class BuiltinStore extends NodeRegisters {
     if (failure !== undefined) throw failure;
   }
 
-  /** After a restart, or without the last leader, nothing can be read until the next one is elected: and nothing is lost. */
+  /**
+   * Retries a read during an election. After a restart or the loss of the leader, the store is unreadable but has lost
+   * nothing.
+   */
   async #pastElections<T>(read: () => Promise<T>): Promise<T> {
     const isRetryable = async (error: unknown) =>
       isPortError(error, 'unavailable', 'notFound') && isElecting(await this.#statuses());
@@ -117,8 +121,8 @@ export class BuiltinStore extends NodeRegisters {
   }
 
   /**
-   * The one that has been in the cluster longest: nodes are started with the addresses of those before them, and one that finds
-   * nobody else at its addresses never joins.
+   * Prefers the oldest node of the cluster. Nodes are started with the addresses of older nodes, and a node that finds
+   * no other node at its addresses never joins.
    */
   async #provisionOneOf(nodes: RegisterValue, { nodes: listed }: NodesConfiguration): Promise<void> {
     const oldestFirst = [...listed].sort((a, b) => a.id - b.id).map(({ address }) => normalAddress(address));
@@ -134,7 +138,7 @@ export class BuiltinStore extends NodeRegisters {
   }
 }
 
-/** A majority is up with its parts of the store, or still opens them. */
+/** Whether a majority of the members is running, or is still opening its part of the store. */
 function isElecting(asked: readonly Asked[]): boolean {
   const members = asked.flatMap(({ reply }) =>
     reply !== undefined && [MEMBER, 'STARTING_UP'].includes(reply.status) ? [reply] : [],
@@ -144,8 +148,9 @@ function isElecting(asked: readonly Asked[]): boolean {
 }
 
 /**
- * The members as the store itself lists them. A silent address counts only if it is a member's: the configuration may still name a node
- * that was removed or has moved. Without that list, every address counts unless it answers that it is no member.
+ * Returns the members as the store itself lists them. An unreachable address counts only if it belongs to a member,
+ * because the configuration may still name a node that was removed or has moved. If the store gives no list, every
+ * address counts unless it replies that it is not a member.
  */
 function listMembers(
   asked: readonly Asked[],

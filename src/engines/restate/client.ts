@@ -11,14 +11,14 @@ export interface RestateClientOptions {
   readonly tls?: { readonly ca?: string; readonly cert?: string; readonly key?: string };
 }
 
-/** One question to one node. */
+/** One request to one node. */
 export interface Call {
   /** `node_ctl_svc.NodeCtlSvc/GetIdent`, without the engine's own prefix. */
   readonly method: string;
   readonly request?: object;
-  /** It may change something: without an answer nobody knows whether it did. */
+  /** The call may change state, so its outcome is unknown if no reply arrives. */
   readonly changes?: boolean;
-  /** Where it may take longer than a question. */
+  /** Set for calls that may take longer than the default request timeout. */
   readonly timeoutMs?: number;
 }
 
@@ -27,8 +27,8 @@ const MESSAGE_BYTES = 256 * 1024 * 1024;
 const PACKAGE = 'restate';
 
 /**
- * gRPC to any node by its address. What a node offers is learnt from the node itself, once; a call that it lacks is
- * `notFound` with the name of what is missing. Retries nothing but a question whose time ran out, once.
+ * A gRPC client for any node, by address. It learns each node's methods once, by reflection. Calling a method that the
+ * node lacks throws `notFound` with the method's name. The only retry is a single one for a read that timed out.
  */
 export class RestateClient {
   readonly #options: RestateClientOptions;
@@ -61,7 +61,7 @@ export class RestateClient {
     });
   }
 
-  /** All messages of an answer that comes in several. */
+  /** Collects all messages of a streamed reply. */
   askAll<Reply extends object>(address: string, call: Call): Promise<Reply[]> {
     return askedAgain(() => this.#askAll<Reply>(address, call));
   }
@@ -103,7 +103,7 @@ export class RestateClient {
     });
   }
 
-  /** Nodes are of one version but during an upgrade, so each is asked for itself. A failure is not remembered. */
+  /** Nodes run different versions during an upgrade, so each node is asked separately. A failure is not cached. */
   #loadDefinitions(address: string): Promise<PackageDefinition> {
     const known = this.#offers.get(address);
     if (known !== undefined) return known;
@@ -123,7 +123,7 @@ export class RestateClient {
     const client = new Client(host, this.#credentials(protocol), {
       'grpc.max_receive_message_length': MESSAGE_BYTES,
       'grpc.max_send_message_length': MESSAGE_BYTES,
-      // A node that comes back is asked again at once, not after a growing pause.
+      // Keep the backoff short, so that a node is reachable as soon as it comes back.
       'grpc.initial_reconnect_backoff_ms': 100,
       'grpc.max_reconnect_backoff_ms': 1_000,
     });
@@ -157,7 +157,7 @@ function isGrpcFailure(error: unknown): error is GrpcFailure {
   return error instanceof Error && 'code' in error && typeof error.code === 'number' && 'details' in error;
 }
 
-/** Said by the client before anything was sent. */
+/** Matches the errors that the client raises before it has sent anything. */
 const NOT_SENT =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|No connection established|before (headers|connection)/i;
 
@@ -174,8 +174,8 @@ const MEANING: Readonly<Record<number, PortFailure>> = {
 };
 
 /**
- * A node under load is slow, not silent: a question whose time ran out is asked once more. Taken for silent, it made logs look as if
- * nobody could end them. Only for what changes nothing.
+ * Retries a request once if it timed out. A node under load is slow, not unreachable, and treating it as unreachable
+ * would make logs look unsealable. Use this only for requests that change nothing.
  */
 export async function askedAgain<T>(ask: () => Promise<T>): Promise<T> {
   try {
@@ -187,7 +187,10 @@ export async function askedAgain<T>(ask: () => Promise<T>): Promise<T> {
   }
 }
 
-/** The driver's edge. `changes`: without an answer it stays open whether it was done. */
+/**
+ * Converts a gRPC error to a `PortError`. If `changes` is set, a call that was sent but not answered has an unknown
+ * outcome.
+ */
 export function translate(
   call: { readonly subject: string; readonly changes: boolean },
   error: unknown,

@@ -8,15 +8,15 @@ import { errorCode } from '../../system/files.ts';
 import type { RestateClient } from './client.ts';
 import { askTables } from './sql.ts';
 
-/** Where nodes serve their admin API when nobody configured it. */
+/** The default port of the admin API. */
 const ADMIN_PORT = 9070;
-/** A node under load is asked again before it counts as one that never answers; a partition that is changing its leader, too. */
+/** A node under load, or a partition that is changing its leader, is retried before it counts as unresponsive. */
 const TRIES = 3;
 const PAUSE_MS = 1_000;
 
-/** What every partition is called by: the same for all of them. */
+/** The information needed to call a partition. It is shared by all partitions. */
 interface ClientView {
-  /** As the tables show them; `undefined` where no node shows any. */
+  /** The rows of the `partitions` table; `undefined` if no node returns it. */
   readonly partitions: Awaited<ReturnType<typeof askTables>>;
   readonly admins: readonly string[];
 }
@@ -33,9 +33,9 @@ export async function viewOfClients(
 }
 
 /**
- * Whether a partition serves its clients, by being one: it is asked to end an invocation that there never was. Its leader writes a
- * record for that, applies it, and only then answers that there is none. Tables cannot tell: a leader whose records are
- * passed over is listed as active, and applies its log.
+ * Tests whether a partition serves its clients, by asking it to kill an invocation that never existed. The leader
+ * writes a record for the request and applies it before it replies "not found". The tables are not enough: a leader
+ * whose own records are ignored is still listed as active, and still applies its log.
  */
 export async function askAsClient(
   { partitions, admins }: ClientView,
@@ -65,7 +65,7 @@ export async function askAsClient(
 const UNREACHABLE =
   /^(ECONNREFUSED|ECONNRESET|UND_ERR_SOCKET|UND_ERR_CONNECT_TIMEOUT|EHOSTUNREACH|ENOTFOUND)$/;
 
-/** `undefined`: nobody is there, another node may be. */
+/** Returns `undefined` if this node is unreachable, so that the caller can try another one. */
 async function askAt(url: URL, timeoutMs: number): Promise<PartitionAnswer | undefined> {
   try {
     const timeouts = {
@@ -89,8 +89,8 @@ function messageIn(text: string): string {
 }
 
 /**
- * As the nodes are configured; where they have no table of that, as in 1.6, each says it of itself. Those that do not are tried where
- * Restate serves it by default.
+ * Returns the admin API addresses from the `config` table. If there is no such table, as in Restate 1.6, each node is
+ * asked for its own address. A node that reports none is assumed to use the default port.
  */
 export async function adminAddresses(client: RestateClient, addresses: readonly string[]): Promise<string[]> {
   const rows = await askTables(

@@ -13,7 +13,7 @@ import { LocalNodeControl } from './local.ts';
 import { OperatorNodeControl } from './processControl.ts';
 import { GrpcRestateCluster } from './restateCluster.ts';
 
-/** Drivers for a Restate cluster. Loaded only where a configuration names one. */
+/** Creates the drivers for a Restate cluster. This module is loaded only if the configuration names such a cluster. */
 export async function connectRestate(
   config: RestateConfig,
   context: Context,
@@ -48,7 +48,7 @@ export async function connectRestate(
   return { connection, disconnect };
 }
 
-/** A cluster by one address alone, before there is a configuration. */
+/** Connects to a cluster through a single address, before a configuration exists. */
 export function restateClusterAt(address: string, requestTimeoutMs: number): RestateCluster {
   return new GrpcRestateCluster({ addresses: [address], requestTimeoutMs });
 }
@@ -64,7 +64,7 @@ function openCluster(config: RestateConfig): GrpcRestateCluster {
   });
 }
 
-/** `undefined`: they are reached through the nodes. */
+/** Returns `undefined` if the registers are accessed through the nodes. */
 function openRegisters({ metaStore, timeouts }: RestateConfig): RegisterStore | undefined {
   if (metaStore.kind !== 'etcd') return undefined;
   const context = { requestTimeoutMs: timeouts.requestMs };

@@ -9,7 +9,7 @@ export const LOG_STORE = 'log-store';
 
 /** The state of all partitions is in `db`, or with `worker.use-multi-db-layout` that of each one in `db-N`. */
 const PARTITION_STORE = /^db(-\d+)?$/;
-/** The same for a shell. These patterns also match the stores that were set aside, whose names end in `.old`. */
+/** The same as shell globs. These patterns also match the stores that were set aside, whose names end in `.old`. */
 export const PARTITION_STORE_PATTERNS = 'db db-[0-9]*';
 
 /**
@@ -69,7 +69,7 @@ export async function listStoredPartitions(nodeDir: string): Promise<readonly nu
 export async function findSeparateWal(nodeDir: string): Promise<string | undefined> {
   const [, directory = ''] =
     /^\s*wal_dir=(.*)$/m.exec((await readOptions(join(nodeDir, LOG_STORE))) ?? '') ?? [];
-  // A node that does not move it names its own log-store here, which is the original's if this directory is a copy.
+  // By default this is the node's own log-store. In a copied directory, the path still points to the original.
   return isAbsolute(directory) && !directory.endsWith(`/${basename(nodeDir)}/${LOG_STORE}`)
     ? directory
     : undefined;

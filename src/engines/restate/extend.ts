@@ -6,8 +6,9 @@ import { formatReplication } from './format/flexbuffers.ts';
 import { outdatedStore } from './observeLogs.ts';
 
 /**
- * Restate seals first and writes the chain second: a log that was sealed without a store that takes this write is down until there is one.
- * A store that was emptied, or put back from an old copy, takes others and not this. Throws `PortError`.
+ * Checks that the store will accept a write to the chains. Restate seals first and writes the chain second, so a log
+ * stays down after the seal until a store accepts that write. A store that was emptied or restored from an old copy
+ * accepts other writes, but not this one. Throws `PortError`.
  */
 export async function assertTakesChains(cluster: RestateCluster): Promise<void> {
   const nodes = await cluster.observe();
@@ -18,8 +19,8 @@ export async function assertTakesChains(cluster: RestateCluster): Promise<void> 
 }
 
 /**
- * A new segment like the last one, on those of its nodes that take records. A failed seal takes a log down, so the store is
- * proven writable first. Throws `PortError`.
+ * Adds a segment with the same parameters as the last one, on those of its nodes that accept records. A failed seal
+ * takes a log down, so the store is proven writable first. Throws `PortError`.
  */
 export async function extendLike(
   cluster: RestateCluster,
@@ -35,8 +36,9 @@ export async function extendLike(
 }
 
 /**
- * Completes a reconfiguration that was begun while the store was gone: a log that is sealed, and whose chain does not say
- * so, or says it and not for good, as with Restate's own moves of a log. A permanent seal stays. Throws `PortError`.
+ * Completes a reconfiguration that began while the store was unavailable. The log is sealed, but its chain either does
+ * not record the seal or records it as non-permanent, as Restate does when it moves a log. A permanent seal is left
+ * alone. Throws `PortError`.
  */
 export async function extendHalfSealed(cluster: RestateCluster, logId: number): Promise<void> {
   const [chains, nodes, observed] = await Promise.all([
@@ -60,8 +62,9 @@ export async function extendHalfSealed(cluster: RestateCluster, logId: number): 
 const TRIES = 5;
 
 /**
- * A new segment behind the one with this index, as it is asked for. Restate extends a sealed log by itself, too, and may be quicker by a
- * moment: then its segment does, if it has the same nodes and copies, and else it is ended again. Throws `PortError`.
+ * Adds the requested segment after the segment with this index. Restate also extends a sealed log by itself, and may
+ * win the race. Its segment is accepted if it has the requested nodeset and replication; otherwise the log is sealed
+ * and extended again. Throws `PortError`.
  */
 export async function extendBehind(
   cluster: RestateCluster,
@@ -80,7 +83,7 @@ export async function extendBehind(
   }
 }
 
-/** `undefined` also where the store does not tell. */
+/** Also returns `undefined` if the store cannot be read. */
 async function readLastLoglet({ registers }: RestateCluster, logId: number): Promise<Loglet | undefined> {
   const chains = decodedOrUndefined(await ignorePortError(() => registers.get(CHAINS)), decodeChains);
   return lastReplicated(chains?.logs.get(logId) ?? []);

@@ -26,8 +26,8 @@ export function assertOneRestateCluster(observed: readonly NodeEvidence[]): void
 }
 
 /**
- * Asks the addresses at which the nodes look for their metadata store, apart from those in `looks`. If one of them belongs to another
- * cluster, a node that restarts may join that cluster.
+ * Queries the addresses at which the nodes look for their metadata store, except those that are already known. If one
+ * of them belongs to another cluster, a node that restarts may join that cluster.
  */
 export async function checkMetadataAddresses(
   cluster: RestateCluster,

@@ -22,11 +22,13 @@ interface Witness {
   readonly address: string;
 }
 
-/** Restate's failure detector notices a crash within two seconds by default. The rest allows for a busy witness. */
+/**
+ * Restate's failure detector notices a crash within two seconds by default. The extra time allows for a busy witness.
+ */
 const GOSSIP = { forMs: 8_000, everyMs: 250 };
 const TAIL_INTERVAL_MS = 1_000;
 
-/** Asks the reachable nodes what they see of the unreachable ones. A node without a sign may still be running. */
+/** Asks the reachable nodes for signs of life from the unreachable ones. A node without a sign may still be running. */
 export async function findSignsOfLife(
   deps: LivenessDeps,
   observed: readonly NodeEvidence[],
@@ -56,7 +58,7 @@ export async function findSignsOfLife(
   });
 }
 
-/** `undefined` if no witness serves queries, which needs the admin role. */
+/** Returns `undefined` if no witness serves queries, which requires the admin role. */
 async function askWitnesses(
   deps: LivenessDeps,
   witnesses: readonly Witness[],
@@ -71,7 +73,7 @@ async function askWitnesses(
   const [first, settings] = await Promise.all([readGossip(), deps.settings()]);
   const relayed = ids.filter((id) => settings.some(({ nodeId }) => nodeId === id));
   if (first === undefined && relayed.length === 0) return undefined;
-  // The detector lags behind a crash, so its report counts only if it lasts.
+  // The failure detector lags behind a crash, so its report counts only if it persists.
   let lasting = (first ?? []).filter((id) => !relayed.includes(id));
   await pollUntil(deps.clock, GOSSIP, async () => {
     const alive = lasting.length === 0 ? [] : await readGossip();
@@ -112,7 +114,7 @@ async function watchTails(
   return [...ids].map((nodeId) => ({ nodeId, sign: 'tail' }));
 }
 
-/** The highest acknowledged tail that a witness knows of each loglet. */
+/** Returns, for each loglet, the highest acknowledged tail that any witness knows. */
 async function readTails(
   deps: LivenessDeps,
   witnesses: readonly Witness[],

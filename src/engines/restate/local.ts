@@ -18,7 +18,7 @@ import { probeAddress } from './client.ts';
 import { listOrEmpty, listPartitionStores, nodeDirectory, ownDirectory } from './dataLayout.ts';
 import { readMarker } from './marker.ts';
 
-/** A node's part of Restate's own metadata store, in the node's directory. */
+/** The subdirectory that holds a node's part of the built-in metadata store. */
 export const METADATA_DIRECTORY = 'replicated-metadata-server';
 const STARTING = { forMs: 60_000, everyMs: 20 };
 const GRACE_MS = 15_000;
@@ -28,12 +28,12 @@ interface LocalNode extends NodeLocation {
 }
 
 interface LocalControlOptions {
-  /** `<name>.json` for each node: the process that was started last. */
+  /** Holds a `<name>.json` for each node, which identifies the process that was started last. */
   readonly runDir: string;
   readonly clock: Clock;
 }
 
-/** All nodes are processes of this machine, each started with a configuration file of Restate's own. */
+/** Controls nodes that are processes on this machine, each started with its own Restate configuration file. */
 export class LocalNodeControl implements NodeControl {
   readonly controlledBy = 'tool';
   readonly locations: readonly LocalNode[];
@@ -46,15 +46,15 @@ export class LocalNodeControl implements NodeControl {
 
   async stop(node: NodeLocation, how: 'in order' | 'at once'): Promise<void> {
     const identity = await processIn(this.#file(node));
-    // A node that lost its metadata store waits for it before it ends.
+    // A node that has lost its metadata store waits for the store before it exits.
     const graceMs = how === 'in order' ? GRACE_MS : 0;
     if (identity !== undefined) await endProcess(identity, this.#options.clock, graceMs);
     await rm(this.#file(node), { force: true });
   }
 
   /**
-   * 1. Copy the directory, and give the copy its name only when it is whole.
-   * 2. Delete the original. A crash in between leaves a whole copy, and the next run goes on here.
+   *   1. Copy the directory, and give the copy its final name only when it is complete.
+   *   2. Delete the original. A crash in between leaves a complete copy, and the next run resumes at this step.
    */
   async setMetadataAside(node: NodeLocation, runId: string): Promise<string> {
     const metadata = join(await nodeDirectory(dataDirOf(node), node.name), METADATA_DIRECTORY);
@@ -136,8 +136,8 @@ function dataDirOf({ name, dataDir }: NodeLocation): string {
 }
 
 /**
- * `restate-server`: as `VLOG_DR_RESTATE_SERVER` says, of the npm package, whose own launcher would stand between us and the process, or
- * in PATH. Throws `E_PROGRAM_MISSING`.
+ * Finds `restate-server`: in `VLOG_DR_RESTATE_SERVER`, then in the npm package, then in PATH. The package's binary is
+ * used directly, because its launcher would be an extra process between us and the server. Throws `E_PROGRAM_MISSING`.
  */
 export async function serverProgram(): Promise<string> {
   const { VLOG_DR_RESTATE_SERVER: wanted } = process.env;

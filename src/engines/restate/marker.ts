@@ -16,16 +16,17 @@ import {
 import { parseJson, recordIn } from './format/flexbuffers.ts';
 
 /**
- * Written once into a new log-store, in RocksDB's own files: found without opening a database that is not ours. Only with its key before it
- * (a table leaves out the letter that another key begins with, too): records may hold such JSON of their own.
+ * Matches the marker that Restate writes once into a new log-store. We search RocksDB's files for it, to avoid opening
+ * Restate's database. The pattern includes the key, because records may contain similar JSON. It omits the key's first
+ * letter, which a table file leaves out if the previous key shares it.
  */
 const NODE_MARK = /torage-marker[\s\S]{1,8}\{"id":(\d{1,9}),"created_at":"[^"]{1,64}"\}/g;
-/** The mark is shorter: what is carried over to the next chunk so that none is cut in two. */
+/** The overlap between chunks. It is longer than the marker, so a marker that spans two chunks is still found. */
 const MARK_BYTES = 128;
 
 /**
- * Whose a stopped node's directory is. `directory` is Restate's `base-dir`, or the node's own directory in it. Reads
- * only; throws `E_USAGE` where there is no node's directory.
+ * Reads which node and cluster a stopped node's directory belongs to. `directory` is Restate's `base-dir`, or the
+ * node's own directory in it. Changes nothing. Throws `E_USAGE` if there is no node directory.
  */
 export async function readMarker(directory: string, nodeName?: string): Promise<OfflineMarker> {
   const nodeDir = await nodeDirectory(directory, nodeName);
@@ -63,7 +64,8 @@ async function nodeMark(logStore: string): Promise<number | undefined> {
   const found = new Set<number>();
   for (const file of files.filter((name) => /\.(log|sst)$/.test(name)).sort())
     for await (const id of marksIn(join(logStore, file))) found.add(id);
-  // In a log it is compressed where digits of its date repeat; in a table of Restate 1.6 always.
+  // The marker may be compressed: in a write-ahead log if digits of its date repeat, and always in a table of Restate
+  // 1.6.
   if (found.size === 0)
     for (const file of files.filter((name) => /\.(log|sst)$/.test(name)))
       for (const id of await compressedMarksIn(join(logStore, file))) found.add(id);
@@ -74,13 +76,16 @@ async function nodeMark(logStore: string): Promise<number | undefined> {
   });
 }
 
-/** The key of the mark stands beside its block, as text. */
+/** A table file also holds the marker's key as plain text, outside the compressed block. */
 const MARK_KEY = 'storage-marker';
 const ZSTD_FRAME = Buffer.from([0x28, 0xb5, 0x2f, 0xfd]);
-/** Its table holds a few more numbers of the log-server, and no record. */
+/**
+ * The marker's table file holds only a few more of the log-server's numbers and no records, so larger files are
+ * skipped.
+ */
 const MARK_TABLE_BYTES = 64 * 1024 * 1024;
 
-/** It is the first record of its log. */
+/** The marker is the first record of its write-ahead log. */
 const MARK_LOG_BYTES = 4_096;
 
 async function compressedMarksIn(file: string): Promise<number[]> {
@@ -106,18 +111,18 @@ async function markTable(file: string): Promise<Buffer> {
   return bytes.includes(MARK_KEY) ? bytes : Buffer.alloc(0);
 }
 
-/** What begins here, up to where it is no frame any more. */
+/** Decompresses from the start of `bytes` until the data is no longer a valid frame. */
 function decompressed(bytes: Uint8Array): string {
   const parts: Uint8Array[] = [];
   try {
     new Decompress((part) => parts.push(part)).push(bytes, true);
   } catch {
-    // What follows a frame in a table is none.
+    // In a table file, the bytes after a frame are not another frame.
   }
   return Buffer.concat(parts).toString('latin1');
 }
 
-/** Records are text only here and there: bytes are read as Latin-1, where every byte is a character. */
+/** Records are mostly binary, so the file is read as Latin-1, in which every byte is a character. */
 async function* marksIn(file: string): AsyncIterable<number> {
   let rest = '';
   for await (const chunk of createReadStream(file)) {

@@ -99,7 +99,10 @@ function knownTail({ segments }: RebuiltLog): bigint {
   );
 }
 
-/** Records that were not returned, from `gapFrom` up to the previous item. `isUnread`: they may survive, but were not read. */
+/**
+ * Records that were not returned, from `gapFrom` up to the previous item. If `isUnread` is set, they may survive but
+ * were not read.
+ */
 interface Gap {
   readonly gapFrom: bigint;
   readonly isUnread: boolean;
@@ -107,7 +110,7 @@ interface Gap {
 
 /** Reads a log from newest to oldest, merging what each surviving log-server holds. */
 class BackwardReader {
-  /** By address. A log-server that failed once is not asked again. */
+  /** Keyed by address. A log-server that failed once is not asked again. */
   readonly failures = new Map<string, string>();
   readonly #input: ScanInput;
 

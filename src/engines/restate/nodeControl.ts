@@ -6,7 +6,7 @@ import { pollUntil } from '../../system/retry.ts';
 import type { NodeControl, NodeLocation } from './Cluster.ts';
 import type { RestateContext } from './observe.ts';
 
-/** Where a node is that must be stopped and started. */
+/** Finds the location of a node that must be stopped and started. */
 export function locateNode(locations: readonly NodeLocation[], name: string): NodeLocation {
   const node = locations.find((one) => one.name === name);
   if (node !== undefined) return node;

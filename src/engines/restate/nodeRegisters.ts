@@ -23,19 +23,19 @@ interface VersionedValue {
 const PROXY = 'metadata_proxy_svc.MetadataProxySvc';
 export const SERVER = 'metadata_server_svc.MetadataServerSvc';
 
-/** The registers that a partition table does not name. */
+/** The registers whose names do not depend on the partition table. */
 const FIXED = [NODES, CHAINS, PARTITIONS, SCHEMA, RULES] as const;
 
 /**
- * Registers that are read and written through the nodes, wherever those keep them. Any node forwards once it has joined; before that,
- * one that holds a part of a built-in store answers itself.
+ * Reads and writes registers through the nodes, whichever store they use. A node that has joined forwards requests to
+ * the store. Before it has joined, a node that holds a part of the built-in store answers them itself.
  */
 export class NodeRegisters implements RegisterStore {
   readonly description;
   protected readonly client: RestateClient;
   protected readonly addresses: () => readonly string[];
 
-  /** `addresses`: those known now, the configured ones first. */
+  /** `addresses` returns the currently known addresses, the configured ones first. */
   constructor(client: RestateClient, addresses: () => readonly string[], kind: 'restate' | 'object-store') {
     this.client = client;
     this.addresses = addresses;
@@ -65,7 +65,10 @@ export class NodeRegisters implements RegisterStore {
     return new Map(asked.filter(([, version]) => version > 0));
   }
 
-  /** The store cannot be listed: the partition table says which epochs there are. One that was half filled has those, and no table. */
+  /**
+   * The store cannot be listed, so the names of the epoch registers come from the partition table. A partly filled
+   * store has epochs but no table; they are then probed in order.
+   */
   async #names(): Promise<string[]> {
     const names: string[] = [...FIXED];
     const register = await this.get(PARTITIONS);
@@ -100,8 +103,9 @@ export class NodeRegisters implements RegisterStore {
   }
 
   /**
-   * The epochs first, before a node learns of partitions: it would make new ones, and others would die of the difference. The nodes
-   * configuration last: what waits for it then finds all the others.
+   * Writes the epochs first, before any node learns of the partitions. Otherwise that node would create new epochs, and
+   * the mismatch would crash other nodes. Writes the nodes configuration last, so that a node that waits for it finds
+   * all other registers.
    */
   async fill(set: RegisterSet): Promise<void> {
     for (const [key, value] of inFillOrder(set)) {
@@ -118,7 +122,7 @@ export class NodeRegisters implements RegisterStore {
     const current = await this.get(NODES);
     if (current === undefined)
       throw new PortError('unavailable', { subject: 'restate metadata store', message: 'it is empty' });
-    // The same value under the same version: a write through the majority that changes nothing.
+    // Writing the same value and version needs a majority, but changes nothing.
     const outcome = await this.compareAndSet(NODES, current.version, current);
     if (outcome.outcome === 'conflict')
       throw new PortError('conflict', {

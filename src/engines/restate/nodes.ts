@@ -20,7 +20,7 @@ interface IdentReply {
   readonly partition_table_version: number;
 }
 
-/** What nodes keep a copy of in memory, by the name that `GetMetadata` has for it. */
+/** The registers that nodes cache in memory, with the names that `GetMetadata` uses for them. */
 const CACHED: readonly (readonly [kind: string, key: string])[] = [
   ['NODES_CONFIGURATION', NODES],
   ['LOGS', CHAINS],
@@ -48,7 +48,10 @@ async function readIdent(client: RestateClient, address: string): Promise<NodeId
   };
 }
 
-/** A node's own copies. An engine that never had a register keeps an empty one of version 0: that is none. */
+/**
+ * Reads a node's cached registers. A node that never had a register caches an empty one of version 0, which is left
+ * out.
+ */
 export async function readCaches(client: RestateClient, address: string): Promise<RegisterSet> {
   const read = await Promise.all(
     CACHED.map(async ([kind, key]) => {
@@ -69,7 +72,7 @@ export async function observeNode(client: RestateClient, address: string): Promi
       answer: { kind: 'silent', reason: ident.message, ...(accessFailure && { accessFailure }) },
     };
   }
-  // A node without a cluster has nothing to show.
+  // A node that has not joined a cluster has no caches.
   const caches = (await ignorePortError(() => readCaches(client, address))) ?? new Map();
   return { address, answer: { kind: 'answered', ident, caches } };
 }
@@ -87,15 +90,15 @@ export async function askDefaultFeatures(
   return undefined;
 }
 
-/** Where the nodes are, as this cached copy says. */
+/** The addresses of the nodes, according to this cached nodes configuration. */
 export function addressesIn(caches: RegisterSet): string[] {
   const nodes = decodedOrUndefined(caches.get(NODES), decodeNodes)?.nodes ?? [];
   return nodes.map(({ address }) => normalAddress(address));
 }
 
 /**
- * Each node once: people reach it at other addresses than it advertises. One that answers anywhere is not silent, though nobody reaches it
- * from here at its own address.
+ * Removes duplicates, because a node may be configured under another address than it advertises. A node that answers at
+ * any address counts as reachable, even if its advertised address cannot be reached from here.
  */
 export function onceEach(observed: readonly NodeEvidence[]): NodeEvidence[] {
   const advertised = new Map<string, string>();
@@ -109,7 +112,7 @@ export function onceEach(observed: readonly NodeEvidence[]): NodeEvidence[] {
     if (answer.ident.node !== undefined) answering.set(address, `${fingerprint} ${answer.ident.node.id}`);
   }
   const retained = new Map<string, string>();
-  // The first one, so that it stays the same: configured addresses come first.
+  // Keep each node's first address, so that the choice is stable. Configured addresses come first.
   for (const [address, node] of answering) if (!retained.has(node)) retained.set(node, address);
   return observed.filter(({ address }) => {
     const node = answering.get(address) ?? advertised.get(address);
@@ -117,7 +120,7 @@ export function onceEach(observed: readonly NodeEvidence[]): NodeEvidence[] {
   });
 }
 
-/** One spelling for one node: Restate writes a slash at the end, people do not. */
+/** Strips the trailing slash, which Restate writes and people usually do not, so that each address has one spelling. */
 export function normalAddress(address: string): string {
   return address.replace(/\/+$/, '');
 }
@@ -129,13 +132,13 @@ function registerIn(bytes: Uint8Array): RegisterValue | undefined {
   return version > 0 ? { version, bytes } : undefined;
 }
 
-/** How long the others are waited for once one has answered. */
+/** How long to wait for the other nodes once one has answered. */
 const LATER_MS = 100;
 
 /**
- * Addresses whose nodes answer, in the order given; those that take longer than the first come last. A node that is frozen
- * holds up no call, and is sent none that would change something, of which nobody could say then whether it did.
- * Throws `unavailable` when none answers.
+ * Yields the addresses whose nodes answer, in the given order, except that slow nodes come last. A frozen node
+ * therefore delays no call, and is never sent a write whose outcome would then be unknown. Throws `unavailable` if no
+ * node answers.
  */
 export async function* answering(
   client: RestateClient,
@@ -186,10 +189,13 @@ interface Asked {
   readonly failure?: unknown;
 }
 
-/** Of questions that are under way. Hundreds of registers are read side by side, and each would ask every node first. */
+/**
+ * The `GetIdent` requests in flight. Hundreds of registers are read concurrently, and each read would otherwise ask
+ * every node first.
+ */
 const underWay = new WeakMap<RestateClient, Map<string, Promise<Asked>>>();
 
-/** Never rejects: whoever has found a node that serves looks at no other answer. */
+/** Never rejects, because a caller that has found a working node does not await the other answers. */
 function askedAt(client: RestateClient, address: string): Promise<Asked> {
   const own = underWay.get(client) ?? new Map<string, Promise<Asked>>();
   underWay.set(client, own);
@@ -205,7 +211,7 @@ function askedAt(client: RestateClient, address: string): Promise<Asked> {
   return asked;
 }
 
-/** Resolves when one has, or when all have failed. */
+/** Resolves when one node has answered, or when all have failed. */
 function someoneAnswered(asked: readonly Promise<Asked>[]): Promise<unknown> {
   const answers = asked.map(async (one) => ('failure' in (await one) ? Promise.reject() : one));
   return Promise.any(answers).catch(() => undefined);

@@ -20,7 +20,7 @@ import type { NodeControl, NodeLocation, RestateCluster } from './Cluster.ts';
 import { observeLoss } from './measureLoss.ts';
 import { decodeSet, observeLoglets } from './observeLogs.ts';
 
-/** A Restate cluster, and who can lay hands on its nodes. */
+/** A Restate cluster, and the means to control its nodes. */
 export interface RestateDeps {
   readonly name: string;
   readonly fingerprint?: bigint;
@@ -31,23 +31,29 @@ export interface RestateDeps {
   readonly partitionSnapshots?: Repository;
 }
 
-/** Evidence beyond what answers by itself. */
+/** Evidence that the operator supplies, in addition to what the cluster reports. */
 export interface RestateExtra {
   readonly useRepository: boolean;
-  /** Backups by their ids, beside the newest one. */
+  /** The ids of backups to use in addition to the newest one. */
   readonly backups: readonly string[];
   /** Directories of dead nodes. */
   readonly dataDirs: readonly string[];
-  /** The plan is for the registers of an inspection, which give nothing up. */
+  /** Set if the plan builds the registers of an inspection, which give up no records. */
   readonly isInspection?: boolean;
   readonly stated: {
     readonly replication?: Replication;
     readonly features?: readonly string[];
     readonly partitions?: number;
     readonly nodes: readonly { readonly name: string; readonly id: number }[];
-    /** The second at which it is planned: what nobody remembers is put above every earlier recovery. */
+    /**
+     * The time of planning, in seconds. It places values that no source remembers above those of every earlier
+     * recovery.
+     */
     readonly plannedAt?: number;
-    /** The cluster goes on without its silent nodes; these were declared lost by name or id. */
+    /**
+     * If set, the cluster continues without its unreachable nodes. Lists the nodes that were declared lost, by name or
+     * id.
+     */
     readonly lost?: readonly string[];
   };
 }
@@ -66,13 +72,13 @@ export interface RestateObservation {
     readonly registers: RegisterSet;
     readonly health: MetaStoreHealth;
   };
-  /** Whole sentences: what was found and is not used. */
+  /** Full sentences about evidence that was found but is not used. */
   readonly damaged: readonly string[];
-  /** Backups are part of it, and nothing shows who wrote them. */
+  /** Whether the evidence includes backups whose author cannot be verified. */
   readonly usesUnsigned: boolean;
 }
 
-/** Everything that is left of a cluster, wherever it is. Changes nothing. */
+/** Collects everything that survives of a cluster, from all sources. Changes nothing. */
 export async function observeRestate(
   deps: RestateDeps,
   extra: RestateExtra,
@@ -122,7 +128,7 @@ export async function observeRestate(
     ...omitUndefined({ partitions, replicas, sequencers, defaultFeatures }),
     stated: extra.stated,
   };
-  // Where nodes are given up, every partition gets a new leader anyway.
+  // If nodes are given up, every partition gets a new leader anyway.
   const isAsked = store.state === 'serves' && extra.stated.lost === undefined;
   const loss = extra.isInspection ? undefined : await observeLoss(cluster, found);
   const evidence = {
@@ -145,8 +151,8 @@ export async function observeRestate(
 export const NO_LEADER = 'it has no leader';
 
 /**
- * As a client: a call makes a partition write a record. One whose log takes none is not called: it would hang until the time ran out,
- * and tell nothing new.
+ * Calls each partition as a client would, which makes it write a record. A partition whose log accepts no records is
+ * not called, because the call would only time out and reveal nothing new.
  */
 async function observeAnswers(
   cluster: RestateCluster,
@@ -156,7 +162,7 @@ async function observeAnswers(
   const taking = new Set(
     logs.filter((log) => judgeAppends(log, nodes, found) !== 'no').map(({ logId }) => logId),
   );
-  // A node may lead, write and be followed, and whoever routes calls has not heard of it.
+  // A node may be a working leader even though the node that routes calls has not heard of it.
   const led = new Set((found.replicas ?? []).flatMap((one) => (one.leads ? [one.partitionId] : [])));
   const asked = (found.partitions ?? []).map(async ({ partitionId, leader }) => {
     const answer: PartitionAnswer =
@@ -190,16 +196,16 @@ async function observeStore({ registers }: RestateCluster): Promise<RestateObser
       ...(isRefused && { accessFailure }),
     };
   }
-  // A built-in store without a register was never provisioned: there is none.
+  // A built-in store without registers was never provisioned, so it does not exist.
   const empty = kind === 'builtin' ? 'lost' : 'empty';
-  // Live nodes go on electing leaders, and write epochs into a store that was emptied under them.
+  // Running nodes keep electing leaders, and so write epochs even into a store that was emptied.
   const isEmpty = [...set.keys()].every((key) => key.startsWith(EPOCH_PREFIX));
   return { kind, state: isEmpty ? empty : 'serves', registers: set, health };
 }
 
 /**
- * The store, or what survived of it. A survivor may be stale: only where nodes still remember what was newest does it
- * count as the store that it was; else as a backup, above which versions are lifted.
+ * Returns the registers of the store and of its survivors. A survivor may be stale. It counts as the store only if
+ * nodes still cache the newest registers; otherwise it counts as a backup, so the rebuilt versions are raised above it.
  */
 function storesOf(
   store: RestateObservation['store'],
@@ -221,7 +227,10 @@ interface FoundMarker {
   readonly nodeName?: string;
 }
 
-/** Hosts are alike: what lies here under the path of another node is the directory of this host's own. */
+/**
+ * Whether the marker belongs to another configured node. Hosts often use the same paths, so a remote node's path may
+ * lead to the directory of this host's own node.
+ */
 export function isOfAnother(
   { nodeName }: OfflineMarker,
   name: string,
@@ -230,7 +239,10 @@ export function isOfAnother(
   return nodeName !== name && locations.some((other) => other.name === nodeName);
 }
 
-/** Of nodes whose directory is within reach, running or not: plain files are read, no database is opened. */
+/**
+ * Reads the markers of the nodes, running or not, whose directories are accessible. Reads plain files and opens no
+ * database.
+ */
 async function observeMarkers(processControl: NodeControl, given: readonly string[]): Promise<FoundMarker[]> {
   const own = processControl.locations.flatMap(({ name, dataDir }) =>
     dataDir === undefined ? [] : [{ name, dataDir }],
@@ -241,7 +253,7 @@ async function observeMarkers(processControl: NodeControl, given: readonly strin
         const marker = await processControl.marker(dataDir, name);
         return isOfAnother(marker, name, own) ? [] : [{ place: dataDir, marker, nodeName: name }];
       } catch {
-        // On another host: the configuration says where it lies there.
+        // The node is on another host, and the configured path is a path on that host.
         return [];
       }
     }),
@@ -273,7 +285,7 @@ function describeNodes(found: {
       ...(given !== undefined && { givenId: given.id }),
     };
   });
-  // Nodes that no address is known of: their ids must not be given to others.
+  // Include the nodes without a known address, so that their ids are not given to other nodes.
   const unplaced = stated.filter(({ name }) => !locations.some((node) => node.name === name));
   return [
     ...observed,
@@ -294,7 +306,9 @@ interface FoundBackups {
   readonly problems: readonly string[];
 }
 
-/** A repository that does not answer costs what it would have told, not the recovery; unless a backup was named. */
+/**
+ * If the repository is unreachable, the recovery continues without its evidence, unless the operator named a backup.
+ */
 async function observeBackups(
   deps: RestateDeps,
   extra: RestateExtra,
@@ -317,7 +331,8 @@ async function readBackups(
   const there = await backups.clusters();
   const own = known ?? (there.length === 1 ? there[0] : undefined);
   const newest = own === undefined ? { sound: [], problems: [] } : await newestBackups(backups, own);
-  // One that was named is shown whosever it is: that of another cluster is refused aloud, not overlooked.
+  // A named backup is included whichever cluster it belongs to, so that a foreign one is refused explicitly instead of
+  // ignored.
   const named = await Promise.all(ids.map((id) => namedBackup(backups, there, id)));
   const found = [...newest.sound, ...named].map(({ ref, document }) => ({
     name: `the backup of ${new Date(ref.takenAt).toISOString()}`,
@@ -327,8 +342,8 @@ async function readBackups(
 }
 
 /**
- * The newest that can be read, and where that is of nodes' caches the newest of the store, too: no node caches epochs and rules. One that
- * is damaged costs what it would have told, not the recovery.
+ * Returns the newest readable backup. If it was taken from the nodes' caches, also returns the newest backup of the
+ * store, because no node caches epochs and rules. A damaged backup is reported and skipped.
  */
 async function newestBackups(backups: SetBackups, fingerprint: bigint) {
   const sound: Extract<Awaited<ReturnType<SetBackups['read']>>, { readonly document: unknown }>[] = [];
@@ -365,7 +380,7 @@ function logletsIn(sets: readonly FoundSet[]): bigint[] {
   return segments.flatMap((segment) => (segment.kind === 'replicated' ? [segment.logletId] : []));
 }
 
-/** What an operation that waits for the cluster works on. */
+/** The context of an operation that waits for the cluster. */
 export interface RestateContext {
   readonly deps: RestateDeps;
   readonly clock: Clock;

@@ -12,8 +12,8 @@ import type { RestateCluster } from './Cluster.ts';
 import { decodeChains, decodeEpoch, decodeNodes, decodePartitionTable } from './format/decode.ts';
 
 /**
- * A set as it was found, with what its registers say. One that cannot be read is left out of its set: a damaged copy is
- * no evidence, and no obstacle while another one is there.
+ * Decodes a set of registers. A register that cannot be decoded is left out: a damaged copy is not evidence, and does
+ * not block the recovery as long as another copy exists.
  */
 export function decodeSet(
   source: FoundSet['source'],
@@ -50,9 +50,10 @@ export function decodeSet(
 }
 
 /**
- * Why the store cannot be what this cluster uses: nodes remember later registers than it has. It was emptied in part, or an old copy was
- * put back. It takes writes all the same, and refuses each change that a node makes to these. `versions` are read after the nodes were
- * asked: these learn everything from the store.
+ * Explains why the store is out of date, if nodes have cached newer registers than it holds. Such a store was partly
+ * emptied or restored from an old copy. It still accepts writes, but refuses every change that a node makes to those
+ * registers. Read `versions` after asking the nodes: they learn everything from the store, so a current store is then
+ * never behind them.
  */
 export function outdatedStore(
   versions: ReadonlyMap<string, number>,
@@ -77,8 +78,8 @@ export function mergeNewest(sets: readonly RegisterSet[]): RegisterSet {
 }
 
 /**
- * What every log-server stored of every loglet that can be found, also of those that no register names. A server that
- * stops answering in the middle is silent as a whole: half an answer would look like empty loglets.
+ * Reads every log-server's copy of every loglet that can be found, including loglets that no register names. A server
+ * that stops answering midway counts as unreachable altogether, because a partial answer would look like empty loglets.
  */
 export async function observeLoglets(
   cluster: RestateCluster,
@@ -104,7 +105,9 @@ export async function observeLoglets(
   return stored;
 }
 
-/** Above the known global tail only: which records are there decides where a seal can have ended the loglet. */
+/**
+ * Lists the records above the known global tail. Which of them exist determines where a seal can have ended the loglet.
+ */
 async function observeRecords(cluster: RestateCluster, stored: Map<string, StoredLoglet[]>): Promise<void> {
   const all = [...stored.values()].flat();
   const open = [...new Set(all.map(({ logletId }) => logletId))].flatMap((logletId) => {
@@ -126,7 +129,10 @@ async function observeRecords(cluster: RestateCluster, stored: Map<string, Store
   }
 }
 
-/** Every record that is left: a hole anywhere stops a partition. A loglet that `toList` leaves out is taken to have no holes. */
+/**
+ * Lists all surviving records, because a hole anywhere stops a partition. A loglet that `toList` omits is assumed to
+ * have no holes.
+ */
 async function observeHeld(
   cluster: RestateCluster,
   stored: Map<string, StoredLoglet[]>,
@@ -157,7 +163,7 @@ async function forEachServer(
   );
 }
 
-/** Those whose log-server answers for these loglets: a node may answer, and its log-server not. */
+/** Returns the nodes whose log-server answers for these loglets. A node may answer while its log-server does not. */
 export async function findResponders(
   cluster: RestateCluster,
   nodes: readonly { readonly id: ServerId; readonly address: string }[],

@@ -4,7 +4,10 @@ import { decodeNewest, encodeAsNewest, type PartitionSnapshot } from './format/p
 
 const latestOf = (partitionId: number) => `${partitionId}/latest.json`;
 
-/** What Restate would begin a partition with now. It was whole before this was asked. */
+/**
+ * Returns the snapshot that Restate would start a partition from now. That snapshot was complete before this call
+ * began.
+ */
 export async function readNewest(
   repository: Repository,
   partitionId: number,
@@ -16,7 +19,7 @@ export async function readNewest(
   throw unreadable(repository, latestOf(partitionId), decoded.problem);
 }
 
-/** Restate deletes the files of a snapshot that it does not retain any more. */
+/** Whether the snapshot's files exist. Restate deletes the files of a snapshot that it no longer retains. */
 export async function isThere(
   repository: Repository,
   partitionId: number,
@@ -27,8 +30,9 @@ export async function isThere(
 }
 
 /**
- * Has Restate begin a partition with this snapshot; without one, with its log. The file of now is kept beside it: a later restore may
- * want a snapshot that this one passes over. Idempotent: a run that was killed in between finds its own copy.
+ * Makes Restate start a partition from this snapshot, or from its log if none is given. The current `latest.json` is
+ * saved next to it, because a later restore may need a snapshot that this one drops. Idempotent: a run that was killed
+ * midway finds its own copy.
  */
 export async function beginWith(
   repository: Repository,
@@ -41,7 +45,7 @@ export async function beginWith(
   const lists: string[] = [];
   for await (const one of repository.list(`${partitionId}/latest.`)) lists.push(one);
   let problem = 'It is not there.';
-  // That of now, then those that earlier restores kept, newest first.
+  // Try the current file first, then the copies that earlier restores saved, newest first.
   for (const one of lists.reverse()) {
     const changed = encodeAsNewest((await repository.get(one)) ?? new Uint8Array(), snapshot);
     if (changed.ok) return await repository.put(key, changed.value);

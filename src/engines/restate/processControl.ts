@@ -10,15 +10,17 @@ import { CLUSTER_MARK, ownDirectory, PARTITION_STORE_PATTERNS } from './dataLayo
 import { METADATA_DIRECTORY } from './local.ts';
 import { readMarker } from './marker.ts';
 
-/** What an operator types to stop a node, to change its directory meanwhile, and to start it: ready to be pasted. */
+/**
+ * The shell commands, ready to paste, that an operator uses to stop a node, change its directory and start it again.
+ */
 interface NodeCommands {
   readonly where: string;
-  /** Of this node, where the configuration does not say. */
+  /** The node's data directory if the configuration names none. */
   readonly dataDir: string;
-  /** It stays stopped until `start`. */
+  /** Stops the node so that it stays stopped until `start`. */
   readonly stop: readonly string[];
   readonly start: readonly string[];
-  /** Runs a line of shell in sight of the stopped node's directory. */
+  /** Wraps a shell script so that it runs with access to the stopped node's directory. */
   offline(script: string): string;
 }
 
@@ -46,7 +48,7 @@ function withSystemd(
   };
 }
 
-/** Seconds: a node writes down what it knows before it ends. */
+/** The grace period in seconds, in which a node persists its state before it exits. */
 const GRACE = '60';
 
 function withDocker({ name, container = name }: NodeLocation): NodeCommands {
@@ -56,20 +58,20 @@ function withDocker({ name, container = name }: NodeLocation): NodeCommands {
     dataDir: `/restate-data/${name}`,
     stop: [shellText(['docker', 'stop', '-t', GRACE, container])],
     start: [shellText(['docker', 'start', container])],
-    // In the image of the node: another one might have to be fetched first.
+    // Use the node's own image, because another image might have to be pulled first.
     offline: (script) =>
       `docker run --rm --volumes-from ${shellText([container])} --entrypoint sh ${image} ${shellText(['-c', script])}`,
   };
 }
 
-/** As Restate's operator makes them: one StatefulSet `restate`, with a volume `storage` for each pod. */
+/** Restate's Kubernetes operator creates one StatefulSet `restate`, with a volume `storage` for each pod. */
 const STATEFUL_SET = 'restate';
 const MOUNTED_AT = '/restate-data';
 const USER = { runAsUser: 1_000, runAsGroup: 3_000, fsGroup: 2_000 };
 
 /**
- * A StatefulSet starts a pod again that was deleted, and its operator makes the StatefulSet again: both rest while a node is stopped. Other
- * pods go on without them.
+ * A StatefulSet recreates a deleted pod, and the Kubernetes operator recreates a deleted StatefulSet, so both are
+ * disabled while a node is stopped. The other pods keep running without them.
  */
 function withKubernetes(
   { namespace, operatorNamespace }: Extract<ProcessControl, { kind: 'kubernetes' }>,
@@ -104,12 +106,12 @@ function withKubernetes(
   };
 }
 
-/** People walk to hosts and read what they are told. */
+/** An operator needs time to read the instructions and reach the hosts. */
 const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };
 
 /**
- * Nodes are where this tool cannot reach them. It says exactly what to type for each, and goes on when it sees the effect at the
- * node's address.
+ * Controls nodes that this tool cannot stop or start itself. It prints the exact commands for each node, and continues
+ * when it observes their effect at the node's address.
  */
 export class OperatorNodeControl implements NodeControl {
   readonly controlledBy = 'operator';
@@ -149,7 +151,7 @@ export class OperatorNodeControl implements NodeControl {
 
   async setPartitionsAside(node: NodeLocation, runId: string): Promise<void> {
     const move = `[ ! -e "$d" ] || [ -e "$d.${runId}.old" ] || mv "$d" "$d.${runId}.old" || exit`;
-    // `sh` keeps a pattern that matches nothing, where zsh would stop.
+    // Use `sh`, which keeps a pattern that matches nothing. zsh would fail on it.
     const loop = `for d in ${PARTITION_STORE_PATTERNS}; do case "$d" in *.old) ;; *) ${move};; esac; done`;
     this.#setAside(node, shellText(['sh', '-c', loop]), 'the state of its partitions');
   }
@@ -158,7 +160,7 @@ export class OperatorNodeControl implements NodeControl {
     const aside = `data.${runId}.old`;
     const move = `[ ! -e "$d" ] || mv "$d" ${aside}/ || exit`;
     const loop = `for d in * ${CLUSTER_MARK}; do case "$d" in *.old|lost+found) ;; *) ${move};; esac; done`;
-    // Typed a second time, it must not move the data of the new node.
+    // If the operator runs the script twice, it must not move the data of the new node.
     this.#setAside(
       node,
       shellText(['sh', '-c', `[ ! -e ${aside} ] || exit 0; mkdir ${aside} && ${loop}`]),
@@ -177,8 +179,9 @@ export class OperatorNodeControl implements NodeControl {
   }
 
   /**
-   * Typed twice it changes nothing more; where the node's directory is not there it fails aloud. A node that holds no such part, as one
-   * beside an etcd, has nothing to move. Returns the node's own directory.
+   * Prints a script that is idempotent, and that fails visibly if the node's directory does not exist. A node that
+   * lacks the part, such as the metadata of a node that uses etcd, has nothing to move. Returns the node's own
+   * directory.
    */
   #setAside(node: NodeLocation, script: string, what: string): string {
     const dataDir = node.dataDir ?? commandsFor(this.#control, node).dataDir;
@@ -193,7 +196,7 @@ export class OperatorNodeControl implements NodeControl {
   async #await(node: NodeLocation, isUp: boolean): Promise<void> {
     if (await pollUntil(this.#clock, PATIENCE, async () => (await this.#probe(node.address)) === isUp))
       return;
-    // What follows would be done to a node that is not as it must be for it.
+    // The next steps are only safe if the node is in the expected state.
     throw new PortError('unavailable', {
       subject: `restate ${node.name}`,
       message: `it was to be ${isUp ? 'started' : 'stopped'}, and ${isUp ? 'does not listen' : 'still listens'} at ${node.address} after an hour`,

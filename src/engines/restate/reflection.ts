@@ -10,10 +10,10 @@ import { sha256 } from '../../core/canonical.ts';
 
 export type Method = MethodDefinition<object, object>;
 
-/** How messages look in this program: 64-bit numbers as decimal text, all fields present, names as declared. */
+/** How messages are decoded: 64-bit numbers as decimal strings, all fields present, and field names as declared. */
 const SHAPE = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true } as const;
 
-/** What is needed of `grpc.reflection.v1`, and of the descriptors that it hands out as bytes. */
+/** The parts that we need of `grpc.reflection.v1`, and of the descriptors that it returns as bytes. */
 const DEFINITIONS = fromJSON(
   {
     nested: {
@@ -53,8 +53,8 @@ interface Reply {
 }
 
 /**
- * Everything that a server offers, as it describes itself (`grpc.reflection.v1`): its services, and the files that
- * these need. Nothing of the engine's own protocol files is kept in this program.
+ * Loads a server's services, and the files that they depend on, through `grpc.reflection.v1`. This program contains no
+ * copy of Restate's protocol files.
  */
 export async function reflect(client: Client, deadlineMs: number): Promise<PackageDefinition> {
   const request = message<object>('Request');
@@ -66,7 +66,7 @@ export async function reflect(client: Client, deadlineMs: number): Promise<Packa
   );
   try {
     const answers: AsyncIterator<Reply, undefined> = stream[Symbol.asyncIterator]();
-    // All at once: they are answered in their order, and a question for each file would cost a round trip for each.
+    // Pipeline the requests. The replies arrive in order, and waiting for each would cost a round trip per file.
     const ask = async (questions: readonly object[]): Promise<Reply[]> => {
       for (const question of questions) stream.write(question);
       const replies: Reply[] = [];
@@ -84,7 +84,10 @@ export async function reflect(client: Client, deadlineMs: number): Promise<Packa
   }
 }
 
-/** By the digest of the files: nodes of one version describe themselves alike, and reading that takes longer than asking for it. */
+/**
+ * A cache keyed by the digest of the files. Nodes of one version return the same files, and parsing takes longer than
+ * fetching them.
+ */
 const definitionsByDigest = new Map<string, PackageDefinition>();
 
 function definitionsIn(files: readonly Uint8Array[]): PackageDefinition {
@@ -95,7 +98,7 @@ function definitionsIn(files: readonly Uint8Array[]): PackageDefinition {
   return definitions;
 }
 
-/** In the order of their names. */
+/** Returns the files sorted by name. */
 async function readFiles(
   ask: (questions: readonly object[]) => Promise<Reply[]>,
 ): Promise<readonly Uint8Array[]> {

@@ -46,9 +46,9 @@ import {
 
 interface RestateClusterOptions extends RestateClientOptions {
   readonly addresses: readonly string[];
-  /** Where the registers are when they are not reached through the nodes. Closed with the cluster. */
+  /** The store to use if the registers are not accessed through the nodes. It is closed with the cluster. */
   readonly registers?: RegisterStore;
-  /** The nodes keep them in an object store. */
+  /** The nodes keep the registers in an object store. */
   readonly keepsObjects?: boolean;
 }
 
@@ -56,9 +56,12 @@ const CONTROL = 'cluster_ctrl.ClusterCtrlSvc';
 const LOG_SERVER = 'log_server.LogServerSvc';
 /** A seal waits for log-servers that may be dead, and for a write to the metadata store. */
 const CONTROL_TIMEOUT_MS = 30_000;
-/** Large states take their time. */
+/** Flushing or snapshotting a large partition takes a long time. */
 const FLUSH_TIMEOUT_MS = 10 * 60_000;
-/** Of one node. Each call has so long from when it is begun: of thousands at once most would be too late, and the node called silent. */
+/**
+ * The limit per node. A call's timeout runs from its start, so with thousands of concurrent calls most would time out,
+ * and the node would be reported as unreachable.
+ */
 const CALLS_AT_A_TIME = 64;
 const DIGEST_STATES: Readonly<Record<string, DigestRange['state']>> = {
   EXISTS: 'exists',
@@ -70,15 +73,15 @@ export class GrpcRestateCluster implements RestateCluster {
   readonly kind = 'restate';
   readonly registers: RegisterStore;
   readonly records: Fabric;
-  /** As they were read last, for whatever reason. */
+  /** The chains register as it was last read, by any caller. */
   lastChains: RegisterValue | undefined;
   readonly #client: RestateClient;
   readonly #configured: readonly string[];
   readonly #requestTimeoutMs: number;
   readonly #query: Query = (text) => askTables(this.#client, this.#addresses(), text);
-  /** Addresses that nodes told of. */
+  /** Addresses that were learned from the nodes. */
   readonly #found = new Set<string>();
-  /** Of nodes that answer at another one. */
+  /** Duplicate addresses: those of nodes that answer at another address. */
   #others: ReadonlySet<string> = new Set();
 
   #view: ReturnType<typeof viewOfClients> | undefined;
@@ -120,7 +123,8 @@ export class GrpcRestateCluster implements RestateCluster {
       asked = [...found].filter((address) => !seen.has(address));
     }
     const nodes = onceEach([...seen.values()]);
-    // Both change together. Otherwise a concurrent call would count the second address of a node as a silent node.
+    // Update both sets together. Otherwise a concurrent call would count a node's second address as an unreachable
+    // node.
     for (const address of found) this.#found.add(address);
     this.#others = new Set(this.#known().filter((known) => nodes.every(({ address }) => address !== known)));
     return nodes;
@@ -185,7 +189,8 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   async answers(partitionId: number): Promise<PartitionAnswer> {
-    // Hundreds are called side by side: each asking for the same tables kept the nodes from answering any.
+    // Hundreds of partitions are called concurrently. They share one query, because a query for each would overload the
+    // nodes.
     this.#view ??= viewOfClients(this.#client, this.#addresses()).finally(() => {
       this.#view = undefined;
     });
@@ -225,7 +230,7 @@ export class GrpcRestateCluster implements RestateCluster {
       'SealChain',
       {
         log_id: logId,
-        // Maps go as lists of pairs where descriptors come by reflection.
+        // With descriptors that come from reflection, a map is sent as a list of pairs.
         context: [{ key: 'reason', value: reason }],
         ...(tail === undefined ? {} : { tail_lsn: tail.toString() }),
       },
@@ -314,7 +319,7 @@ export class GrpcRestateCluster implements RestateCluster {
     this.#client.close();
   }
 
-  /** Through the first node that is able to: it must have joined, and have the admin role. */
+  /** Calls the cluster controller through the first capable node, which must have joined and have the admin role. */
   async #control<Reply extends object>(
     verb: string,
     request: object,

@@ -16,12 +16,13 @@ import { answering } from './nodes.ts';
 
 type Row = Readonly<Record<string, unknown>>;
 
-/** A question to the cluster's own tables. `undefined`: no node can answer. */
+/** Queries the cluster's system tables. Returns `undefined` if no node can answer. */
 export type Query = (text: string) => Promise<readonly Row[] | undefined>;
 
 /**
- * Asks the cluster's own tables through the first node that can answer. `undefined`: none can, so none has joined. Always asks
- * for all columns: versions differ in which they have, and naming one that is missing costs the whole answer.
+ * Queries the cluster's system tables through the first node that can answer. Returns `undefined` if none can, which
+ * means that none has joined. Prefer `SELECT *`: the columns differ between versions, and naming a missing one fails
+ * the whole query.
  */
 export async function askTables(
   client: RestateClient,
@@ -39,7 +40,7 @@ export async function askTables(
   return undefined;
 }
 
-/** `undefined`: this node cannot answer. */
+/** Returns `undefined` if this node cannot answer. */
 async function queryAt(
   client: RestateClient,
   address: string,
@@ -48,7 +49,7 @@ async function queryAt(
   const call = { method: 'cluster_ctrl.ClusterCtrlSvc/Query', request: { query: text } };
   const replies = await ignorePortError(() => client.askAll<{ encoded: Uint8Array }>(address, call));
   if (replies === undefined) return undefined;
-  // One Arrow stream, cut into messages: schema, batches, end.
+  // The replies are the parts of one Arrow stream: the schema, the batches and the end marker.
   const stream = Buffer.concat(replies.map(({ encoded }) => encoded));
   return tableFromIPC(stream, { useBigInt: true }).toArray() as Row[];
 }
@@ -120,14 +121,14 @@ const SETTINGS = [
   'log-server.in-memory',
 ] as const;
 
-/** By `metadata-client.type`. */
+/** Keyed by the value of `metadata-client.type`. */
 const STORES: Readonly<Record<string, StoreKind | undefined>> = {
   replicated: 'builtin',
   etcd: 'etcd',
   'object-store': 'object-store',
 };
 
-/** Only what is asked for: other settings hold what is nobody's business. */
+/** Reads only the listed settings, because others may contain secrets. */
 export async function nodeSettings(query: Query): Promise<readonly NodeSettings[]> {
   const keys = SETTINGS.map((key) => `'${key}'`).join(', ');
   const rows = (await query(`SELECT * FROM config WHERE key IN (${keys})`)) ?? [];
@@ -159,14 +160,14 @@ function toReplication(text = ''): Replication | undefined {
   return /^\d+$/.test(text) ? { node: Number(text) } : parseReplication(text);
 }
 
-/** Written as JSON; an etcd's address mostly without a scheme. */
+/** Parses a JSON list of addresses. An etcd address usually has no scheme. */
 function listed(text = '[]'): string[] {
   return [...text.matchAll(/"([^"]+)"/g)].map(([, address = '']) =>
     address.includes('://') ? address.replace(/\/+$/, '') : `http://${address}`,
   );
 }
 
-/** The address is not read: it can carry what is nobody's business. */
+/** The destination itself is not read, because it may contain secrets. */
 export async function snapshotRepository(query: Query): Promise<'configured' | 'none' | 'unknown'> {
   const rows = await query(
     "SELECT value = 'null' AS missing FROM config WHERE key = 'worker.snapshots.destination'",

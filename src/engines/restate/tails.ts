@@ -8,16 +8,21 @@ import { pollUntil } from '../../system/retry.ts';
 import { extendHalfSealed } from './extend.ts';
 import type { RestateContext, RestateDeps } from './observe.ts';
 
-/** A log whose end was sealed is extended by its own leader; a node reads its log before it leads. */
+/** Allows time for a sealed log's leader to extend it, and for a node to read the log before it can lead. */
 export const TAIL_MS = 120_000;
 
-/** And where no leader does, here: one that began it without a store may have given up. */
+/**
+ * If no leader extends the log within this time, we do. A leader that began while the store was down may have given up.
+ */
 const LEADERS_TURN_MS = 15_000;
 
-/** Nodes tell each other of leaders ten times a second. The rest is for an election that is under way. */
+/** Nodes gossip about leaders ten times a second. The extra time allows for an election in progress. */
 const GOSSIP = { forMs: 10_000, everyMs: 250 };
 
-/** Until nodes have heard of the leader of each of these partitions. Answers of which they have not. */
+/**
+ * Waits until the nodes know the leader of each of these partitions. Returns the partitions whose leader is still
+ * unknown.
+ */
 export async function awaitHeard(
   { deps: { cluster }, clock }: RestateContext,
   partitionIds: readonly number[],
@@ -31,7 +36,7 @@ export async function awaitHeard(
   return unheard;
 }
 
-/** One log's, waited for. */
+/** Waits until one log is writable or the time is up, and returns its tail. */
 export async function findTail(
   { deps, clock }: RestateContext,
   { logId }: { readonly logId: LogId },
@@ -51,7 +56,7 @@ export async function findTail(
         answer === undefined
           ? `sealed at ${lsn}${refused}`
           : `open at ${lsn}, but partition ${logId} ${answer.state === 'no' ? 'answers no call' : 'could not be called'}: ${answer.detail}`;
-      // An admin API that nobody can reach: waiting would not change it.
+      // If the admin API is unreachable, waiting longer would not help.
       if (answer?.state === 'unknown' && clock.now() > ourTurn)
         return { ...base, tail: lsn, writable: false, detail };
       if (state === 'sealed' && clock.now() > ourTurn) {
@@ -67,13 +72,16 @@ export async function findTail(
   }
 }
 
-/** Why a new segment could not be had; nothing when it could. */
+/** Tries to extend the log. Returns the reason if that failed, and an empty string otherwise. */
 async function extensionRefused({ cluster }: RestateDeps, logId: number): Promise<string> {
   const error = await attempt(() => extendHalfSealed(cluster, logId));
   return isPortError(error) ? `, and no new segment could be had (${error.message})` : '';
 }
 
-/** A partition's log has its number. One that nobody leads yet is not called: calls would wait for a leader. */
+/**
+ * A partition has the same id as its log. A partition without a leader is not called, because the call would wait for
+ * one.
+ */
 async function askPartition({ cluster }: RestateDeps, partitionId: number): Promise<PartitionAnswer> {
   const replicas = (await cluster.replicas()) ?? [];
   if (!replicas.some((one) => one.partitionId === partitionId && one.leads && one.replay === 'active'))

@@ -13,7 +13,7 @@ const PATH = '/restate.core_node_svc.CoreNodeSvc/CreateConnection';
 
 const field = (id: number, type: string): { id: number; type: string } => ({ id, type });
 
-/** The frames of a connection, as far as a client needs them. */
+/** The frames of a connection, limited to the fields that a client needs. */
 export const FRAME = fromJSON(
   {
     nested: {
@@ -84,7 +84,7 @@ const DECLINED: Readonly<Record<number, string>> = {
   6: 'the node is overloaded',
 };
 const UNRECOGNIZED = 7;
-/** The key under which the handshake waits among the calls, whose ids begin at 1. */
+/** The handshake's key in the map of pending calls. Call ids begin at 1. */
 const HANDSHAKE = 0;
 
 interface Target {

@@ -25,7 +25,9 @@ export function decodedOrUndefined<T>(
   return decoded?.ok ? decoded.value : undefined;
 }
 
-/** What the registers say, as far as decisions need it. A problem in one line otherwise; never throws. */
+/**
+ * Like the other decoders, extracts only the fields that decisions need. Never throws: a failure is a one-line problem.
+ */
 export function decodeNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
   return decodeAs(nodesSchema, bytes, (raw) => {
     const removedIds = raw.nodes.filter(([, entry]) => entry === 'Tombstone').map(([id]) => id);
@@ -65,7 +67,7 @@ export function decodePartitionTable(bytes: Uint8Array): Decoded<PartitionTable>
       partitions: raw.partitions
         .map(([id, { log_id, key_range }]) => ({
           id,
-          // A partition's log has its number unless another is written.
+          // A partition's log has the partition's id, unless the table names another one.
           logId: log_id ?? id,
           from: key_range.start,
           to: key_range.end,
@@ -111,7 +113,7 @@ function toNode(id: number, entry: z.infer<typeof nodesSchema>['nodes'][number][
       address: node.address,
       location: node.location,
       roles: node.roles,
-      // What this tool does not know is treated as its most careful kin: it must be heard, and vouches for nothing.
+      // An unknown state is treated as the most cautious one: the node must be asked, but its answer proves nothing.
       storageState: parseStorageState(node.log_server_config?.storage_state),
       metadataState: node.metadata_server_config?.metadata_server_state ?? 'none',
       ...(node.binary_version != null && { version: node.binary_version }),
@@ -127,7 +129,7 @@ function toSegment([base, raw]: [bigint, z.infer<typeof segmentSchema>]): Segmen
   const { index, kind } = raw;
   if (kind === 'sealed') {
     const seal = sealParamsSchema.safeParse(raw.params);
-    // One that this tool does not understand is not its to lift.
+    // A seal that cannot be parsed counts as permanent, so that this tool never lifts it.
     return { kind, index, base, permanent: seal.data?.permanent_seal ?? true };
   }
   const params = kind === 'replicated' ? logletParamsSchema.safeParse(raw.params) : undefined;
@@ -146,8 +148,8 @@ function limitOf(replication: unknown): PartitionTable['replication'] {
 }
 
 /**
- * Shapes of Restate's registers, as decoded without knowing them: only what is needed, whatever else a version adds.
- * Maps with numbers for keys come as lists of pairs.
+ * Schemas of Restate's registers. They check only the fields that we need, and allow any that a later version adds.
+ * Maps with numeric keys are encoded as lists of pairs.
  */
 const number = z
   .bigint()
@@ -180,7 +182,7 @@ const incarnationText = parsedText(parseIncarnation, 'a node, like N1:2');
 
 const incarnationPair = z.tuple([number, number]).transform(([id, generation]) => ({ id, generation }));
 
-/** Strings, and a last word for states that a later version may add. */
+/** A state is any string, because a later version may add states. */
 const word = z.string();
 
 const nodeSchema = z.looseObject({
@@ -199,7 +201,7 @@ const nodesSchema = z.looseObject({
   cluster_name: z.string(),
   cluster_fingerprint: z.bigint().nullish(),
   features: z.array(z.string()).nullish(),
-  /** What was deleted stays as something else than a node. */
+  /** A deleted node remains in the list as a tombstone. */
   nodes: pairs(z.union([z.looseObject({ Node: nodeSchema }), z.unknown()])),
 });
 
@@ -230,7 +232,7 @@ const logletParamsSchema = jsonText.pipe(
   }),
 );
 
-/** Of the mark that a log ends here. */
+/** The parameters of the seal marker that ends a chain. */
 const sealParamsSchema = jsonText.pipe(z.looseObject({ permanent_seal: z.boolean().default(false) }));
 
 const defaultProviderSchema = z.looseObject({

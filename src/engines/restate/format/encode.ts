@@ -24,8 +24,8 @@ import {
 } from './flexbuffers.ts';
 
 /**
- * Makes the value of a register that is lost everywhere, caches included. Written as JSON: every server reads it, and writes it back in
- * its own encoding with the next change.
+ * Builds the value of a register that is lost everywhere, including the caches. It is written as JSON, which every
+ * server can read. The server rewrites it in its own encoding at the next change.
  */
 export function encodeNodes(nodes: NodesConfiguration, modifiedAt: bigint): Uint8Array {
   return encodeValue({
@@ -143,8 +143,8 @@ function segmentValue(segment: Segment): Value {
 }
 
 /**
- * Registers with a few things changed: everything else is kept, also what this tool does not know. Each throws on
- * bytes that were never decoded: nothing is changed in what cannot be read.
+ * The patch functions change a few fields of a register and keep the rest, including fields that this tool does not
+ * know. Each throws if the bytes cannot be decoded, so an unreadable register is never changed.
  */
 export interface NodeChange {
   readonly generation?: number;
@@ -152,7 +152,7 @@ export interface NodeChange {
   readonly workerState?: 'draining';
 }
 
-/** A nodes configuration with other generations or storage states of some nodes. */
+/** Changes the generations or states of some nodes in a nodes configuration. */
 export function patchNodes(
   bytes: Uint8Array,
   version: number,
@@ -185,7 +185,7 @@ export function patchFeatures(bytes: Uint8Array, version: number, features: read
   return encodeValue({ ...decodeFields(bytes), features, version: BigInt(version) });
 }
 
-/** With those that joined after it was written. */
+/** Adds the nodes that joined after this nodes configuration was written. */
 function withJoined(bytes: Uint8Array, all: readonly ClusterNode[]): Uint8Array {
   const fields = decodeFields(bytes);
   const entries = listOf(fields.nodes);
@@ -214,7 +214,10 @@ function changedNode(node: Fields, { generation, storageState, workerState }: No
   };
 }
 
-/** The chains of these logs replaced; segments that were there are kept as they were written, but for sequencer, replication and nodeset. */
+/**
+ * Replaces the chains of these logs. Existing segments are kept as written, except for their sequencer, replication and
+ * nodeset.
+ */
 export function patchChains(
   bytes: Uint8Array,
   version: number,
@@ -236,7 +239,7 @@ export function patchChains(
   return encodeValue({ ...fields, logs: after, version: BigInt(version) });
 }
 
-/** Chains whose new segments will have so many copies. */
+/** Sets the replication that new segments will have. */
 export function patchLogReplication(bytes: Uint8Array, replication: Replication): Uint8Array {
   const fields = decodeFields(bytes);
   const config = recordIn(fields.config);
@@ -285,17 +288,20 @@ function nodeIn(entry: Value | undefined): Fields | undefined {
   return 'Node' in fields ? recordIn(fields.Node) : undefined;
 }
 
-/** Must not be 0, which no server can read. A plan is a function of evidence: there is no clock in it. */
+/**
+ * Must not be 0, which no server can read. It is a constant because a plan depends only on the evidence, not on the
+ * clock.
+ */
 const MODIFIED_AT = 1n;
 
-/** The bytes of a rebuilt register: the same for the same evidence. */
+/** Encodes a rebuilt register. The same evidence always gives the same bytes. */
 export function registerValue({ version, content }: RebuiltRegister): RegisterValue {
   if (content.kind === 'copy') return content.value;
   if (content.kind === 'lifted') return lifted(content.value, version);
   return { version, bytes: encodeFields(content, version) };
 }
 
-/** As it was where it holds what this tool cannot write. */
+/** Sets the register's version. Returns the value unchanged if this tool cannot rewrite its content. */
 function lifted(value: RegisterValue, version: number): RegisterValue {
   try {
     return { version, bytes: withVersion(value.bytes, version) };

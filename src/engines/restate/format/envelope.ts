@@ -60,7 +60,7 @@ function decodeHeaderEnvelope(body: Uint8Array): RecordContent {
   };
 }
 
-/** Searches the whole command, so that the many kinds of command need no reader each. */
+/** Searches the whole command, so that each of the many kinds of command does not need its own reader. */
 function findInvocations(value: Value | undefined): NamedInvocation[] {
   if (isInvocationId(value)) return [{ id: value }];
   // The source of a call is a pair of the caller's id and its target.

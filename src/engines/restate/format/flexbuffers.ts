@@ -4,9 +4,9 @@ import type { Replication, Value } from '../../../core/restate/values.ts';
 import { writeFlexbuffer } from './flexbufferWriter.ts';
 
 /**
- * Reads FlexBuffers (the schema-less sibling of FlatBuffers), the encoding in which Restate keeps its registers. A
- * reader of our own because the published one mixes number and bigint and fails on real values. Throws `RangeError`
- * on bytes that are none: every offset is checked by `DataView`, and nesting is bounded.
+ * Reads FlexBuffers (the schema-less sibling of FlatBuffers), the encoding of Restate's registers. We have our own
+ * reader because the published one mixes number and bigint and fails on real values. Throws `RangeError` on invalid
+ * input: `DataView` checks every offset, and nesting is bounded.
  */
 export function readFlexbuffer(bytes: Uint8Array): Value {
   const reader = new Reader(bytes);
@@ -14,14 +14,16 @@ export function readFlexbuffer(bytes: Uint8Array): Value {
 }
 
 /**
- * The same map with another whole number at one of its keys. Everything below is kept byte for byte: a new top is put behind it, for
- * values count backwards to what they hold.
+ * Returns the same map with a different integer at one key. Nested values are kept byte for byte: offsets point
+ * backwards, so a new top-level map is appended after the old buffer.
  */
 export function withNumber(bytes: Uint8Array, key: string, number: bigint): Uint8Array {
   return new Reader(bytes).withNumber(key, number);
 }
 
-/** Where a value stands: `packed` is its type and, for what lies elsewhere, the width used there. */
+/**
+ * The location of a value. `packed` holds its type and, if the value is a reference, the width of the referenced data.
+ */
 interface Slot {
   readonly at: number;
   readonly width: number;
@@ -49,7 +51,7 @@ const TYPE = {
   bools: 36,
 } as const;
 
-/** Stands where it is, and not elsewhere. */
+/** Whether a value of this type is stored in its slot rather than behind an offset. */
 function isInline(type: number): boolean {
   return type <= TYPE.float || type === TYPE.bool;
 }
@@ -163,7 +165,9 @@ class Reader {
     );
   }
 
-  /** Vectors whose elements have one type, and so none of their own. The short ones have no count either. */
+  /**
+   * Reads a vector whose elements share one type, and so have no type bytes. Fixed-length vectors have no count either.
+   */
   #typedVector(type: number, at: number, width: number, depth: number): Value {
     const isFixed = type >= TYPE.firstFixed && type <= TYPE.lastFixed;
     if (type !== TYPE.bools && (type < TYPE.firstTyped || type > TYPE.lastFixed))
@@ -186,12 +190,12 @@ class Reader {
     return decoder.decode(this.#bytes.subarray(at, end));
   }
 
-  /** Offsets count backwards from where they stand. */
+  /** An offset counts backwards from its own position. */
   #follow(at: number, width: number): number {
     return at - Number(this.#uint(at, width));
   }
 
-  /** Never more elements than there are bytes: a damaged count must not allocate the machine's memory. */
+  /** Rejects a count above the size of the buffer, so that a damaged count cannot exhaust the memory. */
   #count(at: number, width: number): number {
     const count = Number(this.#uint(at - width, width));
     if (count > this.#bytes.byteLength)
@@ -226,12 +230,15 @@ function elementOf(type: number, isFixed: boolean): number {
   return type === TYPE.stringsOfOld ? TYPE.string : type - TYPE.firstTyped + TYPE.int;
 }
 
-/** The first byte of a register's value says how the rest is written. Servers write the one, and read both. */
+/**
+ * The first byte of a register's value names its encoding. Servers write FlexBuffers, and read both FlexBuffers and
+ * JSON.
+ */
 const FLEXBUFFERS = 2;
 const JSON_TEXT = 5;
 const LENGTH_BYTES = 4;
 
-/** Any value of a register, without knowing its shape. */
+/** Decodes the value of any register, without a schema. */
 export function decodeValue(bytes: Uint8Array): Decoded<Value> {
   try {
     return { ok: true, value: read(bytes) };
@@ -243,15 +250,17 @@ export function decodeValue(bytes: Uint8Array): Decoded<Value> {
   }
 }
 
-/** As JSON, which every server reads. A value that holds bytes has no JSON form, and is written as FlexBuffers. */
+/**
+ * Encodes as JSON, which every server reads. A value that holds bytes has no JSON form, and is written as FlexBuffers.
+ */
 export function encodeValue(value: Value): Uint8Array {
   if (holdsBytes(value)) return encodeFlexbuffers(value);
   return new Uint8Array(Buffer.concat([Uint8Array.of(JSON_TEXT), Buffer.from(formatJson(value))]));
 }
 
 /**
- * The same value under another version, in the encoding that it has: Restate 1.8 reads the registered services in its own only. Throws
- * where there is no version in it.
+ * Changes the version of a value and keeps its encoding, because Restate 1.8 reads the registered services only in its
+ * own encoding. Throws if the value has no version.
  */
 export function withVersion(bytes: Uint8Array, version: number): Uint8Array {
   const value = read(bytes);
@@ -289,7 +298,7 @@ function read(bytes: Uint8Array): Value {
   return readFlexbuffer(body);
 }
 
-/** Whole numbers of any size as they are. */
+/** Formats a value as JSON, writing integers of any size exactly. */
 export function formatJson(value: Value): string {
   if (typeof value === 'bigint') return value.toString();
   if (value === null || typeof value !== 'object') return JSON.stringify(value);
@@ -313,7 +322,7 @@ export function listOf(value: Value | undefined): readonly Value[] {
   return Array.isArray(value) ? (value as readonly Value[]) : [];
 }
 
-/** Whole numbers become bigint before `JSON.parse` could round them: marked as strings, and recognised again. */
+/** Parses integers as bigint. They are first wrapped in tagged strings, so that `JSON.parse` cannot round them. */
 export function parseJson(text: string): Value {
   const marked = text.replace(/"(?:\\.|[^"\\])*"|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/g, (token) => {
     if (token.startsWith('"')) return `"s${token.slice(1)}`;
@@ -331,7 +340,10 @@ function unmark(value: unknown): Value {
 
 const SCOPES = ['node', 'zone', 'region'] as const;
 
-/** `{node: 2}`, `{zone: 2, node: 3}`: as Restate writes copies by failure domain. `undefined` when it is not that. */
+/**
+ * Parses Restate's notation for copies per failure domain, such as `{zone: 2, node: 3}`. Returns `undefined` for other
+ * text.
+ */
 export function parseReplication(text: string): Replication | undefined {
   const inner = /^\{(.*)\}$/.exec(text.trim())?.[1];
   if (inner === undefined) return undefined;
@@ -348,7 +360,7 @@ export function formatReplication(replication: Replication): string {
   return `{${parts.join(', ')}}`;
 }
 
-/** `N1:2`: node 1, started for the second time. */
+/** Parses a name such as `N1:2`, which means node 1 after its second start. */
 export function parseIncarnation(text: string): NodeIncarnation | undefined {
   const found = /^N(\d{1,9}):(\d{1,9})$/.exec(text);
   return found === null ? undefined : { id: Number(found[1]), generation: Number(found[2]) };

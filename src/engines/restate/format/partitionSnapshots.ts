@@ -4,11 +4,11 @@ import { firstProblem } from '../../../core/codec/common.ts';
 import type { Value } from '../../../core/restate/values.ts';
 import { formatJson, parseJson } from './flexbuffers.ts';
 
-/** A snapshot of a partition in Restate's own repository. It holds what the partition's log says up to `lsn`, and maybe more. */
+/** A snapshot of a partition in Restate's own repository. It covers the partition's log at least up to `lsn`. */
 export interface PartitionSnapshot {
   readonly id: string;
   readonly lsn: bigint;
-  /** Of its directory, beside `latest.json`. */
+  /** The path of the snapshot's directory, which is next to `latest.json`. */
   readonly path: string;
 }
 
@@ -18,7 +18,7 @@ const latestSchema = z.looseObject({
   retained_snapshots: z.array(snapshot).default([]),
 });
 
-/** `latest.json` of a partition: what Restate begins it with. */
+/** Decodes a partition's `latest.json`, which names the snapshot that Restate starts the partition from. */
 export function decodeNewest(bytes: Uint8Array): Decoded<PartitionSnapshot> {
   const latest = read(bytes);
   if (!latest.ok) return latest;
@@ -26,7 +26,7 @@ export function decodeNewest(bytes: Uint8Array): Decoded<PartitionSnapshot> {
   return { ok: true, value: { id, lsn, path } };
 }
 
-/** The same file, as it was when this snapshot was the newest. */
+/** Rewrites `latest.json` to what it was when this snapshot was the newest. */
 export function encodeAsNewest(bytes: Uint8Array, { id }: PartitionSnapshot): Decoded<Uint8Array> {
   const latest = read(bytes);
   if (!latest.ok) return latest;
