@@ -38,7 +38,7 @@ export const drill: readonly CommandSpec<App>[] = [
   },
 ];
 
-/** A verb that does one thing to some processes of a sandbox. */
+/** Defines a subcommand that applies one action to selected processes of a sandbox. */
 function onMembers(
   verb: 'kill' | 'pause' | 'resume' | 'start' | 'wipe',
   summary: string,

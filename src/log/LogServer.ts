@@ -15,44 +15,52 @@ import type {
   sealedLogletSchema,
 } from './wire/logServer.ts';
 
-/** Why a server said no. A refusal is an answer: it was certainly not done, and it says what is true instead. */
+/**
+ * The reason why a server refused a request. A refusal is definite: the request had no effect, and the refusal reports
+ * the actual state.
+ */
 export type Refusal = Frozen<z.infer<typeof refusalSchema>>;
 
 export type Answer<T> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly refusal: Refusal };
 
-/** One line of an inventory. The first is always `server`, the last always `end`: a cut stream is noticed. */
+/**
+ * One line of an inventory. The first is always `server` and the last is always `end`, so a truncated stream is
+ * detected.
+ */
 export type InventoryItem = Frozen<z.infer<typeof inventoryItemSchema>>;
-/** What became of one loglet in a `seal` of many. */
+/** The outcome for one loglet of a batched `seal`. */
 export type SealedLoglet = Frozen<z.infer<typeof sealedLogletSchema>>;
-/** What became of one loglet in a `pause` or `resume` of many. */
+/** The outcome for one loglet of a batched `pause` or `resume`. */
 export type PausedLoglet = Frozen<z.infer<typeof pausedLogletSchema>>;
-/** Of consecutive entries. */
+/** A digest of consecutive entries. */
 export type EntriesDigest = JsonReply<'digest'>;
 /** A server that another server could reach. */
 export type ReachedPeer = JsonReply<'reachPeers'>['peers'][number];
-/** What became of an append that reached the sequencer. Positions are consecutive from `from`. */
+/** The outcome of an append that reached the sequencer. Positions are consecutive from `from`. */
 export type AppendOutcome = Frozen<z.infer<typeof appendOutcomeSchema>>;
 
 /**
- * One LogServer. Every call that changes control state carries the caller's generation: the server answers
- * `staleGeneration` below its own, and adopts a greater one durably before it obeys. All calls are idempotent but
- * `append`. Everything acknowledged is durable. Every call may throw `PortError`; after `outcomeUnknown` the same
- * call may be sent again (but `append`).
+ * One LogServer. Every call that changes control state carries the caller's generation. The server refuses a lower
+ * generation than its own with `staleGeneration`, and durably adopts a higher one before it executes the call.
+ *
+ * Everything that is acknowledged is durable. Every call may throw `PortError`. All calls except `append` are
+ * idempotent, and may be retried after `outcomeUnknown`.
  */
 export interface LogServer {
   readonly serverId: ServerId;
 
-  /** Answered by every store, also one without a generation. */
+  /** Every store responds to this call, even one that has no generation. */
   status(): Promise<ServerStatus>;
 
   /** Which of these peers this server can reach. It contacts only addresses from its own configuration. */
   reachPeers(serverIds: readonly ServerId[]): Promise<readonly ReachedPeer[]>;
 
   /**
-   * Takes the generation if it is greater than the one held (or the same). From then on control calls of smaller
-   * ones are refused. A store without a generation refuses: only an operator's `admit` brings it in.
+   * Adopts the generation if it is greater than or equal to the current one. From then on, the server refuses control
+   * calls with a lower generation. A store without a generation refuses this call, because only an operator's `admit`
+   * can add it to the cluster.
    */
   adopt(generation: Generation): Promise<Answer<ServerStatus>>;
 
@@ -60,34 +68,39 @@ export interface LogServer {
   admit(generation: Generation, storeId: StoreId): Promise<Answer<ServerStatus>>;
 
   /**
-   * Promises to stay: whoever looked at this store before, in order to retire it, must look again. Not a lock, and never
-   * taken back: `pledged` of its status goes up, as it does with each loglet the store is given.
+   * Records that the caller relies on this store, so that an operator who inspected it earlier in order to retire it
+   * must inspect it again. A pledge is not a lock and is never released. It increments `pledged` in the store's status,
+   * as each new loglet also does.
    */
   pledge(generation: Generation): Promise<Answer<ServerStatus>>;
 
   /**
-   * Takes the store out of service for good: afterwards it refuses every generation. `pledged`: as its status said when
-   * that was decided; a store on which somebody has come to rely since refuses.
+   * Takes the store out of service permanently, after which it refuses every generation. `pledged` is the value in the
+   * store's status when the decision was made. The store refuses if a client has come to rely on it since then.
    */
   retire(generation: Generation, storeId: StoreId, pledged?: number): Promise<Answer<ServerStatus>>;
 
   /**
-   * Everything the store knows, but entries; of one log if given. Streamed. With `checkMs` it reads its entries for so
-   * long, and says of each loglet up to where they were held against their checksums.
+   * Streams everything that the store knows except the entries, for all logs or for one. With `checkMs`, the store
+   * spends that long verifying the checksums of its entries, and reports how far it got in each loglet.
    */
   inventory(query?: { readonly logId?: LogId; readonly checkMs?: number }): AsyncIterable<InventoryItem>;
 
   /**
-   * Writes the descriptor. Refused when this store is not in its nodeset, or holds another one for that loglet. A copy whose
-   * descriptor was damaged gets it back, and is then what it was.
+   * Writes the descriptor. The call is refused if this store is not in the nodeset, or holds a different descriptor for
+   * the loglet. If a copy's descriptor was damaged, the call restores the descriptor and the copy returns to its
+   * previous state.
    */
   provision(generation: Generation, descriptor: Descriptor): Promise<Answer<LogletState>>;
 
   /**
-   * Begins a later copy: of a loglet whose end is final, on a store that is not in its nodeset. It is sealed and closed
-   * from the start, and holds nothing: `repair` fills it from `from` on. What is below, nobody needs any more. Again with
-   * a greater `from` it begins there, unless it holds entries from there on already. `lost`: what nobody can give, ascending. The copy
-   * goes on without them, lists them as damaged, and takes them when they are found.
+   * Creates an additional copy of a loglet whose end is final, on a store outside its nodeset. The copy starts out
+   * sealed, closed and empty, and `repair` fills it starting at `from`. Entries below `from` are no longer needed. A
+   * repeated call with a greater `from` moves the start there, unless the copy already holds entries from that position
+   * on.
+   *
+   * `lost` lists, in ascending order, the entries that no source can supply. The copy skips them, reports them as
+   * damaged, and accepts them if they are found later.
    */
   provisionCopy(
     generation: Generation,
@@ -99,13 +112,13 @@ export interface LogServer {
     },
   ): Promise<Answer<LogletState>>;
 
-  /** From now on the loglet takes `store` here. */
+  /** Allows the loglet to accept `store` calls on this server. */
   activate(generation: Generation, logletId: LogletId, chainVersion: number): Promise<Answer<LogletState>>;
 
-  /** Ends appends to these loglets here, for good. */
+  /** Permanently stops appends to these loglets on this server. */
   seal(generation: Generation, logletIds: readonly LogletId[]): Promise<SealedLoglet[]>;
 
-  /** Records the final end; seals too, and raises `knownCommitted` to it. */
+  /** Records the loglet's final end, seals the loglet, and raises `knownCommitted` to that end. */
   close(generation: Generation, logletId: LogletId, close: CloseRecord): Promise<Answer<LogletState>>;
 
   /** Adds entries to a sealed copy, at its local tail. Never counts toward an acknowledgement. */
@@ -114,15 +127,18 @@ export interface LogServer {
   /** Records the log's trim point, then drops the data below it. */
   trim(generation: Generation, logId: LogId, trimPoint: Position): Promise<Answer<LogTrim>>;
 
-  /** Deletes a loglet here: an orphan, or a segment below the trim point. The caller has proved that it may. */
+  /**
+   * Deletes this server's copy of an orphan, or of a segment below the trim point. The caller must have proved that
+   * this is safe.
+   */
   drop(generation: Generation, logletId: LogletId): Promise<Answer<null>>;
 
-  /** The states of these loglets; those not provisioned here are refused one by one. */
+  /** Returns the states of these loglets. Each loglet that is not provisioned here gets its own refusal. */
   states(logletIds: readonly LogletId[]): Promise<SealedLoglet[]>;
 
   /**
-   * Data plane; sent by a sequencer only. Entries are consecutive; `knownCommitted` is what it has acknowledged.
-   * The order of checks is `protocol.md` §3.
+   * Stores consecutive entries. This is a data-plane call that only a sequencer sends, and `knownCommitted` is the tail
+   * that the sequencer has acknowledged. `protocol.md` §3 gives the order of the checks.
    */
   store(request: {
     readonly logletId: LogletId;
@@ -131,10 +147,13 @@ export interface LogServer {
   }): Promise<Answer<{ readonly localTail: Position }>>;
 
   /**
-   * Entries in [from, to), as many as fit in `maxBytes` (at least one), ascending. Serves positions below
-   * `knownCommitted` only, unless `uncommitted` is set: then the caller must itself have seen the position on a
-   * commit quorum, or must not serve it. `givenUp`: also what lies behind an end at which a loss was accepted. It is in no
-   * log, and read only to be kept elsewhere.
+   * Reads the entries in [from, to) in ascending order, as many as fit in `maxBytes` but at least one.
+   *
+   * The server returns only positions below `knownCommitted` unless `uncommitted` is set. In that case, the caller must
+   * not serve a position unless it has seen that position on a commit quorum.
+   *
+   * `givenUp` also returns entries beyond an end at which a loss was accepted. They belong to no log, and are read only
+   * to be saved elsewhere.
    */
   read(request: {
     readonly logletId: LogletId;
@@ -146,8 +165,8 @@ export interface LogServer {
   }): Promise<Answer<{ readonly entries: readonly Entry[]; readonly knownCommitted: Position }>>;
 
   /**
-   * Reads entries from `from` on and tells them by their digest. Copies that hold the same give the same answer. Refused
-   * where `read` with `uncommitted` is, and when any of them is damaged.
+   * Returns a digest of the entries starting at `from`. Copies with the same entries return the same digest. The call
+   * is refused whenever `read` with `uncommitted` would be, and if any of the entries is damaged.
    */
   digest(request: {
     readonly logletId: LogletId;
@@ -155,25 +174,29 @@ export interface LogServer {
     readonly to: Position;
   }): Promise<Answer<EntriesDigest>>;
 
-  /** To the sequencer of the loglet. Not idempotent: after `outcomeUnknown` the entries may or may not be stored. */
+  /**
+   * Appends through the loglet's sequencer. It is not idempotent: after `outcomeUnknown`, the entries may or may not be
+   * stored.
+   */
   append(logletId: LogletId, payloads: readonly Uint8Array[]): Promise<AppendOutcome>;
 
-  /** What the loglet's sequencer has acknowledged, exclusive. */
+  /** Returns the position after the last entry that the loglet's sequencer has acknowledged. */
   acknowledgedTail(logletId: LogletId): Promise<Answer<{ readonly tail: Position }>>;
 
   /**
-   * The sequencers of these loglets send no further entries to any store, until `resume`, for `forMs` at most. Appends wait meanwhile.
-   * Answered once all that was sent before is acknowledged; refused where that takes longer, or another pause lasts. Changes no store.
+   * Stops the sequencers of these loglets from sending entries to any store until `resume`, or for at most `forMs`.
+   * Appends wait in the meantime. The call returns once all entries that were already sent are acknowledged. It is
+   * refused if that takes longer than `forMs`, or if another pause is in effect. It changes no store.
    */
   pause(pauseId: string, logletIds: readonly LogletId[], forMs: number): Promise<PausedLoglet[]>;
 
-  /** Ends a pause. Refused, loglet by loglet, where it had ended before. */
+  /** Ends a pause. The call is refused for each loglet whose pause had already ended. */
   resume(pauseId: string, logletIds: readonly LogletId[]): Promise<PausedLoglet[]>;
 
   disconnect(): Promise<void>;
 }
 
-/** The data directory of a LogServer that does not run, open for reading. */
+/** The data directory of a stopped LogServer, opened for reading. */
 export interface StoppedServer {
   readonly dataDir: string;
   readonly serverId: ServerId;

@@ -10,11 +10,11 @@ export type CompareAndSetOutcome =
   | { readonly outcome: 'conflict'; readonly current: Chain | undefined };
 
 /**
- * One versioned register for each log (Delos §3.2). Every call may throw `PortError`: `unavailable` means that
- * nothing was done, `denied` that it never will be, `corrupt` that stored bytes failed a check.
+ * Stores one versioned register for each log (Delos §3.2). Every call may throw `PortError`: `unavailable` means that
+ * the call had no effect, `denied` that it will never succeed, and `corrupt` that stored bytes failed a check.
  */
 export interface MetaStore {
-  /** `file`, `etcd`, …, and where: for people. Never holds secrets. */
+  /** The kind of store (`file`, `etcd`, …) and its endpoints, for display. It never contains secrets. */
   readonly description: { readonly kind: string; readonly endpoints: readonly string[] };
 
   /** Linearizable. `undefined` when the register was never written. */
@@ -24,15 +24,18 @@ export interface MetaStore {
   list(): Promise<LogId[]>;
 
   /**
-   * The same with a mark for each, which every write of that register changes: one cheap request, so that whoever follows many
-   * registers reads those that moved. A hint: a MetaStore that was rebuilt may show a mark again.
+   * Like `list`, but with a mark for each register that changes on every write. This single cheap request lets a
+   * follower of many registers read only those that changed. A mark is only a hint, because a rebuilt MetaStore may
+   * repeat an earlier one.
    */
   marks(): Promise<ReadonlyMap<LogId, string>>;
 
   /**
-   * Atomic. Writes `chain` iff the register holds exactly `expected` (compared by generation, version and digest);
-   * `undefined` expects a register without a value: an empty one, or one whose value is damaged. Throws `outcomeUnknown`
-   * when the write may have happened: the caller reads back before concluding anything. Never retried inside a driver.
+   * Atomically writes `chain` if and only if the register holds exactly `expected`, compared by generation, version and
+   * digest. `undefined` matches a register that is empty or whose value is damaged.
+   *
+   * Throws `outcomeUnknown` if the write may have happened. The caller must then read the register before it concludes
+   * anything. A driver never retries this call.
    */
   compareAndSet(
     logId: LogId,
@@ -41,16 +44,17 @@ export interface MetaStore {
   ): Promise<CompareAndSetOutcome>;
 
   /**
-   * Proves that a compare-and-set on this register could succeed now, without changing its value. Asked before a
-   * loglet is sealed: sealing with the MetaStore down takes a healthy log down. `corrupt` is thrown last: only a
-   * compare-and-set that expects no value could succeed.
+   * Proves that a compare-and-set on this register could succeed now, without changing its value. Clients call it
+   * before they seal a loglet, because sealing while the MetaStore is down makes a healthy log unavailable. `corrupt`
+   * is checked last, and means that only a compare-and-set that expects no value could succeed.
    */
   proveWritable(logId: LogId): Promise<void>;
 
   /**
-   * Past values that the engine still keeps, oldest first, the current one last; only those written `after` one of
-   * them. Where it does not keep that one, what is not older than it: so nothing newer is missed. One that is damaged is
-   * not kept any more; if it is the current one, `corrupt` is thrown.
+   * Yields the values that the store still retains, from the oldest to the current one. With `after`, it yields only
+   * the values that were written after that one. If the store does not retain `after`, it yields every value that is
+   * not older, so that no newer value is missed. A damaged past value is skipped, and a damaged current value throws
+   * `corrupt`.
    */
   history(logId: LogId, after?: ChainIdentity): AsyncIterable<Chain>;
 
@@ -60,13 +64,16 @@ export interface MetaStore {
 }
 
 /**
- * The last chain that a client of this machine read from the register. With it appends go on while the MetaStore is
- * down, and a restored old register is recognised. As good as a snapshot: it was read from the register.
+ * Holds the last chain that a client on this machine read from the register. It lets appends continue while the
+ * MetaStore is down, and lets clients detect that an old register was restored. A cached chain is as trustworthy as a
+ * snapshot, because it was read from the register.
  */
 export interface ChainCache {
   list(): Promise<LogId[]>;
-  /** `undefined` when nothing was saved. Throws `corrupt` when what was saved cannot be used. */
+  /** Returns `undefined` if no chain was saved. Throws `corrupt` if the saved chain is unusable. */
   load(logId: LogId): Promise<Chain | undefined>;
-  /** Durable when it resolves; the old one or the new one is there after a crash, never a mixture. */
+  /**
+   * The chain is durable when the call resolves. A crash leaves either the old chain or the new one, never a mixture.
+   */
   save(chain: Chain): Promise<void>;
 }

@@ -8,40 +8,48 @@ export type PutOutcome =
   | { readonly outcome: 'conflict'; readonly current: RegisterValue | undefined };
 
 /**
- * The MetaStore of an engine whose registers are only good together. Values pass through byte for byte. Every call may
- * throw `PortError`: `unavailable` means that nothing was done, `outcomeUnknown` that it may have been: read back.
+ * The MetaStore of an engine whose registers are meaningful only as a set. Values pass through byte for byte. Every
+ * call may throw `PortError`: `unavailable` means that the call had no effect, and `outcomeUnknown` that it may have
+ * had one, so the caller must read the register back.
  */
 export interface RegisterStore {
-  /** For people. Never holds secrets. */
+  /** For display. It never contains secrets. */
   readonly description: { readonly kind: string; readonly endpoints: readonly string[] };
 
   /** Linearizable. `undefined` when the register was never written. */
   get(key: string): Promise<RegisterValue | undefined>;
 
   /**
-   * All registers, consistent: read again until no version moved in between. Where the engine cannot list, the names
-   * come from the registers themselves. Throws `conflict` when they never stood still.
+   * Returns a consistent view of all registers, by rereading them until no version changes between two reads. If the
+   * engine cannot list its registers, their names are derived from the registers' contents. Throws `conflict` if they
+   * keep changing.
    */
   readAll(): Promise<RegisterSet>;
 
-  /** The versions of all registers, as cheaply as the engine gives them: to see that nothing changed. Not consistent. */
+  /**
+   * Returns the versions of all registers as cheaply as the engine allows, to detect changes. The result is not a
+   * consistent view.
+   */
   versions(): Promise<ReadonlyMap<string, number>>;
 
   /**
-   * Atomic for one register. Writes iff the register has the version `expected`; `undefined` expects none. Never
-   * retried inside a driver.
+   * Atomically writes one register if and only if it has the version `expected`. `undefined` expects that the register
+   * does not exist. A driver never retries this call.
    */
   compareAndSet(key: string, expected: number | undefined, value: RegisterValue): Promise<PutOutcome>;
 
   /**
-   * Fills an empty store with a whole set. Where the engine can, in one transaction; else in the order that
-   * lets no node see half of it and act on it. Idempotent, also after a crash in its middle: a register that already
-   * holds exactly this value is left as it is. Throws `conflict`, having written nothing, when a register holds
-   * something else.
+   * Fills an empty store with a whole set of registers. It uses one transaction if the engine supports that, and
+   * otherwise writes in an order that prevents nodes from acting on a partial set.
+   *
+   * The call is idempotent, even after a crash partway through: a register that already holds the same value is left
+   * unchanged. If a register holds a different value, the call throws `conflict` and writes nothing.
    */
   fill(set: RegisterSet): Promise<void>;
 
-  /** Proves that a compare-and-set would succeed now, without changing a value. Asked before anything is sealed. */
+  /**
+   * Proves that a compare-and-set would succeed now, without changing a value. It is called before anything is sealed.
+   */
   proveWritable(): Promise<void>;
 
   health(): Promise<MetaStoreHealth>;
@@ -49,12 +57,12 @@ export interface RegisterStore {
   close(): Promise<void>;
 }
 
-/** Registers change with reconfigurations and elections: seconds apart, not milliseconds. */
+/** Registers change only with reconfigurations and elections, which are seconds rather than milliseconds apart. */
 const TRIES = 50;
 
 /**
- * Several registers as they stood at one moment, where the engine has no read over all: read twice, until nothing
- * moved between the two.
+ * Reads a consistent view of several registers from an engine that cannot read them atomically. It rereads them until
+ * two consecutive reads agree.
  */
 export async function readUntilStable(
   store: { get(key: string): Promise<RegisterValue | undefined> },

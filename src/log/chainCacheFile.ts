@@ -9,7 +9,10 @@ import type { ChainCache } from './MetaStore.ts';
 
 const SUFFIX = '.chain.json';
 
-/** One file for each log in a directory, replaced as a whole: the text of its register, with its digest. */
+/**
+ * Stores one file for each log in a directory. Each file holds the text of the register with its digest, and is
+ * replaced atomically.
+ */
 export class FileChainCache implements ChainCache {
   readonly #dir: string;
 

@@ -29,12 +29,12 @@ import { findScenario, missingFor, restateProgram, SCENARIOS } from './scenarios
 import { type ShadowResult, shadow, shadowText } from './shadow.ts';
 import { PROVEN, type Told } from './truth.ts';
 
-/** `drill run SCENARIO`: exit 0 only if nothing was lost but what was said and accepted, and the verdicts were right. */
+/** `drill run SCENARIO`. Exits with 0 only if every loss was stated and accepted, and the verdicts were correct. */
 export const drillRunCommand: Command<App> = async (app, [name = ''], options) => {
   const scenario = findScenario(name);
   const seed = options.count('seed') ?? app.random.below(1_000_000);
   const request = { seed, keep: options.flag('keep'), ...parseRequest(scenario, options) };
-  // Said at once, and not as a drill that failed.
+  // Report a missing program immediately, rather than as a failed drill.
   if (isRestate(scenario)) await restateProgram();
   if (request.metaStore === 'etcd') await etcdProgram();
   const directory = options.text('report');
@@ -57,7 +57,10 @@ function parseRequest({ name, cluster }: AnyScenario, options: Options) {
   return { metaStore, ...(repository !== undefined && { repository }) };
 }
 
-/** What a drill left to read, in a directory named by its time: `20261125T225613123Z-lost-metastore-42`. */
+/**
+ * Saves the result and the report in a directory that is named after the drill's start time, such as
+ * `20261125T225613123Z-lost-metastore-42`.
+ */
 async function saveRecord(
   directory: string,
   { result, story, told }: Drilled & { readonly told: string },
@@ -147,8 +150,12 @@ export const drillListCommand: Command<App> = async (app) => {
 };
 
 /**
- * `drill shadow`: what a rebuild of this cluster would make now, without touching it. Exit 0: the same, proven;
- * 3: it would not be proven, or it moved; 4: something else than the MetaStore has.
+ * `drill shadow`: shows what a rebuild of this cluster would produce now, without changing the cluster. The exit code
+ * is:
+ *
+ *   - 0 if the rebuilt chains are proven and match the MetaStore.
+ *   - 3 if the rebuild would not be proven, or a chain changed during the check.
+ *   - 4 if the rebuilt chains differ from those in the MetaStore.
  */
 export const drillShadowCommand: Command<App> = async (app) => {
   const { cluster, config } = await app.connect();
@@ -168,11 +175,11 @@ const EXITS: Readonly<Record<ShadowResult['verdict'], ExitCode>> = {
 
 interface Drilled {
   readonly result: DrillResult;
-  /** Absent when the drill broke off. */
+  /** Undefined if the drill ended early. */
   readonly story: Story | undefined;
 }
 
-/** Runs a scenario on a cluster of its own. Whatever happens, nothing of it runs afterwards. */
+/** Runs a scenario on a temporary cluster, and stops all of the cluster's processes whatever the outcome. */
 async function runDrill(
   app: App,
   scenario: AnyScenario,
@@ -181,19 +188,19 @@ async function runDrill(
   const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-drill-'));
   const result: DrillResult = { ...nothingYet(app, scenario, request), dir: request.keep ? dir : null };
   let story: Story | undefined;
-  // Also when the user interrupts while a step is under way.
+  // Also clean up if the user interrupts the drill in the middle of a step.
   app.defer(() => stopEverything(app, dir, request.keep));
   try {
     const stage = createStage(app, { ...request, dir }, result.steps);
     const tell = (told: Told) => Object.assign(result, told);
     if (isRestate(scenario)) {
-      // Its drivers are of no use to other drills.
+      // Loaded on demand, because other drills do not need the Restate drivers.
       const { setRestate } = await import('./restate.ts');
       story = await play(scenario, await setRestate(stage, scenario), tell);
     } else story = await play(scenario, await setNative(stage, scenario), tell);
   } catch (error) {
     const last = result.steps.at(-1);
-    // An interrupt is no verdict on the recovery; a step that failed is, and is in the story.
+    // An interrupt says nothing about the recovery, so rethrow it. A failed step does, and goes into the result.
     if (app.signal.aborted || last === undefined || last.ok) throw error;
     result.problems.push(`"${last.step}" failed: ${last.detail}`);
     result.ok = false;
@@ -245,7 +252,7 @@ async function stopEverything(app: App, dir: string, keep: boolean): Promise<voi
   await rm(`${dir}.repository`, { recursive: true, force: true });
 }
 
-/** Tells and times the parts of a drill; each is added to `steps` as it ends. */
+/** Creates the stage, which reports and times each step of a drill and adds it to `steps` when it ends. */
 function createStage(app: App, request: DrillRequest, steps: DrillResult['steps']): DrillStage {
   return {
     app,
@@ -253,7 +260,7 @@ function createStage(app: App, request: DrillRequest, steps: DrillResult['steps'
     logId: logId('1'),
     below: seededNumbers(request.seed),
     step: async (title, run) => {
-      // Between steps, so that nothing is half started when everything is stopped.
+      // Abort only between steps, so that no process is half started when the cluster is stopped.
       app.signal.throwIfAborted();
       const startedAt = app.clock.now();
       const stage = app.reporter.stage(title);
@@ -274,7 +281,9 @@ function createStage(app: App, request: DrillRequest, steps: DrillResult['steps'
   };
 }
 
-/** Whole numbers in [0, bound) from a seed: what a drill varies is varied the same way again (mulberry32). */
+/**
+ * Returns a seeded generator (mulberry32) of integers in [0, bound), so that a drill's random choices are repeatable.
+ */
 function seededNumbers(seed: number): (bound: number) => number {
   let state = seed >>> 0;
   return (bound) => {

@@ -13,7 +13,7 @@ import { judge, type ReadBack } from './truth.ts';
 
 const FIRST_ENTRIES = 2_000;
 
-/** A native cluster, and a client that appends: every entry that it was acknowledged has to read back. */
+/** Sets up a native cluster and a client that appends to it. Every acknowledged entry is read back at the end. */
 export async function setNative(stage: DrillStage, scenario: Scenario): Promise<Setting<Scene>> {
   const scene = await startCluster(stage, scenario.cluster);
   return {
@@ -29,7 +29,7 @@ export async function setNative(stage: DrillStage, scenario: Scenario): Promise<
   };
 }
 
-/** Resolves when the client has had its first answers: the disaster comes in the middle of its work. */
+/** Starts the client and waits for its first acknowledgement, so that the disaster happens under load. */
 async function begin(scene: Scene, scenario: Scenario): Promise<Clients> {
   const { step, logId } = scene;
   const before = (await acknowledged(scene)).length;
@@ -54,7 +54,7 @@ async function begin(scene: Scene, scenario: Scenario): Promise<Clients> {
   };
 }
 
-/** Its repository lies beside it unless another was given. */
+/** Starts the cluster. If it needs a repository and none was given, it uses a directory next to the sandbox. */
 async function startCluster(stage: DrillStage, shape: ClusterShape): Promise<Scene> {
   const { app, request, step } = stage;
   const { servers, zones, durability, nodesetSize, minNodesetSize, minZones } = shape;
@@ -62,7 +62,7 @@ async function startCluster(stage: DrillStage, shape: ClusterShape): Promise<Sce
   const repository = request.repository ?? (isNeeded ? `file://${request.dir}.repository` : undefined);
   const snapshots = isNeeded ? shape.repository : repository === undefined ? 'off' : 'required';
   await step('start the cluster', async () => {
-    // Its own stages would run inside this one.
+    // Silence the reporter, because the stages of `upSandbox` would be nested inside this step.
     const status = await upSandbox(
       { ...app, reporter: silentReporter },
       {
@@ -85,7 +85,7 @@ async function startCluster(stage: DrillStage, shape: ClusterShape): Promise<Sce
 
 async function replace(scene: Scene, load: BackgroundLoad): Promise<void> {
   const { app, request, step } = scene;
-  // Its last append may take a while to fail. Its end is awaited later.
+  // Do not wait here, because the client's last append may take a while to fail. The load is awaited later.
   void load.stop();
   await step('start another cluster in its place', async () => {
     await replaceCluster({ ...app, reporter: silentReporter }, request.dir);
@@ -94,7 +94,10 @@ async function replace(scene: Scene, load: BackgroundLoad): Promise<void> {
   scene.access = await accessSandbox(app, request.dir);
 }
 
-/** When the first append after that moment was acknowledged: the client's own, or one that is tried now. */
+/**
+ * Returns the time of the first acknowledgement since `after`. If the background client gets none, a new client appends
+ * an entry.
+ */
 async function appendAgain(scene: Scene, load: BackgroundLoad, after: number) {
   if (load.isRunning()) {
     const at = await acknowledgement(scene, load, (all) => all.find((one) => (one.at ?? 0) >= after)?.at);
@@ -104,7 +107,7 @@ async function appendAgain(scene: Scene, load: BackgroundLoad, after: number) {
   return { value: scene.app.clock.now(), detail: 'acknowledged to a new client' };
 }
 
-/** The control plane works again: a new loglet, and an entry in it. */
+/** Checks that the control plane works again by creating a new loglet and appending to it. */
 async function extend(scene: Scene): Promise<void> {
   await scene.step('reconfigure and append', async () => {
     const { chain } = await openLog(scene.access.connection, scene.logId).reconfigure();
@@ -117,7 +120,7 @@ async function readBack(scene: Scene): Promise<ReadBack> {
   const { step, logId, access } = scene;
   return await step('read every acknowledged entry back', async () => {
     const entries = await acknowledged(scene);
-    // Without the cache: only what the MetaStore leads to counts.
+    // Bypass the chain cache, so that only entries that are reachable through the MetaStore count.
     const log = openLog(access.connection, logId, { cached: false });
     const { lost, checked } = await verifyAcked(log, logId, entries);
     const acked = entries.map(({ position, at }) => ({ position: BigInt(position), at: at ?? 0 }));
@@ -130,7 +133,10 @@ async function readBack(scene: Scene): Promise<ReadBack> {
 
 const POLL_MS = 20;
 
-/** Looks at what the client wrote down until it is as wanted; `undefined` when the client ended before. */
+/**
+ * Polls the client's recorded acknowledgements until `wanted` returns a value. Returns `undefined` if the client stops
+ * first.
+ */
 async function acknowledgement<T>(
   scene: Scene,
   load: BackgroundLoad,
@@ -146,15 +152,15 @@ async function acknowledgement<T>(
 }
 
 interface BackgroundLoad {
-  /** Ends it after the append under way, and tells what it did. */
+  /** Stops the client after its current append, and returns its summary. */
   stop(): Promise<LoadSummary>;
   isRunning(): boolean;
 }
 
-/** At full speed a client takes the processor from the recovery that is timed. */
+/** The pause between appends. At full speed, the client would take CPU time from the recovery that is being timed. */
 const PACE_MS = 50;
 
-/** A client that appends all through the disaster, and knows nothing of it. */
+/** Starts a client that appends throughout the disaster and knows nothing about it. */
 function startLoad(scene: Scene, { clients }: Scenario): BackgroundLoad {
   const ending = new AbortController();
   const log = openLog(scene.access.connection, scene.logId, {
@@ -162,12 +168,12 @@ function startLoad(scene: Scene, { clients }: Scenario): BackgroundLoad {
   });
   const running = runLoad({ ...loadOptions(scene), log, pauseMs: PACE_MS, signal: ending.signal });
   let isRunning = true;
-  // Its failure is told by `stop`; until then it must not be an unhandled one.
+  // `stop` reports a failure of the load. Until then, the failure must not become an unhandled rejection.
   const ended = () => {
     isRunning = false;
   };
   running.then(ended, ended);
-  // Also when the drill is interrupted: an append under way would go on while its cluster is taken down.
+  // Also stop if the drill is interrupted. Otherwise an append would continue while the cluster is shut down.
   scene.app.signal.addEventListener('abort', () => ending.abort(), { once: true });
   return {
     stop: () => {
@@ -191,7 +197,7 @@ export function loadOptions({ app, access, logId }: Scene) {
   };
 }
 
-/** What was acknowledged so far, in the order of the acknowledgements. */
+/** Returns the entries that were acknowledged so far, in the order of their acknowledgement. */
 async function acknowledged({ access, logId }: Scene): Promise<readonly AckedEntry[]> {
   const file = paths.acked(access.sandbox.dir);
   return parseAcked(await readFile(file, 'utf8'), file).get(logId) ?? [];

@@ -7,30 +7,33 @@ import type { DrillResult } from './result.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';
 import { longestSilence, type Oracle, PROVEN, statedLoss, type Told, toVerdict, worst } from './truth.ts';
 
-/** A cluster on the stage, with all that differs between engines. */
+/** A running cluster, and the parts of a drill that differ between engines. */
 export interface Setting<S extends DrillStage> {
   readonly scene: S;
-  /** A past: several segments, so that there is something to lose. */
+  /** Gives the logs a history of several segments, so that there is something to lose. */
   grow(operator: Operator): Promise<void>;
-  /** Resolves when the clients are as the disaster is to find them. */
+  /** Resolves when the clients are in the state that they should be in when the disaster happens. */
   begin(): Promise<Clients>;
 }
 
-/** They know nothing of the drill. */
+/** The clients of the cluster. They know nothing about the drill. */
 export interface Clients {
-  /** The disaster has been made. */
+  /** Called right after the disaster. */
   goOn(): Promise<void>;
-  /** Does what the results of the recovery tell the operator to do afterwards. */
+  /** Performs the follow-up actions that the results of the recovery ask of the operator. */
   followUp?(results: readonly object[]): Promise<void>;
-  /** When one of them was first acknowledged from that moment on. */
+  /** Returns the time of the first acknowledgement that any client received since `at`. */
   answeredSince(at: number): Promise<number>;
-  /** Ends their work, and looks what is left of it. `isBack`: then the control plane has to work, too. */
+  /**
+   * Stops the clients and checks which of their writes survived. If `isBack` is true, it also checks that the control
+   * plane works.
+   */
   end(operator: Operator, isBack: boolean, recovery: Recovery): Promise<Oracle>;
 }
 
 export interface Recovery {
   readonly applied: readonly AnyPlan[];
-  /** After the disaster, and before the playbook began. */
+  /** A time after the disaster and before the playbook began. */
   readonly detectedAt: number;
 }
 
@@ -41,8 +44,9 @@ export interface Story {
 }
 
 /**
- * A past, a disaster under load, then the playbook alone: nothing of what is known here about the disaster is given to the
- * recovery. At the end its words are held against the truth. `tell` is given each part of the result as it is known.
+ * Runs a scenario: builds up a history, causes the disaster under load, and runs the playbook. The recovery gets none
+ * of the drill's knowledge of the disaster. At the end, the claims of the recovery are compared with what really
+ * happened. `tell` receives each part of the result as soon as it is known.
  */
 export async function play<S extends DrillStage>(
   scenario: ScenarioOn<S>,
@@ -62,7 +66,7 @@ export async function play<S extends DrillStage>(
   const disasterAt = clock.now();
   await act('the disaster', scenario.disaster);
   await clients.goOn();
-  // Who comes now knows only what stands there now: it may be another cluster.
+  // Use a new operator that knows only the current state, because the cluster may have been replaced.
   operator = await findOperator(scene, id);
   await scene.step('assess', async () => {
     const { findings } = await detect(scene, operator);
@@ -84,7 +88,7 @@ export async function play<S extends DrillStage>(
   const { findings } = await operator.runner.observe();
   const outage = { from: disasterAt, to: appendedAt ?? clock.now() };
   tell({ unknownEntries: oracle.unknown, outageMs: isBack ? longestSilence(oracle.ackedAt, outage) : null });
-  // No plan says so: nothing may be applied then.
+  // A contradiction shows only in the findings, because no plan may be applied when there is one.
   const isContradiction = findings.some(({ code }) => code === 'FORK' || code === 'CONTRADICTION');
   const verdicts = [...applied.map(toVerdict), ...(isContradiction ? ['contradiction' as const] : [])];
   const verdict = worst(verdicts) ?? 'proven';
@@ -118,14 +122,14 @@ function timesOf(times: Times): Pick<DrillResult, 'phases' | 'rtoMs'> {
 }
 
 interface PlaybookTimes {
-  /** The first plan lay there to be read. */
+  /** When the first plan was ready for review. */
   readonly plannedAt?: number;
-  /** The last step was done that brings the log back; what makes it whole again comes after. */
+  /** When the last step that makes the log available again finished. Steps that restore redundancy come later. */
   readonly recoveredAt?: number;
   readonly completedAt?: number;
 }
 
-/** From the journal of the playbook's run: it says of everything when it was done. */
+/** Reads the times from the journal of the playbook run, in which every record has a timestamp. */
 function playbookTimes(records: readonly JournalRecord[], playbook: Playbook): PlaybookTimes {
   const recovering = new Set(
     playbook.steps.filter((step) => step.phase !== 'reconstitution').map((step) => step.id),

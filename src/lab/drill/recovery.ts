@@ -31,7 +31,7 @@ export async function findOperator(stage: DrillStage, id: string): Promise<Opera
   return { app, runner, results, playbook, playbooks: known.map((one) => one.playbook) };
 }
 
-/** One command of the tool, planned and applied as an operator would; part of what went before a disaster. */
+/** Plans and applies one command as an operator would. Scenarios use it to set up the history before a disaster. */
 export async function operate({ runner }: Operator, ...command: string[]): Promise<void> {
   const { file } = await runner.plan(command);
   await runner.apply(file, async () => true);
@@ -40,7 +40,7 @@ export async function operate({ runner }: Operator, ...command: string[]): Promi
 const POLL_MS = 200;
 const DETECT_MS = 120_000;
 
-/** Looks until the disaster shows, and the playbook says that it is for it. */
+/** Repeats the assessment until it shows the disaster, that is, until the playbook's conditions are met. */
 export async function detect({ app }: DrillStage, { runner, playbook }: Operator): Promise<Assessment> {
   const deadline = app.clock.now() + DETECT_MS;
   for (;;) {
@@ -62,7 +62,7 @@ export interface Recovered {
   readonly applied: readonly AnyPlan[];
 }
 
-/** Runs the playbook unattended. What it waits for is done by whoever made the disaster. */
+/** Runs the playbook unattended. When the playbook waits for a manual action, the scenario's `byHand` performs it. */
 export async function recover<S extends DrillStage>(
   scene: S,
   scenario: ScenarioOn<S>,
@@ -72,7 +72,7 @@ export async function recover<S extends DrillStage>(
   const runner: Runner = {
     ...operator.runner,
     say: () => {},
-    // Files that a playbook asks for lie with the cluster, not where the drill was started.
+    // Look for the playbook's files in the cluster's directory, not in the working directory.
     findFile: (name) => operator.runner.findFile(join(scene.request.dir, name)),
     pause: () =>
       operator.runner.anew(async () => {
@@ -100,7 +100,7 @@ async function answersFor<S>(scene: S, { answers = {}, playbook }: ScenarioOn<S>
   return { schemaVersion: 1, playbook, answers: Object.fromEntries(copied) };
 }
 
-/** What was applied before the playbook began was part of the preparations. */
+/** Returns the plans that were applied since the playbook began. Earlier plans belong to the preparation. */
 async function appliedSince(app: App, since: number): Promise<AnyPlan[]> {
   const store = app.runs(await app.anyConfig());
   const applied: AnyPlan[] = [];

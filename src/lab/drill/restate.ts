@@ -45,7 +45,7 @@ export async function setRestate(
       await step('payments with reconfigurations', async () => {
         callers.start();
         await callers.more(FIRST_PAYMENTS + scene.below(FIRST_PAYMENTS));
-        // Older than the last segments.
+        // Back up before the reconfiguration, so that the backup lacks the last segments.
         if (scenario.cluster.backup === 'stale') await operator.runner.run(['backup']);
         const version = await reconfigureAll(scene, operator);
         await callers.more(FIRST_PAYMENTS);
@@ -129,7 +129,7 @@ function createClients(
   };
 }
 
-/** Every log gets a new segment. Answers the version of the chains then. */
+/** Gives every log a new segment, and returns the resulting version of the chains. */
 async function reconfigureAll(scene: RestateScene, operator: Operator): Promise<number> {
   const { logs } = await readChains(scene.cluster);
   for (const id of logs.keys()) await again(scene, () => operate(operator, 'reconfigure', String(id)));
@@ -139,7 +139,7 @@ async function reconfigureAll(scene: RestateScene, operator: Operator): Promise<
 const TRIES = 120;
 const PAUSE_MS = 500;
 
-/** Nodes take a while to hear of a new configuration, and change it themselves, too: then it is tried again. */
+/** Retries `act`. Nodes take a while to learn of a new configuration, and they also change it themselves. */
 export async function again<T>({ app }: DrillStage, act: () => Promise<T>): Promise<T> {
   for (let left = TRIES - 1; ; left -= 1) {
     try {
@@ -155,7 +155,9 @@ const NODES = 3;
 /** Not a power of two, because those hide rounding errors in the partitions' key ranges. */
 const PARTITIONS = 3;
 
-/** A node listens before it answers; people look later than that. */
+/**
+ * Waits until every node responds. A node listens before it can respond, and a real operator would not look that early.
+ */
 async function allAnswer(cluster: RestateCluster, { clock, signal }: App): Promise<void> {
   const listSilent = async () => (await cluster.observe()).filter(({ answer }) => answer.kind !== 'answered');
   const silent = await pollUntil(
@@ -217,7 +219,7 @@ async function startRestate(
   };
 }
 
-/** How long callers wait for a cluster that is said to be whole. */
+/** How long to wait for acknowledgements from a cluster that is supposed to be healthy. */
 const CALLING = { forMs: 120_000, everyMs: 20 };
 
 /** Clients that make payments throughout a drill and know nothing about it. */
@@ -230,7 +232,7 @@ class Callers {
     const { bank, app } = scene;
     this.#scene = scene;
     this.load = new CallLoad({ call: () => bank.pay(), isPaced: true, clock: app.clock });
-    // Also when the drill is interrupted: calls under way would go on while their cluster is taken down.
+    // Also stop if the drill is interrupted. Otherwise calls would continue while the cluster is shut down.
     app.signal.addEventListener('abort', () => this.#running?.ending.abort(), { once: true });
     // A step that fails leaves the callers running, and they would keep the process alive.
     app.defer(async () => this.#running?.ending.abort());
@@ -242,7 +244,7 @@ class Callers {
     this.#running = { ending, ended: this.load.run(ending.signal) };
   }
 
-  /** Ends the calls, each with its answer. */
+  /** Stops making calls, and waits for those in flight to finish. */
   async stop(): Promise<void> {
     this.#running?.ending.abort();
     await this.#running?.ended;
@@ -254,7 +256,7 @@ class Callers {
     await this.#until(`${calls} more calls`, () => this.load.acknowledged >= wanted || undefined);
   }
 
-  /** When the first payment after that moment was acknowledged. */
+  /** Returns the time of the first payment acknowledgement since `at`. */
   firstSince(at: number): Promise<number> {
     return this.#until('a call', () => this.load.acknowledgedAt.find((time) => time >= at));
   }

@@ -9,7 +9,7 @@ export const drillListSchema = z.object({
       about: z.string(),
       playbook: z.string(),
       metaStores: z.array(z.enum(['file', 'etcd', 'builtin'])),
-      /** A program that it needs and that is not here. */
+      /** A program that the scenario needs and that is not installed. */
       missing: z.string().nullable(),
     }),
   ),
@@ -17,55 +17,61 @@ export const drillListSchema = z.object({
 
 const phase = z.number().nullable();
 
-/** When a recovery came how far, in milliseconds after the disaster; `null` where it never did, or had not to. */
+/**
+ * When the recovery reached each phase, in milliseconds after the disaster. `null` if a phase was not reached or not
+ * needed.
+ */
 const drillPhasesSchema = z.object({
-  /** `assess` showed it, and the playbook fitted. */
+  /** `assess` showed the disaster, and the playbook's conditions were met. */
   detectedMs: phase,
-  /** The first plan lay there to be read. */
+  /** The first plan was ready for review. */
   plannedMs: phase,
-  /** The last command was done that brings the log back. */
+  /** The last command that makes the log available again finished. */
   recoveredMs: phase,
-  /** The first append was acknowledged after that: the RTO. */
+  /** The first append after the recovery was acknowledged. This is the RTO. */
   appendedMs: phase,
-  /** The playbook was through: copies whole, everything read back. */
+  /** The playbook finished: all copies were restored and everything was read back. */
   completedMs: phase,
 });
 
-/** One run of a scenario. `null` where the drill did not come so far. */
+/** The result of one run of a scenario. A field is `null` if the drill did not get that far. */
 export const drillResultSchema = z.object({
   scenario: z.string(),
   title: z.string(),
   playbook: z.string(),
   seed: z.number(),
   startedAt: z.number(),
-  /** Of this program. */
+  /** The version of vlog-dr. */
   software: z.string(),
   metaStore: z.enum(['file', 'etcd', 'builtin']),
-  /** What the recovery said of the data: `proven`, `unproven`, `contradiction`, or `not reached`. */
+  /** The recovery's verdict on the data: `proven`, `unproven`, `contradiction`, or `not reached`. */
   verdict: z.string(),
-  /** What it has to say of this disaster. */
+  /** The correct verdict for this disaster. */
   expected: z.string(),
   ended: z.enum(['done', 'stopped by decision']).nullable(),
   /** From the disaster to the first acknowledged append after the recovery. */
   rtoMs: z.number().nullable(),
   phases: drillPhasesSchema,
-  /** The longest time in which a client that appended all along got no acknowledgement. */
+  /** The longest time without an acknowledgement for a client that appended throughout the drill. */
   outageMs: z.number().nullable(),
-  /** Acknowledged entries that do not read back. */
+  /** The number of acknowledged entries that cannot be read back. */
   rpoEntries: z.number().nullable(),
-  /** How long before the disaster the oldest of them had been acknowledged; `null` where nobody can tell which they are. */
+  /**
+   * How long before the disaster the oldest lost entry was acknowledged. `null` if the lost entries cannot be
+   * identified.
+   */
   rpoSeconds: z.number().nullable(),
   ackedEntries: z.number().nullable(),
   lostEntries: z.number().nullable(),
-  /** Where they were. */
+  /** The positions of the lost entries. */
   lost: z.array(z.object({ from: positionSchema, to: positionSchema })),
-  /** What the plans said might be lost before they were applied. */
+  /** The positions that the plans, before they were applied, said might be lost. */
   statedLoss: z.array(z.object({ from: positionSchema, to: positionSchema.exactOptional() })),
-  /** Appends whose outcome their client never learnt; neither promised nor lost. */
+  /** The number of appends whose outcome the client never learned. They count as neither acknowledged nor lost. */
   unknownEntries: z.number().nullable(),
   /** Restate only: how many invocations the recovery listed as stuck and the drill then killed. */
   killedInvocations: z.number().exactOptional(),
-  /** The run of the playbook. */
+  /** The id of the playbook run. */
   runId: z.string().nullable(),
   steps: z.array(
     z.object({
@@ -76,14 +82,14 @@ export const drillResultSchema = z.object({
       detail: z.string(),
     }),
   ),
-  /** Why it did not hold: whole sentences. */
+  /** The reasons why the drill failed, as full sentences. */
   problems: z.array(z.string()),
-  /** Nothing acknowledged is gone beyond what was said and accepted, and the verdict was right. */
+  /** True if every loss of an acknowledged entry was stated and accepted, and the verdict was correct. */
   ok: z.boolean(),
-  /** Kept for a look when `--keep` was given. */
+  /** The cluster's directory, if `--keep` retained it for inspection. */
   dir: z.string().nullable(),
 });
 export type DrillResult = z.output<typeof drillResultSchema>;
 
-/** `drill run`, and where the record of it was written. */
+/** The result of `drill run`. `record` is the directory in which the report was saved. */
 export const drillRunSchema = drillResultSchema.extend({ record: z.string().exactOptional() });

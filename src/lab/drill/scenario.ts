@@ -9,7 +9,7 @@ import type { Bank } from '../sandbox/restate/bank/client.ts';
 import type { Volumes } from '../sandbox/restate/lostDisks.ts';
 import type { Expected } from './truth.ts';
 
-/** Where the chains are: `builtin` is a store inside the engine's own nodes. */
+/** The kind of store that holds the chains. `builtin` is a store inside the engine's own nodes. */
 export type DrillStore = 'file' | 'etcd' | 'builtin';
 
 export interface DrillRequest {
@@ -19,20 +19,20 @@ export interface DrillRequest {
   readonly repository?: string;
 }
 
-/** What a scenario is told by and tells to whoever runs it. */
+/** The context of a scenario: its inputs, and the means to report its progress. */
 export interface DrillStage {
   readonly app: App;
   readonly request: DrillRequest;
   readonly logId: LogId;
-  /** A whole number in [0, bound), from the seed. */
+  /** Returns a random integer in [0, bound), derived from the seed. */
   readonly below: (bound: number) => number;
-  /** One part of the story. Timed; its detail is what a reader of the summary learns. */
+  /** Runs and times one step of the drill. The step's `detail` appears in the summary. */
   step<T>(title: string, run: () => Promise<{ readonly value: T; readonly detail: string }>): Promise<T>;
 }
 
-/** A stage with its cluster on it. */
+/** A stage with a running native cluster. */
 export interface Scene extends DrillStage {
-  /** Another one once the cluster was replaced. */
+  /** Reassigned when the cluster is replaced. */
   access: SandboxAccess & { readonly connection: Connection };
 }
 
@@ -43,13 +43,13 @@ export interface ClusterShape {
   readonly nodesetSize: number;
   readonly minNodesetSize: number;
   readonly minZones: number;
-  /** MetaStores that the disaster can be made on; the first one unless another is asked for. */
+  /** The kinds of MetaStore that the scenario supports. The first is the default. */
   readonly metaStores: readonly ['file' | 'etcd', ...('file' | 'etcd')[]];
-  /** Whether chain versions are backed up, in the path of every reconfiguration or beside it. */
+  /** Whether chain versions are backed up, and if so, whether each reconfiguration depends on its backup. */
   readonly repository: 'required' | 'best-effort' | 'only if given';
 }
 
-/** An operator who is not there: the same commands, the same engine, and answers given beforehand. */
+/** A simulated operator. It uses the same commands and playbook engine as a real one, with answers given in advance. */
 export interface Operator {
   readonly app: App;
   readonly runner: CliRunner;
@@ -61,47 +61,49 @@ export interface Operator {
 
 export type Answers = Readonly<Record<string, string | readonly string[]>>;
 
-/** What is played on any cluster; `S` is the stage with its cluster on it. */
+/** The parts of a scenario that are common to all kinds of cluster. `S` is the stage with its running cluster. */
 export interface ScenarioOn<S> {
   readonly name: string;
   readonly title: string;
   readonly about: string;
   readonly playbook: string;
-  /** What happened before the disaster and is no part of it: an earlier recovery, an old copy. */
+  /** Sets up the history that precedes the disaster, such as an earlier recovery or an old copy of the MetaStore. */
   prepare?(scene: S, operator: Operator): Promise<string>;
-  /** Makes it, on the real processes; answers what was done. */
+  /** Causes the disaster on the real processes, and returns a description of it. */
   disaster(scene: S, operator: Operator): Promise<string>;
-  /** What a person at the prompt would have answered, by the steps of the playbook. */
+  /** The answers that an operator would give at the prompts, keyed by playbook step. */
   readonly answers?: Answers | ((scene: S) => Promise<Answers>);
-  /** What people do elsewhere when the playbook waits for it; asked each time that it waits. */
+  /** Performs the manual action that the playbook waits for. It is called each time the playbook waits. */
   byHand?(scene: S): Promise<void>;
-  /** What else must be so at the end: throws where it is not, answers what was shown. */
+  /**
+   * Makes additional checks at the end. Throws if one fails, and otherwise returns a description of what was verified.
+   */
   afterwards?(scene: S, operator: Operator): Promise<string>;
-  /** `PROVEN` unless it is said. */
+  /** Defaults to `PROVEN`. */
   readonly expect?: Expected;
 }
 
 export interface Scenario extends ScenarioOn<Scene> {
   readonly cluster: ClusterShape;
   /**
-   * The client that appends all along does not reconfigure by itself, as clients do: it would complete what a dead one left
-   * before anybody looked, and there were nothing to lead out of.
+   * Prevents the background client from reconfiguring the log, as clients normally do. Otherwise it would finish a
+   * crashed client's work before the assessment, and the playbook would have nothing to recover from.
    */
   readonly clients?: 'only wait';
-  /** A new, empty cluster is put in the place of the lost one. Clients of the old one end. */
+  /** A new, empty cluster replaces the lost one, and the clients of the old cluster are stopped. */
   readonly isReplaced?: true;
 }
 
-/** A stage with three Restate nodes and the bank on it. */
+/** A stage with three running Restate nodes and the bank application. */
 export interface RestateScene extends DrillStage {
   readonly cluster: RestateCluster;
   readonly bank: Bank;
   readonly nodes: readonly string[];
-  /** One for each partition. */
+  /** One log for each partition. */
   readonly logs: readonly string[];
   kill(...ids: string[]): Promise<void>;
   start(...ids: string[]): Promise<void>;
-  /** Empties the store; the first `keep` members go on. Answers whose data is gone. */
+  /** Empties the metadata store, except for its first `keep` members. Returns the members whose data was deleted. */
   loseMetadata(options: { readonly stayDown: boolean; readonly keep: number }): Promise<readonly string[]>;
   readonly volumes: Volumes;
 }
@@ -113,7 +115,10 @@ export interface RestateScenario extends ScenarioOn<RestateScene> {
     /** Whether there is a backup of the registers from before the last reconfigurations. */
     readonly backup: 'stale' | 'none';
   };
-  /** `pause`: at the moment of the disaster every record is applied wherever it can be, and calls begin again after it. */
+  /**
+   * With `pause`, calls stop before the disaster, so that every record is applied wherever it can be. They resume after
+   * the disaster.
+   */
   readonly callers: 'call on' | 'pause';
   /** The disaster can leave invocations that never finish. The drill kills those that the recovery lists. */
   readonly mayStrandInvocations?: true;
@@ -125,7 +130,7 @@ export function isRestate(scenario: AnyScenario): scenario is RestateScenario {
   return 'engine' in scenario;
 }
 
-/** Five servers, three of them in each loglet, all of which have every entry. */
+/** Five servers. Each loglet uses three of them, and all three store every entry. */
 export const USUAL_CLUSTER: ClusterShape = {
   servers: 5,
   zones: 1,

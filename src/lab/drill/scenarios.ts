@@ -35,7 +35,7 @@ import {
   unsealableWait,
 } from './scenarios/servers.ts';
 
-/** At least one for each playbook that comes with the program. */
+/** There is at least one scenario for each built-in playbook. */
 export const SCENARIOS: readonly AnyScenario[] = [
   ...[lostMetaStore, lostMetaStoreBackup, lostMajority, staleMetaStore, splitBrain],
   ...[unsealableWait, unsealableLoss, lostSegment, lostSegmentReturns, lostZone, stuckLog],
@@ -50,7 +50,7 @@ export function findScenario(name: string): AnyScenario {
   throw usageError(`There is no scenario ${name}; there are ${SCENARIOS.map((one) => one.name).join(', ')}.`);
 }
 
-/** The program without which a scenario cannot be played here. */
+/** Returns the name of a program that the scenario needs and that is not installed, or `null`. */
 export async function missingFor(scenario: AnyScenario): Promise<string | null> {
   if (isRestate(scenario) && (await isMissing(restateProgram))) return 'restate-server';
   return scenario.cluster.metaStores[0] === 'etcd' && (await isMissing(etcdProgram)) ? 'etcd' : null;

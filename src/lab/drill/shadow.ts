@@ -12,9 +12,9 @@ import { planRebuild } from '../../verbs/rebuild-metastore/native/apply.ts';
 import type { LogPlan, RebuildPlan } from '../../verbs/rebuild-metastore/native/schema.ts';
 
 /**
- * As if the MetaStore were lost at this moment, with no backup: the chains are rebuilt from the LogServers alone into
- * a MetaStore that is thrown away, and held against the living one. Nothing that lives is written to: no fence, no
- * claim, no seal. So a chain may move while it is looked at; then it is looked at once more.
+ * Simulates losing the MetaStore now, with no backup. It rebuilds the chains from the LogServers alone into a temporary
+ * MetaStore, and compares them with the live one. It writes nothing to the live cluster: no fence, claim or seal. A
+ * chain can therefore change during the check, in which case the check is repeated once.
  */
 export async function shadow(cluster: Cluster, throwAway: () => Promise<MetaStore>): Promise<ShadowResult> {
   const first = await compareWithLive(cluster, await throwAway());
@@ -31,7 +31,7 @@ async function compareWithLive(cluster: Cluster, into: MetaStore): Promise<Shado
   const observeAt = clock.now();
   const observation = await observe(withoutCache, { useRepository: false }, into);
   const planAt = clock.now();
-  // Without consents, the plan shows what a rebuild is worth on the evidence alone.
+  // Give no consents, so that the plan shows what the evidence alone can prove.
   const plan = planRebuild({
     observation,
     clusterName: cluster.name,
@@ -91,15 +91,15 @@ async function readAllRegisters(metaStore: MetaStore): Promise<Map<LogId, Chain>
 
 interface Compared {
   readonly logId: LogId;
-  /** Production's register, before and after the look; `undefined` where it has none. */
+  /** The live register before and after the observation, or `undefined` if there is none. */
   readonly before: Chain | undefined;
   readonly after: Chain | undefined;
   readonly plan: LogPlan | undefined;
-  /** As it came back from the throw-away MetaStore. */
+  /** The chain as it was read back from the temporary MetaStore. */
   readonly rebuilt: Chain | undefined;
 }
 
-/** One log as it would be rebuilt, held against the register. */
+/** Compares the rebuilt chain of one log with its live register. */
 function compareLog({ logId, before, after, plan, rebuilt }: Compared): ShadowLog {
   const register = after ?? before;
   const { same, differences } = findDifferences(register, rebuilt);
@@ -127,7 +127,7 @@ function findDifferences(register: Chain | undefined, rebuilt: Chain | undefined
   const differences = register.segments.flatMap((segment) => {
     const found = byIndex.get(segment.index);
     byIndex.delete(segment.index);
-    // Below the trim point nothing has to be found again.
+    // A segment below the trim point does not have to be rebuilt.
     const isTrimmed = segment.end !== undefined && segment.end <= register.trimPoint;
     if (found === undefined && isTrimmed) return [];
     return found === undefined
@@ -153,20 +153,20 @@ function endText({ end }: Segment): string {
   return end === undefined ? 'on' : `to ${end}`;
 }
 
-/** Result of `drill shadow`: what a rebuild would make now, held against what production has. */
+/** The result of `drill shadow`: how the chains that a rebuild would produce now compare with the live ones. */
 export const shadowResultSchema = z.object({
   ok: z.boolean(),
   cluster: z.object({ id: z.string(), name: z.string() }),
-  /** `same`: every log would come back as it is, proven. Of the log that came off worst. */
+  /** The worst verdict of any log. `same` means that every chain would be rebuilt unchanged and proven. */
   verdict: z.enum(['same', 'moved', 'not proven', 'differs']),
-  /** A shadow never raises a fence, so that its evidence may move while it is looked at. */
+  /** A shadow drill never raises a fence, so the evidence may change while it is collected. */
   fenced: z.literal(false),
   durationMs: z.number(),
   phases: z.object({
-    /** Until every server had answered, or its time was over. */
+    /** The time until every server had responded or timed out. */
     observeMs: z.number(),
     planMs: z.number(),
-    /** Into a MetaStore that is thrown away, and read back. */
+    /** The time to write the chains to the temporary MetaStore and read them back. */
     restoreMs: z.number(),
     compareMs: z.number(),
   }),
@@ -174,13 +174,13 @@ export const shadowResultSchema = z.object({
   logs: z.array(
     z.object({
       logId: logIdSchema,
-      /** `moved`: production changed meanwhile, twice in a row. */
+      /** `moved` means that the live chain changed during the check, in both attempts. */
       verdict: z.enum(['same', 'moved', 'not proven', 'differs']),
       rebuild: z.enum(['proven', 'unproven', 'contradiction', 'not found']),
-      /** Of the register; `null` when it has none. */
+      /** The version of the register, or `null` if the log has no register. */
       version: z.number().nullable(),
       segments: z.number(),
-      /** Segments that are the same in both. */
+      /** The number of segments that are the same in the live and the rebuilt chain. */
       same: z.number(),
       differences: z.array(z.string()),
       /** Why a rebuild would not be proven. */
@@ -205,7 +205,7 @@ const NEXT: Readonly<Record<ShadowResult['verdict'], string>> = {
   differs: '`vlog-dr assess`',
 };
 
-/** What a rebuild would be worth now. */
+/** Formats the result of `drill shadow` for the terminal. */
 export function shadowText(result: ShadowResult): string {
   const { cluster, verdict, servers, phases, durationMs, logs } = result;
   const silent = servers.silent.length === 0 ? '' : `; silent: ${names(servers.silent)}`;

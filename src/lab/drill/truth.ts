@@ -6,17 +6,17 @@ import { isLossAccepted } from '../../plans/consent.ts';
 import type { AnyPlan } from '../../verbs/runs/savedPlans.ts';
 import type { DrillResult } from './result.ts';
 
-/** What the plans of a recovery said of the data; `proven` where nothing had to be accepted. */
+/** What the plans of a recovery claimed about the data. It is `proven` if no risk had to be accepted. */
 export type Verdict = 'proven' | 'unproven' | 'contradiction';
 
-/** From the worst on: a drill is only as good as its worst plan. */
+/** Ordered from worst to best. The verdict of a drill is that of its worst plan. */
 const WORST_FIRST = ['contradiction', 'unproven', 'proven'] as const;
 
 export function worst(verdicts: readonly Verdict[]): Verdict | undefined {
   return WORST_FIRST.find((verdict) => verdicts.includes(verdict));
 }
 
-/** What an applied plan claimed. */
+/** Returns the verdict that an applied plan claimed. */
 export function toVerdict(plan: AnyPlan): Verdict {
   switch (plan.kind) {
     case 'rebuild-metastore':
@@ -46,7 +46,7 @@ export function toVerdict(plan: AnyPlan): Verdict {
   }
 }
 
-/** Where an applied plan said that acknowledged entries of this log are, or may be, lost. */
+/** Returns the ranges of this log in which, according to the plan, acknowledged entries are or may be lost. */
 export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
   switch (plan.kind) {
     case 'rebuild-metastore':
@@ -86,12 +86,12 @@ export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
   }
 }
 
-/** Neighbours together. */
+/** Merges adjacent positions into ranges. */
 export function toRanges(positions: readonly Position[]): Span[] {
   return union(positions.map(spanAt));
 }
 
-/** The longest time without an acknowledgement that touches [from, to]. */
+/** Returns the longest interval without an acknowledgement that overlaps [from, to]. */
 export function longestSilence(
   ackedAt: readonly number[],
   { from, to }: { readonly from: number; readonly to: number },
@@ -105,38 +105,41 @@ export function longestSilence(
   return longest;
 }
 
-/** The part of a result that a drill adds as it learns it: one that breaks off has told what it knew. */
+/**
+ * A partial result. A drill adds each part as soon as it is known, so a drill that ends early still reports what it
+ * learned.
+ */
 export type Told = Partial<Omit<DrillResult, 'steps'>>;
 
-/** What is so, known to whoever made the disaster. */
+/** The correct outcome, which the scenario knows because it caused the disaster. */
 export interface Expected {
   readonly verdict: Verdict;
-  /** `as stated`: entries may be gone, none of them beyond what the plans said before they were applied. */
+  /** `as stated` allows entries to be lost, but only those that the plans listed before they were applied. */
   readonly loss: 'none' | 'as stated';
 }
 
 export const PROVEN: Expected = { verdict: 'proven', loss: 'none' };
 
-/** What the recovery said, and what it had to say. */
+/** What the recovery claimed, and what it should have claimed. */
 export interface Claims {
   readonly expect: Expected;
   readonly verdict: Verdict;
   readonly ended: string;
-  /** Where its plans said that acknowledged entries are, or may be, lost. */
+  /** The ranges in which, according to the plans, acknowledged entries are or may be lost. */
   readonly stated: readonly Interval[];
   readonly disasterAt: number;
 }
 
-/** What clients were told, and what was then found of it. */
+/** What was acknowledged to the clients, and how much of it survived. */
 export interface Oracle {
   readonly logs: readonly LogId[];
   readonly ackedAt: readonly number[];
-  /** Appends whose outcome their client never learnt. */
+  /** The number of appends whose outcome the client never learned. */
   readonly unknown: number;
   judge(words: Claims): Told;
 }
 
-/** Whole sentences: what was wrong of these words, whatever the clients did. */
+/** Describes each incorrect claim in a full sentence. These checks apply to every kind of client. */
 export function findWrongClaims(
   { expect, verdict, ended }: Claims,
   { lost, what }: { readonly lost: number; readonly what: string },
@@ -150,13 +153,13 @@ export function findWrongClaims(
   ];
 }
 
-/** In the order of the acknowledgements. */
+/** The result of reading the acknowledged entries back, in the order of their acknowledgement. */
 export interface ReadBack {
   readonly lost: readonly Position[];
   readonly acked: readonly { readonly position: Position; readonly at: number }[];
 }
 
-/** The recovery's words held against the entries that then were read back. Pure. */
+/** Compares the recovery's claims with the entries that were read back. This function is pure. */
 export function judge(words: Claims, { lost, acked }: ReadBack): Told {
   const { stated, disasterAt } = words;
   const unstated = lost.filter((position) => !isWithin(stated, position));

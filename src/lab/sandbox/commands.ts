@@ -54,12 +54,12 @@ export const down: Command<App> = async (app, _, options) => {
   return told(app, await stopSandbox(sandbox, { clock: app.clock, deleteData: options.flag('delete') }));
 };
 
-/** Members by their ids, and all LogServers of a zone. */
+/** Returns the members that were named by id, plus all LogServers of the zone in `--zone`. */
 function membersIn(sandbox: Sandbox, ids: readonly string[], options: Options): readonly string[] {
   const zone = options.text('zone');
   if (zone === undefined && ids.length === 0)
     throw usageError('Which members? Give their ids, or `--zone ZONE`.');
-  // Nobody starts one twice that was named twice.
+  // Remove duplicates, so that a member that was named twice is not started twice.
   return [...new Set([...ids, ...(zone === undefined ? [] : serversOfZone(sandbox, zone))])];
 }
 
@@ -136,7 +136,7 @@ export const copy: Command<App> = async (app, _, options) => {
   return EXIT.done;
 };
 
-/** `sandbox lose-metastore`: emptied, or as old as the copy of it is. */
+/** `sandbox lose-metastore`: empties the MetaStore, or reverts it to its saved copy. */
 export const lose: Command<App> = async (app, _, options) => {
   const dir = options.required('dir');
   if (options.flag('restoreCopy')) return restored(app, await accessSandbox(app, dir));
@@ -177,7 +177,7 @@ export const sandboxUpCommand: Command<App> = async (app, _, options) => {
   return EXIT.done;
 };
 
-/** All that shapes a sandbox. */
+/** The options that determine the shape of a sandbox. */
 const SHAPE = [
   ...['driver', 'servers', 'zones', 'logs', 'durability', 'nodesetSize', 'minNodesetSize'],
   ...['metastore', 'metadataNodes', 'repo', 'repoMode', 'repoEndpoint', 'repoRegion'],
@@ -226,13 +226,14 @@ function parseRequest(options: Options): UpRequest {
     servers,
     zones,
     logs: options.count('logs') ?? 1,
-    // The sandbox's kind here, an address elsewhere.
+    // Here `--metastore` is the kind of store. In other commands it is an address.
     metaStore: options.oneOf('metastore', ['file', 'etcd']) ?? ('file' as const),
     ...(repository === undefined ? {} : { repository }),
     policy: {
       durability: options.text('durability') ?? 'all',
       nodesetSize,
-      // The largest minority of servers may die: the others can host a successor, and the dead cannot.
+      // The default tolerates the loss of any minority of the servers: the majority can host a successor loglet, and
+      // the minority cannot.
       minNodesetSize:
         options.count('minNodesetSize', 1) ?? Math.min(nodesetSize, Math.floor(servers / 2) + 1),
       minZones: 0,
@@ -244,7 +245,7 @@ function parseRequest(options: Options): UpRequest {
   };
 }
 
-/** `sandbox load`: appends, and remembers what was acknowledged. Ends in order when it is interrupted. */
+/** `sandbox load`: appends entries and records the acknowledged ones. It stops cleanly when it is interrupted. */
 export const sandboxLoadCommand: Command<App> = async (app, _, options) => {
   const opened = await openSandbox(options.required('dir'));
   if (opened.state.restate !== undefined) {

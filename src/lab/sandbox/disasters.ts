@@ -19,8 +19,8 @@ import { answers, killProcess, startProcess } from './processes.ts';
 import type { CopiedMetaStore, Corrupted, Stranded } from './results.ts';
 
 /**
- * A disk that lies: the server is killed, bits of its oldest entries of a log are flipped in its data file, and it is
- * started again. Nobody notices before the entries are read.
+ * Simulates silent disk corruption. Kills the server, flips bits in its oldest entries of a log in the data file, and
+ * restarts it. The damage goes unnoticed until the entries are read.
  */
 export async function corruptEntries(
   access: SandboxAccess,
@@ -54,7 +54,7 @@ async function oldestEntries(dataDir: string, logId: LogId, count: number): Prom
       if (answer.ok) found.push(...answer.value.entries.filter(({ payload }) => payload.length > 0));
       if (found.length >= count) break;
     }
-    // Out of the store's memory before it is closed.
+    // Copy the payloads out of the store's memory before the store is closed.
     return found.slice(0, count).map((one) => ({ ...one, payload: Buffer.from(one.payload) }));
   } finally {
     await store.close();
@@ -71,7 +71,7 @@ async function copiesIn(store: StoreReader, logId: LogId) {
   return copies.sort((a, b) => (a.from < b.from ? -1 : 1));
 }
 
-/** Pages that are not used any more may still hold an older copy: every one of them is damaged. */
+/** Damages every occurrence of each payload in the file, because unused pages may still hold older copies of it. */
 async function flipBits(dataFile: string, entries: readonly Stored[]): Promise<Position[]> {
   const bytes = await readFile(dataFile);
   const file = await open(dataFile, 'r+');
@@ -92,10 +92,10 @@ async function flipBits(dataFile: string, entries: readonly Stored[]): Promise<P
   return damaged;
 }
 
-/** The process that serves the copy; `down` finds it like any other. */
+/** The id of the process that serves the copy. `down` finds it like any other process. */
 const COPY_ID = 'other';
 
-/** The registers as they are now, aside: what an old backup of the MetaStore's own disk is. */
+/** Saves a copy of the current registers, which stands in for an old backup of the MetaStore's disk. */
 export async function copyMetaStore({ sandbox }: SandboxAccess): Promise<CopiedMetaStore> {
   assertFileStore(sandbox);
   const copy = paths.metaStoreCopy(sandbox.dir);
@@ -104,7 +104,7 @@ export async function copyMetaStore({ sandbox }: SandboxAccess): Promise<CopiedM
   return { dir: sandbox.dir, copy };
 }
 
-/** Serves the copy on an address of its own: a second control plane over the same servers. */
+/** Serves the copy at its own address, which creates a second control plane for the same servers. */
 export async function serveCopy(access: SandboxAccess): Promise<CopiedMetaStore> {
   const { sandbox, clock } = access;
   const copy = await requireCopy(sandbox);
@@ -124,12 +124,12 @@ export async function serveCopy(access: SandboxAccess): Promise<CopiedMetaStore>
   return { dir: sandbox.dir, copy, url, config };
 }
 
-/** The second control plane is stopped; its registers stay. */
+/** Stops the second control plane and keeps its registers. */
 export async function stopCopy({ sandbox, clock }: SandboxAccess): Promise<void> {
   await killProcess(sandbox, COPY_ID, clock);
 }
 
-/** Somebody restores the MetaStore from the copy: it comes back as old as the copy is. */
+/** Restores the MetaStore from the copy, which reverts the registers to the time of the copy. */
 export async function restoreCopy(access: SandboxAccess): Promise<void> {
   const { sandbox, clock } = access;
   const copy = await requireCopy(sandbox);
@@ -159,12 +159,12 @@ async function requireCopy(sandbox: Sandbox): Promise<string> {
   });
 }
 
-/** The client is gone. Nothing may take it for a failure of the MetaStore and try again. */
+/** Simulates a client crash. It must not be mistaken for a MetaStore failure, which would be retried. */
 class Died extends Error {}
 
 /**
- * A client that dies in the middle of a reconfiguration: everything up to the install was done, on the real servers,
- * and nothing after it. The log takes no appends until somebody goes on.
+ * Simulates a client that crashes in the middle of a reconfiguration. Every step before the install runs on the real
+ * servers, and no later step does. The log accepts no appends until another client finishes the reconfiguration.
  */
 export async function strandLog({ cluster }: Connection, logId: LogId): Promise<Stranded> {
   let orphan: LogletId | null = null;

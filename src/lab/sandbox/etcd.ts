@@ -10,12 +10,12 @@ import { metaStoreDataOf, type Sandbox, urlOf } from './layout.ts';
 import { answers, readState, startProcess } from './processes.ts';
 import type { SandboxState } from './results.ts';
 
-/** A member answers nothing before it has found a majority: without one there is nothing to wait for. */
+/** A member does not respond until it has found a majority. If no majority is running, stop waiting after this time. */
 const ALONE_MS = 3_000;
 
 type EtcdMember = Extract<SandboxState['metaStore'], { kind: 'etcd' }>['members'][number];
 
-/** Where `etcd` is. Throws `E_PROGRAM_MISSING`. */
+/** Returns the path of `etcd`. Throws `E_PROGRAM_MISSING` if it is not installed. */
 export async function etcdProgram(): Promise<string> {
   const path = await programInPath('etcd');
   if (path !== undefined) return path;
@@ -25,7 +25,7 @@ export async function etcdProgram(): Promise<string> {
   });
 }
 
-/** Starts a member on its own addresses, with its data where it has some, and waits until it serves. */
+/** Starts a member at its own addresses, with its existing data if it has any, and waits until it serves requests. */
 export async function startEtcdMember(
   { sandbox, clock }: { readonly sandbox: Sandbox; readonly clock: Clock },
   id: string,
@@ -47,7 +47,7 @@ export async function startEtcdMember(
   });
 }
 
-/** What is said of the cluster has no meaning for a member that has data. */
+/** A member that already has data ignores the `--initial-cluster*` flags. */
 function buildFlags(sandbox: Sandbox, members: readonly EtcdMember[], member: EtcdMember, joined?: string) {
   return [
     ...memberFlags(describeEtcdMember(member), metaStoreDataOf(sandbox, member.id)),
@@ -68,10 +68,10 @@ async function countRunning(sandbox: Sandbox, members: readonly EtcdMember[]): P
   return states.filter(({ state }) => state === 'running').length;
 }
 
-/** A change of members that meets an election is dropped, and never answered. */
+/** The request timeout. etcd drops a membership change that coincides with an election, and never responds to it. */
 const REJOIN_ASK_MS = 2_000;
 const POLL_MS = 250;
-/** etcd lets nobody join until it has seen for some seconds that all members are well. */
+/** etcd refuses new members until all existing members have been healthy for several seconds. */
 const PATIENCE_MS = 30_000;
 
 const memberListSchema = z.object({
@@ -87,9 +87,9 @@ const memberListSchema = z.object({
 type Listed = z.infer<typeof memberListSchema>;
 
 /**
- * A member that lost its data must not come back under its old identity: it has forgotten what it voted for. The
- * others remove it and take in a new one. Answers with the cluster that it joins; `undefined` when no other member
- * answers: then the cluster is formed now.
+ * Rejoins a member that lost its data. It must not return under its old identity, because it has forgotten its votes,
+ * so the other members remove it and add a new one. Returns the `--initial-cluster` value to join with. Returns
+ * `undefined` if no other member responds, in which case the cluster is only now being formed.
  */
 async function joinAnew(
   member: EtcdMember,
@@ -107,7 +107,7 @@ async function joinAnew(
   return clusterOf(await replace(member, living, clock), members);
 }
 
-/** One step after the other, each tried again until the list shows it. */
+/** Removes the old member and then adds the new one. Each step is retried until the member list shows its effect. */
 async function replace(member: EtcdMember, living: readonly EtcdMember[], clock: Clock): Promise<Listed> {
   const deadline = clock.now() + PATIENCE_MS;
   for (let tries = 0; ; tries += 1) {
@@ -129,7 +129,7 @@ function entryOf({ members }: Listed, { peerPort }: EtcdMember) {
   return members.find(({ peerURLs }) => peerURLs.includes(urlOf(peerPort)));
 }
 
-/** It is in the list and was never started. */
+/** Whether the member was added to the list but has never started. */
 function isAwaited(listed: Listed, member: EtcdMember): boolean {
   return entryOf(listed, member)?.clientURLs.length === 0;
 }

@@ -9,17 +9,17 @@ import { replaceFile } from '../../system/files.ts';
 import type { Clock } from '../../system/ports.ts';
 import { type SandboxState, sandboxStateSchema } from './results.ts';
 
-/** A sandbox on disk. Every process of it can be found again from here, by any later command. */
+/** A sandbox on disk. Any later command can find all of its processes from this directory. */
 export interface Sandbox {
   readonly dir: string;
   readonly state: SandboxState;
 }
 
-/** A sandbox whose members can be started, whatever engine they are of. */
+/** A sandbox of any engine whose members can be started. */
 export interface Startable {
   readonly sandbox: Sandbox;
   readonly clock: Clock;
-  /** On its own address, and waits until it answers. */
+  /** Starts a member at its own address, and waits until it responds. */
   start(id: string): Promise<void>;
 }
 
@@ -34,7 +34,7 @@ export const paths = {
   logServerData: (dir: string, id: string) => join(dir, 'data', id),
   metaStore: (dir: string) => join(dir, 'metastore'),
   metaStoreCopy: (dir: string) => join(dir, 'metastore-copy'),
-  /** Of the control plane that the copy is. */
+  /** The configuration of the second control plane, which uses the copy of the MetaStore. */
   otherConfig: (dir: string) => join(dir, 'other.yaml'),
   processes: (dir: string) => join(dir, 'run'),
   process: (dir: string, id: string) => join(dir, 'run', `${id}.json`),
@@ -70,20 +70,20 @@ export function urlOf(port: number): string {
   return `http://127.0.0.1:${port}`;
 }
 
-/** Members that are several have a directory each. */
+/** Returns the data directory of a MetaStore member. If the store has several members, each has its own. */
 export function metaStoreDataOf({ dir, state }: Sandbox, id: string): string {
   return state.metaStore.kind === 'file' ? paths.metaStore(dir) : join(paths.metaStore(dir), id);
 }
 
 export type MemberKind = 'logServer' | 'metaStore' | 'service';
 
-/** All that runs. */
+/** Returns the ids of all members: the application's service, the LogServers and the MetaStore members. */
 export function memberIds({ state }: Sandbox): string[] {
   const services = state.restate === undefined ? [] : [state.restate.counters];
   return [...services, ...state.logServers, ...state.metaStore.members].map((one) => one.id);
 }
 
-/** Throws `E_UNKNOWN_SERVER`. */
+/** Returns the kind of a member. Throws `E_UNKNOWN_SERVER` if the sandbox has no such member. */
 export function requireMember(sandbox: Sandbox, id: string): MemberKind {
   const { state } = sandbox;
   if (state.logServers.some((server) => server.id === id)) return 'logServer';
@@ -97,7 +97,9 @@ export function requireMember(sandbox: Sandbox, id: string): MemberKind {
   });
 }
 
-/** The LogServers of a zone, by its name alone or with its region. Throws `E_USAGE` when it has none. */
+/**
+ * Returns the LogServers of a zone, which may be named with or without its region. Throws `E_USAGE` if there are none.
+ */
 export function serversOfZone({ state }: Sandbox, zone: string): string[] {
   const zones = [...new Set(state.logServers.map((server) => zoneOf(server.location)))];
   const wanted = zones.find((one) => one === zone || one.endsWith(`/${zone}`));

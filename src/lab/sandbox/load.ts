@@ -13,14 +13,14 @@ import type { LoadSummary } from './results.ts';
 interface LoadOptions {
   readonly logId: LogId;
   readonly log: VirtualLog;
-  /** Absent: until the signal. */
+  /** If omitted, the load runs until the signal is aborted. */
   readonly entries?: number;
   readonly sizeBytes: number;
   readonly reconfigureEvery?: number;
-  /** Between two appends. */
+  /** The pause between two appends. */
   readonly pauseMs?: number;
   readonly ackedFile: string;
-  /** Told apart from the entries of other loads by this. */
+  /** Distinguishes the entries of this load from those of other loads. */
   readonly loadId: string;
   readonly clock: Clock;
   readonly reporter: Reporter;
@@ -31,8 +31,8 @@ const BATCH = 50;
 const RETRY_MS = 200;
 
 /**
- * Appends numbered entries. What was acknowledged is in the file before it is counted: the file may lack an
- * acknowledged entry when the load is killed, and never holds one that was not.
+ * Appends numbered entries, and writes each acknowledgement to the file before counting it. If the load is killed, the
+ * file may lack an acknowledged entry, but it never lists an entry that was not acknowledged.
  */
 export async function runLoad(options: LoadOptions): Promise<LoadSummary> {
   const file = await orDiskError(options.ackedFile, () => open(options.ackedFile, 'a'));
@@ -71,7 +71,10 @@ class Load {
     return { logId, ...this.#counts, ackedFile, elapsedMs: clock.now() - startedAt };
   }
 
-  /** Batches end where a reconfiguration is due, so that `--reconfigure-every` means what it says. */
+  /**
+   * Returns the size of the next batch. A batch ends when a reconfiguration is due, so that `--reconfigure-every` is
+   * exact.
+   */
   #nextBatch(): number {
     const { entries, reconfigureEvery, signal, sizeBytes } = this.#options;
     if (signal.aborted) return 0;
@@ -82,7 +85,7 @@ class Load {
     return Math.min(BATCH, fitting, left, untilDue);
   }
 
-  /** Answers whether to go on. */
+  /** Returns whether the load should continue. */
   async #appendBatch(size: number): Promise<boolean> {
     const payloads = Array.from({ length: size }, (_, index) => this.#payload(this.#counts.entries + index));
     this.#counts.entries += size;
@@ -127,7 +130,7 @@ class Load {
       await log.reconfigure();
       this.#counts.reconfigurations += 1;
     } catch (error) {
-      // The load goes on in the loglet that there is: appends do not need the MetaStore.
+      // The load continues in the current loglet, because appends do not need the MetaStore.
       if (!(error instanceof DrError) && !isPortError(error)) throw error;
       reporter.warn(`not reconfigured: ${error.message}`);
     }

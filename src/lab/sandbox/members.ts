@@ -9,13 +9,13 @@ import { startEtcdMember } from './etcd.ts';
 import { metaStoreDataOf, openSandbox, paths, requireMember, type Startable } from './layout.ts';
 import { startProcess } from './processes.ts';
 
-/** What the sandbox's verbs work with: drivers for its members, made from its own configuration. */
+/** A sandbox with drivers for its members, created from its own configuration. The sandbox commands work on this. */
 export interface SandboxAccess extends Startable {
   readonly logServers: ReadonlyMap<ServerId, LogServer>;
   readonly metaStore: MetaStore;
 }
 
-/** Starts a LogServer on its own address and waits until it answers. Formats its store where it has none. */
+/** Starts a LogServer at its own address and waits until it responds. Formats a new store if the server has none. */
 export async function startLogServerMember(access: SandboxAccess, id: string): Promise<void> {
   const { sandbox, logServers } = access;
   const member = sandbox.state.logServers.find((one) => one.id === id);
@@ -33,7 +33,7 @@ export async function startLogServerMember(access: SandboxAccess, id: string): P
   });
 }
 
-/** Starts a MetaStore member on its own address and waits until it answers. */
+/** Starts a MetaStore member at its own address and waits until it responds. */
 export async function startMetaStoreMember(access: SandboxAccess, id: string): Promise<void> {
   const { sandbox, metaStore } = access;
   if (sandbox.state.metaStore.kind === 'etcd') return await startEtcdMember(access, id);
@@ -49,7 +49,10 @@ async function answers(ask: () => Promise<unknown>): Promise<boolean> {
   return !isPortError(await attempt(ask, 'unavailable', 'outcomeUnknown'));
 }
 
-/** A sandbox with drivers for its members, made from its own configuration whatever the command line names. */
+/**
+ * Opens a sandbox and connects to its members. It uses the sandbox's own configuration, even if the command line names
+ * another.
+ */
 export async function accessSandbox(
   app: Pick<App, 'connectTo' | 'clock'>,
   dir: string,
@@ -72,7 +75,7 @@ export async function accessSandbox(
   return found;
 }
 
-/** A sandbox of any engine, for the verbs that start members. */
+/** Opens a sandbox of any engine, for the commands that start members. */
 export async function startableSandbox(
   app: Pick<App, 'connectTo' | 'clock'>,
   dir: string,

@@ -12,14 +12,17 @@ const STARTING = { forMs: 60_000, everyMs: 20 };
 
 interface Start {
   readonly args: readonly string[];
-  /** Another program than this one. */
+  /** The program to run. The default is vlog-dr itself. */
   readonly program?: { readonly path: string; readonly env: NodeJS.ProcessEnv };
   readonly ready: () => Promise<boolean>;
 }
 
 type MemberState = 'running' | 'paused' | 'stopped';
 
-/** Starts a member in the background, where any later command finds it again, and asks until it is ready. */
+/**
+ * Starts a member in the background, records the process so that later commands can find it, and polls until it is
+ * ready.
+ */
 export async function startProcess(
   { sandbox, clock }: Pick<Startable, 'sandbox' | 'clock'>,
   id: string,
@@ -45,7 +48,9 @@ export async function readState({ dir }: Sandbox, id: string): Promise<{ state: 
   return identity === undefined || state === 'gone' ? { state: 'stopped' } : { state, pid: identity.pid };
 }
 
-/** Resolves when the member is gone: by itself within `graceMs`, else killed. A paused process dies too. */
+/**
+ * Gives the member `graceMs` to exit, then kills it, and resolves when it is gone. This also works on a paused process.
+ */
 export async function killProcess({ dir }: Sandbox, id: string, clock: Clock, graceMs = 0): Promise<void> {
   const file = paths.process(dir, id);
   const identity = await processIn(file);

@@ -26,7 +26,7 @@ export const sandboxStatusSchema = z.object({
   }),
   repository: z.string().nullable(),
   logs: z.array(z.string()),
-  /** Of a Restate cluster. */
+  /** Present only for a Restate cluster. */
   restate: z
     .object({ ingress: z.array(z.string()), admin: z.array(z.string()), counters: member })
     .exactOptional(),
@@ -52,12 +52,12 @@ export type LostMetaStore = z.infer<typeof sandboxLoseMetaStoreSchema>;
 export const sandboxLoadSchema = z.object({
   dir: z.string(),
   logId: z.string(),
-  /** Entries given to the log: the sum of the next three. */
+  /** The number of entries that were submitted, which is the sum of the next three fields. */
   entries: z.number(),
   acknowledged: z.number(),
-  /** Certainly not in the log. */
+  /** Entries that are certainly not in the log. */
   failed: z.number(),
-  /** May or may not be in the log. */
+  /** Entries that may or may not be in the log. */
   unknown: z.number(),
   reconfigurations: z.number(),
   first: positionSchema.nullable(),
@@ -70,7 +70,7 @@ export type LoadSummary = Omit<z.infer<typeof sandboxLoadSchema>, 'dir'>;
 export const sandboxCopyMetaStoreSchema = z.object({
   dir: z.string(),
   copy: z.string(),
-  /** Where it is served, and a configuration whose control plane it is. */
+  /** If the copy is served: its address, and a configuration file that uses it as the control plane. */
   url: z.string().exactOptional(),
   config: z.string().exactOptional(),
 });
@@ -87,9 +87,9 @@ export type Corrupted = z.infer<typeof sandboxCorruptSchema>;
 export const sandboxStrandSchema = z.object({
   dir: z.string(),
   logId: z.string(),
-  /** Still the last loglet of the log. */
+  /** The sealed loglet, which is still the last one in the chain. */
   sealed: z.string(),
-  /** Provisioned and in no chain. */
+  /** The successor, which was provisioned but is in no chain. */
   orphan: z.string().nullable(),
 });
 export type Stranded = Omit<z.infer<typeof sandboxStrandSchema>, 'dir'>;
@@ -97,7 +97,10 @@ export type Stranded = Omit<z.infer<typeof sandboxStrandSchema>, 'dir'>;
 const port = z.number().int().min(1).max(65_535);
 const id = z.string().regex(/^[a-z][a-z0-9-]{0,31}$/);
 
-/** `sandbox.json`: what a sandbox is made of. Written by `up` and `replace`; processes come and go in files of their own. */
+/**
+ * `sandbox.json`, which lists the members of a sandbox. `up` and `replace` write it. Running processes are recorded in
+ * separate files.
+ */
 export const sandboxStateSchema = z.strictObject({
   schemaVersion: z.literal(1),
   name: z.string(),
@@ -109,14 +112,17 @@ export const sandboxStateSchema = z.strictObject({
       kind: z.literal('etcd'),
       members: z.array(z.strictObject({ id, port, peerPort: port })).min(1),
     }),
-    /** Restate only: in the nodes themselves, or in nodes of their own that hold nothing else. */
+    /** Restate only. The store runs on the regular nodes, or on dedicated nodes that hold nothing else. */
     z.strictObject({ kind: z.literal('builtin'), members: z.array(z.strictObject({ id, port })) }),
   ]),
   repository: z.string().exactOptional(),
   logs: z.array(z.string()),
-  /** The options that it was made with. */
+  /** The options that the sandbox was created with. */
   madeWith: z.record(z.string(), z.string()).exactOptional(),
-  /** A Restate cluster: its LogServers are nodes with more ports, and a service of counters is deployed on it. */
+  /**
+   * Present for a Restate cluster. Its LogServers are nodes with additional ports, and the counters service is deployed
+   * on it.
+   */
   restate: z
     .strictObject({
       nodes: z.array(z.strictObject({ id, adminPort: port, ingressPort: port })).min(1),
@@ -126,7 +132,7 @@ export const sandboxStateSchema = z.strictObject({
 });
 export type SandboxState = z.infer<typeof sandboxStateSchema>;
 
-/** `counters.json`: what a Restate sandbox's load was told, by counter. */
+/** `counters.json`: the outcomes that the load of a Restate sandbox received, by counter. */
 export const countersSchema = z.record(
   z.string(),
   z.strictObject({

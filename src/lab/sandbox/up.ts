@@ -18,7 +18,7 @@ import { accessSandbox, type SandboxAccess, startableSandbox } from './members.t
 import type { SandboxState, SandboxStatus } from './results.ts';
 import { sandboxStatus, startMembers, stopSandbox, wipeMembers } from './verbs.ts';
 
-/** The fewest that survive the loss of one. */
+/** The smallest etcd cluster that survives the loss of one member. */
 export const ETCD_MEMBERS = 3;
 
 export interface UpRequest {
@@ -32,7 +32,7 @@ export interface UpRequest {
   readonly madeWith?: MadeWith;
 }
 
-/** Options as they were typed, by name. */
+/** The options as they were typed, keyed by flag. */
 export type MadeWith = Readonly<Record<string, string>>;
 
 export async function upSandbox(app: App, request: UpRequest): Promise<SandboxStatus> {
@@ -46,8 +46,8 @@ export async function upSandbox(app: App, request: UpRequest): Promise<SandboxSt
 }
 
 /**
- * A new sandbox, or a stopped one started again. A new one that cannot be completed is stopped: nothing keeps
- * running that no command would find.
+ * Creates a sandbox, or restarts a stopped one. If a new sandbox fails to start completely, it is stopped, so that no
+ * untracked process keeps running.
  */
 export async function makeSandbox(
   app: App,
@@ -61,7 +61,7 @@ export async function makeSandbox(
   const sandbox: Sandbox = { dir, state: await engine.design() };
   await saveSandbox(sandbox);
   let complete = false;
-  // Also when the user interrupts.
+  // This also runs if the user interrupts the command.
   app.defer(async () => {
     if (!complete) await stopSandbox(sandbox, { clock: app.clock, deleteData: false });
   });
@@ -90,14 +90,14 @@ async function startAll(app: App, dir: string): Promise<void> {
 }
 
 /**
- * Everything is lost, and new servers stand where the old ones did, with nothing on them: another cluster, with an id of its own. What
- * clients wrote down, and the repository, stay.
+ * Simulates a total loss by replacing the cluster with an empty one that has the same addresses and a new cluster id.
+ * The clients' record of acknowledgements and the repository are kept.
  */
 export async function replaceCluster(app: App, dir: string): Promise<void> {
   const sandbox = await openSandbox(dir);
   const { state } = sandbox;
   await wipeMembers(sandbox, memberIds(sandbox), app.clock);
-  // As on a machine that never used the old one.
+  // Delete the chain cache, as if this machine had never used the old cluster.
   await rm(join(paths.runState(dir), 'chain-cache'), { recursive: true, force: true });
   const clusterId = app.random.uuid();
   const config = await readFile(paths.config(dir), 'utf8');
@@ -106,7 +106,10 @@ export async function replaceCluster(app: App, dir: string): Promise<void> {
   await startAll(app, dir);
 }
 
-/** All stores were formatted a moment ago: the cluster has no generation yet, so the first one is right. */
+/**
+ * Admits every store with the first generation. That is correct because all stores are newly formatted and the cluster
+ * has no generation yet.
+ */
 async function admitAll({ logServers }: SandboxAccess): Promise<void> {
   await Promise.all(
     [...logServers.values()].map(async (server) => {
@@ -125,13 +128,16 @@ async function restartSandbox(app: App, dir: string, asked: MadeWith = {}): Prom
   const found = await startableSandbox(app, dir);
   const { logServers, metaStore, restate } = found.sandbox.state;
   const ids = (members: readonly { readonly id: string }[]) => members.map(({ id }) => id);
-  // Restate's nodes die of a metadata store that does not answer yet.
+  // Start the metadata store first, because Restate nodes exit if it does not respond yet.
   await startMembers(found, ids(metaStore.members));
   await startMembers(found, ids([...logServers, ...(restate === undefined ? [] : [restate.counters])]));
   return await sandboxStatus(found.sandbox);
 }
 
-/** Whoever asks for 60 logs must not be given the old sandbox with one. */
+/**
+ * Rejects options that differ from those of the existing sandbox. A user who asks for 60 logs must not get an old
+ * sandbox with one.
+ */
 function assertSame(dir: string, asked: MadeWith, made: MadeWith | undefined): void {
   const typed = (options: MadeWith) => Object.entries(options).map(([name, value]) => `${name} ${value}`);
   const known = typed(made ?? {});
@@ -187,7 +193,7 @@ async function assertEmpty(dir: string): Promise<void> {
   });
 }
 
-/** What a sandbox's clients want of its loglets. */
+/** The policy that a sandbox's clients apply to its loglets. */
 interface SandboxPolicy {
   readonly durability: string;
   readonly nodesetSize: number;
@@ -199,10 +205,13 @@ interface SandboxPolicy {
   readonly s3?: { readonly endpoint?: string; readonly region?: string; readonly pathStyle?: boolean };
 }
 
-/** A dead process on loopback refuses at once; only a paused one lets a request wait this long. */
+/**
+ * On loopback, a connection to a dead process is refused immediately. Only a paused process makes a request wait this
+ * long.
+ */
 const TIMEOUTS = { requestMs: 2_000, appendMs: 15_000, suspectMs: 1_500 } as const;
 
-/** `DIR/vlog-dr.yaml`: so that `--config DIR/vlog-dr.yaml` works with every command. */
+/** Returns the contents of `DIR/vlog-dr.yaml`, which every command accepts as `--config`. */
 function sandboxConfig(state: SandboxState, policy: SandboxPolicy): string {
   const { s3, snapshots, ...loglets } = policy;
   return stringify({
@@ -222,7 +231,10 @@ function sandboxConfig(state: SandboxState, policy: SandboxPolicy): string {
   });
 }
 
-/** So that `force-new-cluster` can do itself what it would ask of the operators of real hosts. */
+/**
+ * Lists the local etcd members, so that `force-new-cluster` can run the steps that operators would have to run on real
+ * hosts.
+ */
 function localMembers({ metaStore, logServers }: SandboxState) {
   if (metaStore.kind !== 'etcd') return {};
   const zones = [...new Set(logServers.map(({ location }) => zoneOf(location)))];

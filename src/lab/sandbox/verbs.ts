@@ -54,7 +54,7 @@ export async function sandboxStatus(sandbox: Sandbox): Promise<SandboxStatus> {
 
 type Change = (id: string, kind: MemberKind) => Promise<void>;
 
-/** Checks all ids before it touches any: a misspelt one changes nothing. */
+/** Validates all ids before it changes any member, so that a misspelled id changes nothing. */
 async function changeEach(sandbox: Sandbox, ids: readonly string[], change: Change): Promise<VerbResult> {
   const kinds = ids.map((id) => requireMember(sandbox, id));
   const members = await Promise.all(
@@ -67,12 +67,12 @@ async function changeEach(sandbox: Sandbox, ids: readonly string[], change: Chan
   return { dir: sandbox.dir, members };
 }
 
-/** SIGKILL. */
+/** Kills the members with SIGKILL. */
 export function killMembers(sandbox: Sandbox, ids: readonly string[], clock: Clock): Promise<VerbResult> {
   return changeEach(sandbox, ids, (id) => killProcess(sandbox, id, clock));
 }
 
-/** The signal is delivered a moment later; what follows must find the member changed. */
+/** Sends a signal and waits until the member's state has changed, because signals are delivered asynchronously. */
 async function signalUntil(
   sandbox: Sandbox,
   id: string,
@@ -83,21 +83,21 @@ async function signalUntil(
   while ((await readState(sandbox, id)).state === before) await clock.sleep(5);
 }
 
-/** SIGSTOP: it keeps its connections and answers nothing, as on a hung machine. */
+/** Pauses the members with SIGSTOP. They keep their connections but do not respond, like a hung machine. */
 export function pauseMembers(sandbox: Sandbox, ids: readonly string[], clock: Clock): Promise<VerbResult> {
   return changeEach(sandbox, ids, (id) =>
     signalUntil(sandbox, id, { signal: 'SIGSTOP', while: 'running', clock }),
   );
 }
 
-/** SIGCONT. */
+/** Resumes the members with SIGCONT. */
 export function resumeMembers(sandbox: Sandbox, ids: readonly string[], clock: Clock): Promise<VerbResult> {
   return changeEach(sandbox, ids, (id) =>
     signalUntil(sandbox, id, { signal: 'SIGCONT', while: 'paused', clock }),
   );
 }
 
-/** Kills, and deletes the data: what a replaced disk looks like. */
+/** Kills the members and deletes their data, which simulates a replaced disk. */
 export function wipeMembers(sandbox: Sandbox, ids: readonly string[], clock: Clock): Promise<VerbResult> {
   return changeEach(sandbox, ids, async (id, kind) => {
     await killProcess(sandbox, id, clock);
@@ -107,7 +107,7 @@ export function wipeMembers(sandbox: Sandbox, ids: readonly string[], clock: Clo
   });
 }
 
-/** Starts those that do not run, on the addresses they had. A wiped LogServer is formatted anew, not admitted. */
+/** Starts the stopped members at their previous addresses. A wiped LogServer is formatted again, but not admitted. */
 export function startMembers(access: Startable, ids: readonly string[]): Promise<VerbResult> {
   return changeEach(access.sandbox, ids, async (id) => {
     if ((await readState(access.sandbox, id)).state === 'stopped') await access.start(id);
@@ -116,18 +116,21 @@ export function startMembers(access: Startable, ids: readonly string[]): Promise
 
 const GRACE_MS = 5_000;
 
-/** Everything ends by itself, and what does not is killed; all is killed where nothing of it is kept. */
+/**
+ * Stops all processes gracefully, and kills those that do not exit in time. If the data is to be deleted, it kills them
+ * immediately.
+ */
 export async function stopSandbox(
   sandbox: Sandbox,
   { clock, deleteData }: { readonly clock: Clock; readonly deleteData: boolean },
 ): Promise<VerbResult> {
   const stop = async (id: string) => {
-    // A paused process would get SIGTERM only after it goes on.
+    // A paused process would not receive SIGTERM until it is resumed.
     const mayEnd = !deleteData && (await readState(sandbox, id)).state === 'running';
     await killProcess(sandbox, id, clock, mayEnd ? GRACE_MS : 0);
   };
   const result = await changeEach(sandbox, memberIds(sandbox), stop);
-  // Also what was started beside the members: a copy of the MetaStore that is served.
+  // Also stop processes that are not members, such as a served copy of the MetaStore.
   for (const id of await startedIn(sandbox)) await stop(id);
   if (deleteData) await rm(sandbox.dir, { recursive: true, force: true });
   return result;
@@ -139,8 +142,8 @@ async function startedIn({ dir }: Sandbox): Promise<string[]> {
 }
 
 /**
- * Kills the members, deletes their data and starts fresh ones on the same addresses, as an orchestrator would; the
- * first `keep` of them go on with their data.
+ * Kills the MetaStore members, deletes their data and starts empty ones at the same addresses, as an orchestrator
+ * would. The first `keep` members continue to run with their data.
  */
 export async function loseMetaStore(
   access: Startable,
@@ -152,9 +155,9 @@ export async function loseMetaStore(
   const lost = ids.slice(options.keep);
   await Promise.all(lost.map((id) => killProcess(sandbox, id, clock)));
   for (const id of lost) await rm(metaStoreDataOf(sandbox, id), { recursive: true, force: true });
-  // With survivors the others are gone: a fresh one would be a stranger to them.
+  // If any member survives, the lost ones stay down, because the survivors would not recognize an empty member.
   const startedEmpty = options.stayDown || kept.length > 0 ? [] : lost;
-  // Together: a member of an etcd waits for a majority.
+  // Start them concurrently, because an etcd member waits for a majority.
   await Promise.all(startedEmpty.map((id) => access.start(id)));
   return { dir: sandbox.dir, lost, kept, startedEmpty };
 }

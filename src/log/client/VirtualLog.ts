@@ -26,18 +26,18 @@ import { assertTrimmable, collectOrphans, type Trimmed, trim } from './trim.ts';
 
 export interface VirtualLogOptions
   extends Omit<LogContext, 'reporter' | 'patience' | 'view' | 'knownActive'> {
-  /** Of the configuration: a server of another cluster tells nothing of this log. */
+  /** The cluster id from the configuration. A server of another cluster gives no evidence about this log. */
   readonly clusterId?: ClusterId;
   readonly chainCache?: ChainCache;
   readonly patience?: Partial<Patience>;
-  /** What appends do when the log does not take them; a client that may not reconfigure only waits. */
+  /** How appends behave when the log does not accept them. A client that may not reconfigure only waits. */
   readonly append?: Partial<AppendOptions>;
   readonly reporter?: Reporter;
 }
 
 /**
- * One log's client: the loglets of its chain as one unbounded sequence (Delos §3). Errors are `DrError`; nothing
- * is ever said to have failed that may have been done.
+ * The client of one log. It presents the loglets of the chain as one unbounded sequence (Delos §3). It throws
+ * `DrError`, and never reports an operation as failed if it may have taken effect.
  */
 export class VirtualLog {
   readonly logId: LogId;
@@ -67,22 +67,28 @@ export class VirtualLog {
     this.#queue = new AppendQueue(this.#ctx, { retryUnknown: true, mayReconfigure: true, ...append });
   }
 
-  /** The chain known; read from the register, or the cache, when none is. */
+  /** Returns the known chain. If none is known yet, it reads the register or the cache. */
   chain(): Promise<Chain> {
     return this.#ctx.view.usable();
   }
 
-  /** The register's chain, linearizable. */
+  /** Reads the chain from the register. The read is linearizable. */
   refresh(): Promise<Chain> {
     return this.#ctx.view.fromRegister();
   }
 
-  /** Durable and in the order of the calls. Throws `E_APPEND_FAILED` when certainly nothing is in the log. */
+  /**
+   * Appends entries durably, in the order of the calls. Throws `E_APPEND_FAILED` if it is certain that none of them is
+   * in the log.
+   */
   append(payloads: readonly Uint8Array[]): Promise<AppendResult> {
     return this.#queue.append(payloads);
   }
 
-  /** Where a loglet ended for good: what an unknown append was given below it is in the log. */
+  /**
+   * Returns the final end of a loglet. If an append with an unknown outcome was assigned positions below that end,
+   * those entries are in the log.
+   */
   async finalEnd(logletId: LogletId): Promise<FinalEnd> {
     return finalEnd(this.#ctx, await this.#ctx.view.refreshed(), logletId);
   }
@@ -91,17 +97,23 @@ export class VirtualLog {
     return read(this.#ctx, options);
   }
 
-  /** As `read`, to the end of the log. Answers with what may follow and cannot be read now. */
+  /**
+   * Like `read`, but reads to the end of the log. The generator's return value describes any entries that may follow
+   * but cannot be read now.
+   */
   readToEnd(options: ReadOptions = {}): AsyncGenerator<Entry, Unread | undefined> {
     return readToEnd(this.#ctx, options);
   }
 
-  /** As `read`, to the end of the log, or `E_UNREACHABLE`. */
+  /** Like `read`, but either reaches the end of the log or throws `E_UNREACHABLE`. */
   readWhole(options: ReadOptions = {}): AsyncGenerator<Entry, void> {
     return readWhole(this.#ctx, options);
   }
 
-  /** What may lie at or above the position where a reader came to an end; `undefined` at the end of the log. */
+  /**
+   * Describes any entries that may exist at or above the position at which a reader stopped. Returns `undefined` at the
+   * end of the log.
+   */
   unreadFrom(position: Position): Promise<Unread | undefined> {
     return unreadFrom(this.#ctx, position);
   }
@@ -110,12 +122,15 @@ export class VirtualLog {
     return checkTail(this.#ctx, options);
   }
 
-  /** Throws if no server of the last loglet answers: the tail is unknown then. */
+  /** Throws if no server of the last loglet responds, because the tail is then unknown. */
   assertTailObservable(): Promise<void> {
     return assertTailObservable(this.#ctx);
   }
 
-  /** The chain, where `trim` would be done; throws as it would. Changes nothing. */
+  /**
+   * Returns the chain if `trim` would succeed, and otherwise throws the error that `trim` would throw. It changes
+   * nothing.
+   */
   assertTrimmable(trimPoint: Position): Promise<Chain> {
     return assertTrimmable(this.#ctx, trimPoint);
   }
@@ -124,19 +139,19 @@ export class VirtualLog {
     return trim(this.#ctx, trimPoint);
   }
 
-  /** Ends the last loglet and goes on in a new one. One at a time in each client. */
+  /** Seals the last loglet and continues the log in a new one. Each client runs one reconfiguration at a time. */
   reconfigure(request: ReconfigureRequest = {}): Promise<Reconfigured> {
     const next = this.#reconfiguring.then(() => reconfigure(this.#ctx, request));
     this.#reconfiguring = next.catch(() => undefined);
     return next;
   }
 
-  /** Finishes what another client left; starts nothing. */
+  /** Finishes a reconfiguration that another client left unfinished. It never starts a new one. */
   complete(): Promise<Chain> {
     return complete(this.#ctx);
   }
 
-  /** The register must be empty, and nothing may be known of this log anywhere. */
+  /** Creates the log. Its register must be empty, and there must be no trace of the log anywhere else. */
   create(request: CreateLogRequest): Promise<Chain> {
     return createLog(this.#ctx, request);
   }

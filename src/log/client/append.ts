@@ -7,30 +7,31 @@ import { endIsFinal, isKnownActive } from './finality.ts';
 import { openLoglet } from './loglets/loglets.ts';
 import { complete, reconfigure } from './reconfigure/reconfigure.ts';
 
-/** What became of one payload. */
+/** The outcome for one payload. */
 export type Placed =
   | { readonly placed: 'acknowledged'; readonly position: Position }
-  /** `position` where the sequencer gave one. */
+  /** `position` is present if the sequencer assigned one. */
   | { readonly placed: 'unknown'; readonly position?: Position; readonly logletId: LogletId }
   /** Certainly not in the log. */
   | { readonly placed: 'no'; readonly error: DrError };
 
 export interface AppendOptions {
-  /** Payloads that turn out to be certainly not in the log, after an unknown outcome, are appended again. */
+  /** Whether to append a payload again if its outcome was unknown and it later proves not to be in the log. */
   readonly retryUnknown: boolean;
-  /** Whether this client may end a loglet whose sequencer is gone; otherwise it waits for one that does. */
+  /** Whether this client may seal a loglet whose sequencer is gone. If not, it waits for another client to do so. */
   readonly mayReconfigure: boolean;
 }
 
 type Tried =
   | { readonly tried: 'acknowledged'; readonly from: Position }
   | { readonly tried: 'unknown'; readonly from?: Position; readonly reason: string }
-  /** Certainly not stored. Without a refusal the server did not answer. */
+  /** Certainly not stored. If `refusal` is absent, the server did not respond. */
   | { readonly tried: 'refused'; readonly refusal?: Refusal; readonly cause?: Error };
 
 /**
- * Appends a batch in order and follows the log through reconfigurations until each payload's place is known, or the
- * time is up. "Not stored" and "not known" are told apart to the end: only the first is ever tried again.
+ * Appends a batch in order, and follows the log through reconfigurations until the outcome of every payload is known or
+ * the timeout expires. It always distinguishes "not stored" from "unknown", and retries only payloads that were not
+ * stored.
  */
 export async function appendBatch(
   ctx: LogContext,
@@ -53,7 +54,10 @@ export async function appendBatch(
   }
 }
 
-/** Sends until somebody takes it or the time is up. Only what was certainly not stored is sent again. */
+/**
+ * Sends the payloads until a sequencer accepts them or the deadline passes. It resends them only if they were certainly
+ * not stored.
+ */
 async function untilTaken(
   ctx: LogContext,
   payloads: readonly Uint8Array[],
@@ -70,8 +74,9 @@ async function untilTaken(
 }
 
 /**
- * The segment that takes appends. Entries sent to one that was installed and never quite activated would wait in
- * its sequencer until their outcome is unknown; looked at once for each loglet.
+ * Returns the segment that accepts appends, after completing its activation if necessary. Entries that are sent to an
+ * installed but inactive loglet would wait in its sequencer until their outcome became unknown. Once a loglet is known
+ * to be active, it is not checked again.
  */
 async function activeSegment(ctx: LogContext, { mayReconfigure }: AppendOptions): Promise<Segment> {
   const segment = lastSegment(await ctx.view.usable());
@@ -79,7 +84,7 @@ async function activeSegment(ctx: LogContext, { mayReconfigure }: AppendOptions)
   try {
     return lastSegment(await complete(ctx));
   } catch (error) {
-    // Whoever is missing may be missing to this client only: the sequencer knows better.
+    // Try the append anyway. Servers that this client cannot reach may still be reachable from the sequencer.
     if (error instanceof DrError) return segment;
     throw error;
   }
@@ -92,7 +97,7 @@ async function tryOnce(ctx: LogContext, segment: Segment, payloads: readonly Uin
     if (!isPortError(error)) throw error;
     if (error.failure === 'unavailable' || error.failure === 'denied')
       return { tried: 'refused', cause: error };
-    // A broken answer is no answer: the request was taken by somebody.
+    // A corrupt response counts as no response: a server received the request and may have stored the entries.
     return { tried: 'unknown', reason: error.message };
   }
 }
@@ -109,11 +114,14 @@ function toTried(outcome: AppendOutcome): Tried {
 }
 
 interface Suspicion {
-  /** Since when a loglet's sequencer has not answered this append. */
+  /** For each loglet, when this append first found that its sequencer did not respond. */
   readonly since: Map<LogletId, number>;
 }
 
-/** Why the last loglet takes nothing, and what can be done about it. Answers with what stops this client for good. */
+/**
+ * Handles a last loglet that accepts no appends, by waiting, completing its activation or reconfiguring. Returns the
+ * error if this client cannot continue.
+ */
 async function unblock(
   ctx: LogContext,
   { logletId }: Segment,
@@ -134,7 +142,7 @@ async function unblock(
   }
 }
 
-/** Whether it is time for this client to act. */
+/** Whether this client should now act on the blocked loglet, rather than keep waiting. */
 async function isInTheWay(
   ctx: LogContext,
   logletId: LogletId,
@@ -145,13 +153,13 @@ async function isInTheWay(
   const since = options.suspicion.since.get(logletId) ?? ctx.clock.now();
   options.suspicion.since.set(logletId, since);
   if (!options.mayReconfigure || options.tries === 0) return false;
-  // A refusal says what is the matter; silence may be a slow network.
+  // A refusal states the problem, so act on it now. A missing response may only mean that the network is slow.
   return refusal !== undefined || ctx.clock.now() - since >= ctx.patience.suspectMs;
 }
 
 /**
- * What an unknown outcome came to, once the loglet's end is final: below it the payloads are in the log, whoever
- * was told or not; from it on they certainly are not, and are left out of the answer.
+ * Resolves an unknown outcome once the loglet's end is final. Payloads below the end are in the log, whether or not
+ * they were acknowledged. Payloads at or above it are certainly not, and are omitted from the result.
  */
 async function settle(
   ctx: LogContext,
@@ -196,7 +204,9 @@ function whyNot(tried: Exclude<Tried, { tried: 'acknowledged' }>): string {
   return `The sequencer refused (${tried.refusal?.code}).`;
 }
 
-/** Where a loglet ended, for good. `gone`: it left the chain, so that nothing can be said any more. */
+/**
+ * The final end of a loglet. `gone` means that the loglet has left the chain, so its end can no longer be determined.
+ */
 export type FinalEnd = { readonly end: Position } | 'gone' | 'notYet';
 
 export async function finalEnd(ctx: LogContext, chain: Chain, logletId: LogletId): Promise<FinalEnd> {
@@ -207,8 +217,8 @@ export async function finalEnd(ctx: LogContext, chain: Chain, logletId: LogletId
 }
 
 /**
- * Brings a loglet to its final end, or waits for whoever does, until `deadline`. A sequencer that left an outcome
- * unknown has stopped: the log needs the reconfiguration anyway.
+ * Makes the loglet's end final, or waits until `deadline` for another client to do so. A sequencer that left an outcome
+ * unknown has stopped, so the log needs a reconfiguration in any case.
  */
 async function awaitFinalEnd(
   ctx: LogContext,
@@ -217,7 +227,7 @@ async function awaitFinalEnd(
 ): Promise<FinalEnd> {
   for (let tries = 0; ; tries += 1) {
     if (options.mayReconfigure && !(await tryReconfigure(ctx, logletId))) return 'notYet';
-    // Whoever has just reconfigured the log knows it, and asks nobody.
+    // Try the known chain first. A client that has just reconfigured the log knows the end without another request.
     const known = await finalEnd(ctx, await ctx.view.usable(), logletId);
     const found = known === 'notYet' ? await finalEnd(ctx, await ctx.view.refreshed(), logletId) : known;
     if (found !== 'notYet' || ctx.clock.now() >= options.deadline) return found;
@@ -225,7 +235,7 @@ async function awaitFinalEnd(
   }
 }
 
-/** `false` when it failed for good: waiting would not settle it. */
+/** Returns `false` if the reconfiguration failed permanently, so that waiting would not help. */
 async function tryReconfigure(ctx: LogContext, suspect: LogletId): Promise<boolean> {
   try {
     await reconfigure(ctx, { suspect });
@@ -236,7 +246,7 @@ async function tryReconfigure(ctx: LogContext, suspect: LogletId): Promise<boole
   }
 }
 
-/** Whether it may be different a moment later. */
+/** Whether the error is transient. */
 function isPassing(error: DrError): boolean {
   return PASSING.has(error.code);
 }

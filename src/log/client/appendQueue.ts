@@ -5,11 +5,14 @@ import { type AppendOptions, appendBatch, type Placed } from './append.ts';
 import type { LogContext } from './context.ts';
 
 export type AppendResult =
-  /** Durable, one position for each payload; consecutive unless a reconfiguration fell between them. */
+  /**
+   * The payloads are durable, and each has a position. The positions are consecutive unless a reconfiguration split the
+   * batch.
+   */
   | { readonly outcome: 'acknowledged'; readonly positions: readonly Position[] }
   /**
-   * Not known. `positions` are those given by the sequencer, if it answered; the first `acknowledged` of them are in
-   * the log. Whoever appends again may write twice.
+   * The outcome is unknown. `positions` are those that the sequencer assigned, if it responded, and the first
+   * `acknowledged` of them are in the log. Appending the payloads again may create duplicates.
    */
   | {
       readonly outcome: 'unknown';
@@ -17,7 +20,7 @@ export type AppendResult =
       readonly acknowledged: number;
       readonly logletId: LogletId;
     }
-  /** The first payloads are in the log at `positions`, the other `missing` certainly are not. */
+  /** The first payloads are in the log at `positions`. The remaining `missing` payloads are certainly not. */
   | { readonly outcome: 'partial'; readonly positions: readonly Position[]; readonly missing: number };
 
 interface Waiting {
@@ -27,8 +30,9 @@ interface Waiting {
 }
 
 /**
- * Calls wait in one queue and go out in batches, one batch at a time: what this client appends stands in the log in
- * the order of its calls, also across a reconfiguration. Several lanes are faster and promise no order between them.
+ * Queues append calls and sends them in batches, one batch at a time. This client's entries therefore appear in the log
+ * in the order of its calls, even across a reconfiguration. Using several queues is faster, but guarantees no order
+ * between them.
  */
 export class AppendQueue {
   readonly #ctx: LogContext;
@@ -54,7 +58,7 @@ export class AppendQueue {
 
   async #run(): Promise<void> {
     this.#running = true;
-    // Calls of this turn go out together.
+    // Yield once, so that calls from the same turn of the event loop share a batch.
     await Promise.resolve();
     while (this.#waiting.length > 0) await this.#sendBatch(this.#nextBatch());
     this.#running = false;
@@ -86,7 +90,7 @@ export class AppendQueue {
   }
 }
 
-/** The parts of an answer come in order: in the log, then unknown, then not in the log. */
+/** The outcomes are ordered: first those in the log, then the unknown ones, then those not in the log. */
 function toResult(placed: readonly Placed[]): AppendResult {
   const positions = placed.flatMap((one) => (one.placed === 'acknowledged' ? [one.position] : []));
   const unknown = placed.flatMap((one) => (one.placed === 'unknown' ? [one] : []));

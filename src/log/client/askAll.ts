@@ -2,15 +2,15 @@ import { attempt, isPortError, NotOffered, type PortError, reasonOf } from '../.
 import type { ServerId } from '../../core/ids.ts';
 import type { Answer, LogServer, Refusal } from '../LogServer.ts';
 
-/** What one server said, or why it said nothing. */
+/** One server's response, or the reason why there was none. */
 export type Reply<T> =
   | { readonly serverId: ServerId; readonly kind: 'yes'; readonly value: T }
   | { readonly serverId: ServerId; readonly kind: 'no'; readonly refusal: Refusal }
   | { readonly serverId: ServerId; readonly kind: 'nothing'; readonly error: PortError | undefined };
 
 /**
- * Asks all at once, so that dead servers cost one time-out together. Only a port's failure is silence; anything
- * else is a bug (or a crash) and is thrown on.
+ * Sends a request to all servers in parallel, so that dead servers cost only one timeout in total. Only a `PortError`
+ * counts as a missing response. Any other error is a bug or a crash, and is rethrown.
  */
 export async function askAll<T, Server = LogServer>(
   logServers: ReadonlyMap<ServerId, Server>,
@@ -33,12 +33,15 @@ async function askOne<T, Server>(
     : { serverId, kind: 'no', refusal: answer.refusal };
 }
 
-/** The servers that said yes. */
+/** Returns the servers that accepted the request. */
 export function agreed(replies: readonly Reply<unknown>[]): Set<ServerId> {
   return new Set(replies.filter((reply) => reply.kind === 'yes').map((reply) => reply.serverId));
 }
 
-/** `s1 does not answer, s2 has sealed the loglet`: for messages. Empty when all agreed. */
+/**
+ * Describes the failed replies for a message, such as `s1 does not answer, s2 has sealed the loglet`. Returns an empty
+ * string if all servers agreed.
+ */
 export function describeReplies(replies: readonly Reply<unknown>[]): string {
   return replies.flatMap((reply) => describeReply(reply) ?? []).join(', ');
 }
@@ -54,7 +57,7 @@ function describeReply(reply: Reply<unknown>): string | undefined {
     : `${reply.serverId} does not answer`;
 }
 
-/** What is true of a server that says no. */
+/** For each refusal code, a phrase that describes the server that refused. */
 export const REFUSED: Readonly<Record<Refusal['code'], string>> = {
   noGeneration: 'has a new disk that is not admitted',
   staleGeneration: 'is under a later generation',

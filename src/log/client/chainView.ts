@@ -10,7 +10,7 @@ import type { ChainCache, MetaStore } from '../MetaStore.ts';
 import { askStates } from './loglets/loglet.ts';
 import { openLoglet } from './loglets/loglets.ts';
 
-/** What a look at the register gave. All but `read` leave the chain known before as it was. */
+/** The result of reading the register. Only `read` can change the known chain. */
 type RegisterRead =
   | { readonly kind: 'read'; readonly chain: Chain }
   | { readonly kind: 'empty' }
@@ -19,8 +19,9 @@ type RegisterRead =
   | { readonly kind: 'unavailable'; readonly error: PortError };
 
 /**
- * The chain as this client knows it. It only moves forward, by generation and then by version: an empty register
- * where there was a chain is a lost MetaStore, and an older one is a restored backup; neither hides a segment.
+ * The chain as this client knows it. It only moves forward, by generation and then by version. If the register is empty
+ * although a chain was known, the MetaStore was lost. If the register is older, a backup was restored. In neither case
+ * does the client forget a segment.
  */
 export class ChainView {
   readonly #logId: LogId;
@@ -30,7 +31,10 @@ export class ChainView {
   readonly #follow: (chain: Chain) => Promise<Chain>;
   readonly #assertUnknown: () => Promise<void>;
   #known: Chain | undefined;
-  /** Further than the one known, by close records alone. Never cached, never compared with the register. */
+  /**
+   * A chain that extends the known one, derived from close records alone. It is never cached or compared with the
+   * register.
+   */
   #followed: Chain | undefined;
   #cacheRead = false;
 
@@ -39,9 +43,9 @@ export class ChainView {
     metaStore: MetaStore;
     cache: ChainCache | undefined;
     reporter: Reporter;
-    /** Where the log went on since a chain was read, by what its servers say. */
+    /** Extends a chain with the later loglets that its servers know of. */
     follow?: (chain: Chain) => Promise<Chain>;
-    /** Throws where servers have a log that has no register: that one is lost, and the log is there. */
+    /** Throws if servers hold a log that has no register. In that case the log exists and its register was lost. */
     assertUnknown?: () => Promise<void>;
   }) {
     this.#logId = deps.logId;
@@ -56,12 +60,18 @@ export class ChainView {
     return this.#known;
   }
 
-  /** The newest chain that can be had: from the register, else the one known. For appends and reads. */
+  /**
+   * Returns the newest chain that this client knows, and reads the register if it knows none. Use it for appends and
+   * reads.
+   */
   async usable(): Promise<Chain> {
     return this.#furthest() ?? this.refreshed();
   }
 
-  /** As `usable`, after a look at the register; where that does not help, at the close records of the last loglet. */
+  /**
+   * Like `usable`, but reads the register first. If that gives no current chain, it follows the close records of the
+   * last loglet.
+   */
   async refreshed(): Promise<Chain> {
     const observed = await this.observe();
     const furthest = this.#furthest();
@@ -78,7 +88,10 @@ export class ChainView {
     return compareMoments(followed, known) > 0 ? followed : known;
   }
 
-  /** The register's value, linearizable, or an error that says why nothing may be built on it. */
+  /**
+   * Returns the register's value from a linearizable read, or throws an error that explains why the value cannot be
+   * relied on.
+   */
   async fromRegister(): Promise<Chain> {
     const observed = await this.observe();
     switch (observed.kind) {
@@ -110,7 +123,7 @@ export class ChainView {
     return chain === undefined ? { kind: 'empty' } : this.learn(chain);
   }
 
-  /** Takes a value that was read from the register, or installed in it, if it is not behind the one known. */
+  /** Accepts a value that was read from the register or installed in it, unless it is older than the known chain. */
   async learn(chain: Chain): Promise<RegisterRead> {
     const problems = chainProblems(chain);
     if (problems.length > 0)
@@ -151,7 +164,7 @@ export class ChainView {
 
 export const REGISTER_DAMAGED = 'Run `vlog-dr rebuild-metastore --from-loglets`: the loglets have the chain.';
 
-/** `truth` says what is true of the log. */
+/** Converts a MetaStore failure into a `DrError`. `effect` describes the resulting state of the log. */
 export function metaStoreFailed(
   error: PortError,
   effect = 'Nothing was changed; appends go on with the chain known.',
@@ -204,9 +217,11 @@ function staleRegister(
 type Servers = ReadonlyMap<ServerId, LogServer>;
 
 /**
- * Where a log has gone on since a chain was read, as its servers tell it: a close record is written once a later loglet
- * is active on a commit quorum, and names the next one, whose descriptor says the rest. What this gives was in the
- * register, but is not its value: a trim, or a store that was retired, is not seen. For appends and reads only.
+ * Extends a chain with the loglets that were added after it was read, using only the servers. A close record is written
+ * once a later loglet is active on a commit quorum. It names the next loglet, whose descriptor supplies the details.
+ *
+ * Every loglet that is found in this way was in the register. However, the result is not the register's value, because
+ * it does not reflect a trim or a retired store. Use it only for appends and reads.
  */
 export async function followed(servers: Servers, chain: Chain): Promise<Chain> {
   for (let known = chain; ; ) {
@@ -221,7 +236,7 @@ async function findNext(servers: Servers, chain: Chain): Promise<Chain | undefin
   const { copies } = await openLoglet(last, servers).states();
   const records = copies.flatMap(({ state }) => state.close ?? []);
   const [record] = records;
-  // Two that differ were written by two control planes: which of them was right is for a recovery to say.
+  // Two different close records come from two control planes. Only a recovery can decide which one is right.
   if (record === undefined || records.some((one) => !sameRecord(one, record))) return undefined;
   const state = await readState(servers, record);
   if (state === undefined) return undefined;
@@ -244,7 +259,7 @@ function sameRecord(a: CloseRecord, b: CloseRecord): boolean {
   return a.end === b.end && a.successor.logletId === b.successor.logletId;
 }
 
-/** Any sound copy of the successor: a descriptor is the same bytes on every store. */
+/** Returns any intact copy of the successor. Any copy will do, because the descriptor is identical on every store. */
 async function readState(servers: Servers, { successor }: CloseRecord): Promise<LogletState | undefined> {
   const { logletId, nodeset } = successor;
   const members = nodeset.map(({ serverId }) => serverId);

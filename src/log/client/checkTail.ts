@@ -9,22 +9,22 @@ import { openLoglet } from './loglets/loglets.ts';
 import { complete, reconfigure, successorStart } from './reconfigure/reconfigure.ts';
 
 export type Tail =
-  /** Linearizable: everything acknowledged before the request lies below it. */
+  /** Linearizable: every entry that was acknowledged before the request is below `tail`. */
   | { readonly kind: 'acknowledged'; readonly tail: Position }
-  /** Linearizable: the sequencer was gone, the loglet was ended, and this is where its successor starts. */
+  /** Linearizable: the sequencer was gone, so the loglet was sealed, and `tail` is the start of its successor. */
   | { readonly kind: 'boundary'; readonly tail: Position }
-  /** Everything below it is determined; there may be more. */
+  /** Every position below `tail` is determined, but the log may be longer. */
   | { readonly kind: 'lowerBound'; readonly tail: Position };
 
 export interface CheckTailOptions {
-  /** Ends the last loglet when its sequencer is gone, so that the answer is linearizable all the same. */
+  /** If the sequencer is gone, seal the last loglet, so that the result is still linearizable. */
   readonly finish?: boolean;
 }
 
-/** How often a chain that moved on is followed before a lower bound is answered. */
+/** How many times to follow a changing chain before returning a lower bound. */
 const MAX_ROUNDS = 8;
 
-/** The exclusive end of the log (protocol §3, read). */
+/** Returns the exclusive end of the log (protocol §3, read). */
 export async function checkTail(ctx: LogContext, { finish = false }: CheckTailOptions = {}): Promise<Tail> {
   let chain = await ctx.view.usable();
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
@@ -52,8 +52,9 @@ export async function assertTailObservable(ctx: LogContext): Promise<void> {
 }
 
 /**
- * Both are asked after the request began: what the sequencer has acknowledged, and whether a commit quorum is not
- * sealed. Without the second, the sequencer of an ended loglet would answer for a log that went on elsewhere.
+ * Asks the sequencer for its acknowledged tail, and checks that a commit quorum is still unsealed. Both queries are
+ * sent after the request began. Without the second one, the sequencer of a sealed loglet could answer for a log that
+ * has continued elsewhere.
  */
 async function acknowledgedTail(ctx: LogContext, chain: Chain): Promise<Position | undefined> {
   const segment = lastSegment(chain);
@@ -61,11 +62,11 @@ async function acknowledgedTail(ctx: LogContext, chain: Chain): Promise<Position
   const asked = ignorePortError(() => loglet.acknowledgedTail());
   const [answer, answers] = await Promise.all([asked, loglet.states()]);
   if (answer?.ok !== true || !showsUnsealed(segment, answers.copies)) return undefined;
-  // Not active, its start is not final yet: the log could still be found to end elsewhere.
+  // Until the loglet is active, its start is not final, so the log could still turn out to end elsewhere.
   return (await isKnownActive(ctx, segment, answers)) ? answer.value.tail : undefined;
 }
 
-/** A loglet that only waits for its activation is not ended for that. */
+/** Completes a pending activation, so that a loglet that is only waiting to be activated does not get sealed. */
 async function completed(ctx: LogContext): Promise<Chain> {
   try {
     return await complete(ctx);
@@ -75,7 +76,10 @@ async function completed(ctx: LogContext): Promise<Chain> {
   }
 }
 
-/** Never the tail that this client infers itself: another reconfigurer may have won with another one. */
+/**
+ * Returns a linearizable tail, and reconfigures the log if necessary. It never returns the tail that this client
+ * inferred, because another reconfigurer may have won with a different one.
+ */
 async function boundary(ctx: LogContext): Promise<Tail> {
   const before = await completed(ctx);
   const acknowledged = await acknowledgedTail(ctx, before);
@@ -90,12 +94,12 @@ async function boundary(ctx: LogContext): Promise<Tail> {
   });
 }
 
-/** What of a log may lie at or above a position, where a reader came to an end. */
+/** The part of a log that may exist at or above the position at which a reader stopped. */
 export interface Unread {
   readonly from: Position;
-  /** Exclusive; absent where nobody who answers knows how far it goes. */
+  /** Exclusive. Absent if no reachable server knows where the range ends. */
   readonly to?: Position;
-  /** Members that may have it and do not give it. */
+  /** The members that may hold these entries but do not serve them. */
   readonly servers: readonly ServerId[];
 }
 
@@ -109,8 +113,10 @@ export function unreadText(logId: string, { from, to, servers }: Unread): string
 }
 
 /**
- * A reader gets determined positions, and stops where no more are. That is the end of the log only if its sequencer says
- * so, or if no commit quorum can have more. `undefined`: everything was read.
+ * Describes what may remain unread from `from` on, or returns `undefined` if everything was read.
+ *
+ * A reader receives only determined positions, and stops when there are no more. That point is the end of the log only
+ * if the sequencer confirms it, or if no commit quorum can hold more entries.
  */
 export async function unreadFrom(ctx: LogContext, from: Position): Promise<Unread | undefined> {
   const tail = await checkTail(ctx);
@@ -120,11 +126,11 @@ export async function unreadFrom(ctx: LogContext, from: Position): Promise<Unrea
   if (tail.kind === 'acknowledged') {
     if (from >= tail.tail) return undefined;
     const silent = await findUnreachable(ctx, last);
-    // It was acknowledged: where nobody is silent, all of them have it.
+    // The entries were acknowledged. If no member is unreachable, any of them may hold the entries, so list them all.
     const servers = silent.length > 0 ? silent : last.nodeset.map(({ serverId }) => serverId);
     return { from, to: tail.tail, servers };
   }
-  // Where an operator accepted a loss, the log ends.
+  // The log ends at the position at which an operator accepted a loss.
   if (last.loss !== undefined && from >= last.loss.from) return undefined;
   const { copies } = await openLoglet(last, ctx.logServers).states();
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
@@ -133,7 +139,7 @@ export async function unreadFrom(ctx: LogContext, from: Position): Promise<Unrea
   return { from, ...(end.kind === 'tail' && { to: end.tail }), servers: await findUnreachable(ctx, last) };
 }
 
-/** A segment that has ended: its end is known, also where none of its servers is. */
+/** Handles a segment that has ended. The chain gives its end, even if none of its servers is reachable. */
 async function unreadIn(ctx: LogContext, chain: Chain, from: Position): Promise<Unread> {
   const segment = segmentAt(chain, from) ?? lastSegment(chain);
   const to = segment.end;

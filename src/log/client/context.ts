@@ -9,15 +9,15 @@ import type { LogServer } from '../LogServer.ts';
 import type { MetaStore } from '../MetaStore.ts';
 import type { ChainView } from './chainView.ts';
 
-/** What the parts of one log's client share. */
+/** The state and dependencies that all parts of one log's client share. */
 export interface LogContext {
   readonly logId: LogId;
   readonly metaStore: MetaStore;
   /** Every server of the cluster, by the name that descriptors use. */
   readonly logServers: ReadonlyMap<ServerId, LogServer>;
-  /** Without a repository nothing is written to it; a log that requires snapshots cannot be reconfigured then. */
+  /** Absent if there is no repository. A log that requires snapshots then cannot be reconfigured. */
   readonly snapshots?: LogSnapshots;
-  /** Where segments are read whose servers are lost. */
+  /** The source for reading segments whose servers are lost. */
   readonly archive?: LogArchive;
   readonly clock: Clock;
   readonly random: Random;
@@ -25,32 +25,35 @@ export interface LogContext {
   readonly policy: LogletPolicy;
   readonly patience: Patience;
   readonly view: ChainView;
-  /** Loglets that were seen active on a commit quorum: it never ceases to be true. */
+  /** The loglets that were seen active on a commit quorum. Once that is true of a loglet, it stays true. */
   readonly knownActive: Set<LogletId>;
 }
 
-/** What this client wants of the loglets that it makes. */
+/** The policy for the loglets that this client creates. */
 export interface LogletPolicy {
   readonly durability: Durability;
-  /** How many servers a nodeset should have; fewer are taken when no more are live and the rules allow it. */
+  /** The desired size of a nodeset. It may be smaller if too few servers are live and the rules allow it. */
   readonly nodesetSize: number;
-  /** What the successor of a loglet made here may be. */
+  /** The rules that constrain the successor of a loglet that this client creates. */
   readonly nextRules: readonly SuccessorRule[];
-  /** What binds the activation of that successor. */
+  /** The snapshot policy that governs the activation of that successor. */
   readonly snapshots: SnapshotPolicy;
-  /** Before a loglet is made: a client lives long, and the repository may have been away when it connected. */
+  /**
+   * Refreshes the policy before a loglet is created. Clients are long-lived, and the repository may have been
+   * unavailable when this one connected.
+   */
   readonly renew?: () => Promise<void>;
 }
 
-/** How patient a client is. Milliseconds. */
+/** The client's timeouts and retry delay, in milliseconds. */
 export interface Patience {
-  /** An append that was neither acknowledged nor refused for good by then ends. */
+  /** An append gives up if it is neither acknowledged nor permanently refused within this time. */
   readonly appendTimeoutMs: number;
-  /** A sequencer that does not answer for this long is suspected. */
+  /** A sequencer that does not respond for this long is suspected of having failed. */
   readonly suspectMs: number;
-  /** First pause between two tries; doubled up to sixteen times itself, with jitter. */
+  /** The initial delay between retries. It doubles up to sixteen times this value, with jitter. */
   readonly retryMs: number;
-  /** How long a compare-and-set without an answer is read back. */
+  /** How long to keep trying to learn the outcome of a compare-and-set that got no response. */
   readonly installTimeoutMs: number;
 }
 
@@ -61,23 +64,28 @@ export const DEFAULT_PATIENCE: Patience = {
   installTimeoutMs: 30_000,
 };
 
-/** What the client of a log needs of the repository. */
+/** The repository operations that a log's client needs. */
 export interface LogSnapshots {
   readonly repository: Pick<Repository, 'url'>;
-  /** Identity of the repository: what a descriptor names must be what is written to. */
+  /** The id of the repository. Snapshots must be written to the repository that the descriptor names. */
   repositoryId(): Promise<string | undefined>;
   /**
-   * The chain version is in the repository, after every lower one of its generation, when it resolves. Idempotent.
-   * Throws `E_FENCED` when a recovery occupied its place.
+   * Resolves when this chain version is in the repository, after every lower version of its generation. It is
+   * idempotent. Throws `E_FENCED` if a recovery has occupied the snapshot's key.
    */
   ensureSnapshot(chain: Chain, options: EnsureOptions): Promise<unknown>;
-  /** Whether the repository has a snapshot of this log: then an empty register is a lost one. */
+  /**
+   * Whether the repository has a snapshot of this log. If it has, an empty register means that the register was lost.
+   */
   knows(logId: LogId): Promise<boolean>;
 }
 
 const DOUBLINGS = 4;
 
-/** A pause that doubles with every try, between half of it and all of it, so that clients do not march in step. */
+/**
+ * Sleeps with exponential backoff. The delay is random, between half of the full value and all of it, so that clients
+ * do not retry in lockstep.
+ */
 export async function pause(
   { clock, random, patience }: Pick<LogContext, 'clock' | 'random' | 'patience'>,
   tries: number,

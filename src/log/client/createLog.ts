@@ -27,20 +27,23 @@ import { inBrackets, type LiveServers, probeServers } from './reconfigure/provis
 
 export interface CreateLogRequest {
   readonly clusterId: ClusterId;
-  /** Exactly these servers, for the first loglet. */
+  /** The exact nodeset of the first loglet. */
   readonly servers?: readonly ServerId[];
-  /** Servers that need not be asked: the caller knows that they hold nothing of this log. */
+  /** Servers that need not be queried, because the caller knows that they hold nothing of this log. */
   readonly without?: readonly ServerId[];
-  /** Stores out of service before the log was there: after a disaster it does not wait for them. */
+  /** Stores that were retired before the log was created. A recovery of the log does not wait for them. */
   readonly retired?: readonly StoreId[];
 }
 
 /**
- * A log's first loglet (protocol §3, as a reconfiguration without a predecessor).
- *   1. the register is empty, the repository knows nothing, and no server has a loglet of this log: an empty register
- *      where there was a chain is a lost MetaStore, and another first loglet would be a second log of that name;
- *   2. what an interrupted creation left behind is sealed, so that it can never take an entry;
- *   3. provision, install, snapshot, activate. Killed before the install: left-overs; after it: any client completes.
+ * Creates the first loglet of a log (protocol §3, as a reconfiguration without a predecessor).
+ *
+ *   1. Check that the register is empty and that neither the repository nor any server knows the log. An empty register
+ *      of an existing log means that the MetaStore was lost, and a new first loglet would create a second log with the
+ *      same name.
+ *   2. Seal any loglets that an interrupted creation left behind, so that they can never accept an entry.
+ *   3. Provision, install, snapshot and activate the loglet. A crash before the install leaves a leftover loglet. After
+ *      the install, any client can complete the creation.
  */
 export async function createLog(ctx: LogContext, request: CreateLogRequest): Promise<Chain> {
   await assertUnknown(ctx);
@@ -71,7 +74,7 @@ async function assertUnknown(ctx: LogContext): Promise<void> {
     throw metaStoreLost(ctx.logId, 'the repository has a snapshot of it');
 }
 
-/** Of a log that is restored: where its entries begin, and what tells that it is the restore's. */
+/** For a restored log: where its entries start, and the fields that identify the first loglet as the restore's. */
 interface RestoredFirst {
   readonly start: Position;
   readonly logletId: LogletId;
@@ -121,7 +124,7 @@ export function firstDescriptor(
   };
 }
 
-/** On every store of its nodeset, or none of it counts. */
+/** Provisions the first loglet. It fails unless every store of the nodeset succeeds. */
 export async function provisionFirst(ctx: LogContext, descriptor: Descriptor): Promise<void> {
   const replies = await provision(ctx.logServers, descriptor.generation, descriptor);
   if (agreed(replies).size === descriptor.nodeset.length) return;
@@ -131,7 +134,9 @@ export async function provisionFirst(ctx: LogContext, descriptor: Descriptor): P
   });
 }
 
-/** A first loglet is bound by its own rule: it has no predecessor whose rule it could be. */
+/**
+ * Builds the first version of the chain. The first loglet has no predecessor, so its own snapshot rule applies to it.
+ */
 export function firstChain(descriptor: Descriptor): Chain {
   const { clusterId, logId, generation, nextRules, snapshots, start, retired } = descriptor;
   const isRequired = snapshots.mode === 'required';
@@ -153,7 +158,7 @@ function exists(ctx: LogContext): DrError {
   return new DrError('E_EXISTS', { message: `Log ${ctx.logId} exists already. It was not changed.` });
 }
 
-/** A log whose register is empty although something of it exists. */
+/** The error for a log whose register is empty although there is evidence that the log exists. */
 function metaStoreLost(logId: LogId, evidence: string, hint?: string): DrError {
   return new DrError('E_METASTORE_LOST', {
     message: `The register of log ${logId} is empty, and ${evidence}: the log exists. Nothing was changed.`,
@@ -163,8 +168,8 @@ function metaStoreLost(logId: LogId, evidence: string, hint?: string): DrError {
 }
 
 /**
- * First loglets that an interrupted creation left behind: nothing was ever stored in them. Throws for anything else
- * that a server has of this log. A server that does not answer may have the log: it must be named in `without`.
+ * Finds the first loglets that an interrupted creation left behind, which never stored an entry. Throws if a server
+ * holds anything else of this log. An unreachable server may hold the log, so it must be listed in `without`.
  */
 async function findLeftovers(
   { logServers, logId }: LogContext,
@@ -175,7 +180,7 @@ async function findLeftovers(
   return [...new Map(found.map((state) => [state.descriptor.logletId, state])).values()];
 }
 
-/** Throws `E_METASTORE_LOST` where a server has something of a log without a register. Whoever does not answer says nothing. */
+/** Throws `E_METASTORE_LOST` if a server holds data of a log that has no register. Unreachable servers are ignored. */
 export async function assertOnNoServer(servers: Iterable<LogServer>, log: OfCluster): Promise<void> {
   const observed = [...servers].map(async (server) => {
     await heldOn(server, log).catch((error: unknown) => {
@@ -187,7 +192,7 @@ export async function assertOnNoServer(servers: Iterable<LogServer>, log: OfClus
 
 interface OfCluster {
   readonly logId: LogId;
-  /** Where it is known. */
+  /** Present if the caller knows it. */
   readonly clusterId?: ClusterId;
 }
 
@@ -219,7 +224,10 @@ async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promi
   return states;
 }
 
-/** A wrong id finds no register where clusters share a MetaStore: that is no lost one. */
+/**
+ * Throws if the server belongs to another cluster. If clusters share a MetaStore, a wrong cluster id finds no register,
+ * which must not be mistaken for a lost one.
+ */
 export function assertOurs(
   { clusterId }: { readonly clusterId: ClusterId },
   status: Pick<ServerStatus, 'serverId' | 'clusterId'>,
@@ -231,7 +239,10 @@ export function assertOurs(
   });
 }
 
-/** The first of its log, never activated, empty: all that a creation can leave before it is done. */
+/**
+ * Whether this is a first loglet that is empty and was never activated. An unfinished creation can leave nothing else
+ * behind.
+ */
 function isUntouched(state: LogletState): boolean {
   const { descriptor } = state;
   const isEmpty = state.localTail === descriptor.start && state.close === undefined;
@@ -239,8 +250,8 @@ function isUntouched(state: LogletState): boolean {
 }
 
 /**
- * Ends left-overs on a seal quorum before another first loglet is made: their creator may still be at work, and what
- * it activates afterwards must not take an entry.
+ * Seals leftover loglets on a seal quorum before another first loglet is created. Their creator may still be running,
+ * and a loglet that it activates later must not accept any entry.
  */
 async function sealLeftOvers(
   ctx: LogContext,

@@ -7,19 +7,21 @@ import type { LogContext } from './context.ts';
 import type { Copy, Responses } from './loglets/loglet.ts';
 import { openLoglet } from './loglets/loglets.ts';
 
-/** Whether these copies show the loglet active on a commit quorum: then every earlier end is final. */
+/** Whether these copies show that the loglet is active on a commit quorum, which makes every earlier end final. */
 export function showsActive(segment: Segment, copies: readonly Copy[]): boolean {
   const active = copies.filter((copy) => copy.state.activatedAt !== undefined).map((copy) => copy.serverId);
   return containsCommitQuorum(quorumSystem(segment.durability, segment.nodeset), new Set(active));
 }
 
-/** Whether these copies show that the loglet still takes appends: no successor exists, or can. */
+/**
+ * Whether these copies show that the loglet is unsealed on a commit quorum, in which case it cannot have a successor.
+ */
 export function showsUnsealed(segment: Segment, copies: readonly Copy[]): boolean {
   const open = copies.filter((copy) => !copy.state.sealed).map((copy) => copy.serverId);
   return containsCommitQuorum(quorumSystem(segment.durability, segment.nodeset), new Set(open));
 }
 
-/** P of one loglet (protocol §4): everything below it is on a commit quorum of those who answered. */
+/** Returns P for one loglet (protocol §4): a commit quorum of the responders stored every entry below it. */
 export function commitBound(segment: Segment, copies: readonly Copy[]): Position {
   return committedLowerBound(
     segment,
@@ -27,7 +29,10 @@ export function commitBound(segment: Segment, copies: readonly Copy[]): Position
   );
 }
 
-/** Only a loglet active on a commit quorum makes the ends before it final; an installed one may yet be dropped. */
+/**
+ * Whether the loglet is active on a commit quorum. Only then are the earlier ends final, because a loglet that is
+ * merely installed may still be dropped.
+ */
 export async function isKnownActive(ctx: LogContext, segment: Segment, seen?: Responses): Promise<boolean> {
   if (ctx.knownActive.has(segment.logletId)) return true;
   const { copies } = seen ?? (await openLoglet(segment, ctx.logServers).states());
@@ -48,9 +53,11 @@ export async function endIsFinal(ctx: LogContext, chain: Chain, segment: Segment
 }
 
 /**
- * The largest position known such that everything below it is determined: never less than a reader is given. Without the
- * sequencer it is a lower bound of the tail. A loglet that was never activated determines nothing, its predecessor's end included;
- * one that acknowledged an entry was, also where too few answer to show it.
+ * Returns the largest known position below which every position is determined. It is never below a position that a
+ * reader is given, and without the sequencer it is a lower bound of the tail.
+ *
+ * A loglet that was never activated determines nothing, not even the end of its predecessor. A loglet that acknowledged
+ * an entry must have been activated, even if too few stores respond to show that.
  */
 export async function determinedTail(ctx: LogContext, chain: Chain): Promise<Position> {
   for (const segment of [...chain.segments].reverse()) {

@@ -14,7 +14,7 @@ import {
 import type { Incarnation, LogId, ServerId, StoreId } from '../../core/ids.ts';
 import type { Room } from '../../core/logletState.ts';
 
-/** A server that answered, is admitted, and was not taken out of service. */
+/** A server that is reachable, admitted and not retired. */
 export interface Candidate {
   readonly serverId: ServerId;
   readonly storeId: StoreId;
@@ -25,20 +25,25 @@ export interface Candidate {
 
 interface NodesetOptions {
   readonly candidates: readonly Candidate[];
-  /** What the predecessor allows. Absent for a log's first loglet. */
+  /** The successor rules of the predecessor. Absent for a log's first loglet. */
   readonly rules?: readonly SuccessorRule[];
   /** For a log's first loglet: the configured rules. It must meet the one for its durability policy, if there is one. */
   readonly configuredRules?: readonly SuccessorRule[];
-  /** Wanted; one that the rules forbid gives way to the first that they allow, unless it is `firm`. */
+  /**
+   * The desired policy. If the rules forbid it, the first policy that they allow is used instead, unless `firm` is set.
+   */
   readonly durability: Durability;
   readonly firm: boolean;
   readonly size: number;
   readonly servers?: readonly ServerId[];
-  /** Of `rotationOffset`: which of the servers that are equally good. */
+  /** The result of `rotationOffset`. It selects among equally suitable servers. */
   readonly turn: number;
 }
 
-/** Differs from log to log and rises with every loglet, so that no server stops all logs when it fails. */
+/**
+ * Returns an offset that differs between logs and increases with each loglet. This spreads the loglets, so that the
+ * failure of one server does not stop all logs.
+ */
 export function rotationOffset(logId: LogId, index: number): number {
   const place = /^\d{1,9}$/.test(logId) ? Number(logId) - 1 : Number.parseInt(sha256(logId).slice(0, 8), 16);
   return Math.max(0, place) + index;
@@ -54,8 +59,8 @@ export type NodesetChoice =
   | { readonly choice: 'none'; readonly problems: readonly string[] };
 
 /**
- * A nodeset of live servers that the predecessor's rules allow, spread over zones. A full disk is left out where the rules allow it, one
- * with little room where that costs no copy. Pure.
+ * Chooses a nodeset of live servers that satisfies the predecessor's rules and is spread over zones. It avoids full
+ * disks if the rules allow that, and nearly full disks if that does not shrink the nodeset. This function is pure.
  */
 export function chooseNodeset(options: NodesetOptions): NodesetChoice {
   const choice = chooseFrom(options, () => true);
@@ -95,7 +100,7 @@ function chooseFrom(all: NodesetOptions, mayServe: (candidate: Candidate) => boo
 const NOT_ALLOWED =
   'The last loglet does not allow a successor with that durability: a change of policy takes two reconfigurations.';
 
-/** One policy to try, under the rule that allows it. */
+/** A policy to try, and the rule that allows it. */
 interface Attempt {
   readonly durability: Durability;
   readonly rule?: SuccessorRule;
@@ -135,19 +140,22 @@ function pickMembers(options: NodesetOptions, attempt: Attempt): readonly Candid
   const zones = new Set(first.map((one) => zoneOf(one.location)));
   const isNew = (one: Candidate) => !zones.has(zoneOf(one.location));
   const all = [...first, ...others.filter(isNew), ...others.filter((one) => !isNew(one))];
-  // Servers that the policy names may lie in fewer zones than its rule wants: then others join them.
+  // If the servers that the policy names span fewer zones than the rule requires, add servers from other zones.
   const lacking = Math.max(0, (attempt.rule?.minZones ?? 0) - zones.size);
   const needed = first.length === 0 ? 0 : first.length + lacking;
   return all.slice(0, Math.max(needed, sizeFor(options, attempt)));
 }
 
-/** The size asked for, but never less than the policy and its rule need. */
+/** Returns the requested size, or the minimum that the policy and its rule need if that is larger. */
 function sizeFor({ size }: NodesetOptions, { durability, rule }: Attempt): number {
   const copies = durability.kind === 'count' || durability.kind === 'spread' ? durability.copies : 1;
   return Math.max(1, size, copies, rule?.minNodesetSize ?? 1, rule?.minZones ?? 1);
 }
 
-/** One from each zone in turn, both zones and servers rotated. */
+/**
+ * Orders the candidates round-robin across zones. Both the zones and the servers within each zone are rotated by
+ * `turn`.
+ */
 function overZones(candidates: readonly Candidate[], turn: number): Candidate[] {
   const zones = grouped(byId(candidates), (one) => zoneOf(one.location));
   const names = rotated([...zones.keys()].sort(), turn);

@@ -12,20 +12,22 @@ import { type ArchiveSource, openLoglet } from './loglets/loglets.ts';
 import type { LogletRead } from './loglets/readCopy.ts';
 
 export interface ReadOptions {
-  /** Inclusive; where the log begins when absent. */
+  /** Inclusive. Defaults to the start of the log. */
   readonly from?: Position;
-  /** Exclusive; as far as positions are determined when absent. */
+  /** Exclusive. By default, the read continues as far as positions are determined. */
   readonly to?: Position;
 }
 
 /**
- * Entries in order; the next chunk is asked for while one is given out. Only determined positions: below a final end, below what a store
- * knows committed, or seen on a commit quorum by this client. Ends before `to` where nothing more is determined.
+ * Yields entries in order, and prefetches the next chunk while it yields the current one.
+ *
+ * It yields only determined positions: those below a final end, those that a store knows to be committed, and those
+ * that this client has seen on a commit quorum. It stops before `to` if no further position is determined.
  */
 export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry> {
   let chain = await ctx.view.usable();
   let next = options.from ?? chain.trimPoint;
-  // Where others trimmed the log since its chain was read, it begins later.
+  // Until the read has a fixed start, it skips ahead if another client has trimmed the log since the chain was read.
   let isBegun = options.from !== undefined;
   let isFresh = false;
   let ahead: Promise<Served> | undefined;
@@ -43,14 +45,14 @@ export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerat
     const isInside = next < (least(segment && endOfSegment(segment), options.to) ?? MAX_POSITION);
     if (segment !== undefined && served.length > 0 && isInside) {
       ahead = readSegment(ctx, chain, segment, { ...options, next });
-      // Thrown where it is awaited; a reader that stops before does not care.
+      // The error is thrown when `ahead` is awaited. It does not matter to a reader that stops before then.
       ahead.catch(() => {});
     }
     for (const entry of served) yield entry;
     if (served.length > 0) [isBegun, isFresh] = [true, false];
     else if (isFresh) return;
     else {
-      // The log may have gone on in a loglet that this client does not know yet, or been trimmed.
+      // The log may have been trimmed, or may have continued in a loglet that this client does not know yet.
       chain = await ctx.view.refreshed();
       isFresh = true;
     }
@@ -58,15 +60,16 @@ export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerat
 }
 
 /**
- * As `read`, up to the end of the log as it is found. Answers with what may follow and cannot be read now: whoever only
- * stopped would take silent servers for the end.
+ * Like `read`, but reads to the current end of the log. The return value describes any entries that may follow but
+ * cannot be read now. Without it, a caller would mistake unreachable servers for the end of the log.
  */
 export async function* readToEnd(
   ctx: LogContext,
   options: ReadOptions,
 ): AsyncGenerator<Entry, Unread | undefined> {
   let { from, to } = options;
-  // What came in since the last look is no reason to call the log unreadable: only what was there before that look.
+  // Entries that were appended since the last check do not make the log unreadable. Report only entries that existed
+  // before that check and still cannot be read.
   for (let wasThere = false; ; wasThere = true) {
     const before = from;
     for await (const entry of read(ctx, omitUndefined({ from, to }))) {
@@ -81,7 +84,10 @@ export async function* readToEnd(
   }
 }
 
-/** The same, and `E_UNREACHABLE` where silent servers may have more. What is left on others was acknowledged to nobody. */
+/**
+ * Like `readToEnd`, but throws `E_UNREACHABLE` if unreachable servers may hold more entries. Any entries that remain on
+ * the other servers were never acknowledged.
+ */
 export async function* readWhole(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry, void> {
   const unread = yield* readToEnd(ctx, options);
   if (unread === undefined || unread.servers.length === 0) return;
@@ -91,7 +97,10 @@ export async function* readWhole(ctx: LogContext, options: ReadOptions): AsyncGe
   });
 }
 
-/** Consecutive entries; none where nothing is determined. Or where the log begins, if all before was trimmed. */
+/**
+ * Consecutive entries, or none if no further position is determined. If the requested position was trimmed, it is the
+ * start of the log instead.
+ */
 type Served = readonly Entry[] | Position;
 
 async function readNext(
@@ -115,7 +124,7 @@ async function readSegment(
   const loglet = openLoglet(segment, ctx.logServers, sourceOf(ctx));
   const from = range.next;
   const end = least(endOfSegment(segment), range.to) ?? MAX_POSITION;
-  // A store serves what it knows committed; that costs one question, and is the common case.
+  // In the common case, a store knows that the entries are committed and serves them in a single request.
   const served = await loglet.read({ from, to: end, determined: false });
   if (served.read === 'entries') return served.entries;
   const to = await determinedEnd(ctx, chain, segment, { loglet, end });
@@ -128,7 +137,10 @@ async function readSegment(
   throw unreadable(newer, segment, from, found);
 }
 
-/** Without the MetaStore the chain may be older than a trim. Stores drop nothing before it is in the register. */
+/**
+ * Returns the highest trim point that the chain or a store reports. Without the MetaStore, the chain may predate a
+ * trim. The stores can be trusted, because they delete nothing before the trim is in the register.
+ */
 function trimPointOf({ trimPoint }: Chain, replies: readonly Reply<unknown>[]): Position {
   return replies
     .flatMap((reply) =>
@@ -143,7 +155,10 @@ function sourceOf({ archive, logId }: LogContext): ArchiveSource | undefined {
 
 const MAX_POSITION = (1n << 63n) - 1n;
 
-/** Up to where any copy may be used: the final end, or what this client sees on a commit quorum. */
+/**
+ * Returns the position below which any copy may be read: the final end, or the bound that this client sees on a commit
+ * quorum.
+ */
 async function determinedEnd(
   ctx: LogContext,
   chain: Chain,
@@ -155,7 +170,10 @@ async function determinedEnd(
   return bound < end ? bound : end;
 }
 
-/** A chain whose head is lost, its trim point perhaps with it: the end of the log is elsewhere. */
+/**
+ * Throws if the position precedes the first segment. The head of the chain may have been lost together with its trim
+ * point, and such a position must not be mistaken for the end of the log.
+ */
 function assertNotBelow({ logId, segments }: Chain, position: Position): void {
   const [first] = segments;
   if (first === undefined || position >= first.start) return;
@@ -193,13 +211,16 @@ function unreadable(
       : 'E_POSITIONS_LOST';
   return new DrError(code, {
     message: `Position ${position} was committed in loglet ${segment.logletId}, and no server gives it: ${describeReplies(found.replies)}. Nothing was changed.`,
-    // No other copy heals it: all were asked.
+    // Every copy was tried, so there is no intact one to repair from.
     ...(found.damaged && { hint: ERROR_CATALOGUE.E_POSITIONS_LOST.hint }),
     context: { position: String(position), logletId: segment.logletId },
   });
 }
 
-/** A server that does not answer may still have the entry: unreachable is not lost, unless its disk was given up, or the loss accepted. */
+/**
+ * Whether an unreachable server may still hold the entry. An unreachable copy is not lost unless its store was retired
+ * or the loss was accepted.
+ */
 function mayReturn(
   position: Position,
   { retired }: Chain,

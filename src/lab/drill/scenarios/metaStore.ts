@@ -127,15 +127,15 @@ export const lostCluster: Scenario = {
 };
 
 /**
- * Each control plane reconfigures while it hears only its own servers: no close record of one reaches a server of the
- * other, and under `all` a single member is a seal quorum.
+ * Forks the log. Each control plane reconfigures while it can reach only its own servers, so its close records never
+ * reach the other side's servers. Both succeed because, under the policy `all`, a single member is a seal quorum.
  */
 async function divide(scene: Scene): Promise<string> {
   const { access, app, logId } = scene;
   const { sandbox, connection } = access;
   const last = await lastMembers(scene);
   const spare = serverIds(scene).find((id) => !last.includes(id));
-  // The member that the right side does not hear, and one more.
+  // The wrong side gets one member of the last loglet, which the right side cannot reach, and one spare server.
   const wrong = [...last.slice(-1), ...(spare === undefined ? [] : [spare])];
   const right = serverIds(scene).filter((id) => !wrong.includes(id));
   await pauseMembers(sandbox, wrong, app.clock);
@@ -164,7 +164,7 @@ export const splitBrain: Scenario = {
   },
   disaster: divide,
   answers: async ({ access, logId }) => {
-    // The right side is the one that this MetaStore holds: the clients went on there.
+    // The right side is the one in this MetaStore, because the clients continued there.
     const chain = await access.connection.cluster.metaStore.get(logId);
     return {
       'one-plane': 'wait',

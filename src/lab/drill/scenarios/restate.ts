@@ -9,7 +9,10 @@ import { again } from '../restate.ts';
 import type { RestateScenario, RestateScene } from '../scenario.ts';
 import { PROVEN } from '../truth.ts';
 
-/** Restarted log-servers tell no sealed tail that they were told: what may have been acknowledged ends a segment, unproven. */
+/**
+ * Restarted log-servers no longer report the sealed tail that they were told. A segment therefore ends after the last
+ * record that may have been acknowledged, and the verdict is `unproven`.
+ */
 const UNTOLD = { verdict: 'unproven', loss: 'none' } as const;
 
 function accepted(step: string, ...what: string[]): Record<string, string> {
@@ -64,7 +67,7 @@ export const restateNaiveProvision: RestateScenario = {
   playbook: 'restate-awaiting-provisioning',
   cluster: { metaStores: ['builtin'], backup: 'none' },
   callers: 'call on',
-  // The invocations that are under way stay pinned to deployments that are lost.
+  // Invocations in flight stay pinned to deployments that were lost.
   mayStrandInvocations: true,
   disaster: async (scene) => {
     const lost = await scene.loseMetadata({ stayDown: false, keep: 0 });
@@ -180,7 +183,7 @@ export const restateStuckLog: RestateScenario = {
     'Two of three log-servers were declared lost and a log was sealed, but the settings still ask for two copies: no new segment can be made.',
   playbook: 'restate-log-stuck',
   cluster: { metaStores: ['etcd'], backup: 'none' },
-  // The seal by hand names the tail, so the log must not grow after the tail was read.
+  // The manual seal specifies the tail, so the log must not grow after the tail was read.
   callers: 'pause',
   // With two replicas of each of three partitions, the survivor would have to rebuild one from its own incomplete copy of the log.
   prepare: async (scene) => {
@@ -197,7 +200,8 @@ export const restateStuckLog: RestateScenario = {
     const lost = await allButOne(scene);
     const { lsn: tail } = await scene.cluster.findTail(0);
     await scene.kill(...lost);
-    // As with `restatectl nodes set-storage-state … disabled --force` and a forced seal; and then nothing goes on.
+    // Simulate an operator who runs `restatectl nodes set-storage-state … disabled --force`, forces a seal, and gets no
+    // further.
     await again(scene, async () => {
       await disable(scene.cluster, lost);
       await scene.cluster.seal({ logId: 0, tail, reason: 'by hand' });
@@ -205,11 +209,11 @@ export const restateStuckLog: RestateScenario = {
     return `${lost.join(' and ')} killed and declared lost, log 0 sealed, and left there`;
   },
   answers: { copies: 'fewer', replication: '1', 'finish-with-fewer': 'wait' },
-  // What was lost, the one who sealed it has accepted: the playbook has only to go on.
+  // The operator who sealed the log has already accepted any loss. The playbook only has to finish the recovery.
   expect: PROVEN,
 };
 
-/** Nothing where they are disabled already. */
+/** Sets the storage state of the lost nodes to `disabled`. Does nothing if they are already disabled. */
 async function disable({ registers }: RestateCluster, lost: readonly string[]): Promise<void> {
   const current = await registers.get(NODES);
   const nodes = decodedOrUndefined(current, decodeNodes);

@@ -7,7 +7,7 @@ import { loadOptions } from '../native.ts';
 import { operate } from '../recovery.ts';
 import { type ClusterShape, type Scenario, type Scene, USUAL_CLUSTER } from '../scenario.ts';
 
-/** Servers that hold a past segment alone, none of them in the last one. */
+/** Returns the members of a past segment that shares no server with the last segment. */
 async function membersOfThePast(scene: Scene): Promise<string[]> {
   const last = await lastMembers(scene);
   const past = (await readSegments(scene)).slice(0, -1).reverse();
@@ -16,7 +16,7 @@ async function membersOfThePast(scene: Scene): Promise<string[]> {
   return found;
 }
 
-/** Two halves that take turns, with spare servers for what comes after. */
+/** Six servers, so that loglets alternate between two halves and spare servers remain after one half is lost. */
 const TWO_HALVES = { ...USUAL_CLUSTER, servers: 6 };
 
 export const lostSegment: Scenario = {
@@ -135,7 +135,7 @@ export const thinCopies: Scenario = {
   },
 };
 
-/** Two of three members make an entry durable: without two nobody knows where the log ends. */
+/** An entry is durable on two of three members, so the tail is unknown if two members are lost. */
 const MAJORITY: ClusterShape = { ...USUAL_CLUSTER, durability: 'majority', nodesetSize: 3 };
 
 export const unsealableWait: Scenario = {
@@ -157,7 +157,7 @@ export const unsealableWait: Scenario = {
   },
 };
 
-/** Entries that the third member has not: it hangs while the other two acknowledge them. */
+/** Pauses the third member, so that it misses entries that the other two acknowledge. */
 async function lagBehind(scene: Scene): Promise<string> {
   const [, , third = ''] = await lastMembers(scene);
   await pauseMembers(scene.access.sandbox, [third], scene.app.clock);
@@ -177,7 +177,7 @@ export const unsealableLoss: Scenario = {
     const { access, app } = scene;
     const [first = '', second = '', third = ''] = await lastMembers(scene);
     await wipeMembers(access.sandbox, [first, second], app.clock);
-    // If it only went on, it would find the entries in its sockets.
+    // Restart the third member. If it were only resumed, it would find the missed entries in its socket buffers.
     await killMembers(access.sandbox, [third], app.clock);
     await startMembers(access, [third]);
     return `${first} and ${second} destroyed; ${third} restarted`;
@@ -204,7 +204,7 @@ export const badDisk: Scenario = {
   answers: { disk: 'keep' },
 };
 
-/** Only a read notices: somebody reads the damaged copy. */
+/** Reads the damaged copy, because a server detects damage only when the entries are read. */
 async function notice(scene: Scene, server: string): Promise<void> {
   const [first] = await readSegments(scene);
   if (first === undefined) return;
@@ -226,7 +226,10 @@ export const stuckLog: Scenario = {
   },
 };
 
-/** The chain as the living MetaStore has it: whoever makes a disaster may know where to strike. */
+/**
+ * Reads the segments from the live MetaStore. Unlike the recovery, a scenario may use this knowledge to choose its
+ * targets.
+ */
 async function readSegments({ access, logId }: Scene): Promise<readonly Segment[]> {
   const chain = await access.metaStore.get(logId);
   if (chain === undefined) throw new Error(`log ${logId} has no chain`);
@@ -237,7 +240,7 @@ function membersOf(segment: Segment): string[] {
   return segment.nodeset.map((member) => member.serverId);
 }
 
-/** The last loglet's members, the one that gives positions first. */
+/** Returns the members of the last loglet, with the sequencer first. */
 export async function lastMembers(scene: Scene): Promise<string[]> {
   const last = (await readSegments(scene)).at(-1);
   if (last === undefined) throw new Error('a chain without a segment');

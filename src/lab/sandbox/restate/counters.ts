@@ -22,7 +22,10 @@ export interface CounterVerdict {
   readonly acknowledged: number;
   readonly unknown: number;
   readonly value: number;
-  /** `lost`: fewer than were acknowledged. `surplus`: more than were ever asked for. */
+  /**
+   * `lost`: the value is below the number of acknowledged additions. `surplus`: it exceeds the number that were
+   * requested.
+   */
   readonly verdict: 'equal' | 'within' | 'lost' | 'surplus';
 }
 

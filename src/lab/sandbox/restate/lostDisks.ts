@@ -22,9 +22,11 @@ import { loseMetaStore, pauseMembers, resumeMembers, startMembers, wipeMembers }
 import { nodeConfig, nodeConfigPath, restateSandbox } from './members.ts';
 
 /**
- * Where the metadata store is in nodes of its own they lose everything, and the others go on with what they have
- * cached. Where it is in all nodes: kills them, deletes their part of it, and starts them again, as after lost
- * volumes; their logs stay. The first `keep` of them go on, with their part and what they have cached.
+ * Simulates the loss of the metadata store.
+ *
+ * If the store runs on dedicated members, they lose all their data, and the other nodes continue with their cached
+ * metadata. If it runs on all nodes, they are killed and restarted without their metadata directories, as after lost
+ * volumes, but keep their logs. The first `keep` nodes continue to run, with their metadata and their caches.
  */
 export async function loseMetadata(
   access: Startable,
@@ -51,7 +53,10 @@ interface Listed {
   readonly nodes: readonly { readonly name: string; readonly address: string }[];
 }
 
-/** A machine is gone for good, and another takes its place: under a name of its own, for Restate takes no empty disk under an old one. */
+/**
+ * Destroys a node and starts an empty replacement. The replacement has a new name, because Restate rejects an empty
+ * disk under an old name.
+ */
 export async function replaceNode(
   app: App,
   directory: string,
@@ -94,9 +99,9 @@ async function replaceInConfig({ dir }: Sandbox, lost: string, node: Listed['nod
 }
 
 export interface Volumes {
-  /** As a snapshot of the node's volume: all of it at one moment, while the other nodes go on. */
+  /** Copies a node's data at a single point in time, like a volume snapshot, while the other nodes keep running. */
   copy(id: string): Promise<void>;
-  /** All nodes are gone with their disks; the copies of these take their places. Nothing is started. */
+  /** Destroys all nodes and their disks, then restores the copies of the given nodes. It starts no node. */
   replace(ids: readonly string[]): Promise<void>;
 }
 

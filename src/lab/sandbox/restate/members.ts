@@ -9,10 +9,10 @@ import { metaStoreDataOf, paths, requireMember, type Sandbox, type Startable, ur
 import { startProcess } from '../processes.ts';
 import type { SandboxState } from '../results.ts';
 
-/** Bundled, with Restate's SDK in it. */
+/** The application's service, bundled with Restate's SDK. */
 const SERVICE = fileURLToPath(new URL('../../../../dist/bundle/restateService.js', import.meta.url));
 
-/** Nodes, members of an etcd and the application's service, each by its own id. */
+/** Returns a sandbox that can start its nodes, its etcd members and the application's service by id. */
 export function restateSandbox(sandbox: Sandbox, clock: Clock): Startable {
   const { logServers, metaStore, restate } = sandbox.state;
   const start = async (id: string): Promise<void> => {
@@ -27,19 +27,21 @@ export function restateSandbox(sandbox: Sandbox, clock: Clock): Startable {
     await startProcess({ sandbox, clock }, id, {
       args,
       program: { path, env: process.env },
-      // One that waits for its metadata store does no more than listen.
+      // Check only the port, because a node that waits for its metadata store listens but does not respond.
       ready: () => probeAddress(urlOf(port ?? 0)),
     });
   };
   return { sandbox, clock, start };
 }
 
-/** Small, for a laptop: Restate's own default is 2 GiB for each node. */
+/** Small enough for a laptop. Restate's default is 2 GiB for each node. */
 const ROCKSDB_MEMORY = '96 MiB';
 
 export const nodeConfigPath = (dir: string, id: string) => join(dir, 'nodes', `${id}.toml`);
 
-/** One node's configuration in Restate's own words. Every address is set: the default ports may be taken. */
+/**
+ * Returns the Restate configuration file of one node. It sets every address, because the default ports may be in use.
+ */
 export function nodeConfig(sandbox: Sandbox, id: string): string {
   const { state, dir } = sandbox;
   const fabric = [...state.logServers, ...state.metaStore.members].find((one) => one.id === id);
@@ -66,12 +68,15 @@ default-provider = "replicated"
 ${more === undefined ? '' : worker(more, join(dir, 'tmp', id))}`;
 }
 
-/** By default a node leaves a directory behind in that of the system, with every start. */
+/**
+ * Sets `tmp-dir`, because by default a node leaves a directory behind in the system's temporary directory at every
+ * start.
+ */
 function worker(ports: { readonly adminPort: number; readonly ingressPort: number }, tmpDir: string): string {
   return `[admin]\n${listen(ports.adminPort)}\n[ingress]\n${listen(ports.ingressPort)}\n[worker.invoker]\ntmp-dir = "${tmpDir}"\n`;
 }
 
-/** Restate's own metadata store, and no nodes of its own for it. */
+/** Whether the sandbox uses Restate's built-in metadata store without dedicated metadata nodes. */
 function isInNodes({ metaStore: { kind, members } }: SandboxState): boolean {
   return kind === 'builtin' && members.length === 0;
 }
@@ -89,7 +94,7 @@ function metadataClient(state: SandboxState): string {
   return `type = "${metaStore.kind === 'etcd' ? 'etcd' : 'replicated'}"\naddresses = ${JSON.stringify(addresses)}`;
 }
 
-/** `DIR/vlog-dr.yaml`. The fingerprint is known only once the cluster is provisioned. */
+/** Returns the contents of `DIR/vlog-dr.yaml`. The fingerprint is known only after the cluster is provisioned. */
 export function restateSandboxConfig(sandbox: Sandbox, fingerprint?: bigint): string {
   const { state, dir } = sandbox;
   const { metaStore } = state;

@@ -5,10 +5,10 @@ import { decodeChains } from '../../../engines/restate/format/decode.ts';
 import type { Clock } from '../../../system/ports.ts';
 
 const POLL_MS = 200;
-/** Where nothing moved for so long nothing will. */
+/** If the chains have not changed for this long, assume that they will not change any more. */
 const STILL_MS = 20_000;
 
-/** The chains as the store has them. */
+/** Reads the chains from the metadata store. */
 export async function readChains({ registers }: RestateCluster): Promise<Chains> {
   const register = await registers.get(CHAINS);
   const decoded = register && decodeChains(register.bytes);
@@ -17,9 +17,12 @@ export async function readChains({ registers }: RestateCluster): Promise<Chains>
 }
 
 /**
- * Puts each log's sequencer where its partition is led, as Restate does by itself five seconds later. Left to it, it may seal a log for
- * that when the store is gone, and cannot go on: then calls stop, and not by the disaster's doing. Resolves when every node has
- * heard of the last move, too: one that has not refuses to seal, and would remember an older chain.
+ * Moves each log's sequencer to the node that leads its partition. Restate would do this itself five seconds later, but
+ * it might then seal a log while the metadata store is down and be unable to continue it. Calls would stop for a reason
+ * other than the disaster.
+ *
+ * Resolves only when every node has learned of the last move, because a node that has not would refuse to seal and
+ * would remember an older chain.
  */
 export async function settle(cluster: RestateCluster, clock: Clock, signal?: AbortSignal): Promise<void> {
   let still = { version: 0, since: clock.now() };
@@ -42,7 +45,7 @@ export async function settle(cluster: RestateCluster, clock: Clock, signal?: Abo
     });
     if (chains.version !== still.version) still = { version: chains.version, since: clock.now() };
     if (hasHeard && (apart.length === 0 || clock.now() - still.since > STILL_MS)) return;
-    // One after the other: all chains are one register. A move that fails is tried again in the next round.
+    // Move one log at a time, because all chains share one register. A failed move is retried in the next round.
     for (const { logId, last, leader } of hasHeard ? apart : [])
       if (last?.kind === 'replicated' && leader !== undefined)
         await ignorePortError(() => cluster.sealAndExtend({ logId, ...last, sequencer: leader.id }));
@@ -50,7 +53,10 @@ export async function settle(cluster: RestateCluster, clock: Clock, signal?: Abo
   }
 }
 
-/** Each partition has applied all of its log wherever it is kept; with no call under way, nothing is left to be. */
+/**
+ * Waits until every replica of every partition has applied its whole log. If no call is in flight, nothing then remains
+ * to be applied.
+ */
 export async function awaitApplied(
   cluster: RestateCluster,
   clock: Clock,

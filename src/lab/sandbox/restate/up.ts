@@ -20,9 +20,9 @@ interface RestateUpRequest {
   readonly dir: string;
   readonly nodes: number;
   readonly metaStore: 'builtin' | 'etcd';
-  /** With the built-in store: nodes of its own for it. None: it is in all nodes. */
+  /** The number of dedicated nodes for the built-in store. If it is 0, the store runs on all nodes. */
   readonly metadataNodes: number;
-  /** One log for each. */
+  /** Each partition has one log. */
   readonly partitions?: number;
   readonly repository?: string;
   readonly madeWith?: MadeWith;
@@ -31,7 +31,7 @@ interface RestateUpRequest {
 const PARTITIONS = 2;
 const READY_MS = 60_000;
 
-/** A new Restate cluster with counters deployed on it, or a stopped one started again. */
+/** Creates a Restate cluster and deploys the counters on it, or restarts a stopped one. */
 export async function upRestateSandbox(app: App, request: RestateUpRequest): Promise<SandboxStatus> {
   return await makeSandbox(app, request, {
     design: () => design(app, request),
@@ -80,7 +80,7 @@ async function startAll(app: App, sandbox: Sandbox): Promise<void> {
   const { state, dir } = sandbox;
   const access = restateSandbox(sandbox, app.clock);
   const stage = app.reporter.stage('starting the processes');
-  // The nodes die of a metadata store that does not answer yet.
+  // Start the metadata store first, because the nodes exit if it does not respond yet.
   await Promise.all(state.metaStore.members.map(({ id }) => access.start(id)));
   await Promise.all([...state.logServers.map(({ id }) => id), 'counters'].map((id) => access.start(id)));
   app.signal.throwIfAborted();
@@ -96,7 +96,7 @@ async function startAll(app: App, sandbox: Sandbox): Promise<void> {
   stage.done(`${nodes.length} nodes, ${state.logs.length} partitions`);
 }
 
-/** As Restate's own `restatectl provision` does. */
+/** Provisions the cluster in the same way as `restatectl provision`. */
 async function provision(address: string, partitions: number): Promise<void> {
   const client = new RestateClient({ requestTimeoutMs: READY_MS });
   try {
@@ -122,7 +122,10 @@ interface Wanted {
   readonly partitions: number;
 }
 
-/** Until the cluster can lose any node: all have joined, and every partition has a leader, a follower and a log on three nodes. */
+/**
+ * Waits until the cluster can survive the loss of any node: all nodes have joined, and every partition has a leader, a
+ * follower and a log on three nodes.
+ */
 export async function awaitServing(
   app: Pick<App, 'clock' | 'signal'>,
   cluster: RestateCluster,
@@ -152,19 +155,21 @@ async function serves(cluster: RestateCluster, { nodes, partitions }: Wanted): P
   return await widenLogs(cluster);
 }
 
-/** Two copies, and a node to spare. */
+/** Enough nodes for two copies and one spare. */
 const NODESET = 3;
 
 /**
- * A log that was made before the third node joined has only two, and stops for good when one dies: Restate moves only a log whose
- * partition has a leader, and no leader is elected without the log. Answers whether every log had its three nodes.
+ * Extends every log to three nodes, and returns whether all logs already had three.
+ *
+ * A log that was created before the third node joined has only two nodes, and stops permanently if one of them fails.
+ * Restate moves a log only if its partition has a leader, and no leader can be elected without the log.
  */
 async function widenLogs(cluster: RestateCluster): Promise<boolean> {
   const narrow = [...(await readChains(cluster)).logs].flatMap(([logId, segments]) => {
     const last = lastReplicated(segments);
     return last !== undefined && last.nodeset.length < NODESET ? { logId, ...last } : [];
   });
-  // Restate adds nodes to those that are asked for, up to three.
+  // Restate adds nodes to the requested nodeset until it has three.
   for (const log of narrow)
     await ignorePortError(() => cluster.sealAndExtend({ ...log, sequencer: log.sequencer.id }));
   return narrow.length === 0;

@@ -1,4 +1,4 @@
-// Restate's SDK needs it, and Node has it since 22.
+// Restate's SDK needs `Promise.withResolvers`, which Node provides only from version 22.
 if (!('withResolvers' in Promise))
   Object.defineProperty(Promise, 'withResolvers', {
     value: () => {

@@ -9,13 +9,16 @@ import type { Answer, AppendOutcome, LogServer, Refusal } from '../../LogServer.
 import { agreed, askAll, type Reply } from '../askAll.ts';
 import { type LogletRead, type ReadRequest, readCopy, type Sources } from './readCopy.ts';
 
-/** One store's copy of a loglet, its descriptor checked against the chain's segment. */
+/** One store's copy of a loglet. Its descriptor has been checked against the chain's segment. */
 export interface Copy {
   readonly serverId: ServerId;
   readonly state: LogletState;
 }
 
-/** What the stores of a loglet answered. `replies` has one for each member; `copies` only those that hold it. */
+/**
+ * The responses of a loglet's stores. `replies` has an item for every member, and `copies` only for those that hold the
+ * loglet.
+ */
 export interface Responses {
   readonly copies: readonly Copy[];
   readonly replies: readonly Reply<LogletState>[];
@@ -24,13 +27,15 @@ export interface Responses {
 type Servers = ReadonlyMap<ServerId, LogServer>;
 
 /**
- * A loglet on LogServers: every store of the nodeset holds a copy, one process gives positions. Control calls carry the generation; a
- * later recovery's fence is thrown as `E_STALE_GENERATION`, silence and other refusals are part of the answer.
+ * A loglet on LogServers. Every store of the nodeset holds a copy, and one sequencer assigns the positions.
+ *
+ * Control calls carry the generation, and throw `E_STALE_GENERATION` if they meet the fence of a later recovery. Other
+ * refusals and unreachable servers are reported in the result.
  */
 export class Loglet {
   readonly segment: Segment;
   readonly #servers: Servers;
-  /** The member that served last: asked first, so that one reader warms one cache. */
+  /** The member that served the last read. It is tried first, so that a reader keeps one server's cache warm. */
   #preferred: ServerId | undefined;
 
   constructor(segment: Segment, servers: Servers) {
@@ -43,12 +48,12 @@ export class Loglet {
     return this.#collect(await this.#askMembers(async (server) => only(await server.states(ids))));
   }
 
-  /** Ends appends on every store that answers. */
+  /** Seals the loglet on every reachable store. */
   async seal(generation: Generation): Promise<Responses> {
     const ids = [this.segment.logletId];
     const replies = await this.#askMembers(async (server) => {
       const [status, sealed] = await Promise.all([server.status(), server.seal(generation, ids)]);
-      // The store counts, not the server: a replaced disk is silent, whatever it says.
+      // A member is a store, not a server. A replaced disk counts as unreachable, whatever it responds.
       const member = this.segment.nodeset.find((one) => one.serverId === server.serverId);
       if (member?.storeId !== status.storeId)
         return { ok: false, refusal: { code: 'wrongStore', held: status.storeId } };
@@ -68,7 +73,7 @@ export class Loglet {
     return this.#control(generation, (server) => server.close(generation, this.segment.logletId, record));
   }
 
-  /** Copies [localTail, tail) to every copy that lacks it; the answer tells which copies reach the tail now. */
+  /** Copies [localTail, tail) to every copy that lacks it. Returns the servers whose copies now reach the tail. */
   async repair(generation: Generation, copies: readonly Copy[], tail: Position): Promise<Set<ServerId>> {
     const whole = copies.filter((copy) => copy.state.localTail >= tail);
     const lagging = copies.filter((copy) => copy.state.localTail < tail);
@@ -96,14 +101,14 @@ export class Loglet {
     return this.#sequencer('append').append(this.segment.logletId, payloads);
   }
 
-  /** As `append`. */
+  /** Like `append`, it throws `PortError` if the sequencer's server does not respond. */
   async acknowledgedTail(): Promise<Answer<{ readonly tail: Position }>> {
     const refusal = this.#ended();
     if (refusal) return { ok: false, refusal };
     return this.#sequencer('acknowledgedTail').acknowledgedTail(this.segment.logletId);
   }
 
-  /** The next entries from `from` on, at least one, from a copy that has them. */
+  /** Reads at least one entry, starting at `from`, from any copy that has it. */
   async read(request: ReadRequest): Promise<LogletRead> {
     const holders = this.#holders();
     const order =
@@ -124,7 +129,7 @@ export class Loglet {
     const sources = this.#sources(source.copies.map((copy) => copy.serverId));
     let from = lagging.find((copy) => copy.serverId === target.serverId)?.state.localTail ?? source.tail;
     for (;;) {
-      // What a position holds is the same on every copy of a loglet: one sequencer gave it once.
+      // Any copy will do, because a single sequencer assigned each position once, so all copies of a loglet agree.
       const chunk = await readCopy(sources, { from, to: source.tail, determined: true });
       if (chunk.read === 'none')
         throw new PortError('unavailable', { subject: 'repair', message: `no copy gives position ${from}` });
@@ -136,7 +141,7 @@ export class Loglet {
     }
   }
 
-  /** Members, then servers with later copies: some are both, with a disk that was replaced. */
+  /** Returns the members, followed by the servers with later copies. A server whose disk was replaced can be both. */
   #holders(): ServerId[] {
     const { nodeset, copies = [] } = this.segment;
     return [...new Set([...nodeset, ...copies].map(({ serverId }) => serverId))];
@@ -146,7 +151,10 @@ export class Loglet {
     return { servers: this.#servers, serverIds, logletId: this.segment.logletId };
   }
 
-  /** The chain's word: where a loss was accepted, the sequencer may have been out of reach, and come back. */
+  /**
+   * Refuses if the chain says that the segment has ended. After an accepted loss, a sequencer that was unreachable may
+   * have returned, and must not be used.
+   */
   #ended(): Refusal | undefined {
     const localTail = endOfSegment(this.segment);
     return localTail === undefined ? undefined : { code: 'sealed', localTail };
@@ -156,7 +164,7 @@ export class Loglet {
     const serverId = this.segment.sequencer?.serverId;
     const server = serverId && this.#servers.get(serverId);
     if (server) return server;
-    // A rebuilt segment of which no store survived: nobody knows who gave its positions.
+    // The sequencer is unknown if the segment was rebuilt and none of its stores survived.
     const message = serverId === undefined ? 'its sequencer is not known' : `${serverId} has no address`;
     throw new PortError('unavailable', { subject, message });
   }
@@ -187,7 +195,10 @@ export class Loglet {
   }
 }
 
-/** A member's answer. A later copy, on its replaced disk, is none: it must not count for a quorum. */
+/**
+ * Validates a member's response. A later copy on the member's replaced disk is rejected, because it must not count
+ * toward a quorum.
+ */
 function asMember(
   segment: Segment,
   reply: { readonly serverId: ServerId; readonly kind: 'yes'; readonly value: LogletState },
@@ -198,7 +209,10 @@ function asMember(
   return describes(segment, value) ? reply : differs(reply);
 }
 
-/** A descriptor never changes and is the same on every store: a copy with another one is not used. */
+/**
+ * Whether the copy's descriptor matches the segment. A descriptor is immutable and identical on every store, so a copy
+ * with a different one is not used.
+ */
 function describes(segment: Segment, { descriptor, descriptorDigest: claimed }: LogletState): boolean {
   return (
     descriptor.logletId === segment.logletId &&
@@ -241,12 +255,12 @@ function only(results: readonly { readonly answer: Answer<LogletState> }[]): Ans
   return first.answer;
 }
 
-/** What these servers hold of a loglet, members of its nodeset or not. */
+/** Asks these servers for their state of a loglet, whether or not they are in its nodeset. */
 export function askStates(servers: Servers, ids: Iterable<ServerId>, logletId: LogletId) {
   return askAll(servers, ids, async (server) => only(await server.states([logletId])));
 }
 
-/** Ends appends to a loglet that is outside the chain, on these servers. */
+/** Seals a loglet that is outside the chain, on these servers. */
 export async function sealOn(
   servers: Servers,
   ids: Iterable<ServerId>,
@@ -259,7 +273,7 @@ export async function sealOn(
   return replies;
 }
 
-/** Writes a descriptor on every store of its nodeset; what a store refuses or does not answer is in the replies. */
+/** Writes a descriptor to every store of its nodeset. Refusals and unreachable stores are reported in the replies. */
 export async function provision(
   servers: Servers,
   generation: Generation,
@@ -271,7 +285,9 @@ export async function provision(
   return replies;
 }
 
-/** One server under a later generation is enough: a recovery holds the cluster, and this client must stop. */
+/**
+ * Throws if any server is in a later generation. A recovery has then taken over the cluster, and this client must stop.
+ */
 export function stopIfFenced(generation: Generation, replies: readonly Reply<unknown>[]): void {
   for (const reply of replies) {
     if (reply.kind !== 'no' || reply.refusal.code !== 'staleGeneration') continue;

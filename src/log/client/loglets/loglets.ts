@@ -9,7 +9,7 @@ import type { LogletRead, ReadRequest } from './readCopy.ts';
 
 type Servers = ReadonlyMap<ServerId, LogServer>;
 
-/** The loglet that a segment of the chain stands for. `source`: for whoever reads entries. */
+/** Opens the loglet of a segment. Only callers that read entries need to pass `source`. */
 export function openLoglet(segment: Segment, servers: Servers, source?: ArchiveSource): Loglet {
   if (segment.kind === 'native') return new Loglet(segment, servers);
   const { archive } = segment;
@@ -17,16 +17,16 @@ export function openLoglet(segment: Segment, servers: Servers, source?: ArchiveS
   return new ArchiveLoglet({ ...segment, archive }, servers, source);
 }
 
-/** A repository as the reader of one log sees it. */
+/** The repository from which a reader gets the archived entries of one log. */
 export interface ArchiveSource {
   readonly archive: LogArchive;
   readonly logId: LogId;
 }
 
 /**
- * A segment whose servers are lost, read in place from the repository. Only what the chain's manifest names is believed.
- * What the servers were asked still goes to them: should one return, its copy is what it was, and serves what the
- * repository does not have.
+ * A segment whose servers are lost, and whose entries are read directly from the repository. Only the objects in the
+ * manifest that the chain names are trusted. All other calls still go to the servers. If a server returns, its copy is
+ * still valid, and serves the entries that the repository lacks.
  */
 class ArchiveLoglet extends Loglet {
   readonly #place: ArchiveRef;
@@ -57,7 +57,7 @@ class ArchiveLoglet extends Loglet {
     }
   }
 
-  /** From one object, whose entries are all in memory anyhow. */
+  /** Returns entries from a single object, because all of an object's entries are in memory anyway. */
   async #entries({ from, to }: ReadRequest): Promise<readonly Entry[]> {
     const { archive, logId } = this.#requireSource();
     const manifest = await archive.manifestAt(logId, this.#archived, this.#place);
@@ -66,7 +66,8 @@ class ArchiveLoglet extends Loglet {
     if (object === undefined || span === undefined)
       throw new Error(`no object of the manifest holds ${from}`);
     const reading = archive.readObject(logId, this.#archived.logletId, object);
-    // Whoever comes in by an object's first entry reads in order: the next one is fetched beside. Its failure is its reader's.
+    // A read that starts at an object's first entry is sequential, so prefetch the next object. If the prefetch fails,
+    // the read that needs the object reports the error.
     const next = from === object.from && manifest.objects.find((one) => one.from === object.to);
     if (next) archive.readObject(logId, this.#archived.logletId, next).catch(() => {});
     const entries = await reading;

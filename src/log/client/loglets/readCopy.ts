@@ -10,16 +10,16 @@ export interface ReadRequest {
   readonly to: Position;
   /** The caller knows that the positions are determined, so that any copy will do. */
   readonly determined: boolean;
-  /** Behind an end at which a loss was accepted. */
+  /** Also read entries beyond an end at which a loss was accepted. */
   readonly givenUp?: boolean;
 }
 
-/** Bytes asked at a time: what a stream holds in memory. */
+/** The number of bytes per request, which bounds the memory that a stream uses. */
 const CHUNK_BYTES = 1024 * 1024;
 
 export interface Sources {
   readonly servers: ReadonlyMap<ServerId, Pick<LogServer, 'read'>>;
-  /** In the order in which they are asked. */
+  /** The servers, in the order in which they are tried. */
   readonly serverIds: readonly ServerId[];
   readonly logletId: LogletId;
 }
@@ -28,13 +28,16 @@ export type LogletRead =
   | {
       readonly read: 'entries';
       readonly entries: readonly Entry[];
-      /** Absent where the repository gave them. */
+      /** The server that supplied the entries. Absent if they came from the repository. */
       readonly from?: ServerId;
     }
-  /** No copy serves it: each one's reason. `damaged`: the copies that answered are corrupt there. */
+  /**
+   * No copy served the entries, and `replies` has the reason for each. `damaged` means that at least one copy is
+   * corrupt at that position.
+   */
   | { readonly read: 'none'; readonly replies: readonly Reply<unknown>[]; readonly damaged: boolean };
 
-/** The next entries from the first copy that gives sound ones. */
+/** Reads the next entries from the first copy that returns intact ones. */
 export async function readCopy(sources: Sources, request: ReadRequest): Promise<LogletRead> {
   const replies: Reply<unknown>[] = [];
   for (const serverId of sources.serverIds) {
@@ -58,7 +61,7 @@ async function readOne(
   if (entries.length === 0) return { ok: false, refusal: { code: 'notServed', knownCommitted } };
   let expected = from;
   for (const entry of entries) {
-    // A store that answers with other positions, or with bytes that fail their checksum, is a damaged copy.
+    // Treat the copy as damaged if the store returns the wrong positions, or bytes that fail their checksum.
     if (entry.position !== expected || entry.position >= to || crc32c(entry.payload) !== entry.crc)
       return { ok: false, refusal: { code: 'corrupt', position: expected } };
     expected += 1n;

@@ -8,7 +8,7 @@ import type { Copy } from '../loglets/loglet.ts';
 import { openLoglet } from '../loglets/loglets.ts';
 import { snapshotInstalled } from './install.ts';
 
-/** Step 5, first half: from a commit quorum's answer on, every end before this loglet is final. */
+/** The first half of step 5. Once a commit quorum has responded, every end before this loglet is final. */
 async function activate(ctx: LogContext, chain: Chain): Promise<void> {
   const segment = lastSegment(chain);
   const answers = await openLoglet(segment, ctx.logServers).activate(chain.generation, chain.version);
@@ -21,8 +21,8 @@ async function activate(ctx: LogContext, chain: Chain): Promise<void> {
 }
 
 /**
- * Steps 4 and 5 for the chain's last loglet, whoever installed it: snapshot, activate, close. Each is idempotent, so
- * a reconfiguration that was left at any step is finished by whoever comes next.
+ * Runs steps 4 and 5 (snapshot, activate, close) for the chain's last loglet, whichever client installed it. Each step
+ * is idempotent, so the next client can finish a reconfiguration that was interrupted at any step.
  */
 export async function completeLast(ctx: LogContext, chain: Chain): Promise<void> {
   const segment = lastSegment(chain);
@@ -31,15 +31,16 @@ export async function completeLast(ctx: LogContext, chain: Chain): Promise<void>
     await snapshotInstalled(ctx, chain, chain.snapshots.repositoryId);
     await activate(ctx, chain);
   } else if (answers.copies.some((copy) => copy.state.activatedAt === undefined)) {
-    // A store that slept through the activation refuses entries until it is told.
+    // A store that missed the activation refuses entries until it is activated too.
     await activate(ctx, chain);
   }
   await closeEnds(ctx, chain, await openEnds(ctx, chain));
 }
 
 /**
- * The same for a loglet that this client installed just now: how far it has come is known. The earlier ends are looked at
- * meanwhile and recorded afterwards: a close record certifies the activation.
+ * Like `completeLast`, for a loglet that this client has just installed and whose progress it therefore knows. The
+ * earlier ends are looked up during the activation but recorded only after it, because a close record certifies the
+ * activation.
  */
 export async function completeOwn(ctx: LogContext, chain: Chain, predecessor: Chain): Promise<void> {
   const activated = async () => {
@@ -56,13 +57,14 @@ interface OpenEnd {
 }
 
 /**
- * Step 5, second half: the close record on every earlier segment without one. Oldest first, so that a record found
- * on a segment certifies that those before it were written too, and a crash in between is noticed by the next.
+ * The second half of step 5: writes a close record on every earlier segment that lacks one. It writes the oldest first,
+ * so that a record on one segment certifies that all earlier records were written, and the next client can detect a
+ * crash partway through.
  */
 async function closeEnds(ctx: LogContext, chain: Chain, ends: readonly OpenEnd[]): Promise<void> {
   for (const { segment, record } of [...ends].reverse()) {
     const answers = await openLoglet(segment, ctx.logServers).close(chain.generation, record);
-    // A new disk has no copy, and no end to record.
+    // Ignore `notProvisioned`, because a new disk has no copy on which to record the end.
     const refused = answers.replies.filter(
       (reply) => reply.kind === 'no' && reply.refusal.code !== 'notProvisioned',
     );
@@ -73,10 +75,16 @@ async function closeEnds(ctx: LogContext, chain: Chain, ends: readonly OpenEnd[]
   }
 }
 
-/** The last, its predecessor, and the one that nearly always has its record: one round of questions answers it. */
+/**
+ * One round of requests usually suffices. It covers the last segment, its predecessor, and the segment before that,
+ * which nearly always has its close record.
+ */
 const ASKED_AT_ONCE = 3;
 
-/** From the last predecessor back to the first that has its record on every store that answers; nearest first. */
+/**
+ * Finds the segments that still need a close record, newest first. The search goes back from the last loglet's
+ * predecessor, and stops at the first segment that has its record on every reachable store.
+ */
 async function openEnds(ctx: LogContext, chain: Chain): Promise<OpenEnd[]> {
   const found: OpenEnd[] = [];
   const newestFirst = [...chain.segments].reverse();
@@ -87,7 +95,8 @@ async function openEnds(ctx: LogContext, chain: Chain): Promise<OpenEnd[]> {
     const copies = observed[index] ?? (await readCopies(ctx, segment));
     if (copies.length > 0 && copies.every((copy) => copy.state.close !== undefined)) break;
     const described = successor[0]?.state.descriptor;
-    // Without a copy of either there is nobody to tell, or nothing to say; a repair does it when servers return.
+    // The record needs a copy of the segment to be written to, and the successor's descriptor for its content. If
+    // either is unavailable, a repair writes the record when the servers return.
     if (copies.length > 0 && described !== undefined)
       found.push({ segment, record: toCloseRecord(segment, described) });
     successor = copies;

@@ -15,26 +15,28 @@ import { metaStoreFailed } from '../chainView.ts';
 import { type LogContext, type LogSnapshots, pause } from '../context.ts';
 import { SEALED } from './provision.ts';
 
-/** What became of a value that was to follow another. `current`: the register's value now. */
+/** The outcome of an attempt to install a chain. `current` is the register's value afterwards. */
 interface Installed {
   readonly installed: boolean;
   readonly current: Chain;
 }
 
-/** Step 3. The register says who won; nothing else does. */
+/** Step 3. Only the register decides which client won. */
 export async function install(ctx: LogContext, chain: Chain, descriptor: Descriptor): Promise<Installed> {
   const next = extendChain(chain, toSegment(descriptor), descriptor);
   const settled = await replaceChain(ctx, { from: chain, to: next, effect: SEALED });
   if (settled.installed) return settled;
-  // Somebody may have extended our chain before we could read it back: then we had won.
+  // Another client may have extended our chain before we read it back. In that case our install succeeded.
   const ours = settled.current.segments.some((one: Segment) => one.logletId === descriptor.logletId);
   return { installed: ours, current: settled.current };
 }
 
 /**
- * Compare-and-set whose outcome is settled. Without an answer, the register is read until it is past `from` (empty: `undefined`), and
- * the same bytes are tried again: a loglet taken for an orphan on a time-out was installed by the delayed write.
- * `truth` says what is true of the log when nothing could be written.
+ * Performs a compare-and-set and determines its outcome. If there is no response, it retries the same write until it
+ * sees that the register has moved past `from` (`undefined` for an empty register). Treating the loglet as an orphan
+ * after a timeout would be unsafe, because the delayed write could still install it.
+ *
+ * `effect` describes the state of the log if nothing could be written.
  */
 export async function replaceChain(
   ctx: LogContext,
@@ -67,7 +69,7 @@ async function tryOnce(
   }
 }
 
-/** No later try of the same write can end otherwise. */
+/** Whether the error is permanent, so that retrying the same write cannot help. */
 function isForGood(error: PortError): boolean {
   return error.failure === 'denied' || error.failure === 'corrupt';
 }
@@ -94,8 +96,9 @@ function unknown(to: Chain, cause: PortError): DrError {
 }
 
 /**
- * Step 4. What the predecessor's rule required must be in the repository before the activation: only then does a
- * recovery that occupies the next version know that a loglet not listed there was never active.
+ * Step 4. If the predecessor's rule requires a snapshot, it must be in the repository before the activation. Only then
+ * can a recovery that occupies the next version conclude that a loglet that the repository does not list was never
+ * active.
  */
 export async function snapshotInstalled(
   ctx: LogContext,
@@ -107,7 +110,7 @@ export async function snapshotInstalled(
   await writeRequired(ctx, chain, repositoryId, effect);
 }
 
-/** Tried, and said aloud when it fails. */
+/** Tries to write the snapshot, and warns if that fails. */
 export async function snapshotBestEffort(ctx: LogContext, chain: Chain): Promise<void> {
   if (ctx.snapshots === undefined) return;
   try {
@@ -120,7 +123,7 @@ export async function snapshotBestEffort(ctx: LogContext, chain: Chain): Promise
   }
 }
 
-/** `truth` says what is true of the log when this fails. */
+/** Writes a required snapshot. `effect` describes the state of the log if the write fails. */
 export async function writeRequired(
   ctx: LogContext,
   chain: Chain,
@@ -143,7 +146,10 @@ export async function writeRequired(
   }
 }
 
-/** A fence in one repository says nothing about snapshots in another. */
+/**
+ * Throws unless the configured repository is the expected one. A fence in one repository says nothing about snapshots
+ * in another.
+ */
 async function assertRepository(
   ctx: LogContext,
   repositoryId: string | undefined,
@@ -155,7 +161,10 @@ async function assertRepository(
   throw wrongRepository(ctx.snapshots.repository, { logId: ctx.logId, repositoryId, found }, effect);
 }
 
-/** Marks a lower version that nobody has any more as a gap: nobody can act on it later. */
+/**
+ * Writes the snapshot. A lower version that is no longer available is marked as a gap, so that no client can act on it
+ * later.
+ */
 async function write(
   ctx: LogContext,
   snapshots: LogSnapshots,

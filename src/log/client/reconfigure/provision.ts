@@ -15,23 +15,26 @@ import type { LogContext } from '../context.ts';
 import { provision } from '../loglets/loglet.ts';
 import { type Candidate, chooseNodeset, type NodesetChoice, rotationOffset } from '../nodeset.ts';
 
-/** What the caller wants of the successor; what is left out comes from the client's policy. */
+/** The caller's requirements for the successor. Omitted fields default to the client's policy. */
 export interface SuccessorRequest {
   readonly durability?: Durability;
   readonly nodesetSize?: number;
-  /** Exactly these servers. */
+  /** The exact nodeset to use. */
   readonly servers?: readonly ServerId[];
   readonly exclude?: readonly ServerId[];
-  /** Stores to record as taken out of service for good. */
+  /** Stores to record as permanently retired. */
   readonly retire?: readonly StoreId[];
 }
 
 type Chosen = Extract<NodesetChoice, { choice: 'nodeset' }>;
 
-/** What is true of a log when its reconfiguration stops between the seal and the installation. */
+/** Describes the state of a log whose reconfiguration stopped between the seal and the install. */
 export const SEALED = 'The log is sealed and takes no appends until it is reconfigured; no entry is lost.';
 
-/** Chooses a nodeset from the servers that are live. Done before sealing: a log needs a place to go on. */
+/**
+ * Chooses a nodeset from the live servers. This happens before the seal, so that a log is not sealed if it has nowhere
+ * to continue.
+ */
 export function chooseSuccessor(
   ctx: LogContext,
   chain: Chain,
@@ -57,8 +60,9 @@ export function chooseSuccessor(
 }
 
 /**
- * Step 2. The descriptor is durable on *every* store of the nodeset before the register may name it: an installed
- * loglet that no store has could not be found again. One store short, and the next try takes a new loglet.
+ * Step 2. The descriptor must be durable on *every* store of the nodeset before the register may name it, because a
+ * rebuild could not find an installed loglet that no store holds. If any store fails, the next attempt creates a new
+ * loglet.
  */
 export async function provisionSuccessor(
   ctx: LogContext,
@@ -108,17 +112,20 @@ function describe(
 
 export interface LiveServers {
   readonly candidates: readonly Candidate[];
-  /** They answer with new stores, which only an operator lets take part. */
+  /** Servers with newly formatted stores, which an operator must admit before they can be used. */
   readonly unadmitted: readonly ServerId[];
-  /** The greatest under which one of them stands. */
+  /** The highest generation of any of these servers. */
   readonly generation: Generation | undefined;
-  /** Every store of this cluster that answered: proof that it is as old as what is provisioned now. */
+  /**
+   * Every store of this cluster that responded, which proves that it is at least as old as the loglet that is
+   * provisioned now.
+   */
   readonly stores: readonly Pick<ServerStatus, 'serverId' | 'storeId'>[];
-  /** Who did not answer; empty when all did. */
+  /** Describes the servers that did not respond. Empty if all responded. */
   readonly complaints: string;
 }
 
-/** Asks every configured server who it is. */
+/** Requests the status of every configured server. */
 export async function probeServers(
   ctx: Pick<LogContext, 'logServers'>,
   clusterId: ClusterId,
@@ -136,7 +143,7 @@ export async function probeServers(
   const message = describeReplies(replies);
   return {
     generation: greatestGeneration(own.flatMap((status) => status.generation ?? [])),
-    // A store without a generation has forgotten the fence: only an operator's `admit` lets it take part.
+    // A store without a generation has forgotten the fence, so it cannot be used until an operator admits it.
     candidates: own.filter((status) => status.generation !== undefined && !status.retired),
     unadmitted: own.flatMap((status) =>
       status.generation === undefined && !status.retired ? [status.serverId] : [],
@@ -146,7 +153,10 @@ export async function probeServers(
   };
 }
 
-/** A server under a later generation: a recovery holds the cluster, and this client must not place anything. */
+/**
+ * Throws if a server is in a later generation. A recovery has then taken over the cluster, and this client must not
+ * provision any loglet.
+ */
 export function stopIfLater(live: LiveServers, generation: Generation): void {
   const held = live.generation;
   if (held === undefined || compareGenerations(held, generation) <= 0) return;
@@ -156,7 +166,7 @@ export function stopIfLater(live: LiveServers, generation: Generation): void {
   });
 }
 
-/** ` (s1 does not answer)`, or nothing. */
+/** Formats the complaints as ` (s1 does not answer)`, or returns an empty string if there are none. */
 export function inBrackets(complaints: string): string {
   return complaints === '' ? '' : ` (${complaints})`;
 }

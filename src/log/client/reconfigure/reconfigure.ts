@@ -23,21 +23,28 @@ import { checkSiblings } from './siblings.ts';
  *   5. activate  on a commit quorum, then close what came before. Killed between: ends are final, not yet recorded.
  */
 export interface ReconfigureRequest extends SuccessorRequest {
-  /** Only if this loglet is still the last one: whoever suspects a loglet does not want to end its successor. */
+  /**
+   * Reconfigure only if this loglet is still the last one. A client that suspects a loglet must not seal its successor.
+   */
   readonly suspect?: LogletId;
   /** The caller is a recovery that has just ended the last loglet, with a proof or with the operator's consent. */
   readonly isEndDecided?: boolean;
 }
 
 export interface Reconfigured {
-  /** `superseded`: another client's loglet took over; it was completed, and nothing of ours is in the chain. */
+  /**
+   * `superseded` means that another client's loglet won. This client completed that loglet, and added none of its own
+   * to the chain.
+   */
   readonly outcome: 'installed' | 'superseded';
   readonly chain: Chain;
   /** Present when this client sealed the predecessor. */
   readonly sealed?: Extract<Sealed, { sealed: 'yes' }>;
 }
 
-/** Lost races against trims only: each one means that somebody else made progress. */
+/**
+ * A round is repeated only after a lost race against a trim, so each repeat means that another client made progress.
+ */
 const MAX_ROUNDS = 16;
 
 export async function reconfigure(ctx: LogContext, request: ReconfigureRequest): Promise<Reconfigured> {
@@ -90,7 +97,8 @@ async function installAndComplete(
 ): Promise<Reconfigured | 'again'> {
   const { chain, descriptor, sealed } = step;
   const { installed, current } = await install(ctx, chain, descriptor);
-  // Known at once. That it is cached on this machine's disk is not waited for: appends are.
+  // The view learns the chain immediately. The activation does not wait for the cache write, because appends are
+  // waiting for the activation.
   const learned = ctx.view.learn(current);
   if (installed) {
     const isLast = lastSegment(current).logletId === descriptor.logletId;
@@ -99,7 +107,8 @@ async function installAndComplete(
     return { outcome: 'installed', chain: current, sealed };
   }
   await learned;
-  // A trim took the version: same last loglet, no winner. Ours stays an orphan until an index has its winner.
+  // A trim took the version: the last loglet is unchanged, and no successor has won. Our loglet stays an orphan until
+  // its index has a winner.
   if (lastSegment(current).logletId === lastSegment(chain).logletId) return 'again';
   const adopted = await superseded(ctx, current);
   await dropOrphan(ctx, adopted.chain, { descriptor });
@@ -122,7 +131,7 @@ async function assertNotOutdated(ctx: LogContext, chain: Chain, successor: Logle
   });
 }
 
-/** Where the successor of a loglet starts, once the chain has one. */
+/** Returns the start of a loglet's successor, or `undefined` if the chain has no successor yet. */
 export function successorStart(chain: Chain, logletId: LogletId): Position | undefined {
   return chain.segments.find((segment) => segment.logletId === logletId)?.end;
 }

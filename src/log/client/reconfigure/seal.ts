@@ -15,24 +15,25 @@ import { type LiveServers, probeServers, stopIfLater } from './provision.ts';
 export type Sealed =
   | {
       readonly sealed: 'yes';
-      /** T: where the successor starts. */
+      /** T, the position at which the successor starts. */
       readonly tail: Position;
-      /** P: [P, T) was stored and may have been acknowledged. It is kept. */
+      /** P. The entries in [P, T) were stored and may have been acknowledged, so they are kept. */
       readonly committed: Position;
-      /** Members that hold everything below T now. */
+      /** The members that now hold every entry below T. */
       readonly whole: ReadonlySet<ServerId>;
-      /** Whether those are fewer than a commit quorum: to be said, and repaired when servers return. */
+      /** Whether those members lack a commit quorum. This must be reported, and repaired when the servers return. */
       readonly underReplicated: boolean;
     }
-  /** Its successor was active already: the chain in hand is old. */
+  /** The loglet's successor was already active, so the caller's chain is outdated. */
   | { readonly sealed: 'closed'; readonly successor: LogletId };
 
-/** Step 1. Seal on a seal quorum, infer T, bring every responder to T. */
+/** Step 1. Seals the last loglet on a seal quorum, infers T, and repairs every responder up to T. */
 export async function sealLast(ctx: LogContext, chain: Chain): Promise<Sealed> {
   const segment = lastSegment(chain);
   const loglet = openLoglet(segment, ctx.logServers);
   const answers = await loglet.seal(chain.generation);
-  // On record in the chain: it holds also where a close record names a successor that is lost with its servers.
+  // An accepted loss in the chain takes precedence, even if a close record names a successor that was lost with its
+  // servers.
   if (segment.loss !== undefined)
     return acceptedEnd(ctx, { chain, segment, answers, end: segment.loss.from });
   const successor = closedBy(chain, answers.copies);
@@ -51,7 +52,10 @@ export async function sealLast(ctx: LogContext, chain: Chain): Promise<Sealed> {
   return { sealed: 'yes', tail: inferred.tail, committed: inferred.committed, whole, underReplicated };
 }
 
-/** An operator accepted loss from there on, on record in the chain: the silent stores were cut off by other means. */
+/**
+ * Ends the loglet at the position from which, according to the chain, an operator accepted a loss. The unreachable
+ * stores were cut off by other means.
+ */
 async function acceptedEnd(
   ctx: LogContext,
   accepted: { chain: Chain; segment: Segment; answers: Responses; end: Position },
@@ -66,8 +70,9 @@ function answerOf({ serverId, state }: Copy) {
 }
 
 /**
- * A successor from before this generation that the chain lacks is one that a recovery left out, with consent, behind the
- * fence. The chain is not older than such a record: it has overruled it, and the log must be able to go on.
+ * Returns the successor that a close record names, unless it predates this generation. If the chain lacks such an older
+ * successor, a recovery left it out, with consent and behind the fence. The chain has overruled that record rather than
+ * fallen behind it, so the log must be able to continue.
  */
 function closedBy({ generationStart }: Chain, copies: readonly Copy[]): LogletId | undefined {
   const successors = copies.flatMap(({ state }) => state.close?.successor ?? []);
@@ -98,8 +103,9 @@ export function contradicted(segment: Segment, gap: Contradiction, effect: strin
 }
 
 /**
- * Step 0. Sealing is for good, so all that could stop the later steps is tried first: with the MetaStore or a
- * required repository down, or too few members in reach, a healthy log would be taken down by its own reconfiguration.
+ * Step 0. Sealing is permanent, so this first checks everything that could block the later steps. Otherwise a
+ * reconfiguration would take down a healthy log if the MetaStore or a required repository were down, or if too few
+ * members were reachable.
  */
 export async function prove(ctx: LogContext, chain: Chain): Promise<LiveServers> {
   const [live] = await Promise.all([
@@ -123,9 +129,11 @@ async function proveWritable(ctx: LogContext): Promise<void> {
 }
 
 /**
- * Under `required`, no later version may enter the repository, and no successor be activated, before this one. A last
- * loglet whose own activation waits for its snapshot gets it first too: its rule may be looser, and its successor
- * would then be activated past a recovery's fence.
+ * Under the rule `required`, this version must be in the repository before any later version is written or any
+ * successor is activated.
+ *
+ * If the last loglet's own activation is still waiting for its snapshot, that snapshot is also written first. The
+ * loglet's own rule may be looser, and its successor could otherwise be activated past a recovery's fence.
  */
 async function proveSnapshots(ctx: LogContext, chain: Chain): Promise<void> {
   const last = lastSegment(chain);
@@ -134,7 +142,10 @@ async function proveSnapshots(ctx: LogContext, chain: Chain): Promise<void> {
   await writeRequired(ctx, chain, isBound ? chain.snapshots.repositoryId : undefined, 'Nothing was sealed.');
 }
 
-/** Members that are cut off from this client may go on without it: one sealed store would stop their sequencer. */
+/**
+ * Throws unless a seal quorum is reachable. Members that this client cannot reach may still be serving appends, and
+ * sealing even one store would stop their sequencer.
+ */
 function assertSealable(chain: Chain, live: LiveServers): void {
   const segment = lastSegment(chain);
   if (segment.loss !== undefined) return;

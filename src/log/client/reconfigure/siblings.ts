@@ -21,7 +21,7 @@ export interface SiblingCheck {
 
 interface SiblingCheckInput {
   readonly chain: Chain;
-  /** The stores that answer. */
+  /** The stores that are reachable. */
   readonly reachable: Stores;
   /** The copies of the last loglet, as they were before this client sealed them. */
   readonly lastCopies: readonly Copy[];
@@ -30,9 +30,9 @@ interface SiblingCheckInput {
 }
 
 /**
- * Checks whether the register could be an old copy: did the log already go on in a loglet that the chain lacks? The result never blocks a
- * reconfiguration because servers are unreachable. It leaves them out of `stores`, and a later rebuild takes that into account
- * (`core/reconstruct/hiddenSiblings.ts`).
+ * Checks whether the register could be an old copy, that is, whether the log has already continued in a loglet that the
+ * chain lacks. Unreachable servers never block a reconfiguration. They are left out of `stores`, and a later rebuild
+ * takes that into account (`core/reconstruct/hiddenSiblings.ts`).
  */
 export async function checkSiblings(ctx: LogContext, input: SiblingCheckInput): Promise<SiblingCheck> {
   const { chain, reachable, lastCopies } = input;
@@ -67,7 +67,7 @@ interface StoreAnswer {
   readonly serverId: ServerId;
   readonly storeId: StoreId;
   readonly outsiders: readonly LogletState[];
-  /** It holds an unreadable loglet that the chain lacks. */
+  /** The store holds an unreadable loglet that the chain lacks. */
   readonly isDamaged: boolean;
 }
 
@@ -88,7 +88,10 @@ async function listOutsiders(server: LogServer, chain: Chain): Promise<StoreAnsw
   return storeId && isComplete ? { serverId: server.serverId, storeId, outsiders, isDamaged } : undefined;
 }
 
-/** A recovery has overruled the loglets of earlier generations, and a trim has removed segments from the front of the chain. */
+/**
+ * Whether a loglet outside the chain competes with it. It does not if a recovery overruled its generation, or if a trim
+ * removed it from the front of the chain.
+ */
 function competes({ descriptor, knownCommitted }: LogletState, chain: Chain): boolean {
   if (compareGenerations(descriptor.generation, chain.generation) < 0) return false;
   return descriptor.index >= (chain.segments[0]?.index ?? 0) || knownCommitted > chain.trimPoint;
@@ -98,7 +101,10 @@ function isInstalled({ descriptor, activatedAt, close, localTail }: LogletState)
   return activatedAt !== undefined || close !== undefined || localTail > descriptor.start;
 }
 
-/** Whether a seal quorum of the loglet's stores answered, and none of them has activated it. That is how an ordinary orphan looks. */
+/**
+ * Whether a seal quorum of the loglet's stores responded and none of them has activated it, as is the case for an
+ * ordinary orphan.
+ */
 function tookNoAppends(
   { logletId, nodeset, durability }: Descriptor,
   answers: readonly StoreAnswer[],

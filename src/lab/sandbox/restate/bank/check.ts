@@ -19,7 +19,10 @@ export interface CheckResult extends Judgement {
 }
 
 const REPEATS = 24;
-/** Every request has had its answer or its timeout by then, so only one-way sends can still be under way. */
+/**
+ * How long the books must be unchanged. By then every request has been answered or has timed out, so only one-way sends
+ * can still be in flight.
+ */
 const STILL_MS = 20_000;
 
 /**
@@ -80,7 +83,7 @@ function chooseRepeats(
   return [ran(direct), ran(byTeller), unknown].flatMap(sample);
 }
 
-/** Evenly spaced, and always including the newest. */
+/** Returns an evenly spaced sample that always includes the newest payment. */
 function sample(payments: readonly Payment[]): Payment[] {
   const step = Math.ceil(payments.length / REPEATS);
   return payments.filter((_, index) => (payments.length - 1 - index) % step === 0);

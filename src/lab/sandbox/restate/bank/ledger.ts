@@ -104,7 +104,10 @@ export function addPayment(ledger: Ledger, route: Route, begunAt: number): Payme
   return payment;
 }
 
-/** Seven entries, so that each of them meets every pair of partitions for the usual partition counts. */
+/**
+ * There are seven entries so that, for the usual partition counts, each entry is combined with every pair of
+ * partitions.
+ */
 const MIX = [
   ['call', 'account'],
   ['send', 'account'],
