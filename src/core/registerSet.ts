@@ -1,17 +1,17 @@
 import { createHash } from 'node:crypto';
 import { ascending } from './compare.ts';
 
-/** One versioned register of an engine that is not ours: the value byte for byte as the engine keeps it. */
+/** One versioned register of a third-party engine, with the value exactly as the engine stores it. */
 export interface RegisterValue {
   /** The engine's own version of this register; it grows with each write. */
   readonly version: number;
   readonly bytes: Uint8Array;
 }
 
-/** Registers of one cluster by the engine's own names. They are only good together. */
+/** The registers of one cluster, keyed by the engine's own names. They are only usable as a set. */
 export type RegisterSet = ReadonlyMap<string, RegisterValue>;
 
-/** Equal versions and equal bytes: an engine's version alone does not tell two histories apart. */
+/** Compares both the version and the bytes, because two histories can reach the same version. */
 export function sameRegister(one: RegisterValue | undefined, other: RegisterValue | undefined): boolean {
   if (one === undefined || other === undefined) return one === other;
   return one.version === other.version && Buffer.compare(one.bytes, other.bytes) === 0;

@@ -6,9 +6,12 @@ import { isSealQuorum, quorumSystem } from './quorum.ts';
 
 /** One log at a barrier. */
 export interface PausedLog {
-  /** As it was read before. */
+  /** The chain as it was read before the barrier. */
   readonly chain: Chain;
-  /** Where its last loglet stood from before the instant until after it; `undefined` where that was not so, or is not known. */
+  /**
+   * The tail of the last loglet, if it was unchanged from before the instant until after it. It is `undefined` if the
+   * tail moved or is unknown.
+   */
   readonly tail: Position | undefined;
 }
 
@@ -16,16 +19,19 @@ export interface PausedLog {
 export interface StateAfter {
   /** Every log that has a register. */
   readonly registers: ReadonlyMap<LogId, Chain | undefined>;
-  /** Stores that were never told to take entries of a loglet, by what they said after the instant. */
+  /** For each loglet, the stores that reported after the instant that they had never been activated for it. */
   readonly idle: ReadonlyMap<LogletId, ReadonlySet<ServerId>>;
 }
 
 export type Cut =
-  /** Of each log, what lies before its end belongs to the moment. */
+  /** For each log, the entries before its end belong to the restore point. */
   | { readonly shown: true; readonly ends: ReadonlyMap<LogId, Position> }
   | { readonly shown: false; readonly because: string };
 
-/** Whether there was an instant at which no log of the cluster took an append (protocol §10), and where each log ends there. */
+/**
+ * Determines whether there was an instant at which no log of the cluster accepted an append (protocol §10), and where
+ * each log ended at that instant.
+ */
 export function findCut(paused: readonly PausedLog[], after: StateAfter): Cut {
   const ends = new Map<LogId, Position>();
   for (const { chain, tail } of paused) {
@@ -44,13 +50,13 @@ export function findCut(paused: readonly PausedLog[], after: StateAfter): Cut {
   return { shown: true, ends };
 }
 
-/** The segments behind a loglet; `undefined` when the chain does not have it. */
+/** The segments after a loglet, or `undefined` if the chain does not contain the loglet. */
 export function listSuccessors({ segments }: Chain, logletId: LogletId): readonly Segment[] | undefined {
   const index = segments.findIndex((segment) => segment.logletId === logletId);
   return index < 0 ? undefined : segments.slice(index + 1);
 }
 
-/** No commit quorum can have been active: nothing in the loglet was acknowledged. */
+/** If the idle stores form a seal quorum, no commit quorum was active, so nothing in the loglet was acknowledged. */
 function isIdle({ durability, nodeset }: Segment, idle: ReadonlySet<ServerId> = new Set()): boolean {
   return isSealQuorum(quorumSystem(durability, nodeset), idle);
 }
@@ -63,12 +69,13 @@ const ALPHABET = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
 const TIME_LENGTH = 10;
 const OWNER_LENGTH = 12;
 const TRY_LENGTH = 4;
-/** Each one means that a disk was lost while the entries were being written. */
+/** Each retry means that a disk was lost while the entries were being written. */
 export const MOST_TRIES = 32;
 
 /**
- * The id of the first loglet that a restore gives a log. It follows from the point and the log: a restore that was killed finds
- * what it began, and whoever comes later sees by the chain that the log came from there. A further try is another loglet.
+ * The id of the first loglet that a restore gives a log. It is derived from the restore point and the log, so an
+ * interrupted restore finds its earlier work, and the chain shows which point the log was restored from. Each retry
+ * gets a different id.
  */
 export function restoredLoglet(pointId: string, logId: LogId, tries: number): LogletId {
   return logletId(prefixOf(pointId, logId) + (ALPHABET[tries] ?? '0').padStart(TRY_LENGTH, '0'));

@@ -11,18 +11,21 @@ import {
   setsThatWouldSeal,
 } from './quorum.ts';
 
-/** A store that was asked about a loglet: sealed, with the storeId that the descriptor names, holding the descriptor. */
+/**
+ * The answer of a store about a loglet. The store is sealed, holds the descriptor, and has the storeId that the
+ * descriptor names.
+ */
 export interface TailAnswer {
   readonly serverId: ServerId;
   readonly localTail: Position;
   /** Its tail before any repair; absent on a copy that is not sealed. */
   readonly tailAtSeal?: Position;
   readonly knownCommitted: Position;
-  /** The final end that a close record told it. */
+  /** The final end, if the store has received a close record. */
   readonly closedAt?: Position;
 }
 
-/** A copy's state as an answer about the tail. */
+/** Converts a copy's state into a `TailAnswer`. */
 export function tailAnswer(
   serverId: ServerId,
   state: Omit<TailAnswer, 'serverId' | 'closedAt'> & Pick<LogletState, 'close'>,
@@ -38,8 +41,8 @@ export function tailAnswer(
 }
 
 /**
- * Up to where the copy was written by its sequencer: only that can have counted toward an acknowledgement. What lies behind
- * a final end was given up, if it was acknowledged at all.
+ * The position up to which the sequencer wrote this copy. Only those entries can have counted toward an
+ * acknowledgement. Entries beyond a final end were given up, if they were acknowledged at all.
  */
 function storedTail({ localTail, tailAtSeal = localTail, closedAt = localTail }: TailAnswer): Position {
   return smallest(localTail, smallest(tailAtSeal, closedAt));
@@ -48,7 +51,10 @@ function storedTail({ localTail, tailAtSeal = localTail, closedAt = localTail }:
 export type LogletShape = Pick<Descriptor, 'nodeset' | 'durability' | 'start'>;
 
 type TailInference =
-  /** The silent stores alone hold a commit quorum: entries may have been acknowledged that nobody here knows of. */
+  /**
+   * The unreachable stores alone contain a commit quorum, so they may have acknowledged entries that no responder knows
+   * of.
+   */
   | { readonly kind: 'unsealable'; readonly wouldSettle: readonly (readonly ServerId[])[] }
   | {
       readonly kind: 'tail';
@@ -61,21 +67,24 @@ type TailInference =
       readonly contradiction?: Contradiction;
     };
 
-/** Somebody knows of a committed position at or above T: a member lost what it held of [from, to). */
+/** A responder knows of a committed position at or above T, so some member has lost its entries in [from, to). */
 export interface Contradiction {
   readonly from: Position;
   readonly to: Position;
   readonly said: ServerId;
-  /** Members that hold all of it. */
+  /** The members that hold the whole range. */
   readonly heldBy: readonly ServerId[];
-  /** Members that lack it. Were they silent, the tail would lie above all of it. Empty where no such set is there. */
+  /**
+   * The members that lack the range. If they were unreachable, the tail would lie above it. Empty if there is no such
+   * set.
+   */
   readonly lackedBy: readonly ServerId[];
 }
 
 /**
- * The tail of a sealed loglet from those who answered (protocol §4). Pure: the same answers give the same tail.
- * T becomes the boundary only when a successor with start = T is installed, and final only once that successor, or
- * a later one, is activated; until then a tail asked from other survivors can differ.
+ * Infers the tail of a sealed loglet from the responders (protocol §4). It is pure: the same answers give the same
+ * tail. T becomes the boundary only when a successor with start = T is installed, and is final only once that
+ * successor, or a later one, is activated. Until then, other survivors may yield a different tail.
  */
 export function inferTail(loglet: LogletShape, responders: readonly TailAnswer[]): TailInference {
   const system = quorumSystem(loglet.durability, loglet.nodeset);
@@ -86,7 +95,7 @@ export function inferTail(loglet: LogletShape, responders: readonly TailAnswer[]
   const silent = loglet.nodeset.map((member) => member.serverId).filter((id) => !answered.has(id));
   const possiblyCommitted = (position: Position): boolean =>
     containsCommitQuorum(system, new Set([...silent, ...findHolders(responders, position)]));
-  // Who holds a position changes only at a local tail, so T is the start or one of them.
+  // The holders of a position change only at a local tail, so T is either the start or a local tail.
   const candidates = [loglet.start, ...responders.map((answer) => answer.localTail)].sort(ascending);
   const possible = candidates.find((position) => !possiblyCommitted(position)) ?? loglet.start;
   const tail = closedEnd(responders, possible);
@@ -101,9 +110,9 @@ export function inferTail(loglet: LogletShape, responders: readonly TailAnswer[]
 }
 
 /**
- * The same answers as their seals will show them at least. Copies that are open were asked each at its own moment: what
- * one knows to be committed may have reached another since it was asked, and is no contradiction. A copy that lost it
- * shows that at its seal, where nothing moves any more.
+ * Raises the tail of each open copy to the least that it will report once sealed. Open copies are queried at different
+ * moments, so an entry that one knows to be committed may have reached another after that one answered. This is not a
+ * contradiction. If a copy has really lost the entry, that shows once it is sealed and its tail is fixed.
  */
 export function foreseenAtSeal(answers: readonly TailAnswer[]): TailAnswer[] {
   const known = answers.map(({ knownCommitted }) => knownCommitted).reduce(largest, 0n);
@@ -114,9 +123,9 @@ export function foreseenAtSeal(answers: readonly TailAnswer[]): TailAnswer[] {
 }
 
 /**
- * P: the largest position such that a commit quorum of those who answered *stored* everything below it. Every seal
- * quorum meets that one, so every tail that anybody can infer lies at or above P. Repaired copies do not count: two
- * entries were served at one position when a reader believed a repair that lost.
+ * P: the largest position such that a commit quorum of the responders *stored* everything below it. Every seal quorum
+ * intersects that quorum, so every tail that can be inferred lies at or above P. Repaired entries do not count: if a
+ * reader trusted a repair that lost a race, two different entries could be served at one position.
  */
 export function committedLowerBound(loglet: LogletShape, answers: readonly TailAnswer[]): Position {
   const system = quorumSystem(loglet.durability, loglet.nodeset);
@@ -130,7 +139,10 @@ export function committedLowerBound(loglet: LogletShape, answers: readonly TailA
   return bound === undefined || bound < loglet.start ? loglet.start : bound;
 }
 
-/** Beyond quorum, when an operator accepts loss: the largest local tail among the responders. */
+/**
+ * The tail to use when there is no seal quorum and the operator accepts loss: the largest local tail among the
+ * responders.
+ */
 export function tailAcceptingLoss(loglet: LogletShape, responders: readonly TailAnswer[]): Position {
   return responders.map(({ localTail }) => localTail).reduce(largest, loglet.start);
 }
@@ -149,8 +161,8 @@ function findHolders(responders: readonly TailAnswer[], position: Position): Ser
 }
 
 /**
- * A close record is written once its successor is active: its end is final. It lies above T where the successor is no
- * more, since an operator left it out, and a copy was not repaired yet. Where nobody holds so much it is no tail.
+ * A close record is written once the successor is active, so its end is final. That end can lie above T if an operator
+ * left the successor out and a copy has not been repaired yet. An end that no responder's copy reaches is ignored.
  */
 function closedEnd(responders: readonly TailAnswer[], tail: Position): Position {
   const most = responders.map(({ localTail }) => localTail).reduce(largest, tail);
@@ -170,13 +182,16 @@ function knownAbove(
   return { from, to, said, heldBy, lackedBy: lackedBy(system, responders, to) };
 }
 
-/** As few as possible. Who has most is kept: an older copy of a disk holds least. */
+/**
+ * Picks as few members as possible. It prefers to keep those with the most entries, because an old copy of a disk holds
+ * the fewest.
+ */
 function lackedBy(system: QuorumSystem, responders: readonly TailAnswer[], to: Position): ServerId[] {
   const short = responders
     .filter(({ localTail }) => localTail < to)
     .sort((a, b) => ascending(b.localTail, a.localTail))
     .map(({ serverId }) => serverId);
-  // Whoever holds it or may hold it: it was committed as long as these contain a commit quorum.
+  // The members that hold the range or may hold it. It counts as committed as long as they contain a commit quorum.
   const holders = new Set(system.members);
   for (const id of short) {
     holders.delete(id);
@@ -187,7 +202,7 @@ function lackedBy(system: QuorumSystem, responders: readonly TailAnswer[], to: P
   return isSealQuorum(system, new Set(answering)) ? stopped : [];
 }
 
-/** What is so, and what brings all of it back, in whole sentences. */
+/** Describes the contradiction, and how to recover all the entries, in full sentences. */
 export function contradictionText({ from, to, said, heldBy, lackedBy }: Contradiction, of: string): string {
   if (lackedBy.length === 0)
     return `${said} knows of acknowledged entries up to ${to} in ${of}, and those who answer hold them up to ${from} only.`;

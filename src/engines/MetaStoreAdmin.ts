@@ -12,7 +12,7 @@ export const memberConfigSchema = z.strictObject({
   peerUrl: z.string(),
   dataDir: z.string().exactOptional(),
   location: z.string().exactOptional(),
-  /** Files that it is started with, on its own machine. */
+  /** The TLS files that the member is started with. The paths are on the member's own machine. */
   tls: z
     .strictObject({
       certFile: z.string(),
@@ -26,22 +26,25 @@ export const memberConfigSchema = z.strictObject({
 });
 export type MemberConfig = Frozen<z.infer<typeof memberConfigSchema>>;
 
-/** What one configured address says of itself. Read from that member alone: possibly stale. */
+/** The status that one configured member reports. It is read from that member alone, so it may be stale. */
 export interface MemberStatus extends MemberConfig {
-  /** `serves`: a linearizable read goes through it. `alone`: it answers, and has no majority. */
+  /**
+   * `serves` means that a linearizable read through the member succeeds. `alone` means that it answers but has no
+   * majority.
+   */
   readonly state: 'serves' | 'alone' | 'silent';
   /** The engine's own ids, as it writes them. */
   readonly clusterId?: string;
   readonly memberId?: string;
   readonly revision?: string;
-  /** Peer addresses that this member counts as members with a vote. */
+  /** The peer addresses of the voting members, according to this member. */
   readonly peers: readonly string[];
-  /** It is silent because its process has ended: seen on this machine, where the member runs. */
+  /** Present if the member runs on this machine and its process is known to have exited. */
   readonly ended?: true;
   readonly detail?: string;
 }
 
-/** Where something may have survived: a member that answers (by its name), or what the operator names (a path). */
+/** A possible source of surviving data: a member that answers (by name), or a path that the operator gives. */
 export interface SurvivorSource {
   readonly origin: 'member' | 'data directory' | 'snapshot';
   readonly name: string;
@@ -50,39 +53,44 @@ export interface SurvivorSource {
 export interface SurvivorCopy {
   readonly engine: 'etcd' | 'file';
   readonly revision?: string;
-  /** Keys that are not ours: a new cluster made from this survivor has them as they were. */
+  /** The number of keys that vlog-dr does not manage. A cluster built from this survivor keeps them unchanged. */
   readonly otherKeys: number;
-  /** False: a register is damaged. What is sound of it is evidence; a new cluster is not made from it. */
+  /**
+   * False if a register is damaged. The intact registers still serve as evidence, but no new cluster is built from this
+   * survivor.
+   */
   readonly sound: boolean;
-  /** Whole sentences: what of it cannot be used. */
+  /** Full sentences that say which parts cannot be used. */
   readonly problems: readonly string[];
 }
 
-/** What is ours in it: the chains of native logs, or the registers of Restate. */
+/** A survivor with the data that vlog-dr manages: the chains of native logs, or the registers of Restate. */
 export type SurvivorContents = SurvivorCopy & { readonly chains: readonly Chain[] };
 export type SurvivorSet = SurvivorCopy & { readonly registers: RegisterSet };
 
-/** A new cluster of one member. The token is new too: no member of an older cluster can join it, or be joined by it. */
+/**
+ * A new one-member cluster. It has a new token, so its members and those of an older cluster cannot join each other.
+ */
 export interface NewCluster {
   readonly runId: string;
   readonly token: string;
   readonly first: MemberConfig;
-  /** A survivor that this run has kept a copy of; an empty cluster without one. */
+  /** A survivor of which this run has saved a copy. If absent, the cluster starts empty. */
   readonly from?: SurvivorSource;
 }
 
-/** What became of an address that a member was started on, and where the data directory that was there lies now. */
+/** A member that was started, and where its previous data directory was moved to. */
 export const startedMemberSchema = z.strictObject({ name: z.string(), movedTo: z.string().exactOptional() });
 export type StartedMember = Frozen<z.infer<typeof startedMemberSchema>>;
 
 /**
- * The members of a MetaStore as processes with data directories, for when their majority is lost. Nothing here decides
- * anything. Every call is idempotent within a run, also after a crash in its middle. Throws `PortError` where a member
- * does not do what it should, `DrError` where a place that the operator named cannot be used.
+ * Manages the processes and data directories of a MetaStore's members, for recovery from a lost majority. It makes no
+ * decisions. Every call is idempotent within a run, even after a crash partway through the call. It throws `PortError`
+ * if a member misbehaves, and `DrError` if a path that the operator gave cannot be used.
  */
 export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorContents> {
   readonly kind: 'etcd' | 'file';
-  /** Who starts and stops members. The operator is told what to do, and its effect is awaited. */
+  /** Who starts and stops members. With `operator`, vlog-dr prints instructions and waits for them to take effect. */
   readonly controlledBy: 'tool' | 'operator';
   readonly members: readonly MemberConfig[];
 
@@ -90,8 +98,9 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
   observe(): Promise<readonly MemberStatus[]>;
 
   /**
-   * What is left on this machine without being named: data directories of these members, and what the last run kept that
-   * was stopped before its cluster was opened (it may have moved the only survivor aside already).
+   * Finds survivors on this machine that the operator has not named: the data directories of these members, and the
+   * copies saved by the last run that stopped before opening its cluster. That run may already have moved the only
+   * survivor aside.
    */
   leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]>;
 
@@ -102,31 +111,35 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
   read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<Contents>;
 
   /**
-   * Makes the new cluster on loopback, where no client and no other member can reach it, lends out its registers, saves
-   * it as a file when `use` has ended, and stops it. `clusterId`: the engine's own, which `open` will have too.
+   * Starts the new cluster on loopback, where no client or other member can reach it, and passes its registers to
+   * `use`. It then saves the cluster to a file and stops it. `clusterId` is the engine's own id, which the cluster
+   * keeps after `open`.
    */
   isolated<T>(
     cluster: NewCluster,
     use: (registers: Registers) => Promise<T>,
   ): Promise<{ readonly value: T; readonly clusterId: string; readonly savedAs: string }>;
 
-  /** Stops what runs on this member's addresses, and starts the saved cluster there. Its old data is moved, not deleted. */
+  /**
+   * Stops any process on this member's addresses, and starts the saved cluster there. The old data is moved, not
+   * deleted.
+   */
   open(cluster: NewCluster & { readonly clusterId: string }): Promise<StartedMember>;
 
   /**
-   * Adds one member to the cluster that serves, without a vote until it holds everything: an address that was wrong
-   * costs no quorum. Resolves when a linearizable read goes through it.
+   * Adds one member to the serving cluster. The member has no vote until it has caught up, so a wrong address cannot
+   * cost the quorum. Resolves once a linearizable read through the member succeeds.
    */
   add(
     member: MemberConfig,
     to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberConfig[] },
   ): Promise<StartedMember>;
 
-  /** Registers as these members serve them. Closed by the caller. */
+  /** Returns a client for the registers that these members serve. The caller must close it. */
   registers(members: readonly MemberConfig[]): Registers;
 
   close(): Promise<void>;
 }
 
-/** Of an engine that keeps its registers in an etcd of its own. */
+/** The admin for an engine that keeps its registers in its own etcd. */
 export type RegisterStoreAdmin = MetaStoreAdmin<RegisterStore, SurvivorSet>;

@@ -11,21 +11,21 @@ import type { Connection, RestateConnection } from './connection.ts';
 import type { DataBackupDeps } from './native/backupData.ts';
 import type { SetBackupDeps } from './restate/backup.ts';
 
-/** What the backup operations work with. Throws `E_CONFIG` where no repository is configured. */
+/** The dependencies of the backup operations. Throws `E_CONFIG` if no repository is configured. */
 export function backupDeps({ cluster, config }: Connection): BackupDeps {
   const { metaStore, snapshots, reporter, logServers } = cluster;
   if (snapshots !== undefined) return { metaStore, snapshots, reporter, logServers };
   throw noRepository(config.file);
 }
 
-/** The same for the entries of logs. */
+/** Like `backupDeps`, for backups of log entries. */
 export function dataDeps({ cluster, config }: Connection): DataBackupDeps {
   const { archive } = cluster;
   if (archive !== undefined) return { cluster, archive };
   throw noRepository(config.file);
 }
 
-/** The same for the registers of a Restate cluster. */
+/** Like `backupDeps`, for the registers of a Restate cluster. */
 export function setBackupDeps({ cluster, backups, config }: RestateConnection): SetBackupDeps {
   if (backups !== undefined) return { cluster, backups, expected: config.cluster };
   throw noRepository(config.file);
@@ -39,12 +39,12 @@ function noRepository(file: string): DrError {
   });
 }
 
-/** What the operations on backups need; a `Cluster` with a repository has it. */
+/** The dependencies of the backup operations. A `Cluster` with a repository provides them. */
 export interface BackupDeps {
   readonly metaStore: MetaStore;
   readonly snapshots: Snapshots;
   readonly reporter: Reporter;
-  /** Asked for versions that the MetaStore has forgotten; without them those are gaps. */
+  /** Used to recover versions that the MetaStore no longer has. Without the LogServers, those versions are gaps. */
   readonly logServers?: ReadonlyMap<ServerId, LogServer>;
 }
 
@@ -54,8 +54,8 @@ export function formatId({ logId, generation, version }: SnapshotRef): string {
 }
 
 /**
- * The snapshot that a person means: a whole id, `<log>:<version>` (of the highest generation that has it), or
- * `<log>` alone (the newest). Throws `E_UNKNOWN_LOG` when there is none.
+ * Resolves a snapshot reference from the user: a full id, `<log>:<version>` (in the highest generation that has that
+ * version), or `<log>` alone (the newest). Throws `E_UNKNOWN_LOG` if there is no such snapshot.
  */
 export async function findSnapshot({ snapshots }: BackupDeps, text: string): Promise<SnapshotRef> {
   const parts = /^([^:]+)(?::(?:(\d{1,15})-([0-9A-Z]{26}):)?(\d{1,15}))?$/.exec(text) ?? [];

@@ -11,11 +11,11 @@ interface Asked {
   readonly certificates?: { readonly cert?: string; readonly key?: string };
 }
 
-/** The clocks of all that the configuration names, all asked at once; who does not answer is left out. */
+/** Reads the clocks of all configured servers concurrently. Servers that do not answer are left out. */
 export async function readClocks(config: Config, clock: Clock): Promise<readonly ClockReading[]> {
   const timeoutMs = config.timeouts.requestMs;
   const all = [...logServers(config), ...metaStores(config), ...repositories(config)];
-  // Behind a unix socket is this machine's own clock.
+  // A server behind a unix socket shares this machine's clock.
   const asked = all.filter(({ url }) => parseSocketPath(url) === undefined);
   const readings = await Promise.all(
     asked.map(async (one) => ({ of: one.of, aheadMs: await measureSkew(one, { clock, timeoutMs }) })),
@@ -47,9 +47,9 @@ function repositories({ repository }: Config): Asked[] {
 }
 
 /**
- * How far a server's clock is ahead of ours, from the `Date` of an answer: to the second, less half of the time that
- * the answer took. Its certificate is not held against it: nothing secret is sent, and with a clock that is wrong
- * none would be valid.
+ * Measures how far a server's clock is ahead of ours. It compares the response's `Date` header, which is accurate to a
+ * second, with the midpoint of the request. The server's certificate is not verified, because nothing secret is sent
+ * and a wrong clock could make every certificate invalid.
  */
 async function measureSkew(
   { url, certificates = {} }: Asked,
@@ -63,7 +63,7 @@ async function measureSkew(
     const { headers, body } = await request(url, { dispatcher: agent, headersTimeout: timeoutMs });
     await body.dump();
     const reported = typeof headers.date === 'string' ? Date.parse(headers.date) : Number.NaN;
-    // The header leaves out the milliseconds: half a second is its expected value.
+    // The header omits the milliseconds, so add their expected value of half a second.
     return Number.isNaN(reported) ? undefined : reported + 500 - (asked + clock.now()) / 2;
   } catch {
     return undefined;

@@ -9,17 +9,17 @@ import type { Cluster } from './native/cluster.ts';
 import type { NodeControl, RestateCluster } from './restate/Cluster.ts';
 import type { RestateDeps } from './restate/observe.ts';
 
-/** A configured cluster, with a driver for each of its parts. Nothing has been asked of it yet. */
+/** A configured cluster, with a driver for each component. No request has been sent yet. */
 export interface Connection {
   readonly engine: 'native';
   readonly config: Config;
   readonly cluster: Cluster;
   readonly prompter: Prompter;
-  /** The chains that clients of this machine read last: with them appends go on while the MetaStore is down. */
+  /** The chains that this machine's clients last read. They let appends continue while the MetaStore is down. */
   readonly chainCache: ChainCache;
 }
 
-/** A configured Restate cluster. Nothing has been asked of it yet. */
+/** A configured Restate cluster. No request has been sent yet. */
 export interface RestateConnection {
   readonly engine: 'restate';
   readonly config: RestateConfig;
@@ -28,17 +28,17 @@ export interface RestateConnection {
   readonly prompter: Prompter;
   /** Absent without a repository. */
   readonly backups?: SetBackups;
-  /** Where the engine itself keeps snapshots of its partitions, if it does and the configuration says so. */
+  /** The repository of Restate's own partition snapshots, if the configuration names one. */
   readonly partitionSnapshots?: Repository;
   readonly clock: Clock;
   readonly random: Random;
   readonly reporter: Reporter;
 }
 
-/** A cluster of whatever engine: `engine` tells them apart. */
+/** A cluster of any engine, discriminated by `engine`. */
 export type AnyConnection = Connection | RestateConnection;
 
-/** The client of one log, as this configuration wants it. */
+/** Creates a client for one log, with the configured settings. */
 export function openLog(
   { cluster, config, chainCache }: Connection,
   logId: LogId,

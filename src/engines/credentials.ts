@@ -7,7 +7,9 @@ import { filesNow } from '../system/files.ts';
 import { isOverheard } from '../system/network.ts';
 import type { CredentialFiles, EtcdConfig } from './config/config.ts';
 
-/** Text of a file that the configuration names: a token, a password, a certificate, a key. `hint`: the way on without it. */
+/**
+ * Reads a token, password, certificate or key from a file. `hint` tells the user how to proceed if it is unreadable.
+ */
 export function readCredential(file: string, what: string, hint?: string): string {
   try {
     return readFileSync(file, 'utf8').trim();
@@ -30,7 +32,10 @@ export function credentialsIn({ tokenFile, caFile, certFile, keyFile }: Credenti
   };
 }
 
-/** What servers are shown, as the files say at that moment: whoever follows a cluster for months outlives its certificates. */
+/**
+ * Returns a function that gives the credentials currently in the files, because a long-running follower outlives its
+ * certificates.
+ */
 export function credentialsNow(
   files: CredentialFiles,
   report: (failure: unknown) => void,
@@ -40,12 +45,12 @@ export function credentialsNow(
 
 type Context = Pick<EtcdMetaStoreOptions, 'clusterId' | 'requestTimeoutMs'>;
 
-/** The driver, with what the files say that the configuration names. */
+/** Opens the etcd driver with the credentials from the configured files. */
 export function openEtcd(etcd: EtcdConfig, context: Context): EtcdMetaStore {
   return new EtcdMetaStore(etcdOptions(etcd, context));
 }
 
-/** The same for other addresses of that etcd, or of a copy of it. */
+/** The driver's options. They also serve to reach other addresses of the same etcd, or a copy of it. */
 export function etcdOptions(etcd: EtcdConfig, context: Context): EtcdMetaStoreOptions {
   const { endpoints, prefix, username, passwordFile, maxRequestBytes } = etcd;
   const tls = credentialsIn(etcd);

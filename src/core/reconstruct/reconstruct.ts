@@ -26,30 +26,34 @@ export interface Reconstruction {
   readonly end?: EndOfChain;
   readonly branching: Branching;
   /**
-   * Servers alone would still show a fork: only a register, or the operator, decided it. Its last loglet needs a successor
-   * of the new generation, so that the next recovery comes to the same chain without that register.
+   * True if the servers alone would still show a fork, because only a register or the operator decided it. The last
+   * loglet then needs a successor of the new generation, so that the next recovery reaches the same chain without that
+   * register.
    */
   readonly isForkedOnServers: boolean;
   readonly rejected: readonly RejectedEvidence[];
   readonly trimPoint: Position;
   readonly trim: TrimFinding;
   readonly loss: Loss;
-  /** The largest chain version that anything mentions. */
+  /** The largest chain version in any of the evidence. */
   readonly versionSeen: number;
   readonly retired: readonly StoreId[];
-  /** The chain to install, its last segment still open; absent when nothing may or can be installed. */
+  /** The chain to install, with its last segment still open. Absent if no chain can or may be installed. */
   readonly chain?: Omit<Chain, 'generation' | 'version' | 'generationStart'>;
 }
 
 /** What a recovery knows beyond the evidence of one log. */
 interface Recovery {
-  /** Behind its fence: the greatest generation there was before. Its own is no sign of an earlier recovery. */
+  /**
+   * Set once the recovery has fenced the servers: the greatest generation before the fence. The recovery must not
+   * mistake its own generation for that of an earlier recovery.
+   */
   readonly stood?: Generation | undefined;
   /** The logs of this cluster that have forked. */
   readonly forked?: readonly LogId[];
 }
 
-/** The protocol's §5, steps 1 to 5, for one log. Pure: the same observation gives the same bytes. */
+/** Runs steps 1 to 5 of the protocol's §5 for one log. It is pure: the same observation gives an identical result. */
 export function reconstructLog(
   observed: Observation,
   logId: LogId,
@@ -132,7 +136,7 @@ export function logsIn(observation: Observation): LogId[] {
   return [...ids].sort(byName);
 }
 
-/** Whoever holds a record that cannot be read, or not be told right from wrong, may hold an unseen successor. */
+/** A server with a record that cannot be read or cannot be validated may hold an unseen successor. */
 function damagedServers(observation: Observation, merged: MergedLoglets): Set<ServerId> {
   const undecidable = new Set(merged.undecidable);
   const holdsUndecidable = (loglets: readonly LogletState[]) =>
@@ -190,14 +194,15 @@ interface ChainInput {
 }
 
 /**
- * The chain as the register will hold it: the last segment open, to be closed by extending it. Where the operator
- * accepts loss, the last segment says from where on entries may be missing.
+ * Builds the chain as the register will hold it. The last segment is open, and is closed when the chain is extended. If
+ * the operator accepts loss, the last segment records the position from which entries may be missing.
  */
 function buildChain(input: ChainInput): Reconstruction['chain'] {
   const { observation, logId, end, trim, retired, chains, consent } = input;
   const { trimPoint } = trim;
   const unnamed = end.tip.durability === undefined;
-  // Only a close record names the last one, and its servers are gone: the log goes on from its predecessor's end.
+  // If only a close record names the last loglet and its servers are gone, the log continues from its predecessor's
+  // end.
   const path = unnamed ? input.path.slice(0, -1) : input.path;
   const tip = path.at(-1);
   const terms = tip && (successorTerms(tip, chains) ?? fallbackTerms(tip));
@@ -231,7 +236,10 @@ function buildChain(input: ChainInput): Reconstruction['chain'] {
   return chainProblems(shape).length === 0 ? chain : undefined;
 }
 
-/** Nobody is left who knows what the last loglet allowed: its own policy on as many servers is the safe reading. */
+/**
+ * Used when no evidence says which successors the last loglet allowed. The safe choice is the same policy on the same
+ * number of servers.
+ */
 function fallbackTerms(tip: LogletInfo): Pick<Chain, 'nextRules' | 'snapshots'> | undefined {
   if (tip.durability === undefined) return undefined;
   return {
@@ -251,14 +259,17 @@ function segmentFrom(info: LogletInfo, end: Position | undefined): Segment {
   return { ...base, ...fields, ...archiveIn(info, end) };
 }
 
-/** What is in the repository outlives the register that said so; only up to an end is it the segment's. */
+/**
+ * Archived entries outlive the register that listed them. The archive is kept only if the segment has an end and the
+ * archive lies within the segment.
+ */
 function archiveIn({ archive, start }: LogletInfo, end: Position | undefined): Partial<Segment> {
   if (archive === undefined || end === undefined) return {};
   const fits = archive.spans.every(({ from, to }) => from >= start && to <= end);
   return fits ? { kind: 'archive', archive } : {};
 }
 
-/** The duty to list a segment before it is activated outlives the register that said so. */
+/** The requirement to list a segment in a snapshot before activating it outlives the register that recorded it. */
 function inheritDuty(
   predecessor: LogletInfo | undefined,
   chains: readonly ChainEvidence[],
@@ -272,11 +283,14 @@ function sequencerIn(info: LogletInfo): Pick<Segment, 'sequencer'> {
   return sequencer === undefined ? {} : { sequencer };
 }
 
-/** Whoever of the nodeset is silent could still acknowledge alone: the operator states that it is cut off. */
+/**
+ * Records the accepted loss. The unreachable members of the nodeset could still acknowledge entries by themselves, so
+ * the record includes the operator's statement that they are cut off.
+ */
 function withLoss(segment: Segment, end: EndOfChain, { claimed, trimPoint }: TrimFinding): Segment {
   const from = lossFrom(end, claimed);
   if (from === undefined) {
-    // A loss that was accepted earlier stands. But servers that came back since may tell of a trim beyond it.
+    // A loss that was accepted earlier still applies, but servers that have returned since may report a trim beyond it.
     const { loss } = segment;
     return loss && loss.from < trimPoint ? { ...segment, loss: { ...loss, from: trimPoint } } : segment;
   }
@@ -286,8 +300,9 @@ function withLoss(segment: Segment, end: EndOfChain, { claimed, trimPoint }: Tri
 }
 
 /**
- * Later copies outlive the register that listed them: each says itself that it is one, and where it ends. One that is
- * silent is believed to be where a chain saw it last. They say nothing about who acknowledged what.
+ * Later copies outlive the register that listed them, because each one records that it is a later copy and where it
+ * ends. A copy on an unreachable server is assumed to be where a chain last listed it. Later copies are not evidence of
+ * which entries were acknowledged.
  */
 function laterCopiesIn(
   info: LogletInfo,
@@ -307,7 +322,9 @@ function laterCopiesIn(
   return copies.length > 0 ? { copies } : {};
 }
 
-/** How many could hold copies, now or when they are back. One whose stores are all retired never will. */
+/**
+ * Counts the servers that could hold copies, now or after they return. A server whose stores are all retired cannot.
+ */
 function serversInService(
   servers: readonly ObservedServer[],
   path: readonly LogletInfo[],

@@ -6,7 +6,7 @@ import type { LogletId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
 import type { InstallEvidence, LogletInfo } from './logletInfo.ts';
 
-/** One segment of the rebuilt chain: what we believe, why, and what is left of its data. */
+/** One segment of the rebuilt chain: its state, the evidence for it, and how much of its data survives. */
 export interface SegmentVerdict {
   readonly index: number;
   readonly logletId: LogletId;
@@ -18,14 +18,14 @@ export interface SegmentVerdict {
   readonly durability?: Durability;
   /** Servers that hold a copy and answered. */
   readonly responders: readonly ServerId[];
-  /** Fewer whole copies than wanted. */
+  /** True if there are fewer complete copies than `copiesWanted`. */
   readonly underReplicated: boolean;
-  /** As many as the nodeset has members, but no more than there are servers in service. */
+  /** The size of the nodeset, capped at the number of servers in service. */
   readonly copiesWanted: number;
   readonly evidence: readonly InstallEvidence[];
-  /** Positions below its end, at or above the trim point, that no responder can give back. */
+  /** Positions from the trim point to the segment's end that no responder can return. */
   readonly missing: readonly MissingInterval[];
-  /** Positions there that no responder has, and that were trimmed, as a snapshot or a cache alone says. */
+  /** Positions in the same range that no responder has, and that only a snapshot or a cache reports as trimmed. */
   readonly trimmed: readonly { readonly from: Position; readonly to: Position }[];
 }
 
@@ -33,15 +33,15 @@ export interface MissingInterval {
   readonly logletId: LogletId;
   readonly from: Position;
   readonly to: Position;
-  /** Silent servers of the nodeset: any of them may still have it. Empty: it is lost for good. */
+  /** Unreachable servers of the nodeset, any of which may still have the entries. If empty, the loss is permanent. */
   readonly wouldReturn: readonly ServerId[];
   /** No server that answered holds any of the segment. */
   readonly whole: boolean;
-  /** An operator goes on without it, as the chain says. */
+  /** True if the chain records that an operator accepted this loss. */
   readonly accepted: boolean;
 }
 
-/** What is known beside the loglet itself. */
+/** Facts about the cluster that are needed to judge a loglet. */
 interface Context {
   readonly servers: ReadonlyMap<ServerId, ObservedServer>;
   readonly retired: ReadonlySet<StoreId>;
@@ -58,7 +58,6 @@ interface Bounds {
   readonly active: boolean;
 }
 
-/** The verdict on a segment. */
 export function judgeSegment(
   info: LogletInfo,
   { end, trimPoint, claimed, active }: Bounds,
@@ -114,7 +113,10 @@ export function judgeSegment(
   };
 }
 
-/** The first position of a span that a member holds, or may hold while it is silent; the end of the span if none does. */
+/**
+ * Returns the first position of the span that a member holds, or that an unreachable member may hold. Returns the end
+ * of the span if there is none.
+ */
 export function firstPossible(
   span: { readonly from: Position; readonly to: Position },
   path: readonly LogletInfo[],
@@ -130,7 +132,7 @@ export function firstPossible(
     if (from >= span.to) return span.to;
     if (to <= from && next !== undefined) continue;
     const held = mayReturn ? from : lowestHeld(copies, { from, to });
-    // Above the last entry there is nothing to begin at.
+    // The log cannot begin above its last entry.
     if (held !== undefined) return held < span.to ? held : span.to;
     if (next === undefined) return from;
   }
@@ -143,7 +145,7 @@ function lowestHeld(copies: readonly Copy[], span: { from: Position; to: Positio
   return first.to < span.to ? first.to : undefined;
 }
 
-/** Those that may give entries back: of members, and later copies. */
+/** The copies that may serve entries: those of nodeset members, and later copies. */
 function giving(info: LogletInfo): Copy[] {
   const stores = new Set(info.nodeset.map((member) => member.storeId));
   return info.copies.filter(
@@ -152,9 +154,9 @@ function giving(info: LogletInfo): Copy[] {
 }
 
 /**
- * A member that answered with another store is not coming back with this data; a silent one may, unless its store was
- * taken out of service: it is refused for good, whatever its disk still holds. Where another cluster answers, the
- * address may be wrong: the member itself has said nothing.
+ * Lists the unreachable members that may still return with their data. A member that answered with a different store
+ * has lost the data. A retired store is refused permanently, whatever its disk holds. If another cluster answers, the
+ * address may be wrong, so the member counts as unreachable.
  */
 function silentMembers(
   info: LogletInfo,
@@ -171,7 +173,7 @@ function highestTail(copies: readonly Copy[], from: Position): Position {
   return copies.reduce((most, { state }) => (state.localTail > most ? state.localTail : most), from);
 }
 
-/** A copy that lacks only what was accepted as lost is as whole as one can be. */
+/** Counts the complete copies. A copy that lacks only entries whose loss was accepted counts as complete. */
 function wholeCopies(
   copies: readonly Copy[],
   { from, to }: { from: Position; to: Position | undefined },
@@ -199,20 +201,20 @@ export function uncovered(
   return gaps;
 }
 
-/** A copy gives [firstHeld, givenTail) but for the positions whose checksum failed. */
+/** A copy serves [firstHeld, givenTail), except for the positions whose checksum failed. */
 function intactRuns({ state }: Copy): Span[] {
   return without({ from: state.firstHeld, to: givenTail(state) }, state.corrupt ?? []);
 }
 
 /**
- * A store gives nothing from the end on that its copy was closed at, whoever asks. A recovery may have left that successor
- * out, and ended the segment higher.
+ * A store never serves entries at or above the end at which its copy was closed. This holds even if a recovery left out
+ * that successor and ended the segment at a higher position.
  */
 export function givenTail({ localTail, close }: LogletState): Position {
   return close !== undefined && close.end < localTail ? close.end : localTail;
 }
 
-/** Neighbouring intervals joined, ascending. */
+/** Merges adjacent and overlapping intervals, and returns them in ascending order. */
 export function joined(intervals: readonly Interval[]): Interval[] {
   const result: Interval[] = [];
   for (const next of [...intervals].sort((a, b) => ascending(a.from, b.from))) {

@@ -7,15 +7,18 @@ import { trimsIn } from './order.ts';
 import { firstPossible } from './segments.ts';
 
 export interface TrimFinding {
-  /** Where the rebuilt log begins: no entry that a store holds, or may hold, is hidden by a claim alone. */
+  /** Where the rebuilt log begins. An unconfirmed claim never hides an entry that a store holds or may hold. */
   readonly trimPoint: Position;
-  /** What stores and registers say: it was trimmed so far. */
+  /** The trim point that stores and registers report. */
   readonly confirmed: Position;
-  /** The largest that anything says, never below `trimPoint`: what nobody holds below it was trimmed, and is not lost. */
+  /**
+   * The largest trim point that any source claims, never below `trimPoint`. Entries below it that no store holds count
+   * as trimmed, not as lost.
+   */
   readonly claimed: Position;
-  /** Who says so, where no store and no register does. */
+  /** The source of `claimed`, if no store or register confirms it. */
   readonly claimedBy?: string;
-  /** Trim points of a control plane that a recovery had already left behind: they are not believed. */
+  /** Trim points that are ignored because a recovery had already replaced the control plane that set them. */
   readonly ignored: readonly { readonly by: string; readonly trimPoint: Position }[];
 }
 
@@ -26,9 +29,12 @@ interface Claim {
 }
 
 /**
- * A trim moves the register first, then the stores, which record it before they drop data. So what one of these says holds.
- * A snapshot or a cache alone may be right, when no store was told yet, and may be wrong: believed, it would hide entries
- * that all servers hold; not believed, it shows at worst what was to be trimmed. It is used for what nobody holds.
+ * A trim updates the register first and then the stores, which record it before they drop data. A trim point from a
+ * register or a store is therefore reliable.
+ *
+ * A trim point that only a snapshot or a cache reports may be right (no store was told yet) or wrong. Trusting a wrong
+ * one would hide entries that all servers hold, whereas ignoring a right one only exposes entries that were due to be
+ * trimmed. It is therefore applied only to entries that no store holds.
  */
 export function findTrim(
   logId: LogId,
@@ -74,9 +80,9 @@ function largest(claims: readonly Claim[]): Claim | undefined {
 }
 
 /**
- * One of an older generation, lying above the first loglet that a later generation created, was set by a control plane
- * that no longer decides. Of a loglet without a descriptor only the generations that list it are known: where its own may
- * be later, it is.
+ * A claim is invalid if it lies above the start of the first loglet that a later generation created, because its
+ * control plane had already been replaced. For a loglet without a descriptor, only the generations of the chains that
+ * list it are known. If its own generation may be later than the claim's, it counts as later.
  */
 function isValid(claim: Claim, path: readonly LogletInfo[]): boolean {
   const later = path.find(
@@ -86,7 +92,7 @@ function isValid(claim: Claim, path: readonly LogletInfo[]): boolean {
   return later === undefined || claim.trimPoint <= later.start;
 }
 
-/** A rebuilt register takes over from all evidence which stores were taken out of service, and which loglets were dealt with. */
+/** A rebuilt register inherits the retired stores, and the dismissed loglets, from all the evidence. */
 export function retiredStores(path: readonly LogletInfo[], chains: readonly ChainEvidence[]): StoreId[] {
   const stores = new Set<StoreId>(chains.flatMap(({ chain }) => chain.retired));
   for (const info of path) for (const store of info.descriptor?.retired ?? []) stores.add(store);
@@ -98,7 +104,7 @@ export function dismissedIn(chains: readonly ChainEvidence[]): Pick<Chain, 'dism
   return all.size === 0 ? {} : { dismissed: [...all].sort() };
 }
 
-/** The largest chain version that anything mentions. */
+/** The largest chain version in any of the evidence. */
 export function versionSeen(copies: readonly Copy[], chains: readonly ChainEvidence[]): number {
   const seen = copies.flatMap(({ state: { descriptor, activatedAt, close } }) => [
     descriptor.chainVersion,

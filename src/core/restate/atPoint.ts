@@ -28,31 +28,33 @@ import {
   toServerId,
 } from './values.ts';
 
-/** What copies of the nodes' volumes hold of one log, up to the moment at which its chain ended with a seal. */
+/**
+ * The state of one log in copies of the nodes' volumes, up to the restore point, at which its chain ended with a seal.
+ */
 interface LogAtPoint extends GoingOn {
   readonly logId: number;
   readonly end: bigint;
   /** LSNs before the end that no copy holds. */
   readonly missing: readonly Interval[];
-  /** Records in segments that were made after the moment. */
+  /** The number of records in segments that were created after the restore point. */
   readonly later: bigint;
 }
 
-/** What the copies make different in the chain of a log. */
+/** The changes that a log's chain needs in order to continue from the copies. */
 interface GoingOn {
-  /** A segment that no copy has anything of. */
+  /** A segment index for which no copy holds any data. */
   readonly unused: number;
-  /** Segments whose last record too few copies hold, with the nodes that are there to be asked for it. */
+  /** Segments whose last record is on too few copies, each with the members of its nodeset that answer. */
   readonly thin: readonly { readonly index: number; readonly nodeset: readonly number[] }[];
 }
 
 interface Copies {
   readonly nodes: readonly ClusterNode[];
-  /** By node id: what each log-server that answers holds, of every loglet that can be found. */
+  /** The loglets that were found on each log-server that answers, by node id. */
   readonly stored: ReadonlyMap<number, readonly StoredLoglet[]>;
 }
 
-/** `from`: the first record that a log's partition has to apply. */
+/** `from` gives, for each log, the first LSN that its partition has to apply. */
 export function logsAtPoint(
   { logs }: Chains,
   { nodes, stored }: Copies,
@@ -70,7 +72,7 @@ export function logsAtPoint(
       logId,
       end: segments.at(-1)?.base ?? 1n,
       missing: [
-        // Trimmed, and the chain does not tell of it any more.
+        // These records were trimmed, and the chain no longer lists them.
         { from: 1n, to: segments[0]?.base ?? 1n },
         ...segments.flatMap((segment, index) => findMissing(segment, segments[index + 1]?.base, found)),
       ].flatMap((span) => without(span, [{ from: 0n, to: first }])),
@@ -87,8 +89,9 @@ export function logsAtPoint(
 }
 
 /**
- * A reader takes the tail of a loglet from the first f-majority that answers, also where the chain names the end, and never asks
- * again. So there must be one, and each must hold the last record. Copies of different ages do not promise that.
+ * A reader takes a loglet's tail from the first f-majority that answers, even if the chain names the end, and never
+ * asks again. So an f-majority must exist, and every f-majority must hold the last record. Copies taken at different
+ * times do not guarantee that.
  */
 function isEndFound(loglet: Loglet, end: bigint, { nodes, stored }: Copies): boolean {
   const members = membersOf(loglet.nodeset, nodes);
@@ -111,7 +114,7 @@ function findMissing(segment: Segment, end: bigint | undefined, copies: readonly
   return without({ from: segment.base, to: end }, readable);
 }
 
-/** The highest that any server has of each loglet. */
+/** Counts the records, using the highest tail that any server reports for each loglet. */
 function recordsIn(copies: readonly StoredLoglet[]): bigint {
   const tails = new Map<bigint, bigint>();
   for (const { logletId, localTail } of copies)
@@ -120,8 +123,9 @@ function recordsIn(copies: readonly StoredLoglet[]): bigint {
 }
 
 /**
- * Each log ends where it ended at the moment, and goes on in a segment that no copy has anything of. A thin segment says that its
- * records have one copy: then only all of its nodes are an f-majority.
+ * Builds chains in which each log ends where it ended at the restore point, and continues in a segment for which no
+ * copy holds data. A thin segment gets a replication of one copy, so that only all of its nodes together form an
+ * f-majority.
  */
 export function goneOnAt(
   { logs }: Chains,
@@ -153,7 +157,9 @@ export function goneOnAt(
   );
 }
 
-/** A log that was empty at the moment has no segment but its seal: its new one is like those of the others. */
+/**
+ * A log that was empty at the restore point has only its seal, so its new segment is modelled on that of another log.
+ */
 function shapeOf(logs: Chains['logs']): Loglet {
   const found = lastReplicated([...logs.values()].flat());
   if (found === undefined) throw new Error('no log has a replicated segment');
@@ -161,8 +167,9 @@ function shapeOf(logs: Chains['logs']): Loglet {
 }
 
 /**
- * The registers of a cluster that begins again at a moment. Partitions apply their logs from the beginning, so leaderships begin
- * above all that these tell of, and services are registered under a later version than partitions may have worked with.
+ * Builds the registers of a cluster that restarts from a restore point. Partitions replay their logs from the
+ * beginning. Leader epochs therefore start above every epoch in those logs, and services are registered under a later
+ * version than any that a partition may have used.
  */
 export function registersAtPoint(
   evidence: SetEvidence,
@@ -200,8 +207,8 @@ export function registersAtPoint(
 const BEYOND = 100;
 
 /**
- * Settings under which no log gets a new segment: they ask for more copies than there can be. What they were can be told from
- * them, so whoever finds them after a crash can put them back.
+ * Returns settings that ask for more copies than can exist, so that no log gets a new segment. The original settings
+ * can be computed from the result, so they can be restored after a crash.
  */
 export function withheld(replication: Replication): Replication {
   return shifted(replication, BEYOND);
@@ -211,7 +218,10 @@ export function isWithheld(replication: Replication): boolean {
   return Object.values(replication).some((copies) => copies > BEYOND);
 }
 
-/** The settings as people gave them. Whoever decided by the others would take a few nodes for enough to end a log. */
+/**
+ * Returns the settings as the operator gave them. With the withheld settings, too few nodes would count as enough to
+ * end a log.
+ */
 export function released(replication: Replication): Replication {
   return isWithheld(replication) ? shifted(replication, -BEYOND) : replication;
 }
@@ -221,8 +231,8 @@ function shifted(replication: Replication, by: number): Replication {
 }
 
 /**
- * Where each log ends, if this version of the chains shows that no log takes records: every chain ends with a seal. One register
- * holds all of them, so one version of it is one moment of the whole cluster. `undefined`: it shows no such moment.
+ * Returns the end of each log if every chain ends with a seal, so that no log accepts records, and `undefined`
+ * otherwise. One register holds all chains, so one version of it describes the whole cluster at a single moment.
  */
 export function standstill({ logs }: Chains): ReadonlyMap<number, bigint> | undefined {
   const ends = new Map<number, bigint>();
@@ -234,7 +244,10 @@ export function standstill({ logs }: Chains): ReadonlyMap<number, bigint> | unde
   return ends.size === 0 ? undefined : ends;
 }
 
-/** Registers that were written meanwhile; but for chains, which the moment is about, and leaderships, which are made anew. */
+/**
+ * Lists the registers that were written since `before`. It ignores the chains, which define the restore point, and the
+ * leader epochs, which a restore recreates.
+ */
 export function changedSince(before: RegisterSet, versions: ReadonlyMap<string, number>): string[] {
   return [...new Set([...before.keys(), ...versions.keys()])].filter(
     (key) =>

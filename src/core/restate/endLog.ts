@@ -4,11 +4,11 @@ import type { NodeSettings } from './evidence.ts';
 import { canWrite, type FMajority, fMajority, membersOf, sealSystem } from './loglets.ts';
 import type { Chains, ClusterNode, Loglet, PartitionTable, Replication } from './values.ts';
 
-/** Whether the nodes that answer can end a log whose last loglet is this one. */
+/** Whether the nodes that answer can seal a log's last loglet. */
 export interface EndOfLog {
   readonly majority: FMajority;
   readonly silent: readonly ServerId[];
-  /** Sets of silent nodes any one of which, answering, would do. */
+  /** Sets of unreachable nodes. The log could be sealed if any one of these sets answered. */
   readonly wouldSettle: readonly (readonly ServerId[])[];
 }
 
@@ -27,7 +27,7 @@ export function endOfLog(
   };
 }
 
-/** Whether a new loglet on these nodes could take records, and with how many copies at most. */
+/** Whether a new loglet on these nodes could accept records with this replication. */
 export function canExtend(
   replication: Replication,
   nodeset: readonly number[],
@@ -36,7 +36,10 @@ export function canExtend(
   return canWrite(replication, membersOf(nodeset, nodes));
 }
 
-/** As many copies as anything has that is still in the chains: a recovery on fewer nodes lowers those of what is new. */
+/**
+ * The highest replication that is still in use in the chains or the partition table. The default alone is not enough,
+ * because a recovery on fewer nodes lowers it.
+ */
 export function mostCopies(
   { logs, defaultReplication: now }: Chains,
   table?: Pick<PartitionTable, 'replication'>,

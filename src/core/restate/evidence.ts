@@ -2,36 +2,41 @@ import type { ScopedCopies } from '../durability.ts';
 import type { AccessFailure } from '../evidence.ts';
 import type { RegisterSet } from '../registerSet.ts';
 
-/** Where a cluster keeps its registers: in its nodes, or where they all write to. */
+/** Where a cluster keeps its registers: in its own nodes, or in an external store that they share. */
 export const STORE_KINDS = ['builtin', 'etcd', 'object-store'] as const;
 export type StoreKind = (typeof STORE_KINDS)[number];
 
-/** A node, and how often it has been started: an older generation of the same id is another sequencer. */
+/** A node and its generation, which counts its starts. Each generation of the same id is a different sequencer. */
 export interface NodeIncarnation {
   readonly id: number;
   readonly generation: number;
 }
 
-/** What a node says of itself without being part of a cluster yet. */
+/** What a node reports about itself, even before it has joined a cluster. */
 export interface NodeIdent {
-  /** The engine's own word: `ALIVE`, `STARTING_UP`, … */
+  /** Restate's own status value, such as `ALIVE` or `STARTING_UP`. */
   readonly status: string;
   readonly clusterName: string;
-  /** Absent while it has not joined: it then serves no log, but answers for what its log-server stored. */
+  /**
+   * Absent until the node has joined. Until then it serves no log, but still reports what its log-server has stored.
+   */
   readonly node?: NodeIncarnation;
   readonly roles: readonly string[];
-  /** The engine's own word for its part of the built-in metadata store: `MEMBER`, `AWAITING_PROVISIONING`, … */
+  /**
+   * The node's status in the built-in metadata store, as Restate names it, such as `MEMBER` or `AWAITING_PROVISIONING`.
+   */
   readonly metadataServer: string;
   /** Present if its log-server has stopped storing records after a write error. It still answers for the records that it has. */
   readonly isStorageFailed?: true;
-  /** Versions of its cached registers, by their names; 0 and absent alike mean none. */
+  /** The versions of the node's cached registers, by name. Both 0 and a missing entry mean that none is cached. */
   readonly versions: ReadonlyMap<string, number>;
 }
 
 /**
- * A loglet on one log-server. Copies are scattered: a record lies on a write quorum, not on every server. `localTail`
- * is a high-water mark (it may be beyond what was acknowledged), `knownGlobalTail` a lower bound of the true tail.
- * Offsets begin at 1; tails are exclusive. A loglet that never existed answers like one that is empty and open.
+ * A loglet on one log-server. Copies are scattered: each record is stored on a write quorum, not on every server.
+ * `localTail` is a high-water mark and may be beyond the acknowledged records. `knownGlobalTail` is a lower bound of
+ * the true tail. Offsets begin at 1, and tails are exclusive. A loglet that never existed looks like an empty, open
+ * one.
  */
 export interface ScatteredCopy {
   /** `log id << 32 | segment index`: derived, so loglets can be enumerated. */
@@ -43,14 +48,16 @@ export interface ScatteredCopy {
   readonly trimPoint: bigint;
 }
 
-/** A range of offsets on one log-server, `to` inclusive as the engine says it. */
+/** A range of offsets on one log-server. `to` is inclusive, as in Restate. */
 export interface DigestRange {
   readonly from: bigint;
   readonly to: bigint;
   readonly state: 'exists' | 'trimmed' | 'archived' | 'missing';
 }
 
-/** A partition processor as the cluster's own tables show it: the source of the epochs that no node caches. */
+/**
+ * A partition processor as the cluster's own tables show it. This is the source of the epochs, which no node caches.
+ */
 export interface PartitionStatus {
   readonly partitionId: number;
   readonly leader?: NodeIncarnation;
@@ -64,36 +71,38 @@ export interface ReplicaStatus {
   readonly partitionId: number;
   readonly node: NodeIncarnation;
   readonly leads: boolean;
-  /** `active`, `starting`, …: the engine's own word. */
+  /** Restate's own replay status, such as `active` or `starting`. */
   readonly replay: string;
-  /** Up to which LSN it has applied its log, flushed it, and put it into a snapshot repository. */
+  /**
+   * The LSNs up to which the replica has applied its log, flushed its state, and written it to a snapshot repository.
+   */
   readonly appliedLsn: bigint;
   readonly durableLsn?: bigint;
   readonly archivedLsn?: bigint;
-  /** The epoch of the last leader whose records it applied: it passes over those of an earlier one. */
+  /** The epoch of the last leader whose records the replica applied. It skips the records of earlier leaders. */
   readonly leaderEpoch?: bigint;
   /** The version of the registered services that it works with. */
   readonly schemaVersion?: number;
-  /** Why it stopped, where it did. */
+  /** Why the replica stopped. Absent if it has not. */
   readonly broken?: string;
 }
 
 /** Whether a partition answers calls. `unknown`: it could not be asked. */
 export interface PartitionAnswer {
   readonly state: 'yes' | 'no' | 'unknown';
-  /** It was called, and did not do what it was asked to, however often. */
+  /** Present if the partition was called and failed every attempt. */
   readonly wasCalled?: true;
   readonly detail?: string;
 }
 
-/** How a node is configured, as far as it tells. */
+/** The configuration that a node reports. */
 export interface NodeSettings {
   readonly nodeId: number;
-  /** Its own directory is in there, by its name. */
+  /** Contains the node's data directory, which is named after the node. */
   readonly baseDir?: string;
-  /** Where its registers are; `undefined` where it does not say. */
+  /** Where the node's registers are stored, or `undefined` if it does not report that. */
   readonly store?: StoreKind;
-  /** Addresses of the etcd that holds them; empty where there is none. */
+  /** The addresses of the etcd that holds the registers. Empty if there is none. */
   readonly etcd: readonly string[];
   /** The addresses at which it looks for the built-in metadata store. */
   readonly metadataAddresses?: readonly string[];
@@ -106,34 +115,36 @@ export interface NodeSettings {
   readonly isLogInMemory?: true;
 }
 
-/** Who writes a loglet, as a node knows it that has the loglet in memory. */
+/** The sequencer of a loglet, as reported by a node that has the loglet in memory. */
 export interface SequencerStatus {
   readonly logletId: bigint;
-  /** Whose log-server says it. */
+  /** The node whose log-server reported this. */
   readonly nodeId: number;
-  /** Absent where it was never sent a record: it takes them from whoever comes first. */
+  /**
+   * Absent if the log-server has not been sent a record. It then accepts records from the first sequencer that writes.
+   */
   readonly sequencer?: NodeIncarnation;
 }
 
-/** What stands in a dead node's data directory, read offline. */
+/** The contents of a dead node's data directory, read offline. */
 export interface OfflineMarker {
-  /** Of the log-store; absent where the node never had one. */
+  /** The node id in the log-store. Absent if the node never had one. */
   readonly nodeId?: number;
   readonly clusterName?: string;
   readonly fingerprint?: bigint;
   readonly nodeName?: string;
-  /** Partitions whose state lies there; absent where that could not be read. */
+  /** The partitions whose state is in the directory. Absent if they could not be read. */
   readonly partitions?: readonly number[];
 }
 
-/** One node by its address, and everything that it alone could tell. A silent one is evidence of nothing. */
+/** Everything that the node at one address reported. An unreachable node provides no evidence. */
 export interface NodeEvidence {
   readonly address: string;
   readonly answer:
     | {
         readonly kind: 'answered';
         readonly ident: NodeIdent;
-        /** Its cached copies: lost when it restarts; never those of the partitions' epochs. */
+        /** The node's cached registers. They are lost on restart, and never include the partitions' epochs. */
         readonly caches: RegisterSet;
       }
     | { readonly kind: 'silent'; readonly reason: string; readonly accessFailure?: AccessFailure };

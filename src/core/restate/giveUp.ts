@@ -19,13 +19,14 @@ import {
 } from './values.ts';
 
 /**
- * The registers of a cluster that goes on without nodes that are gone for good, and with them an f-majority of its logs. All at once,
- * for every log hangs on the same nodes:
+ * Builds the registers of a cluster that continues without permanently lost nodes, whose loss leaves its logs without
+ * an f-majority. All changes are made together, because every log depends on the same nodes:
  *
- *   1. the lost nodes are disabled, and what is new gets as many copies as there are nodes left;
- *   2. each log that needs them ends where its partition can read no further, and a new segment follows there. A partition reads on from what it
- *      has applied, and stops for good before a record that nobody holds, also in an older segment;
- *   3. each partition is led by nodes that are left, in an epoch above all before.
+ *   1. The lost nodes are disabled, and new segments get no more copies than there are surviving nodes.
+ *   2. Each log that needs the lost nodes ends where its partition can read no further, and a new segment starts there.
+ *      A partition reads on from its applied LSN, and stops permanently at a record that no node holds, even in an
+ *      older segment.
+ *   3. Each partition is led by surviving nodes, in an epoch above all earlier ones.
  */
 export function withoutLost(rebuilt: RebuiltSet, evidence: SetEvidence): RebuiltSet {
   if (evidence.stated.lost === undefined) return rebuilt;
@@ -126,7 +127,7 @@ const UNKNOWN_RECORD_FORMAT: Unknown = {
   guessed: true,
 };
 
-/** Those that an earlier try has disabled already are as lost as the others. */
+/** Nodes that an earlier attempt has already disabled also count as lost. */
 function silentAmong(nodes: readonly ClusterNode[], evidence: SetEvidence): ReadonlySet<number> {
   const answering = new Set(
     evidence.observed.flatMap((observed) =>
@@ -138,7 +139,7 @@ function silentAmong(nodes: readonly ClusterNode[], evidence: SetEvidence): Read
   );
 }
 
-/** Whether those that are left hold every record of it that was acknowledged, and can end it. */
+/** Whether the surviving nodes hold every acknowledged record that the partition still needs, and can seal the log. */
 function isWhole({ logId, segments }: RebuiltLog, survivors: Survivors): boolean {
   const { nodes, lost, left } = survivors;
   const next = appliedBy(survivors, logId) + 1n;
@@ -244,7 +245,7 @@ function listWorkers({ left }: Survivors): number[] {
   return left.filter(({ roles }) => roles.includes('worker')).map(({ id }) => id);
 }
 
-/** Led by those that have its state; by any where none has. */
+/** Assigns the partition to the nodes that hold its state, or to all surviving workers if none does. */
 function buildEpoch(survivors: Survivors, partitionId: number, holders: readonly number[]): RebuiltRegister {
   const { evidence, replication } = survivors;
   const guessed = guessedVersion(evidence.stated.plannedAt);

@@ -4,7 +4,10 @@ import { type QuorumSystem, quorumSystem, type Voter } from '../quorum.ts';
 import type { ScatteredCopy } from './evidence.ts';
 import { type ClusterNode, type StorageState, toServerId } from './values.ts';
 
-/** Loglet ids are derived: `log << 32 | segment index`. That is what lets loglets be found that nobody names any more. */
+/**
+ * A loglet id has the log id in its upper 32 bits and the segment index in its lower 32. Loglets can therefore be found
+ * even if no register names them.
+ */
 const INDEX_BITS = 32n;
 
 export function makeLogletId(logId: number, index: number): bigint {
@@ -15,30 +18,30 @@ export function splitLogletId(logletId: bigint): { readonly logId: number; reado
   return { logId: Number(logletId >> INDEX_BITS), index: Number(BigInt.asUintN(32, logletId)) };
 }
 
-/** As the engine prints it: `1_0`. */
+/** Formats a loglet id as Restate prints it, such as `1_0`. */
 export function logletName(logletId: bigint): string {
   const { logId, index } = splitLogletId(logletId);
   return `${logId}_${index}`;
 }
 
-/** The loglet that is printed so. */
+/** Parses a loglet name such as `1_0`. */
 export function logletNamed(name: string): bigint {
   const [logId, index] = name.split('_').map(Number);
   return makeLogletId(logId ?? 0, index ?? 0);
 }
 
-/** Whether an answer shows that the loglet existed. One that is empty and open looks like one that never did. */
+/** Whether an answer shows that the loglet existed. An empty, open loglet looks like one that never existed. */
 export function showsExistence(copy: ScatteredCopy): boolean {
   return copy.sealed || copy.localTail > 1n || copy.knownGlobalTail > 1n || copy.trimPoint > 0n;
 }
 
-/** So many blank places in a row are taken for the end: of the segments of a log, and of the logs. */
+/** The search for a log's segments, and the search for logs, stop after this many consecutive unused ids. */
 const BLANKS = 4;
 
 /**
- * Which loglets to ask for next, given all answers so far: the first places of every log that is known and of the logs
- * behind it, and the places behind the last segment that was found. Empty when nothing new can be found. `known` are
- * loglets that some register names: a log is then asked for from its first one on.
+ * Returns the loglet ids to query next, given all answers so far: the first indexes of every known log and of the logs
+ * that follow it, and the indexes after the last segment found. The result is empty when the search is complete.
+ * `known` lists the loglets that a register names; a log is queried from its first known loglet onwards.
  */
 export function nextToAsk(
   asked: ReadonlySet<bigint>,
@@ -78,18 +81,20 @@ export function effectiveNodeset(nodeset: readonly StorageMember[]): readonly St
   return nodeset.filter((member) => member.state !== 'disabled');
 }
 
-/** Whether records that were acknowledged before can be missing on an answering node: it says so itself. */
+/**
+ * A node in the state `data-loss` reports that it may lack acknowledged records, so its answer is not authoritative.
+ */
 function isAuthoritative(member: StorageMember): boolean {
   return member.state !== 'data-loss';
 }
 
-/** `with risk`: only together with nodes that have lost data. */
+/** `with risk` means that there is an f-majority only if nodes that have lost data are counted. */
 export type FMajority = 'yes' | 'with risk' | 'no';
 
 /**
- * Bifrost's f-majority: at *some* named scope, at least (domains − copies) + 1 domains of the effective nodeset are
- * complete, and never fewer than one. A domain is complete when all its nodes answered, and are alike in whether they
- * have lost data; mixed ones do not count.
+ * Checks Bifrost's f-majority: at *some* named scope, at least (domains − copies) + 1 domains of the effective nodeset,
+ * and never fewer than one, must be complete. A domain is complete if all its nodes answered, and either all or none of
+ * them have lost data.
  */
 export function fMajority(
   copies: ScopedCopies,
@@ -111,8 +116,9 @@ export function fMajority(
 }
 
 /**
- * The quorum system whose seal quorums are the f-majorities: a replication that asks for more domains than there are
- * asks for all of them, so that margins and missing sets come from the same code as everybody's.
+ * Returns the quorum system whose seal quorums are the f-majorities, so that margins and missing sets are computed by
+ * the same code as for native clusters. A replication that asks for more domains than exist is treated as asking for
+ * all of them.
  */
 export function sealSystem(copies: ScopedCopies, nodeset: readonly StorageMember[]): QuorumSystem {
   const effective = effectiveNodeset(nodeset);
@@ -122,18 +128,21 @@ export function sealSystem(copies: ScopedCopies, nodeset: readonly StorageMember
   return quorumSystem({ kind: 'scopes', copies: fitting }, effective);
 }
 
-/** Which sets of nodes make a record durable: over the whole nodeset that it was written to, whoever is disabled now. */
+/**
+ * Returns the sets of nodes that make a record durable. It uses the whole nodeset, including nodes that are now
+ * disabled.
+ */
 export function writeSystem(copies: ScopedCopies, nodeset: readonly Voter[]): QuorumSystem {
   return quorumSystem({ kind: 'scopes', copies }, nodeset);
 }
 
-/** Whether these nodes can take new records: at every named scope enough domains with a writable node. */
+/** Whether these nodes can accept new records. Every named scope needs enough domains with a writable node. */
 export function canWrite(copies: ScopedCopies, nodeset: readonly StorageMember[]): boolean {
   const writable = nodeset.filter((member) => member.state === 'read-write');
   return namedScopes(copies).every(({ scope, need }) => byDomain(scope, writable).size >= need);
 }
 
-/** A nodeset's members with their states; a node that the configuration has deleted is out of every nodeset. */
+/** Returns a nodeset's members with their states. A node that was deleted from the configuration counts as disabled. */
 export function membersOf(nodeset: readonly number[], nodes: readonly ClusterNode[]): StorageMember[] {
   return nodeset.map((id) => {
     const node = nodes.find((one) => one.id === id);

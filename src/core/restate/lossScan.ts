@@ -49,7 +49,7 @@ interface Sender {
   next?: bigint;
   /** One above the highest sequence number of this sender that another partition keeps. */
   received: bigint;
-  /** The same among records that are given up. It is used if other records cannot be read. */
+  /** Like `received`, but for the records that are given up. It is used if other records cannot be read. */
   sent: bigint;
   /** The receivers whose newest message from this sender has been read. */
   readonly settled: Set<number>;

@@ -2,23 +2,25 @@ import type { NodeIdent, OfflineMarker } from './evidence.ts';
 import type { FoundSet } from './sets.ts';
 import type { ClusterNode, NodesConfiguration, Problem } from './values.ts';
 
-/** A node by its address, with all that it or its directory says. */
+/** The node at one address, with everything that the node or its data directory reports. */
 export interface ObservedNode {
   readonly address: string;
-  /** As the configuration calls it. */
+  /** The node's name in the configuration. */
   readonly name?: string;
   readonly ident?: NodeIdent;
   readonly marker?: OfflineMarker;
-  /** The operator's word, where nothing else tells. */
+  /** The id that the operator gave. It is used if the data directory does not provide one. */
   readonly givenId?: number;
 }
 
-/** Far above what restarts count: a node that comes back must not be taken for an earlier self. */
+/**
+ * Far more than any realistic number of restarts, so that a returning node is not mistaken for an earlier incarnation.
+ */
 const GENERATION_LIFT = 1_000;
 
 /**
- * The nodes of a cluster whose configuration no register and no cache has any more. An id is on the disk of a node and
- * nowhere else: with a wrong one a node refuses to start on its log-store, or two would answer for one.
+ * Builds the node table when no register or cache has the nodes configuration. A node's id is then stored only on its
+ * disk. With a wrong id, the node refuses to start on its log-store, or two nodes answer under one id.
  */
 export function makeNodeTable(observed: readonly ObservedNode[]) {
   const problems: Problem[] = [];
@@ -69,8 +71,9 @@ function twiceIn(nodes: readonly ClusterNode[]): Problem[] {
 }
 
 /**
- * The generations that a configuration from a backup needs before nodes may join by it: a live one's own, else far above.
- * A live node that finds itself with a higher generation takes itself for dead and stops.
+ * Returns the generations that a nodes configuration from a backup needs before nodes can join. A live node keeps its
+ * own generation, because it stops if it finds itself listed with a higher one. Every other node gets a much higher
+ * generation.
  */
 export function generationsAfter(
   { nodes }: NodesConfiguration,
@@ -84,11 +87,13 @@ export function generationsAfter(
   );
 }
 
-/** Who a cluster is to Restate: a name that people chose, and a number that was drawn when it was provisioned. */
+/**
+ * Restate identifies a cluster by a name that the operator chose, and a random fingerprint assigned at provisioning.
+ */
 export interface ClusterIdentity {
   readonly name: string;
   readonly fingerprint: bigint;
-  /** Who said so. */
+  /** The source of the fingerprint. */
   readonly from: string;
 }
 
@@ -105,10 +110,16 @@ interface Claim {
   readonly source: 'configuration' | 'cache' | 'marker' | 'backup' | 'store';
 }
 
-/** Whose word counts first. The store comes last: an empty one that was provisioned anew says whatever it was told. */
+/**
+ * The sources, most trusted first. The store comes last, because a newly provisioned store has whatever identity it was
+ * given.
+ */
 const ORDER: readonly Claim['source'][] = ['configuration', 'cache', 'marker', 'backup', 'store'];
 
-/** Whose registers these are. Everything that names another cluster is a contradiction: one cluster's chains would hide another's. */
+/**
+ * Determines which cluster the registers belong to. Evidence that names another cluster is a contradiction, because one
+ * cluster's chains would hide the other's.
+ */
 export function identify(evidence: IdentityEvidence): {
   readonly identity?: ClusterIdentity;
   readonly problems: readonly Problem[];

@@ -12,7 +12,10 @@ interface RebuiltChains {
   readonly problems: readonly Problem[];
 }
 
-/** The chains of all logs: the newest copy, completed from the log-servers; without one, from these alone. */
+/**
+ * Rebuilds the chains of all logs from the newest copy, completed from the log-servers. If there is no copy, it uses
+ * the log-servers alone.
+ */
 export function rebuildChains(evidence: SetEvidence, nodes: readonly ClusterNode[]): RebuiltChains {
   const copy = newestCopy(CHAINS, evidence.sets);
   const chains = copy?.set.chains;
@@ -84,7 +87,7 @@ function rebuildLogs(
     });
 }
 
-/** By log, then by loglet. */
+/** Groups the log-servers' answers by log, then by loglet. */
 function answersBy(evidence: SetEvidence, nodes: readonly ClusterNode[]) {
   const answers = new Map<number, Map<bigint, LogletAnswer[]>>();
   const answering = new Set<number>();
@@ -102,7 +105,7 @@ function answersBy(evidence: SetEvidence, nodes: readonly ClusterNode[]) {
   return { answers, answering };
 }
 
-/** What loglets are like that no register tells of: on all log-servers, with the replication of new ones. */
+/** The shape assumed for a loglet that no register describes: all log-servers, with the replication of new loglets. */
 function otherwise({ stated }: SetEvidence, nodes: readonly ClusterNode[], chains: Chains | undefined) {
   const lasts = [...(chains?.logs.values() ?? [])].map((log) => log.at(-1));
   const last = lasts.find((segment) => segment?.kind === 'replicated');
@@ -116,7 +119,7 @@ function otherwise({ stated }: SetEvidence, nodes: readonly ClusterNode[], chain
   return { shape: { nodeset, replication: known ?? { node: 1 } }, guessed: known === undefined };
 }
 
-/** Chains without a log would begin each of them anew, over all records that there are. */
+/** Chains without any log would make each log start again from the beginning, on top of the existing records. */
 const NO_LOGS: Problem = {
   weighs: 'contradiction',
   message:

@@ -13,15 +13,16 @@ import {
 import { decideVerdict, type Problem, type Segment } from './values.ts';
 
 /**
- * The chain of one log from what a register told and what the log-servers hold.
+ * Rebuilds the chain of one log from a copy of the register and the contents of the log-servers.
  *
- *   1. start      at the register's chain, or at LSN 1 of segment 0.
- *   2. walk on    to the last loglet that exists. A stale chain is completed here: lifting the version of one that was
- *                 not hid segments into which records were being acknowledged.
- *   3. sum        next base = base + (tail − 1). A sealed tail is the highest that may have been acknowledged of what is
- *                 held, proven where it was told: local tails over-report, and so may a seal that lost.
- *   4. leave out  empty loglets (chains are keyed by base) and trimmed heads.
- *   5. hold       what a register says of ends against what the loglets hold.
+ *   1. Start from the register's chain, or from LSN 1 of segment 0.
+ *   2. Walk on to the last loglet that exists. This completes a stale chain. Raising the version of an incomplete chain
+ *      would hide segments in which records are being acknowledged.
+ *   3. Compute each base: next base = base + (tail − 1). A sealed tail is the highest stored offset that may have been
+ *      acknowledged. It is proven only if the nodes were told of it, because local tails over-report, and so may a seal
+ *      that lost a race.
+ *   4. Leave out empty loglets (chains are keyed by base) and leading segments that are fully trimmed.
+ *   5. Compare the segment ends in the register with the records that the loglets hold.
  */
 export function rebuildLog(evidence: LogEvidence): RebuiltLog | undefined {
   const walk = new Walk(evidence);
@@ -43,7 +44,7 @@ class Walk {
     this.#evidence = evidence;
   }
 
-  /** What the register tells, each end held against the loglets. False when the log never existed. */
+  /** Loads the register's segments and checks each end against the loglets. Returns false if the log never existed. */
   known(): boolean {
     const segments = this.#evidence.chain?.segments ?? [];
     this.#segments = segments.map((segment, index): RebuiltSegment => {
@@ -77,7 +78,9 @@ class Walk {
     this.#dropTrimmed();
   }
 
-  /** A register's last segment gets its end, its seal mark gives way to what follows. */
+  /**
+   * Sets the end of the register's last segment, and removes its seal marker to make room for the segments that follow.
+   */
   #closeLast(last: Segment): bigint {
     this.#segments = this.#segments.filter((one) => one.segment.kind !== 'sealed');
     const closed = this.#segments.at(-1);
@@ -85,15 +88,16 @@ class Walk {
     const tail = this.#settledTail(closed.segment.index, closed.observed, closed.segment.base);
     const end = closed.segment.base + tail - 1n;
     this.#segments = [...this.#segments.slice(0, -1), { ...closed, end }];
-    // An empty one shares its base with its successor, and a chain has one segment for each base.
+    // An empty segment would share its base with its successor, and a chain allows only one segment for each base.
     if (tail === 1n) this.#drop(this.#segments.pop(), 'empty');
     return end;
   }
 
   /**
-   * What nodes were told lags behind after a restart, and what a write quorum of those who answer holds leaves out what was
-   * acknowledged by one of them and a lost node: lower would give up acknowledged records. What is taken in too much was
-   * acknowledged to nobody; what was applied of later segments is seen once more.
+   * Chooses the highest tail that may have been acknowledged, because a lower one could give up acknowledged records.
+   * The tail that the nodes were told lags after a restart. The tail that a write quorum of answering nodes holds omits
+   * records that one of them acknowledged together with a lost node. If the chosen tail is too high, it adds records
+   * that were never acknowledged, and partitions see some applied records of later segments again.
    */
   #settledTail(index: number, { bounds, answering }: LogletStatus, base: bigint): bigint {
     const { told, reachable, highest } = bounds;
@@ -142,8 +146,9 @@ class Walk {
   }
 
   /**
-   * Any that runs no longer will do where nothing must be completed: its loglet is sealed before it is written again. One that lives would
-   * write on, and be refused by log-servers that know another. It would know the loglet, too, had it made it.
+   * Prefers a node that is no longer running. Any such node will do, because the loglet is then sealed before it is
+   * written again. A live node would keep writing, and log-servers that know another sequencer would refuse it.
+   * Besides, a live node would have reported the loglet if it had created it.
    */
   #guessedSequencer(): NodeIncarnation {
     const { nodes, answering, living } = this.#evidence;
@@ -152,7 +157,7 @@ class Walk {
     return { id: node?.id ?? 1, generation: node?.generation ?? 1 };
   }
 
-  /** A register keeps no segment that is trimmed as a whole; the last one always stays. */
+  /** A register does not keep fully trimmed segments, except for the last one. */
   #dropTrimmed(): void {
     for (;;) {
       const [head, next] = this.#segments;
@@ -174,8 +179,9 @@ class Walk {
   }
 
   /**
-   * Log-servers may have been told of more: of two seals that ran at once the one that lost the chain completes records beyond the end
-   * that counts, and tells every node that they are acknowledged (seen). So what a register says of an end stands.
+   * The end in the register is authoritative, even if the log-servers were told of a higher one. When two seals run at
+   * once, the one that loses the update of the chain can complete records beyond the valid end, and tell every node
+   * that they are acknowledged. This has been observed in Restate.
    */
   #checkKnownEnd(segment: Segment, end: bigint, { bounds, exists }: LogletStatus): void {
     if (segment.kind !== 'replicated') return;
@@ -189,7 +195,10 @@ class Walk {
     );
   }
 
-  /** That nothing follows the last loglet: it is open on a write quorum, or nobody silent could hold a successor. */
+  /**
+   * Checks that no loglet follows the last one. Either the last one is open on a write quorum, or the unreachable nodes
+   * are too few to hold a successor.
+   */
   checkEnd(): void {
     const { logId, answering, otherwise, nodes } = this.#evidence;
     const last = this.#segments.at(-1);

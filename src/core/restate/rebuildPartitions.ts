@@ -14,7 +14,7 @@ import {
   type Replication,
 } from './values.ts';
 
-/** The newest partition table; without one, the equal key ranges that Restate provisions. */
+/** Uses the newest partition table or, if there is none, the equal key ranges that Restate provisions. */
 export function rebuildTable(
   evidence: SetEvidence,
   logs: readonly RebuiltLog[],
@@ -65,8 +65,9 @@ export function rebuildEpochs(
 }
 
 /**
- * Whether nodes know who leads a partition. They hear of an election only if the register's version is above all in the log.
- * Else calls go to a leader of before, or to the first live node of the replica set: they get through by luck, and not for long.
+ * Whether the nodes know a partition's current leader. They learn of an election only if the register's version is
+ * above every version in the log. Otherwise calls go to a former leader or to the first live node of the replica set,
+ * and succeed only by chance.
  */
 export function isLeaderKnown(
   partitionId: number,
@@ -93,7 +94,7 @@ function epochEvidence(
   const stored = epochIn('store');
   const backup = epochIn('backup');
   const seen = partitions.find((one) => one.partitionId === partitionId);
-  // Who leads says so itself; what the others know of it may be of before.
+  // Trust the replica that reports itself as leader, because the other nodes' view may be stale.
   const leading = replicas.find((one) => one.partitionId === partitionId && one.leads);
   const look = seen && leading ? { ...seen, leader: leading.node } : seen;
   const held = observed.flatMap(({ marker, givenId }) => {
@@ -103,12 +104,13 @@ function epochEvidence(
   const applied = replicas.flatMap((one) =>
     one.partitionId === partitionId && one.leaderEpoch !== undefined ? [one.leaderEpoch] : [],
   );
-  // A log that takes no records keeps calls waiting, too: then epochs are not to blame.
+  // A log that accepts no records also makes calls hang. The epoch is not the cause in that case.
   const takesRecords = logs.find(({ logId }) => logId === partitionId)?.last === 'active';
-  // Neither are they if no replica has caught up with the log, because none could lead.
+  // Nor is the epoch the cause if no replica has caught up with the log, because none could lead.
   const own = replicas.filter((one) => one.partitionId === partitionId);
   const couldLead = own.length === 0 || own.some(({ replay }) => replay === 'active');
-  // One look cannot tell this from an election under way. A verification that waited in vain can.
+  // One observation cannot distinguish an unknown leader from an election in progress. A verification that timed out
+  // can.
   const isUnheard =
     unverified?.includes(partitionId) === true &&
     leading !== undefined &&
@@ -147,17 +149,17 @@ function registerOf(evidence: SetEvidence, key: string, { epoch, from }: Rebuilt
 
 export interface EpochEvidence {
   readonly partitionId: number;
-  /** What the store holds now. */
+  /** The epoch that the store holds now. */
   readonly stored?: PartitionEpoch;
-  /** The store was emptied, and live nodes write epochs into it. They count from 1 again. */
+  /** True if the store was emptied and live nodes are writing epochs into it, counting from 1 again. */
   readonly isBegunAnew?: boolean;
-  /** What live nodes do now. */
+  /** The partition's current status on the live nodes. */
   readonly observed?: PartitionStatus;
   /** The highest epoch whose records a partition store has applied. */
   readonly applied?: bigint;
   /**
-   * It answers no call, and its log takes records: what its leader writes is passed over, or calls go to a leader of before, for
-   * partitions keep to the latest version of this register that they heard of.
+   * True if the partition answers no call although its log accepts records. Either the leader's records are skipped, or
+   * calls go to a former leader, because partitions keep the highest version of this register that they have seen.
    */
   readonly isPassedOver?: boolean;
   readonly backup?: PartitionEpoch;
@@ -165,31 +167,39 @@ export interface EpochEvidence {
   /** Nodes that hold this partition's data, where that is known. */
   readonly holders?: readonly number[];
   readonly replication?: PartitionTable['replication'];
-  /** Where versions and epochs begin that nobody remembers; see `guessedVersion`. */
+  /** The starting value for versions and epochs whose last value is unknown; see `guessedVersion`. */
   readonly guessed: number;
 }
 
 export interface RebuiltEpoch {
   readonly epoch: PartitionEpoch;
   /**
-   * `kept`: as the store has it. `live`: from what nodes do now. `raised`: the leader of now is passed over by partition stores
-   * that know a later one. `backup`, `held`, `guessed`: high, from the last known, for the nodes that hold the partition's data,
-   * from nothing.
+   * The source of the epoch. The last three give a deliberately high epoch.
+   *
+   *   - `kept`: the store's value, unchanged.
+   *   - `live`: the current state of the live nodes.
+   *   - `raised`: the same, but raised, because partition stores know a later leader and skip the current one.
+   *   - `backup`: the last known value.
+   *   - `held`: a guess, for the nodes that hold the partition's data.
+   *   - `guessed`: a guess without any evidence.
    */
   readonly from: 'kept' | 'live' | 'raised' | 'backup' | 'held' | 'guessed';
-  /** A leader that goes on with the epoch that it has until it is restarted. */
+  /** A leader that keeps using its old epoch until it is restarted. */
   readonly passedOver?: NodeIncarnation;
 }
 
 /**
- * The register of a partition's leadership. No node caches it, and it must be there: without it the next leader change
- * starts at epoch 1, and nodes that remember a later one stop themselves one after the other, metadata quorum included.
- * It must be above every epoch that a partition store has applied: what an earlier leader writes is passed over, and calls hang
- * although the partition has a leader.
+ * Rebuilds the register of a partition's leadership, which no node caches.
+ *
+ * The register must exist. Without it, the next leader change starts at epoch 1, and nodes that remember a later epoch
+ * stop one after another, including those of the metadata quorum.
+ *
+ * Its epoch must be above every epoch that a partition store has applied. Stores skip the records of an earlier leader,
+ * so calls would hang although the partition has a leader.
  */
 export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
   const { observed, backup, applied = 0n, isBegunAnew = false, guessed } = evidence;
-  // In an emptied store only what a recovery wrote counts. Nodes reuse numbers that the log already has.
+  // In an emptied store, only values written by a recovery count. Nodes reuse numbers that the log already has.
   const isOfNodes = isBegunAnew && (evidence.stored?.currentVersion ?? 0) < FIRST_GUESS;
   const stored = isOfNodes ? undefined : evidence.stored;
   const shown = largest(observed?.leaderEpoch ?? 0n, applied);
@@ -197,7 +207,8 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
   if (stored !== undefined && stored.epoch >= shown && evidence.isPassedOver !== true && !isHeld)
     return { epoch: stored, from: 'kept' };
   const known = stored ?? backup;
-  // No node shows the register's version. So the replica set gets the same one: nodes show that to the next recovery.
+  // No node reports the register's version, but nodes do report the replica set's. Both get the same version, so that
+  // the next recovery can see it.
   const seen = Math.max(stored?.version ?? 0, backup?.version ?? 0, observed?.currentVersion ?? 0);
   const version = versionAbove(seen, guessed);
   if (observed !== undefined) {
@@ -209,11 +220,11 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
       epoch: {
         version,
         partitionId: evidence.partitionId,
-        // Nodes go on electing while this is written, and the later epoch stands.
+        // Nodes keep holding elections while this is written, and the higher epoch wins.
         epoch: isRaised || isOfNodes ? highEpoch(evidence) : observed.leaderEpoch,
         ...(leader !== undefined && !isRaised && { leader }),
         replicaSet: observed.currentReplicaSet,
-        // The log may tell of moves that this node missed. Nodes stop themselves when one version names two replica sets.
+        // The log may record moves that this node missed, and nodes stop if one version names two replica sets.
         currentVersion: version,
         replication: known?.replication ?? replicationFor(evidence, observed.currentReplicaSet.length),
       },
@@ -246,7 +257,7 @@ function replicationFor({ replication }: EpochEvidence, copies: number): Replica
   return replication ?? { node: Math.max(1, copies) };
 }
 
-/** Above everything that anybody shows, and above what an earlier recovery began with. */
+/** Returns an epoch above every observed one, and above the one that an earlier recovery started with. */
 function highEpoch({ stored, backup, observed, applied, guessed }: EpochEvidence): bigint {
   const shown = [stored?.epoch, backup?.epoch, observed?.leaderEpoch, applied];
   return epochAbove(

@@ -33,17 +33,20 @@ export interface RebuiltSet {
   readonly registers: readonly RebuiltRegister[];
   readonly logs: readonly RebuiltLog[];
   readonly unknowns: readonly Unknown[];
-  /** Nodes that lead a partition which passes over what they write: restarted, another leader begins with the raised epoch. */
+  /**
+   * Leaders whose records their partition skips. Restarting such a node lets a new leader start with the raised epoch.
+   */
   readonly passedOver: ReadonlySet<number>;
   /** If nodes are given up: the logs that an inspection would hold, and the partitions that need one. See `inspection.ts`. */
   readonly inspection?: { readonly heldLogs: readonly number[]; readonly partitions: readonly number[] };
-  /** Those that are of no single log. */
+  /** Problems that do not belong to a single log. */
   readonly problems: readonly Problem[];
 }
 
 /**
- * A whole set of registers from whatever is left. Registers are only good together: each comes from its newest copy of
- * *this* cluster, the chains are then completed from the log-servers, and what no copy exists of is made.
+ * Rebuilds a complete set of registers from the surviving evidence, because registers are only usable as a set. Each
+ * register comes from the newest copy that belongs to *this* cluster. The chains are then completed from the
+ * log-servers, and registers without any copy are constructed.
  */
 export function rebuildSet(evidence: SetEvidence): RebuiltSet {
   const { identity, problems } = identify(evidence);
@@ -76,14 +79,15 @@ export function rebuildSet(evidence: SetEvidence): RebuiltSet {
   };
 }
 
-/** Of the whole set: no log is better than what they share. */
+/** The verdict for the whole set, which covers both the shared problems and those of each log. */
 export function verdictOfSet({ problems, logs }: RebuiltSet): Verdict {
   return decideVerdict([...problems, ...logs.flatMap((log) => log.problems)]);
 }
 
 /**
- * What this tool does not read: schema, rules, anything else that was found. Copied byte for byte; but services that only a backup
- * knows get a later version: partitions keep to the newest one that they worked with, whatever is registered below it.
+ * Copies the registers that vlog-dr does not decode (the schema, the rules and any others) byte for byte. A schema that
+ * comes from a backup gets a higher version, because partitions keep the highest version that they have used and ignore
+ * lower ones.
  */
 function others(evidence: SetEvidence, read: ReadonlySet<string>): RebuiltRegister[] {
   const { sets } = evidence;
@@ -101,8 +105,8 @@ function others(evidence: SetEvidence, read: ReadonlySet<string>): RebuiltRegist
 }
 
 /**
- * A live node holds a newer value than any copy that could be read. Restored, the older one was refused by the nodes,
- * every change after it failed, and the first reconfiguration left its log sealed.
+ * Reports registers for which a live node holds a newer value than any readable copy. If the older value were restored,
+ * the nodes would refuse it, every later change would fail, and the first reconfiguration would leave its log sealed.
  */
 function olderThanLive(evidence: SetEvidence, registers: readonly RebuiltRegister[]): Problem[] {
   const cached = evidence.observed.flatMap(({ ident }) => [...(ident?.versions.keys() ?? [])]);
@@ -144,13 +148,13 @@ export interface Unknown {
   readonly what: string;
   readonly consequence: string;
   readonly supply: string;
-  /** Written as a guess: the operator consents to it by name. */
+  /** True if a guess is written, which the operator must accept by name. */
   readonly guessed: boolean;
-  /** What users had may be gone: never said under a verdict that sounds whole. */
+  /** Present if something that users had may be missing. The verdict must then not suggest a complete recovery. */
   readonly mayBeMissing?: true;
 }
 
-/** Those that have been called and are not registered: the partitions remember them. */
+/** Partitions remember past calls, so a query can list the services that were called but are not registered. */
 export const HOW_TO_SEE_SERVICES =
   '`restate services list` shows what is registered, and `restate sql "SELECT DISTINCT target_service_name FROM sys_invocation WHERE target_service_name NOT IN (SELECT name FROM sys_service)"` what was called and is not.';
 
@@ -207,7 +211,7 @@ function listUnknowns(rebuilt: {
       guessed: false,
       mayBeMissing: true,
     });
-  // Only the store itself shows that there are none.
+  // Only the store itself can show that there are no rules.
   if (!isKnown(RULES) && !sets.some(({ source, registers: { size } }) => source === 'store' && size > 0))
     unknowns.push({
       code: 'RULES',
@@ -234,7 +238,10 @@ interface RebuiltNodes {
   readonly problems: readonly Problem[];
 }
 
-/** The nodes configuration: its newest copy; without one, what nodes and their directories say. */
+/**
+ * Rebuilds the nodes configuration from its newest copy or, if there is none, from the nodes and their data
+ * directories.
+ */
 export function rebuildNodes(evidence: SetEvidence, identity: ClusterIdentity | undefined): RebuiltNodes {
   const copy = newestCopy(NODES, evidence.sets);
   const known = copy?.set.nodes;
@@ -255,8 +262,9 @@ export function rebuildNodes(evidence: SetEvidence, identity: ClusterIdentity | 
 }
 
 /**
- * Nodes that an old configuration does not have yet. They may hold records alone: left out, a log ended before what they had
- * acknowledged. One that holds nothing may be new, and joins by itself.
+ * Finds the nodes that joined after an old configuration was written. They may hold the only copies of some records, so
+ * leaving them out would end a log before acknowledged records. A node that holds nothing may be new, and joins by
+ * itself.
  */
 function joinedSince(evidence: SetEvidence, { nodes: known, removedIds = [] }: NodesConfiguration) {
   const observed = evidence.observed.filter(({ address }) => {

@@ -14,24 +14,27 @@ import {
   type Verdict,
 } from './values.ts';
 
-/** A chain that some register held. */
+/** A chain from a copy of the register. */
 interface KnownChain {
   readonly segments: readonly Segment[];
-  /** Where it was found, for people. */
+  /** Where the chain was found, for display. */
   readonly from: string;
 }
 
 export interface LogEvidence {
   readonly logId: number;
-  /** The newest that is known; absent when the loglets alone must do. */
+  /** The newest known chain. If absent, the chain is rebuilt from the loglets alone. */
   readonly chain?: KnownChain;
   readonly answers: ReadonlyMap<bigint, readonly LogletAnswer[]>;
   readonly nodes: readonly ClusterNode[];
   /** Nodes whose log-server answered. */
   readonly answering: ReadonlySet<number>;
-  /** Nodes that went on when the registers were lost, and know them. */
+  /** Nodes that kept running when the registers were lost, and still have them cached. */
   readonly living: ReadonlySet<number>;
-  /** What loglets are like that no register tells of: all log-servers, and the replication that the operator stated. */
+  /**
+   * The shape assumed for a loglet that no register describes: all log-servers, and the replication that the operator
+   * stated.
+   */
   readonly otherwise: LogletShape;
   readonly sequencers: ReadonlyMap<bigint, NodeIncarnation>;
 }
@@ -39,10 +42,16 @@ export interface LogEvidence {
 export interface RebuiltSegment {
   readonly segment: Segment;
   readonly end?: bigint;
-  /** `register`: a register tells it. `loglets`: found on the log-servers, its base by summing the tails before it. `fillers`: written by the recovery. */
+  /**
+   * The source of the segment:
+   *
+   *   - `register`: a register lists it.
+   *   - `loglets`: it was found on the log-servers, and its base is the sum of the preceding tails.
+   *   - `fillers`: the recovery writes it.
+   */
   readonly from: 'register' | 'loglets' | 'fillers';
   readonly observed?: LogletStatus;
-  /** No register and no node told who writes it. */
+  /** Present if no register and no node reported the segment's sequencer. */
   readonly isSequencerGuessed?: true;
 }
 
@@ -50,10 +59,16 @@ export interface RebuiltLog {
   readonly logId: number;
   readonly verdict: Verdict;
   readonly segments: readonly RebuiltSegment[];
-  /** Loglets that a chain does not list: empty ones share their base with the next, trimmed ones are gone. */
+  /**
+   * Loglets that the chain omits. An empty one would share its base with the next, and a trimmed one has no records
+   * left.
+   */
   readonly dropped: readonly { readonly logletId: bigint; readonly because: 'empty' | 'trimmed' }[];
   readonly last: 'active' | 'sealed' | 'undecided' | 'sealed in the chain' | 'unknown';
-  /** Stored at the end, perhaps never acknowledged: kept. `to` is absent when silent nodes could hold more. */
+  /**
+   * Records at the end that are stored but may never have been acknowledged. They are kept. `to` is absent if
+   * unreachable nodes could hold more.
+   */
   readonly atRisk?: Interval;
   readonly lost: readonly Interval[];
   /** Present if the log is shortened and its surviving records were read. */
@@ -68,32 +83,37 @@ export interface RebuiltLog {
 export interface LogletAnswer {
   readonly nodeId: number;
   readonly copy: ScatteredCopy;
-  /** Which offsets it holds, where that was asked for. */
+  /** The offsets that the node holds, if they were requested. */
   readonly records?: readonly Interval[];
 }
 
-/** Where a loglet may have copies, and how many of each record. */
+/** The nodes that may hold copies of a loglet, and the number of copies of each record. */
 export interface LogletShape {
   readonly nodeset: readonly number[];
   readonly replication: Replication;
 }
 
-/** What the answers about one loglet come to. Offsets begin at 1; tails are exclusive. */
+/** The conclusions from the answers about one loglet. Offsets begin at 1, and tails are exclusive. */
 export interface LogletStatus {
   readonly exists: boolean;
   readonly answering: readonly ServerId[];
   readonly sealedOn: readonly ServerId[];
-  /** `sealed`: on a seal quorum. `active`: open on a write quorum, so that nothing can have succeeded it. */
+  /**
+   * `sealed` means sealed on a seal quorum. `active` means open on a write quorum, so the loglet cannot have a
+   * successor.
+   */
   readonly state: 'active' | 'sealed' | 'undecided';
   readonly bounds: TailBounds;
-  /** The highest local tail: over-reports, and is what a forced seal would keep. */
+  /** The highest local tail. It may over-report, and a forced seal would keep everything below it. */
   readonly highestLocal: bigint;
   readonly trimPoint: bigint;
-  /** Sets of silent nodes that would make the answering ones a seal quorum. */
+  /** Sets of unreachable nodes, each of which would form a seal quorum together with the nodes that answered. */
   readonly wouldSettle: readonly (readonly ServerId[])[];
 }
 
-/** Reads the answers of a loglet's nodeset under the quorums of its own replication (Bifrost's write quorum, f-majority). */
+/**
+ * Evaluates the answers of a loglet's nodeset against the loglet's own quorums (Bifrost's write quorum and f-majority).
+ */
 export function assessLoglet(
   answers: readonly LogletAnswer[],
   shape: LogletShape,
@@ -129,7 +149,7 @@ export function assessLoglet(
   };
 }
 
-/** The nodes whose silence leaves open whether records exist that nobody who answers has seen. */
+/** Whether the unreachable nodes contain a write quorum, and so could hold records that no answering node has seen. */
 export function silentCouldHold(
   answering: ReadonlySet<number>,
   shape: LogletShape,
@@ -141,39 +161,46 @@ export function silentCouldHold(
 }
 
 /**
- * An answer about a Loglet whose records are scattered: each lies on some commit quorum of the nodeset, none on all of it.
- * So `localTail` is a high-water mark that says nothing of what lies below it, and may be above every acknowledged
- * record; the known global tail was acknowledged up to there, and lags.
+ * An answer about a loglet whose records are scattered: each is stored on some commit quorum, not on the whole nodeset.
+ * `localTail` is therefore only a high-water mark. It says nothing about the records below it, and may be above every
+ * acknowledged record. All records below the known global tail were acknowledged, but that tail lags.
  */
 export interface ScatteredAnswer {
   readonly serverId: ServerId;
-  /** One past the highest record that it ever stored. */
+  /** One past the highest record that the server ever stored. */
   readonly localTail: Position;
-  /** The global tail as it was told last. */
+  /** The last global tail that the server was told. */
   readonly knownTail: Position;
   /** The last position that was trimmed away. */
   readonly trimPoint: Position;
-  /** Which records it holds, where that was asked for; anything below `localTail` when it was not. */
+  /** The records that the server holds, if they were requested. Otherwise it may hold any record below `localTail`. */
   readonly records?: readonly Interval[];
 }
 
-/** What the copies that answered leave possible for the tail of a sealed Loglet. Positions are the Loglet's own. */
+/** The bounds that the answers place on the tail of a sealed loglet. Positions are relative to the loglet. */
 interface TailBounds {
-  /** Some copy was told it: no seal that counted lies below. */
+  /** The highest tail that any copy was told. No seal that took effect lies below it. */
   readonly told: Position;
-  /** Every record below it was acknowledged, or completed by a seal: perhaps by one that lost the race for the chain. */
+  /**
+   * Every record below it was acknowledged or was completed by a seal, possibly one that lost the race to update the
+   * chain.
+   */
   readonly committed: Position;
   /** Every record that some copy holds and that may have been acknowledged is below it. */
   readonly reachable: Position;
-  /** No record at or above it was; `undefined` when silent members alone could hold one. */
+  /**
+   * No record at or above it was acknowledged. It is `undefined` if the unreachable members alone could hold such a
+   * record.
+   */
   readonly highest: Position | undefined;
 }
 
 /**
- * The tail of a Loglet that was sealed on a seal quorum lies between `told` and `highest`. A seal takes the highest local
- * tail among its responders and completes what is below, so a record that no commit quorum can hold is not below the
- * tail. One on a commit quorum need not be either: of two seals that ran at once, the one that lost the chain completed
- * records beyond the tail of the other (seen). `first` is the Loglet's first position.
+ * The tail of a loglet that was sealed on a seal quorum lies between `told` and `highest`. A seal takes the highest
+ * local tail among its responders and completes the records below it, so a record that no commit quorum can hold is not
+ * below the tail. A record on a commit quorum need not be below it either: of two concurrent seals, the one that loses
+ * the update of the chain has been observed to complete records beyond the winner's tail. `first` is the loglet's first
+ * position.
  */
 export function scatteredTail(
   system: QuorumSystem,
@@ -194,14 +221,14 @@ export function scatteredTail(
   const stored = ends.filter((end) => isOn([], end, surelyHolds)).at(-1) ?? first;
   const committed = largest(told, stored);
   const possible = largest(committed, ends.filter((end) => isOn(silent, end, mayHold)).at(-1) ?? first);
-  // Silent members may hold what is missing below.
+  // The unreachable members may hold records that are missing from the answers, so a gap does not bound the tail.
   if (containsCommitQuorum(system, new Set(silent)))
     return { told, committed, reachable: possible, highest: undefined };
   const highest = largest(committed, smallest(possible, firstGap(copies, told, ends)));
   return { told, committed, reachable: highest, highest };
 }
 
-/** Records are acknowledged in order, so none is behind one that nobody stored. */
+/** Records are acknowledged in order, so no acknowledged record follows one that no server stored. */
 function firstGap(
   copies: readonly ScatteredAnswer[],
   reported: Position,
@@ -211,7 +238,7 @@ function firstGap(
   return starts.find((position) => !copies.some((copy) => mayHold(copy, position))) ?? reported;
 }
 
-/** Who holds a position changes only here. */
+/** The set of servers that hold a position changes only at these positions. */
 function endsOf({ localTail, records }: ScatteredAnswer): Position[] {
   return records === undefined ? [localTail] : records.flatMap(({ to }) => (to === undefined ? [] : [to]));
 }

@@ -3,9 +3,9 @@ import type { RebuiltLog, RebuiltSegment } from './rebuiltLog.ts';
 import type { Chains, Segment } from './values.ts';
 
 /**
- * Loglets that the cluster cannot complete with a guess. Records that lie on fewer nodes than a write quorum are copied before
- * anybody reads them, in the name of the sequencer that the chain gives; a log-server that knows another one refuses them
- * (Bifrost's tail repair), and the log stands still.
+ * Lists the loglets that the cluster may be unable to complete because their sequencer is a guess. Before a record on
+ * less than a write quorum is read, Bifrost's tail repair copies it in the name of the sequencer in the chain. A
+ * log-server that knows another sequencer refuses the copy, and the log stalls.
  */
 export function guessedSequencers(logs: readonly RebuiltLog[]): bigint[] {
   return logs.flatMap(({ segments }) =>
@@ -22,9 +22,9 @@ function isToComplete({ observed }: RebuiltSegment): boolean {
 }
 
 /**
- * Which of these loglets must have another sequencer in the chain: where several log-servers know the same one and nobody
- * the guess. One that is alone in knowing any holds all there is, and is sent nothing; the others take the guess, and from
- * then on nothing else: correcting it would stop what it is to get going.
+ * Finds the loglets whose sequencer in the chain must be corrected: several log-servers know the same sequencer, and
+ * none knows the guessed one. If only one log-server knows a sequencer, it holds all the records and is sent none. The
+ * others accept the guessed sequencer and then refuse any other, so a correction would block the repair.
  */
 export function sequencersToCorrect(
   chains: Chains,
@@ -43,7 +43,7 @@ export function sequencersToCorrect(
   return corrections;
 }
 
-/** The logs that change, whole, with these sequencers. */
+/** Applies the corrections, and returns the complete chain of each log that changes. */
 export function withSequencers(
   { logs }: Chains,
   corrections: ReadonlyMap<bigint, NodeIncarnation>,
@@ -60,7 +60,7 @@ export function withSequencers(
   );
 }
 
-/** Whether these loglets have the same sequencers in both, as far as both list them. */
+/** Whether these loglets have the same sequencers in `a` and `b`. A loglet that only one of them lists is ignored. */
 export function sameSequencers(a: Chains, b: Chains, loglets: ReadonlySet<bigint>): boolean {
   const before = new Map(sequencersIn(a));
   return sequencersIn(b).every(([logletId, sequencer]) => {

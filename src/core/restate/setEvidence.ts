@@ -24,40 +24,40 @@ import {
   type Replication,
 } from './values.ts';
 
-/** Everything that was found of a cluster. Values only. */
+/** All the evidence that was found about a cluster, as plain data. */
 export interface SetEvidence extends IdentityEvidence {
   readonly observed: readonly ObservedNode[];
-  /** What each log-server that answered stored, by its address. */
+  /** The loglets on each log-server that answered, by address. */
   readonly stored: ReadonlyMap<string, readonly StoredLoglet[]>;
-  /** Of the nodes that do not answer this machine. */
+  /** Signs of life from nodes that are unreachable from this machine. */
   readonly signsOfLife?: readonly SignOfLife[];
   readonly partitions?: readonly PartitionStatus[];
   /** What partition stores have applied, the epoch of the last leader included. */
   readonly replicas?: readonly ReplicaStatus[];
   readonly sequencers?: readonly SequencerStatus[];
-  /** How partitions answer their clients, where a store serves them. */
+  /** Whether each partition answers its clients. Present if a metadata store is serving. */
   readonly answers?: ReadonlyMap<number, PartitionAnswer>;
-  /** Partitions that a recovery has just waited for in vain. */
+  /** Partitions for which a recovery's verification has just timed out. */
   readonly unverified?: readonly number[];
   /** The loss of each log that is shortened, as the surviving records show it. */
   readonly losses?: ReadonlyMap<number, MeasuredLoss>;
   /** The features that the nodes' version gives a new cluster. Requested only if no nodes configuration survives. */
   readonly defaultFeatures?: readonly string[];
-  /** The operator's word, and the second at which they gave it. */
+  /** The operator's statements, and the time in seconds at which they were made. */
   readonly stated: {
     readonly replication?: Replication;
     readonly features?: readonly string[];
     readonly partitions?: number;
     readonly plannedAt?: number;
-    /** The cluster goes on without its silent nodes; these were declared lost by name or id. */
+    /** Present if the cluster continues without its unreachable nodes. It lists those declared lost, by name or id. */
     readonly lost?: readonly string[];
   };
 }
 
 export interface StoredLoglet extends ScatteredCopy {
-  /** Above the known global tail, where a seal may have ended it. */
+  /** The records held above the known global tail, where a seal may have ended the loglet. */
   readonly records?: readonly Interval[];
-  /** All that it holds, where nodes are given up. */
+  /** All records that the log-server holds of the loglet. Present if nodes are given up. */
   readonly held?: readonly Interval[];
 }
 
@@ -69,7 +69,10 @@ export function heldSpans({ base, logletId }: Loglet, copies: readonly StoredLog
     .map(({ from, to }) => ({ from: base + from - 1n, to: base + (to ?? from) - 1n }));
 }
 
-/** What a register shall hold. `copy`: byte for byte. The others are made, on top of `base` where there is one. */
+/**
+ * The value to write to a register. A `copy` is written byte for byte. The other kinds are built, on top of `base` if
+ * present.
+ */
 export type Content =
   | { readonly kind: 'copy'; readonly value: RegisterValue }
   /** The same value under a later version. */
@@ -80,7 +83,7 @@ export type Content =
       readonly base?: RegisterValue;
       readonly chains: Chains;
       readonly made: ReadonlySet<number>;
-      /** What new segments are made like from now on. */
+      /** The replication of new segments from now on. */
       readonly replication?: Replication;
     }
   | {
@@ -102,7 +105,7 @@ export interface RebuiltRegister {
   readonly key: string;
   readonly version: number;
   readonly content: Content;
-  /** Where it comes from, for people. */
+  /** The source of the value, for display. */
   readonly from: string;
 }
 
@@ -111,7 +114,7 @@ export function asCopy(key: string, { set, value }: FoundRegister): RebuiltRegis
   return { key, version: value.version, content: { kind: 'copy', value }, from: set.name };
 }
 
-/** A register that is made: above every version that was seen of it. */
+/** A newly built register. Its version is above every version that was seen for its key. */
 export function asMade(
   evidence: SetEvidence,
   { key, content, from }: { key: string; content: Content; from: string },
@@ -157,7 +160,10 @@ export function findLiftedFreezes(
   );
 }
 
-/** `live`: the highest that a live node caches, or the store holds. `any`: the highest anywhere, backups included. */
+/**
+ * `live` is the highest version in a live node's cache or in the store. `any` is the highest in any copy, including
+ * backups.
+ */
 export function versionsSeen(
   { sets, observed }: SetEvidence,
   key: string,
@@ -171,14 +177,16 @@ export function versionsSeen(
   };
 }
 
-/** Held by a live node or the store at exactly this version: what is written back is what they have. */
+/**
+ * Whether a live node or the store holds exactly this version, so that writing the copy back changes nothing for them.
+ */
 export function isLive(evidence: SetEvidence, key: string, { value }: FoundRegister): boolean {
   return versionsSeen(evidence, key).live === value.version;
 }
 
 /**
- * A node by the id that it says itself, or that its directory says; else by its name, and by its address last: a node may come back at
- * another one, and another node at this one.
+ * Identifies the node at an address. It prefers the id that the node or its directory reports, then the name, and then
+ * the address. The address comes last because a node may return at another address, and another node may take this one.
  */
 export function nodeIdAt(
   { observed }: SetEvidence,

@@ -2,11 +2,11 @@ import { largest } from '../compare.ts';
 import type { RegisterSet, RegisterValue } from '../registerSet.ts';
 import type { Chains, NodesConfiguration, PartitionEpoch, PartitionTable } from './values.ts';
 
-/** Registers that were found together, with what they say. */
+/** Registers that were found together, with their decoded values. */
 export interface FoundSet {
-  /** `store`: the MetaStore that is to be right again. `cache`: a live node's own copies. `backup`: kept by this tool. */
+  /** `store` is the MetaStore being repaired, `cache` is a live node's cache, and `backup` is a vlog-dr backup. */
   readonly source: 'store' | 'cache' | 'backup';
-  /** Where, for people: `the cache of n1`. */
+  /** The source, for display, such as `the cache of n1`. */
   readonly name: string;
   readonly registers: RegisterSet;
   readonly nodes?: NodesConfiguration;
@@ -21,7 +21,7 @@ export interface FoundRegister {
   readonly value: RegisterValue;
 }
 
-/** The newest copy of a register; of equal ones the one that needs the least trust: the store's, then a live node's. */
+/** Returns the newest copy of a register. Among equal versions it prefers the store, then a live node's cache. */
 export function newestCopy(key: string, sets: readonly FoundSet[]): FoundRegister | undefined {
   const order = ['store', 'cache', 'backup'];
   const copies = sets.flatMap((set) => {
@@ -33,24 +33,26 @@ export function newestCopy(key: string, sets: readonly FoundSet[]): FoundRegiste
   )[0];
 }
 
-/** Above every version that a cluster reaches by itself, where no recovery has lifted it. */
+/** Higher than any version that a cluster reaches unless a recovery has raised it. */
 export const FIRST_GUESS = 1_000_000;
 /** A version is a u32. */
 const HIGHEST_VERSION = 0xffff_ffff - FIRST_GUESS;
-/** How far a value may have come since it was seen last, where the clock does not tell. */
+/** How far a value may have advanced since it was last seen. It is used if the clock gives no bound. */
 const LIFT = 1_000;
 
 /**
- * Where versions and epochs begin that nobody remembers. No constant will do: the recovery before began there too, and the cluster has
- * gone on since. The second at which a recovery is planned lies above all that one before it can have led to.
+ * The starting value for versions and epochs whose last value is unknown. A constant would not work, because the
+ * previous recovery would have started there too, and the cluster has advanced since. The planning time in seconds is
+ * above any value that an earlier recovery can have led to.
  */
 export function guessedVersion(plannedAt: number | undefined): number {
   return Math.min(HIGHEST_VERSION, Math.max(FIRST_GUESS, plannedAt ?? 0));
 }
 
 /**
- * Above what was seen, and above what it has become since. Never further than the clock where that is ahead: partitions keep the latest
- * they heard of for good, and the next recovery has nothing but the clock to rise above it (seen: calls to a leader of before).
+ * Returns a version above `seen` and above any value that it may have reached since. If the clock is ahead of `seen`,
+ * the result does not exceed the clock. Partitions permanently keep the highest version that they have seen, and the
+ * next recovery has only the clock to exceed it. If it failed to, calls would go to a former leader.
  */
 export function versionAbove(seen: number, guessed: number): number {
   return seen < guessed ? guessed : seen + LIFT;

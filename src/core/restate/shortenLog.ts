@@ -12,7 +12,7 @@ export interface Survivors {
   readonly left: readonly ClusterNode[];
   readonly lost: ReadonlySet<number>;
   readonly nodes: readonly ClusterNode[];
-  /** Of all that is new. */
+  /** The replication of new segments and of partitions. */
   readonly replication: Replication;
   /** How many partitions there are; zero if fillers cannot be written to this cluster. */
   readonly probes: number;
@@ -94,7 +94,7 @@ function describeCut(survivors: Survivors, logId: number, end: bigint): Problem 
   };
 }
 
-/** Up to which LSN a partition of this log has applied it, on a node that is left; 0 where none has its state. */
+/** The highest LSN that the partition has applied on a surviving node, or 0 if no surviving node has its state. */
 export function appliedBy({ evidence, lost }: Survivors, partitionId: number): bigint {
   const own = (evidence.replicas ?? []).filter(
     (one) => one.partitionId === partitionId && !lost.has(one.node.id),
@@ -123,8 +123,8 @@ function existing(stored: readonly StoredLoglet[]): number[] {
 }
 
 /**
- * From `next` on, the first record that nobody who is left holds, or shows to readers: those of the last loglet only as far as it was
- * told that they are acknowledged.
+ * Returns the first LSN from `next` on that no surviving node holds or serves to readers. A node serves the records of
+ * the last loglet only up to the tail that it was told is acknowledged.
  */
 function readableUntil({ segments }: RebuiltLog, next: bigint, stored: readonly StoredLoglet[]): bigint {
   let at = next;
@@ -136,7 +136,7 @@ function readableUntil({ segments }: RebuiltLog, next: bigint, stored: readonly 
     const held = union(heldSpans(segment, copies)).find(({ from, to }) => from <= start && start < to);
     at = largest(at, smallest(held?.to ?? start, segment.base + reported - 1n));
     if (end === undefined || at < end) return at;
-    // A seal that lost may have completed records beyond the end. They are not those of the next segment.
+    // A seal that lost a race may have completed records beyond the end. They do not belong to the next segment.
     at = end;
   }
   return at;

@@ -11,8 +11,8 @@ export const RULES = 'rule_book';
 export const EPOCH_PREFIX = 'pp_epoch_';
 
 /**
- * The order in which an empty store is filled: a node that learns of a partition before its epoch makes a new one, and others
- * die of the difference.
+ * Sorts registers into the order for filling an empty store. Epochs come first: a node that learns of a partition
+ * before its epoch creates a new epoch, and the mismatch crashes other nodes.
  */
 export function inFillOrder(set: RegisterSet): (readonly [string, RegisterValue])[] {
   const last = [CHAINS, PARTITIONS, NODES];
@@ -31,7 +31,7 @@ export type Value =
   | readonly Value[]
   | { readonly [key: string]: Value };
 
-/** What a nodes configuration says of a log-server's disk. */
+/** The states that a nodes configuration can record for a log-server's disk. */
 export const STORAGE_STATES = [
   'read-write',
   'read-only',
@@ -42,7 +42,7 @@ export const STORAGE_STATES = [
 ] as const;
 export type StorageState = (typeof STORAGE_STATES)[number];
 
-/** A node by the name that the engine prints: `N3`. */
+/** Formats a node id as Restate prints it, such as `N3`. */
 export function toServerId(nodeId: number): ServerId {
   return serverId(`N${nodeId}`);
 }
@@ -60,7 +60,7 @@ export interface ClusterNode {
   readonly location: string;
   readonly roles: readonly string[];
   readonly storageState: StorageState;
-  /** The engine's own word for its part in the built-in metadata store. */
+  /** The node's state in the built-in metadata store, as Restate names it. */
   readonly metadataState: string;
   /** The version of Restate that the node last started with. */
   readonly version?: string;
@@ -83,12 +83,12 @@ export interface Replication {
   readonly region?: number;
 }
 
-/** A segment of a chain: a loglet, or the mark that the log ends here until it is extended. */
+/** A segment of a chain: either a loglet, or a seal marker that ends the log until it is extended. */
 export type Segment =
   | {
       readonly kind: 'replicated';
       readonly index: number;
-      /** The first LSN of it. */
+      /** The segment's first LSN. */
       readonly base: bigint;
       readonly logletId: bigint;
       readonly sequencer: NodeIncarnation;
@@ -99,15 +99,15 @@ export type Segment =
       readonly kind: 'sealed';
       readonly index: number;
       readonly base: bigint;
-      /** Else the next append extends the log. */
+      /** If false, the next append extends the log. */
       readonly permanent: boolean;
     }
-  /** A kind that this tool does not know: passed through, never decided upon. */
+  /** A kind that vlog-dr does not know. It is passed through unchanged, and no decision is based on it. */
   | { readonly kind: 'other'; readonly index: number; readonly base: bigint; readonly name: string };
 
 export type Loglet = Extract<Segment, { readonly kind: 'replicated' }>;
 
-/** A new segment of the chain is made like it. */
+/** The last replicated segment, which is the template for a new one. */
 export function lastReplicated(segments: readonly Segment[]): Loglet | undefined {
   return segments.findLast((segment) => segment.kind === 'replicated');
 }
@@ -116,15 +116,15 @@ export function lastReplicated(segments: readonly Segment[]): Loglet | undefined
 export interface Chains {
   readonly version: number;
   readonly logs: ReadonlyMap<number, readonly Segment[]>;
-  /** What new segments are made like, also where a restore point withholds them. */
+  /** The replication of new segments. It has its usual value even while a restore point withholds new segments. */
   readonly defaultReplication?: Replication;
-  /** No log gets a new segment: a restore point is being made, or was broken off. */
+  /** Present while no log can get a new segment, because a restore point is being created or was interrupted. */
   readonly isWithheld?: true;
 }
 
 export interface PartitionTable {
   readonly version: number;
-  /** Copies of a partition's state; absent where every node has one. */
+  /** The number of copies of a partition's state. Absent if every node has one. */
   readonly replication?: Replication;
   readonly partitions: readonly {
     readonly id: number;
@@ -141,7 +141,7 @@ export interface PartitionEpoch {
   readonly epoch: bigint;
   readonly leader?: NodeIncarnation;
   readonly replicaSet: readonly number[];
-  /** Of the replica set alone: nodes remember the highest they saw. */
+  /** The version of the replica set alone. Nodes remember the highest that they have seen. */
   readonly currentVersion: number;
   readonly replication: Replication;
   /** Present if the election of a leader is frozen: the reason that was given for it. */
@@ -149,15 +149,18 @@ export interface PartitionEpoch {
 }
 
 /**
- * What stands in the way of calling a rebuilt register proven. `contradiction`: nothing may be applied. `loss`: records
- * that were acknowledged are on nobody who answers. `unproven`: it rests on something that was not shown.
+ * A reason why a rebuilt register is not proven:
+ *
+ *   - `contradiction`: nothing may be applied.
+ *   - `loss`: no reachable node holds some acknowledged records.
+ *   - `unproven`: the result depends on an assumption that could not be verified.
  */
 export interface Problem {
   readonly weighs: 'contradiction' | 'loss' | 'unproven';
   readonly logId?: number;
   /** A whole sentence. */
   readonly message: string;
-  /** Sets of nodes any one of which, answering, would settle it. */
+  /** Sets of nodes. The problem would be settled if any one of these sets answered. */
   readonly wouldSettle?: readonly (readonly string[])[];
 }
 

@@ -13,7 +13,10 @@ interface CommonConfig {
   readonly playbooksDir?: string;
 }
 
-/** A cluster as the rest of the program sees it: complete, checked, paths absolute. Holds no secret. */
+/**
+ * A cluster's configuration as the rest of the program sees it: complete, validated, and with absolute paths. It holds
+ * no secrets.
+ */
 export interface Config extends CommonConfig {
   readonly driver: 'native';
   readonly cluster: { readonly name: string; readonly id: ClusterId };
@@ -28,15 +31,15 @@ export interface Config extends CommonConfig {
   /** The smallest nodeset, and the fewest zones, that a successor may have. */
   readonly minNodesetSize: number;
   readonly minZones: number;
-  /** Losses that no policy of this cluster may lose acknowledged entries with. */
+  /** The failures that every durability policy of this cluster must survive without losing acknowledged entries. */
   readonly tolerate?: Tolerance;
   readonly timeouts: { readonly requestMs: number; readonly appendMs: number; readonly suspectMs: number };
-  /** Where this client keeps the chains that it read last; in the state directory unless it is said. */
+  /** Where this client caches the chains that it last read. The default is in the state directory. */
   readonly chainCacheDir?: string;
   readonly credentials: CredentialFiles;
 }
 
-/** What this client shows to LogServers and to the MetaStore server, and trusts them by. */
+/** The files with which this client authenticates to LogServers and the MetaStore server, and verifies them. */
 export interface CredentialFiles {
   readonly tokenFile?: string;
   readonly caFile?: string;
@@ -46,14 +49,14 @@ export interface CredentialFiles {
 
 export type MetaStoreConfig =
   | { readonly kind: 'file'; readonly dir: string }
-  /** The same behind its HTTP server. */
+  /** A file MetaStore behind its HTTP server. */
   | { readonly kind: 'file-http'; readonly url: string }
   | EtcdConfig;
 
 export type EtcdConfig = Omit<EtcdConfigInput, 'members'> & {
-  /** All keys begin with it. Begins with a slash and ends without one. */
+  /** The prefix of all keys. It begins with a slash and does not end with one. */
   readonly prefix: string;
-  /** The members, where the configuration names them: for recovering a lost majority. */
+  /** The members, if the configuration lists them. They are needed to recover from a lost majority. */
   readonly members?: readonly MemberConfig[];
 };
 
@@ -65,17 +68,17 @@ export type RepositoryConfig = RepositoryConfigInput & {
 /** A Restate cluster. Holds no secret. */
 export interface RestateConfig extends CommonConfig {
   readonly driver: 'restate';
-  /** The fingerprint is the engine's identity of a cluster; absent where it was never reachable. */
+  /** The fingerprint is Restate's identity for a cluster. It is absent if the cluster was never reachable. */
   readonly cluster: { readonly name: string; readonly fingerprint?: bigint };
-  /** Of any nodes: the others are found through them. */
+  /** The addresses of some of the nodes. The other nodes are discovered through them. */
   readonly addresses: readonly string[];
-  /** `builtin`: the engine's own, in its nodes. An object store is read and written through them, too. */
+  /** `builtin` is Restate's own store, inside its nodes. An object store is also read and written through the nodes. */
   readonly metaStore: { readonly kind: 'builtin' | 'object-store' } | Omit<EtcdConfig, 'prefix'>;
-  /** The nodes as processes: for procedures that stop them or read their data directories. */
+  /** The nodes' processes, for procedures that stop them or read their data directories. */
   readonly nodes: NonNullable<RestateConfigInput['nodes']>;
-  /** Present where this machine runs all nodes and this tool may start and stop them. */
+  /** Present if all nodes run on this machine and vlog-dr may start and stop them. */
   readonly localRunDir?: string;
-  /** How an operator stops and starts them elsewhere. */
+  /** How an operator stops and starts nodes that run elsewhere. */
   readonly processControl: ProcessControl;
   /** Where the engine itself keeps snapshots of its partitions. */
   readonly partitionSnapshots?: RepositoryConfig;
@@ -90,25 +93,33 @@ export type ProcessControl =
 
 export type AnyConfig = Config | RestateConfig;
 
-/** What its engine knows the cluster by; `undefined` where the fingerprint of a Restate cluster is not configured. */
+/**
+ * The id by which the engine knows the cluster, or `undefined` for a Restate cluster without a configured fingerprint.
+ */
 export function clusterIdIn(config: AnyConfig): string | undefined {
   return config.driver === 'native' ? config.cluster.id : config.cluster.fingerprint?.toString();
 }
 
-/** Whether what was written down for a cluster is for the configured one: told by name only where no fingerprint is configured. */
+/**
+ * Whether a saved id and name refer to the configured cluster. The name is compared only if no fingerprint is
+ * configured.
+ */
 export function isOfCluster(config: AnyConfig, { id, name }: { id: string; name: string }): boolean {
   const own = clusterIdIn(config);
   return own === undefined ? name === config.cluster.name : id === own;
 }
 
 export interface ConfigProblem {
-  /** Dotted: `logServers[1].url`. */
+  /** A dotted path, such as `logServers[1].url`. */
   readonly path: string;
   readonly expected: string;
   readonly received: string;
 }
 
-/** What the environment may say instead of a flag or the file. A flag wins over it, and it wins over the file. */
+/**
+ * Environment variables that can replace a flag or a setting. A flag overrides the variable, and the variable overrides
+ * the file.
+ */
 export const ENVIRONMENT = {
   config: ['VLOG_DR_CONFIG', 'the configuration file, as `--config`'],
   cluster: ['VLOG_DR_CLUSTER', 'the cluster to use, as `--cluster`'],

@@ -53,7 +53,7 @@ export function draftConfig(draft: {
   );
 }
 
-/** Text of a configuration of a Restate cluster. Says what it leaves open, so that a reader finds it. */
+/** The text of a new configuration for a Restate cluster. It lists the missing settings as comments. */
 export function draftRestateConfig(draft: {
   readonly name: string;
   readonly fingerprint?: bigint;

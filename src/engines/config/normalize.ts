@@ -19,7 +19,7 @@ import type {
   RestateConfigInput,
 } from './schema.ts';
 
-/** Values that win over the file: from flags first, then from `VLOG_DR_*`. */
+/** Values that override the file. Flags take precedence over `VLOG_DR_*` variables. */
 export interface ConfigOverrides extends CredentialFiles {
   readonly stateDir?: string;
   readonly chainCacheDir?: string;
@@ -29,7 +29,10 @@ export interface ConfigOverrides extends CredentialFiles {
   readonly requestTimeoutMs?: string;
 }
 
-/** What the file cannot know; paths in it are relative to its own directory, those of flags to the working one. */
+/**
+ * Information from outside the file. Paths in the file are relative to the file's directory, and paths in flags to the
+ * working directory.
+ */
 export interface Context {
   readonly file: string;
   resolveFromFile(path: string): string;
@@ -39,7 +42,10 @@ export interface Context {
 
 const DEFAULTS = { requestMs: 5_000, appendMs: 15_000, suspectMs: 3_000, nodesetSize: 5 } as const;
 
-/** Second stage: defaults, overrides, absolute paths. Adds to `problems` what it cannot make sense of. */
+/**
+ * The second stage of parsing: applies defaults and overrides, and makes paths absolute. It reports invalid values in
+ * `problems`.
+ */
 export function normalize(
   input: ClusterConfigInput,
   overrides: ConfigOverrides,
@@ -57,7 +63,7 @@ export function normalize(
     ...resolveRepository(input.repository, overrides.repository, context),
     durability: resolveDurability(overrides.durability ?? input.durability ?? 'all', problems),
     nodesetSize,
-    // A majority of all servers: a silent minority can then not host a successor that nobody saw.
+    // The default is a majority of all servers, so that an unreachable minority cannot host an unseen successor.
     minNodesetSize: input.minNodesetSize ?? Math.min(nodesetSize, Math.floor(logServers.length / 2) + 1),
     minZones,
     ...(tolerate && { tolerate: { region: 0, zone: 0, server: 0, ...tolerate } }),
@@ -79,7 +85,7 @@ export function normalize(
 
 const CREDENTIALS = ['tokenFile', 'caFile', 'certFile', 'keyFile'] as const;
 
-/** What every cluster keeps on this machine. */
+/** The local directories that every kind of cluster has. */
 function localPaths(
   { cluster, stateDir, playbooks }: ClusterConfigInput | RestateConfigInput,
   overrides: ConfigOverrides,
@@ -93,7 +99,7 @@ function localPaths(
   };
 }
 
-/** Those of the named members that are there, as absolute paths. */
+/** Returns those of the given properties that are set, resolved to absolute paths. */
 function pathsIn<Key extends string>(
   all: { readonly [K in Key]?: string },
   keys: readonly Key[],
@@ -137,21 +143,28 @@ function ownMetaStore(
   return { kind: 'file', dir: context.resolveFromFile(dir ?? '.') };
 }
 
-/** What may be written where a MetaStore is to be named. */
+/** The accepted forms of a MetaStore address. */
 export const METASTORE_FORMS = 'http://HOST:PORT, etcd+http://HOST:PORT,HOST:PORT/PREFIX, or a directory';
 
-/** The MetaStore at an address, or in a directory; of an etcd its endpoints and perhaps its prefix. `undefined` for neither. */
+/**
+ * Parses a MetaStore address: a URL, a directory, or etcd endpoints with an optional prefix. Returns `undefined` if the
+ * text is none of these.
+ */
 export function parseMetaStore(
   text: string,
 ): { readonly url: string } | { readonly dir: string } | EtcdAddress | undefined {
   if (/^(https?|unix):/.test(text)) return { url: text };
   if (text.startsWith('etcd+')) return parseEtcdAddress(text);
-  // As a directory it would be an empty MetaStore: a healthy cluster would seem to have lost its own.
+  // Reject a bare HOST:PORT. Read as a directory, it would be an empty MetaStore, and a healthy cluster would seem to
+  // have lost its own.
   if (/^[^/\\]+:\d+\/?$/.test(text)) return undefined;
   return { dir: text.replace(/^file:\/\//, '') };
 }
 
-/** `undefined` for what is none. An etcd is spoken to with the certificates and the user of the configured one. */
+/**
+ * Returns `undefined` if the address is invalid. An etcd address inherits the certificates and the user of the
+ * configured etcd.
+ */
 export function metaStoreAt(
   address: string,
   { metaStore, cluster }: { readonly metaStore: MetaStoreConfig; readonly cluster: { readonly id: string } },
@@ -169,7 +182,7 @@ const ETCD_PATHS = ['caFile', 'certFile', 'keyFile', 'passwordFile', 'localRunDi
 
 function resolveEtcd(etcd: EtcdConfigInput, clusterId: string, context: Context): EtcdConfig {
   const { members, ...rest } = etcd;
-  // A path of this machine only where this one runs the members.
+  // A member's path is resolved locally only if the members run on this machine.
   const there = (path: string) => (etcd.localRunDir === undefined ? path : context.resolveFromFile(path));
   return {
     prefix: `/vlog-dr/${clusterId}`,
@@ -180,7 +193,7 @@ function resolveEtcd(etcd: EtcdConfigInput, clusterId: string, context: Context)
   };
 }
 
-/** Between members the same certificates are used as towards clients, unless there are others. */
+/** Peer connections use the client-facing certificates, unless separate ones are configured. */
 function resolveMember(
   { tls, ...member }: NonNullable<EtcdConfigInput['members']>[number],
   there: (path: string) => string,
@@ -235,14 +248,14 @@ function resolveRequestMs(
   return requestMs;
 }
 
-/** `etcd+http://host:port,host:port/prefix` (or `etcd+https`): an etcd where one address must name it. */
+/** An etcd written as a single address: `etcd+http://host:port,host:port/prefix` (or `etcd+https`). */
 interface EtcdAddress {
   readonly endpoints: readonly string[];
-  /** Begins with a slash and ends without one; absent for the cluster's own. */
+  /** Begins with a slash and does not end with one. If absent, the cluster's default prefix is used. */
   readonly prefix?: string;
 }
 
-/** `undefined` when it is not one. */
+/** Returns `undefined` if the text is not an etcd address. */
 function parseEtcdAddress(text: string): EtcdAddress | undefined {
   const found = /^etcd\+(https?):\/\/([^/?#@]+)(\/[^?#]*)?$/.exec(text);
   if (found === null) return undefined;
@@ -278,7 +291,7 @@ export function normalizeRestate(
     nodes: nodes.map((node) => ({
       ...node,
       address: bare(node.address),
-      // A path of this machine only where this one runs the nodes.
+      // `dataDir` is resolved locally only if the nodes run on this machine.
       ...pathsIn(node, localRunDir === undefined ? ['configFile'] : ['configFile', 'dataDir'], file),
     })),
     ...pathsIn(input, ['localRunDir'], file),
@@ -324,7 +337,7 @@ function resolveRestateStore(
   return own;
 }
 
-/** Restate's keys have none. */
+/** Restate's keys have no prefix. */
 function withoutPrefix({ prefix: _, ...etcd }: EtcdConfig): Omit<EtcdConfig, 'prefix'> {
   return etcd;
 }

@@ -10,11 +10,11 @@ interface ParseRequest {
   readonly text: string;
   readonly context: Context;
   readonly overrides: ConfigOverrides;
-  /** `--cluster`; needed only where the file describes several. */
+  /** The value of `--cluster`. It is needed only if the file describes several clusters. */
   readonly cluster?: string;
 }
 
-/** Text of a configuration file → the cluster asked for. Throws `E_CONFIG` with everything that is wrong. */
+/** Parses a configuration file and returns the requested cluster. Throws `E_CONFIG` with a list of all problems. */
 export function parseConfig({ text, context, overrides, cluster }: ParseRequest): AnyConfig {
   const { file } = context;
   const chosen = chooseCluster(readYaml(text, file), cluster, file);
@@ -32,7 +32,10 @@ export function parseConfig({ text, context, overrides, cluster }: ParseRequest)
   return config;
 }
 
-/** What stands in the place of a member of the file, and so is what has to be corrected. */
+/**
+ * The flags and variables that override a setting. If an override is invalid, the error names it instead of the
+ * setting.
+ */
 const INSTEAD: Readonly<Record<string, readonly [keyof ConfigOverrides, name: string]>> = {
   durability: ['durability', ENVIRONMENT.durability[0]],
   'repository.url': ['repository', `--repository or ${ENVIRONMENT.repository[0]}`],
@@ -50,7 +53,7 @@ function shaped<T>(schema: z.ZodType<T>, document: unknown, file: string): T {
   throw configError(file, toProblems(parsed.error, document));
 }
 
-/** Native clusters need no such line. */
+/** The `driver` key is optional for native clusters. */
 function detectDriver(document: unknown): unknown {
   if (typeof document !== 'object' || document === null || !('driver' in document)) return 'native';
   return document.driver;
@@ -88,21 +91,21 @@ function theOnlyCluster(document: object, wanted: string | undefined, file: stri
   const schema = detectDriver(document) === 'native' ? clusterConfigSchema : restateConfigSchema;
   const shaped = schema.safeParse(document);
   const name = shaped.success ? shaped.data.cluster.name : undefined;
-  // A wrong `--cluster` must not be ignored: the command would run against another cluster than the one meant.
+  // A wrong `--cluster` must not be ignored, or the command would run against a cluster that the user did not intend.
   if (wanted === undefined || name === undefined || name === wanted) return document;
   throw configError(file, [
     { path: '--cluster', expected: `"${name}", the only one in ${file}`, received: JSON.stringify(wanted) },
   ]);
 }
 
-/** Whether a text would be accepted as a configuration; throws as `parseConfig` does. */
+/** Parses a configuration without overrides or path resolution, in order to validate it. Throws like `parseConfig`. */
 export function parseConfigText(text: string, file: string): AnyConfig {
   const asIs = (path: string) => path;
   const context = { file, resolveFromFile: asIs, resolveFromHere: asIs, defaultStateDir: asIs };
   return parseConfig({ text, context, overrides: {} });
 }
 
-/** For what is only of native clusters. Throws `E_USAGE`. */
+/** For commands that support only native clusters. Throws `E_USAGE` for any other. */
 export function nativeOnly(config: AnyConfig): Config {
   if (config.driver === 'native') return config;
   throw new DrError('E_USAGE', {

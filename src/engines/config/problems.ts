@@ -3,7 +3,10 @@ import type { z } from 'zod';
 import { DrError } from '../../core/errors.ts';
 import type { ConfigProblem } from './config.ts';
 
-/** All that is wrong, at once: a file is not corrected one run at a time. What was typed is not blamed on it. */
+/**
+ * Reports all problems at once, so that the user can fix them in one pass. If they all come from flags or variables,
+ * the error does not blame the file.
+ */
 export function configError(file: string, problems: readonly ConfigProblem[]): DrError {
   const lines = problems.map(
     ({ path, expected, received }) => `  ${path}: expected ${expected}, received ${received}`,
@@ -17,10 +20,10 @@ export function configError(file: string, problems: readonly ConfigProblem[]): D
   });
 }
 
-/** A flag or a variable. */
+/** Matches the name of a flag or an environment variable. */
 const TYPED = /^(--|VLOG_DR_)/;
 
-/** zod's issues, told the same way as the named rules. */
+/** Converts zod's issues to the form in which the named rules report problems. */
 export function toProblems(error: z.ZodError, input: unknown): ConfigProblem[] {
   return error.issues.flatMap((issue): ConfigProblem[] => {
     if (issue.code === 'unrecognized_keys') {
@@ -78,18 +81,21 @@ export function describeValue(value: unknown): string {
   if (value === null) return 'null';
   if (Array.isArray(value)) return value.length === 0 ? 'an empty list' : 'a list';
   if (typeof value === 'object') return 'a mapping';
-  // Whoever wrote a password into an address must not find it in a log.
+  // Hide the credentials in a URL, so that a password never reaches a log.
   const text = JSON.stringify(value).replace(/\/\/[^/"]*@/g, '//…@');
   return text.length > 80 ? `${text.slice(0, 77)}…` : text;
 }
 
-/** Nobody writes longer ones by hand. */
+/** The size limit for YAML documents. Hand-written ones are shorter. */
 const LONGEST = 256 * 1024;
 
-/** A document that a person wrote: a configuration, a playbook, answers. Throws what is wrong with it, in a sentence. */
+/**
+ * Parses a hand-written document: a configuration, a playbook or an answers file. Throws an error that describes the
+ * problem in a sentence.
+ */
 export function parseYaml(text: string): unknown {
   if (text.length > LONGEST) throw new Error(`It is longer than ${LONGEST / 1024} KB.`);
-  // The parser holds each key against all others: many would keep it busy for minutes.
+  // The parser's own check for duplicate keys is quadratic, and would take minutes on a large mapping.
   const document = parseDocument(text, { logLevel: 'error', uniqueKeys: false });
   const [problem] = document.errors;
   if (problem !== undefined) throw problem;

@@ -15,7 +15,7 @@ import { describeValue } from './problems.ts';
 
 type Rule<C extends AnyConfig> = (config: C) => ConfigProblem[];
 
-/** Of native clusters. */
+/** The rules for native clusters. */
 const RULES: Readonly<Record<string, Rule<Config>>> = {
   serverIdsAreUnique: (config) => repeated(config, 'id'),
   serverUrlsAreUnique: (config) => repeated(config, 'url'),
@@ -84,7 +84,7 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
   },
 };
 
-/** Of clusters of every engine. */
+/** The rules for clusters of every engine. */
 const COMMON_RULES: Readonly<Record<string, Rule<AnyConfig>>> = {
   certificatesHaveKeys: (config) => {
     const { certFile, keyFile } = config.driver === 'native' ? config.credentials : (config.tls ?? {});
@@ -107,7 +107,7 @@ const COMMON_RULES: Readonly<Record<string, Rule<AnyConfig>>> = {
         ),
 };
 
-/** Third stage: what makes sense only when the whole is seen. Every rule is asked, whatever the others say. */
+/** The third stage of parsing: checks that need the whole configuration. Every rule runs, even if another one fails. */
 export function ruleProblems(config: AnyConfig): ConfigProblem[] {
   const own = config.driver === 'native' ? Object.values(RULES).flatMap((rule) => rule(config)) : [];
   return [...own, ...Object.values(COMMON_RULES).flatMap((rule) => rule(config))];
@@ -153,7 +153,7 @@ function etcdProblems(etcd: Omit<EtcdConfig, 'prefix'>): ConfigProblem[] {
   ];
 }
 
-/** A member that this tool starts with an https address and no certificate would not start. */
+/** If vlog-dr starts a member that has an https address, the member needs a certificate. */
 function memberTlsProblems(
   { localRunDir }: Pick<EtcdConfig, 'localRunDir'>,
   { clientUrl, peerUrl, tls }: MemberConfig,
@@ -175,7 +175,7 @@ function listUrls(config: Config): [path: string, url: string][] {
   return urls.filter(([, url]) => URL.canParse(url));
 }
 
-/** A nodeset of the usual size over as many zones as there are: what the policy can at best be given. */
+/** The best case for a durability policy: a nodeset of the configured size, spread over as many zones as possible. */
 function widestNodeset(config: Config): NodesetMember[] {
   const turns = new Map<string, number>();
   return config.logServers

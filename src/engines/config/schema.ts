@@ -2,8 +2,8 @@ import { z } from 'zod';
 import type { Frozen } from '../../core/codec/common.ts';
 
 /**
- * The file as people write it: `vlog-dr.yaml`. Unknown keys are refused, so that a misspelt one is not silently
- * without effect, and so that no secret finds a place here.
+ * The schema of `vlog-dr.yaml`. Unknown keys are rejected, so that a misspelt key is not silently ignored and secrets
+ * cannot be put in the file.
  */
 const url = z.string().refine((text) => URL.canParse(text), 'expected a URL');
 const count = z.number().int().min(1).max(64);
@@ -245,7 +245,7 @@ export const clusterConfigSchema = z.strictObject({
 });
 export type ClusterConfigInput = Frozen<z.infer<typeof clusterConfigSchema>>;
 
-/** A Restate cluster: nothing of its logs is configured here, all of that is asked of its nodes. */
+/** A Restate cluster. Its logs are not configured here, because vlog-dr reads their settings from the nodes. */
 export const restateConfigSchema = z.strictObject({
   driver: z.literal('restate'),
   cluster: z.strictObject({
@@ -327,13 +327,16 @@ export const restateConfigSchema = z.strictObject({
 });
 export type RestateConfigInput = Frozen<z.infer<typeof restateConfigSchema>>;
 
-/** One file may describe several clusters, chosen by `--cluster`. Each is read when it is chosen: one that is wrong hides no other. */
+/**
+ * One file may describe several clusters, and `--cluster` selects one. Only the selected cluster is validated, so an
+ * invalid one does not block the others.
+ */
 export const namedClustersSchema = z.strictObject({
   default: name.exactOptional(),
   clusters: z.record(name, z.unknown()),
 });
 
-/** All that a file may hold, for editors. */
+/** The JSON Schema of a configuration file, for editors. */
 export function configJsonSchema(): object {
   const cluster = z.union([clusterConfigSchema, restateConfigSchema]);
   const several = namedClustersSchema.extend({ clusters: z.record(name, cluster) });

@@ -5,7 +5,9 @@ import type { Call } from '../../log/metastore/etcd/gateway.ts';
 import type { MemberConfig, MemberStatus } from '../MetaStoreAdmin.ts';
 import type { Gateway } from './options.ts';
 
-/** Calls of etcd's own management, one member at a time. 64-bit numbers are strings, and absent when zero. */
+/**
+ * Calls to etcd's management API, each sent to a single member. 64-bit numbers are strings, and are omitted if zero.
+ */
 const nothing = z.strictObject({});
 const header = z.object({ cluster_id: z.string(), member_id: z.string(), revision: z.string().default('0') });
 const memberList = z
@@ -58,7 +60,10 @@ export class EtcdCalls {
     await Promise.all([...this.#gateways.values()].map((gateway) => gateway.close()));
   }
 
-  /** Never throws for a member that does not answer. One that refuses us lives, and must not be taken for dead. */
+  /**
+   * Reports an unreachable member as `silent` instead of throwing. It throws if a member denies access, because that
+   * member is alive and must not be treated as dead.
+   */
   async observe(member: MemberConfig): Promise<MemberStatus> {
     try {
       const { header, version, leader } = await this.#ask(member, STATUS, {});
@@ -75,7 +80,7 @@ export class EtcdCalls {
     }
   }
 
-  /** A known leader may be one that is gone: only a linearizable read shows a majority. */
+  /** The leader that a member reports may be gone. Only a linearizable read proves that there is a majority. */
   async #problemWith(member: MemberConfig, leader: string): Promise<string | undefined> {
     if (leader === '0') return 'without a leader';
     return await this.countAll(member).then(
@@ -96,7 +101,7 @@ export class EtcdCalls {
     await this.#ask(through, PROMOTE, { ID: memberId });
   }
 
-  /** All keys of this etcd, linearizable. */
+  /** Counts all keys of this etcd with a linearizable read. */
   async countAll(member: Pick<MemberConfig, 'clientUrl'>): Promise<number> {
     return await this.#count(member, '\0', '\0');
   }
@@ -126,7 +131,7 @@ export class EtcdCalls {
   }
 }
 
-/** Whether those who answer are a majority, and none leads yet. */
+/** Whether the members that answer form a majority that has no leader yet. */
 export function isElecting(observed: readonly MemberStatus[]): boolean {
   if (observed.some(({ state }) => state === 'serves')) return false;
   const alone = observed.filter(({ state }) => state === 'alone');
@@ -136,7 +141,7 @@ export function isElecting(observed: readonly MemberStatus[]): boolean {
   });
 }
 
-/** Throws `PortError` `denied`. */
+/** Rethrows an access denial as a `PortError` of kind `denied`. */
 export function throwIfDenied(error: unknown, endpoint: string): void {
   if (!(error instanceof Error) || !('reason' in error) || error.reason !== 'denied') return;
   throw new PortError('denied', { subject: `etcd at ${endpoint}`, message: error.message, cause: error });

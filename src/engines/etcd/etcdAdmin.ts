@@ -19,16 +19,19 @@ import { LocalControl, OperatorControl } from './processControl.ts';
 import { copySurvivor, kindOfCopy, readCopy, restore, saveFrom } from './survivors.ts';
 
 const ASK_AGAIN_MS = 100;
-/** Several elections of etcd's own default (1 s), as when votes are split. */
+/** Allows for several elections at etcd's default timeout (1 s), as happens when votes are split. */
 const ELECTION_MS = 10_000;
 const SAVED = 'recovered.db';
-/** Its members' own data is newer from here on. */
+/**
+ * A marker file that shows that the run opened its cluster. From then on, the members' own data is newer than the run's
+ * copies.
+ */
 const OPENED = 'opened';
 
 /**
- * etcd members, for when their majority is gone. A new cluster is always made by restoring a snapshot under a new
- * token, never by `--force-new-cluster` on the member itself: that keeps the cluster id, so old members join again,
- * and revisions repeat with other values (seen; docs/operations/lost-etcd-majority.md).
+ * Manages etcd members after the loss of their majority. A new cluster is always created by restoring a snapshot under
+ * a new token, never by running `--force-new-cluster` on the member itself. That flag keeps the cluster id, so old
+ * members can rejoin and revisions repeat with different values (see docs/operations/lost-etcd-majority.md).
  */
 export class EtcdAdmin<Registers extends Closable, Held extends object>
   implements MetaStoreAdmin<Registers, SurvivorCopy & Held>
@@ -40,7 +43,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   readonly #control: MemberControl;
   #swept: Promise<void> | undefined;
 
-  /** `file`: a MetaStore without members; only what survived of it is copied and read. */
+  /** The kind `file` is a MetaStore without members. For it, this class only copies and reads survivors. */
   constructor(options: EtcdAdminOptions, engine: Engine<Registers, Held>, kind: 'etcd' | 'file') {
     this.kind = kind;
     this.#options = options;
@@ -60,7 +63,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     return this.#options.members;
   }
 
-  /** A majority that answers is electing its leader, and not lost: it is given the time. */
+  /** If a majority answers but has no leader, it is not lost, so this waits for the election to finish. */
   async observe(): Promise<readonly MemberStatus[]> {
     const { clock } = this.#options;
     const schedule = { forMs: ELECTION_MS, everyMs: ASK_AGAIN_MS };
@@ -88,7 +91,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
       keep === undefined
         ? join(this.#options.workDir, `look-${process.pid}-${directoryName(source)}`)
         : this.#copyDir(keep.runId, source);
-    // A tool that was killed may have left one there, and in a container each has the same pid.
+    // A killed process may have left this directory behind, and in a container every process gets the same pid.
     if (keep === undefined) await rm(dir, { recursive: true, force: true });
     try {
       const mayBeFile = this.#engine.openFile !== undefined;
@@ -149,7 +152,10 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     }
   }
 
-  /** What the run wrote into it already must not be restored away; what was half restored must. */
+  /**
+   * Restores the data directory once. The marker file `made` protects the run's later writes from a second restore.
+   * Without the marker, the restore may be incomplete and is repeated.
+   */
   async #prepare({ runId, from }: NewCluster, member: NewMember, made: string): Promise<void> {
     if (await isFile(made)) return;
     await rm(member.dataDir, { recursive: true, force: true });
@@ -171,7 +177,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     if (!isOpen) await this.#control.startFirst(member, run, { file: join(run.dir, SAVED), token });
     await this.#untilServing(member, clusterId);
     await writeFile(join(run.dir, OPENED), '');
-    // What it was is in the saved file; etcd reserves much room for its log.
+    // The saved file has the isolated member's data, and its directory is large because etcd preallocates its log.
     await rm(join(run.dir, 'isolated'), { recursive: true, force: true });
     return { name: member.name, ...(movedTo !== undefined && { movedTo }) };
   }
@@ -180,15 +186,16 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     member: MemberConfig,
     to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberConfig[] },
   ): Promise<StartedMember> {
-    // Done by an earlier try: nobody is to be told again to start it empty.
+    // An earlier attempt may have added the member. The operator must not be told again to start it empty.
     if (await this.#serves(member, to.clusterId)) return { name: member.name };
     const run = this.#run(to.runId);
     const [through] = to.through;
     if (through === undefined) throw new Error('nobody to add a member through');
     const listed = await this.#listed(through, member);
-    // One that is listed was cleared before it was listed: its data is already that of the new cluster.
+    // A member is cleared before it is added, so a listed member's data already belongs to the new cluster.
     const movedTo = listed === undefined ? await this.#control.clear(member, run) : undefined;
-    // Refused for some seconds after every change ("unhealthy cluster"): until all members know each other again.
+    // After each membership change, etcd refuses this for a few seconds ("unhealthy cluster") until all members have
+    // reconnected.
     if (listed === undefined)
       await this.#until(`add ${member.name}`, async () => {
         if ((await this.#listed(through, member)) === undefined)
@@ -199,7 +206,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
       const { clusterId } = await this.#calls.status(member);
       assertSameId(to.clusterId, clusterId);
     });
-    // Refused until it holds what the leader holds.
+    // etcd refuses the promotion until the learner has caught up with the leader.
     await this.#until(`give ${member.name} a vote`, async () => {
       const now = await this.#listed(through, member);
       if (now?.isLearner === true) await this.#calls.promote(through, now.ID);
@@ -232,7 +239,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     });
   }
 
-  /** Until it succeeds, or the patience ends: then with what was said last. */
+  /** Retries until `act` succeeds. On timeout it throws with the last error. */
   async #until(what: string, act: () => Promise<void>): Promise<void> {
     const schedule = { forMs: this.#control.patienceMs, everyMs: ASK_AGAIN_MS };
     await retry(this.#options.clock, schedule, act, () => true).catch((cause: unknown) => {
@@ -254,7 +261,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   }
 }
 
-/** An old member that came back to its address is not the one that was started. */
+/** Detects an old member that has returned to the address of the newly started one. */
 function assertSameId(expected: string, found: string): void {
   if (found === expected) return;
   throw new Error(`a member of another cluster answers there (${found}, not ${expected}): stop it`);

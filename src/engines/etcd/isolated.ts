@@ -27,7 +27,7 @@ export interface NewMember {
 }
 
 interface IsolatedStart extends NewMember {
-  /** On a copy of a member's directory: its dead peers are forgotten, and what was never committed is dropped. */
+  /** Set for a copy of a member's directory. etcd then forgets its dead peers and drops uncommitted entries. */
   readonly forced?: boolean;
 }
 
@@ -36,8 +36,8 @@ const POLL_MS = 20;
 const MARK = '.running.json';
 
 /**
- * An etcd that listens on loopback ports nobody knows, whatever addresses its data says it has. It is on record while
- * it runs: one that a killed tool left behind is ended by the next.
+ * Starts an etcd that listens on private loopback ports, whatever addresses its data contains. The process is recorded
+ * in a file while it runs, so that the next vlog-dr can stop it if this one is killed.
  */
 export async function startIsolated(options: EtcdAdminOptions, calls: EtcdCalls, start: IsolatedStart) {
   const [clientPort, peerPort] = await freePorts(2);
@@ -74,7 +74,7 @@ function buildFlags({ dataDir, name, peerUrl, token, forced }: IsolatedStart, cl
     ...['--listen-client-urls', client, '--advertise-client-urls', client, '--listen-peer-urls', peer],
     ...['--initial-advertise-peer-urls', peerUrl, '--initial-cluster', `${name}=${peerUrl}`],
     ...['--initial-cluster-token', token, '--initial-cluster-state', 'new'],
-    // It elects itself: by default only after one to two seconds, for each copy that is read.
+    // With the default timeouts, the member would take one to two seconds to elect itself, for each copy that is read.
     ...['--heartbeat-interval', '10', '--election-timeout', '100'],
     ...(forced === true ? ['--force-new-cluster'] : []),
     ...['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'error'],
@@ -125,7 +125,7 @@ async function record(path: string, child: ChildProcess): Promise<void> {
   if (etcd !== undefined) await replaceFile(path, JSON.stringify({ etcd, tool }));
 }
 
-/** Ends what tools that are gone left running in this directory. */
+/** Stops the etcd processes that dead vlog-dr processes left running in this directory. */
 export async function sweep({ clock }: EtcdAdminOptions, dir: string): Promise<void> {
   const names = await readdir(dir, { recursive: true }).catch(() => [] as string[]);
   for (const name of names.filter((one) => one.endsWith(MARK))) {
@@ -138,20 +138,25 @@ export async function sweep({ clock }: EtcdAdminOptions, dir: string): Promise<v
 }
 
 const run = promisify(execFile);
-/** What `etcdctl` says is a few lines. */
+/** `etcdctl` prints only a few lines. */
 const OUTPUT_BYTES = 1024 * 1024;
 
 const PACKAGES = { etcd: 'etcd-server', etcdctl: 'etcd-client' } as const;
 
-/** The user's own settings of etcd are not for ours; etcd refuses some that are given twice. */
+/**
+ * Removes the user's etcd variables. They are not meant for our processes, and etcd rejects some settings that are
+ * given twice.
+ */
 export function cleanEnvironment(): NodeJS.ProcessEnv {
   const others = Object.entries(process.env).filter(([name]) => !/^ETCD(CTL)?_/.test(name));
-  // etcd 3.4 runs there only when it is told that this is meant.
+  // etcd 3.4 runs on arm64 only with this explicit opt-in.
   const unusual = process.arch === 'arm64' ? { ETCD_UNSUPPORTED_ARCH: 'arm64' } : {};
   return { ...Object.fromEntries(others), ...unusual };
 }
 
-/** Throws `PortError` with the last that the program said, `E_PROGRAM_MISSING` when there is none. */
+/**
+ * Throws `PortError` with the last line of etcdctl's error output, or `E_PROGRAM_MISSING` if etcdctl is not installed.
+ */
 export async function etcdctl(
   args: readonly string[],
   credentials: Readonly<Record<string, string>> = {},

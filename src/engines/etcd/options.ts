@@ -8,19 +8,19 @@ import type { Clock, Reporter } from '../../system/ports.ts';
 import type { MemberConfig } from '../MetaStoreAdmin.ts';
 
 /**
- * What another driver knows how to do: ask one very member. Rejects with an error whose message says why, and whose
- * `reason` is `denied` when credentials or certificates are refused.
+ * The part of the etcd driver that sends a request to one specific member. It rejects with an error whose message gives
+ * the cause, and whose `reason` is `denied` if credentials or certificates are refused.
  */
 export type Gateway = Pick<EtcdGateway, 'ask' | 'close'>;
 
-/** Whose registers are in the etcd: how they are opened, and what a copy of them is read into. */
+/** The engine whose registers the etcd holds. It defines how to open the registers and how to read a copy of them. */
 export interface Engine<Registers extends Closable, Held extends object> {
-  /** Where its registers lie in etcd; absent: they are told apart by what is read. */
+  /** The key prefix of the engine's registers. If absent, `read` reports how many keys are theirs. */
   readonly prefix?: string;
   openRegisters(endpoints: readonly string[]): Registers;
-  /** Also of damaged ones what can be read: `problems` are whole sentences. */
+  /** Reads as much as possible, even of damaged registers. `problems` are full sentences. */
   read(registers: Registers): Promise<Found<Held>>;
-  /** A directory of the `file` MetaStore; absent where the engine has none. */
+  /** Opens a directory of the `file` MetaStore. Absent if the engine has no such store. */
   openFile?(dir: string): Promise<Registers>;
 }
 
@@ -31,46 +31,49 @@ export interface Closable {
 export interface Found<Held extends object> {
   readonly held: Held;
   readonly problems: readonly string[];
-  /** Of etcd's keys so many are these registers'. */
+  /** The number of etcd keys that belong to these registers. */
   readonly keys?: number;
 }
 
 export interface EtcdAdminOptions {
   readonly members: readonly MemberConfig[];
-  /** For `etcdctl`, as `ETCDCTL_…`. Holds a password perhaps; given to no other process. */
+  /** The `ETCDCTL_…` variables for `etcdctl`. They may contain a password, so no other process receives them. */
   readonly credentials: Readonly<Record<string, string>>;
-  /** Copies, the isolated member and saved clusters of all runs. */
+  /** The directory for the copies, isolated members and saved clusters of all runs. */
   readonly workDir: string;
-  /** Where the processes of all members are on record, when this tool may start and stop them. */
+  /** The directory that records the members' processes. Set if vlog-dr may start and stop them. */
   readonly localRunDir?: string;
-  /** One for each address: what one etcd says of a user's token is nothing to another. */
+  /** Each address needs its own gateway, because a user's token from one etcd is not valid on another. */
   openGateway(endpoint: string): Gateway;
   readonly clock: Clock;
   readonly reporter: Reporter;
 }
 
-/** A run's own directory, and where a member's old data is put. */
+/** A run's directory, and its id, which names the directory that a member's old data is moved to. */
 export interface RunPaths {
   readonly runId: string;
   readonly dir: string;
 }
 
-/** Who does what on the hosts: this tool, where all members are processes of this machine; else people. */
+/**
+ * Carries out actions on the members' hosts. vlog-dr does so itself if all members run on this machine; otherwise the
+ * operator does.
+ */
 export interface MemberControl {
   readonly whose: 'tool' | 'operator';
-  /** How long the effect is waited for. */
+  /** How long to wait for an action to take effect. */
   readonly patienceMs: number;
-  /** Whether it is seen here that the member's process has ended. People's hosts are not seen. */
+  /** Whether the member's process is known to have exited. Always false on hosts that the operator manages. */
   hasEnded(member: MemberConfig): Promise<boolean>;
-  /** Nothing of an older cluster runs on the member's addresses, and its data is out of the way. Answers where. */
+  /** Stops any old member on these addresses and moves its data aside. Returns the data's new location, if known. */
   clear(member: MemberConfig, run: RunPaths): Promise<string | undefined>;
-  /** The saved cluster, restored into the member's data directory. */
+  /** Restores the saved cluster into the member's data directory, and starts the member. */
   startFirst(
     member: MemberConfig,
     run: RunPaths,
     saved: { readonly file: string; readonly token: string },
   ): Promise<void>;
-  /** An empty member that joins those who are there. */
+  /** Starts an empty member that joins the existing ones. */
   startJoining(member: MemberConfig, run: RunPaths, all: readonly MemberConfig[]): Promise<void>;
 }
 
@@ -78,7 +81,7 @@ export function initialCluster(members: readonly MemberConfig[]): string {
   return members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
 }
 
-/** As every member is started, whatever it starts from. */
+/** The flags that every member is started with, whatever data it starts from. */
 export function memberFlags(member: MemberConfig, dataDir: string): string[] {
   const { name, clientUrl, peerUrl } = member;
   return [
@@ -104,7 +107,7 @@ function tlsFlags({ tls, clientUrl, peerUrl }: MemberConfig): string[] {
   ];
 }
 
-/** Every chain that can be read; of a damaged register its newest sound value. */
+/** Returns every readable chain. For a damaged register it returns the newest intact value. */
 export async function chainsIn(store: MetaStore): Promise<{ chains: Chain[]; problems: string[] }> {
   const chains: Chain[] = [];
   const problems: string[] = [];
@@ -122,7 +125,7 @@ export async function chainsIn(store: MetaStore): Promise<{ chains: Chain[]; pro
   return { chains, problems };
 }
 
-/** The last value before the damage: it was the register once, which is all that evidence has to be. */
+/** The last value before the damage. It is valid evidence, because the register once held it. */
 async function newestReadable(store: MetaStore, logId: Chain['logId']): Promise<Chain | undefined> {
   let newest: Chain | undefined;
   try {
@@ -133,7 +136,7 @@ async function newestReadable(store: MetaStore, logId: Chain['logId']): Promise<
   return newest;
 }
 
-/** All registers of Restate. They are only good together: one that is damaged spoils the copy. */
+/** Reads all of Restate's registers. They are only usable as a set, so one damaged register invalidates the copy. */
 export async function registersIn(
   store: RegisterStore,
 ): Promise<{ registers: RegisterSet; problems: string[] }> {

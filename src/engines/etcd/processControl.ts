@@ -17,19 +17,20 @@ import {
 } from './options.ts';
 import { restore, restoreFlags } from './survivors.ts';
 
-/** Less than etcd itself would wait. */
+/** Shorter than the seven seconds that etcd itself would wait; see `startJoining`. */
 const SNAPSHOT_MS = 5_000;
 const POLL_MS = 20;
 
 /**
- * Members are processes of this machine. A member's place changes hands in this order, and every step leaves a name
- * behind by which a later run sees that it was done:
+ * Controls members that run on this machine. A member is replaced in the following order, and every step leaves a trace
+ * on disk that shows a later run that it was done:
  *
- *   1. stop      the old process, so that nobody writes to the directory that is moved.
- *   2. move      the old directory to `<data>.<run>.old`, once: the mark `<name>.cleared` keeps the new one from
- *                being taken for the old.
- *   3. restore   into `<data>.<run>.new`, then the mark `<name>.restored`: a half restored directory is never started.
- *   4. place     the new directory, and start.
+ *   1. Stop the old process, so that nothing writes to the directory that is moved.
+ *   2. Move the old directory to `<data>.<run>.old`, once. The marker `<name>.cleared` prevents the new directory from
+ *      being mistaken for the old one.
+ *   3. Restore into `<data>.<run>.new`, then write the marker `<name>.restored`, so that a partly restored directory is
+ *      never started.
+ *   4. Move the new directory into place, and start the member.
  */
 export class LocalControl implements MemberControl {
   readonly whose = 'tool';
@@ -89,7 +90,8 @@ export class LocalControl implements MemberControl {
     await makeDirectory(dirname(dataDirOf(member)));
     const flags = ['--initial-cluster', initialCluster(all), '--initial-cluster-state', 'existing'];
     await this.#start(member, flags);
-    // Its first words to the leader are lost when a snapshot arrives, and it would wait seven seconds before it says them again.
+    // The member's first request to the leader is lost when a snapshot arrives. A restart avoids the seven seconds that
+    // it would wait before retrying.
     if (!(await this.#hasSnapshot(member))) return;
     await this.#stop(member, SNAPSHOT_MS);
     await this.#start(member, flags);
@@ -149,12 +151,12 @@ async function writeMark(path: string): Promise<void> {
 }
 
 /**
- * Members are on hosts that this tool cannot reach. It says exactly what to type on each, and goes on when it sees the
- * effect: the new cluster's id at the member's address, and a read that goes through.
+ * Controls members on hosts that vlog-dr cannot reach. It prints the exact commands for each host, and the run
+ * continues once they take effect: the member's address reports the new cluster's id, and a read succeeds.
  */
 export class OperatorControl implements MemberControl {
   readonly whose = 'operator';
-  /** People walk to hosts, copy files and read what they are told. */
+  /** The operator needs time to read the instructions, reach the hosts and copy files. */
   readonly patienceMs = 60 * 60_000;
   readonly #reporter: Reporter;
 
@@ -203,7 +205,7 @@ export class OperatorControl implements MemberControl {
   }
 }
 
-/** Where a Debian package keeps it, unless the configuration says. */
+/** The configured data directory, or else the default of the Debian package. */
 function usualDataDir({ dataDir }: MemberConfig): string {
   return dataDir ?? '/var/lib/etcd/default';
 }

@@ -8,12 +8,12 @@ import type { EtcdCalls } from './cluster.ts';
 import { etcdctl, type NewMember, startIsolated } from './isolated.ts';
 import type { Closable, Engine, EtcdAdminOptions } from './options.ts';
 
-/** Of copies only: nothing that is meant to live is ever called so. */
+/** The identity of a temporary copy. No real cluster ever uses it. */
 const COPY = { name: 'copy', peerUrl: 'http://127.0.0.1:1', token: 'a-copy-to-look-at' } as const;
 
 /**
- * Copies a survivor into `dir`, as a snapshot (`survivor.db`) or, of a `file` MetaStore, as a directory (`survivor`).
- * The name is given last: what has it is whole.
+ * Copies a survivor into `dir`, as a snapshot (`survivor.db`) or, for a `file` MetaStore, as a directory (`survivor`).
+ * The copy gets its final name last, so a copy with that name is complete.
  */
 export async function copySurvivor(
   options: EtcdAdminOptions,
@@ -41,7 +41,10 @@ export async function copySurvivor(
   await rm(dataDir, { recursive: true, force: true });
 }
 
-/** What the copy in `dir` holds. An etcd copy is restored beside it and asked; both stay as they are. */
+/**
+ * Reads the copy in `dir`. An etcd snapshot is restored into a temporary directory and queried there, so the copy is
+ * not modified.
+ */
 export async function readCopy<Registers extends Closable, Held extends object>(
   options: EtcdAdminOptions,
   calls: EtcdCalls,
@@ -90,7 +93,7 @@ async function readAndClose<Registers extends Closable, Held extends object>(
   }
 }
 
-/** From a snapshot into an empty directory. */
+/** Restores a snapshot into an empty directory. */
 export async function restore(file: string, to: NewMember): Promise<void> {
   await rm(to.dataDir, { recursive: true, force: true });
   const skip = (await checkSnapshotFile(file)) === 'none' ? ['--skip-hash-check'] : [];
@@ -104,7 +107,7 @@ export function restoreFlags(to: NewMember): string[] {
   ];
 }
 
-/** Works without a majority too. */
+/** Saves a snapshot of a member. This works even without a majority. */
 export async function saveFrom(
   clientUrl: string,
   dir: string,
@@ -167,7 +170,7 @@ async function assertEtcdData(path: string): Promise<void> {
   });
 }
 
-/** A directory that is written to meanwhile is copied in pieces of different moments. */
+/** A copy of a directory that etcd is writing to would be inconsistent. */
 async function assertNotOpen(path: string): Promise<void> {
   const [{ ino }, locks] = await Promise.all([
     stat(join(path, 'member', 'snap', 'db')),
@@ -191,8 +194,9 @@ const DIGEST_BYTES = 32;
 const CHUNK_BYTES = 1024 * 1024;
 
 /**
- * `etcdctl snapshot status` does not notice a flipped byte, so the digest that etcd puts at the end is computed again.
- * `none`: the file has no digest (a plain copy of `member/snap/db`); nothing shows that it is whole.
+ * Recomputes the digest that etcd appends to a snapshot, because `etcdctl snapshot status` does not detect a flipped
+ * byte. Returns `none` if the file has no digest (a plain copy of `member/snap/db`), so that its integrity cannot be
+ * checked.
  */
 async function checkSnapshotFile(path: string): Promise<'sound' | 'none'> {
   const handle = await open(path, 'r');

@@ -21,14 +21,14 @@ export interface DataBackupDeps {
   readonly archive: LogArchive;
 }
 
-/** Objects on their way at a time: what a backup holds in memory, twice. */
+/** The number of concurrent uploads. A backup holds each of these objects in memory twice. */
 const UPLOADS = 4;
-/** Segments worked on at a time: many small ones are not one round trip each. */
+/** The number of segments processed concurrently, so that the round trips for many small segments overlap. */
 const SEGMENTS = 4;
 
 /**
- * The entries of these logs, as far as they are determined. A log that fails stops none of the others, and a segment that
- * cannot be read none of its log's.
+ * Backs up the entries of these logs, as far as they are determined. A failed log does not stop the other logs, and an
+ * unreadable segment does not stop the other segments.
  */
 export async function backupData(
   { cluster, archive }: DataBackupDeps,
@@ -109,12 +109,15 @@ interface Wanted {
   readonly final: boolean;
 }
 
-/** What of each segment is determined, by this client's own look: nothing else is ever called backed up. */
+/**
+ * Finds the range of each segment that this client itself observes to be determined. Nothing else is ever reported as
+ * backed up.
+ */
 async function wantedSegments(ctx: LogContext, chain: Chain): Promise<Wanted[]> {
   const wanted: Wanted[] = [];
   for (const segment of chain.segments) {
     const from = segment.start > chain.trimPoint ? segment.start : chain.trimPoint;
-    // Read in place already: there is no server to read it from.
+    // An archived segment is already in the repository, and no server holds it.
     if (segment.kind === 'archive') continue;
     const final = await endIsFinal(ctx, chain, segment);
     const to = final && segment.end !== undefined ? segment.end : await determined(ctx, segment);
@@ -123,7 +126,10 @@ async function wantedSegments(ctx: LogContext, chain: Chain): Promise<Wanted[]> 
   return wanted;
 }
 
-/** What was acknowledged, a commit quorum holds, or a store was told: never what might be acknowledged, and might not. */
+/**
+ * Returns the position below which entries are determined: they were acknowledged, a commit quorum holds them, or a
+ * store was told that they are committed. It never includes entries whose outcome is still open.
+ */
 async function determined(ctx: LogContext, segment: Segment): Promise<Position> {
   const loglet = openLoglet(segment, ctx.logServers);
   const end = endOfSegment(segment);
@@ -131,7 +137,7 @@ async function determined(ctx: LogContext, segment: Segment): Promise<Position> 
     loglet.states(),
     end === undefined ? acknowledgedBy(loglet) : undefined,
   ]);
-  // With one member down, the others may not have been told yet.
+  // If one member is down, the others may not yet have been told of the acknowledgement.
   const reported = acknowledged !== undefined && acknowledged > segment.start ? acknowledged : segment.start;
   if (!(await isKnownActive(ctx, segment, answers))) return reported;
   const known = answers.copies.map(({ state }) => state.knownCommitted);
@@ -185,11 +191,11 @@ interface SegmentWork {
   readonly archive: LogArchive;
   readonly logId: LogId;
   readonly loglet: Loglet;
-  /** What is determined of it, and not trimmed. */
+  /** The range of the segment that is determined and not trimmed. */
   readonly wanted: Span;
-  /** Its end cannot move any more, so that a manifest may say that it is whole. */
+  /** True if the segment's end can no longer move, so a manifest may declare the segment complete. */
   readonly final: boolean;
-  /** Uploads of all segments share them. */
+  /** The upload pool that all segments share. */
   readonly uploads: TaskPool;
   readonly progress: (object: DataObject) => void;
 }
@@ -199,13 +205,14 @@ interface SegmentDone {
   readonly wanted: Span;
   readonly gaps: readonly Span[];
   readonly unread: readonly Unread[];
-  /** A manifest says that it is whole. */
+  /** True if a manifest declares the segment complete. */
   readonly whole: boolean;
 }
 
 /**
- * Brings into the repository what of a segment is not there: first objects, each durable by itself, then the manifest.
- * Killed anywhere, the next run finds the objects by their names and goes on; what is there is not sent again.
+ * Uploads the parts of a segment that the repository lacks: first the objects, each durable by itself, then the
+ * manifest. If the backup is killed at any point, the next run finds the objects by name and resumes without sending
+ * them again.
  */
 async function backupSegment(work: SegmentWork): Promise<SegmentDone> {
   const { archive, logId, wanted, loglet } = work;
@@ -227,10 +234,13 @@ async function backupSegment(work: SegmentWork): Promise<SegmentDone> {
   return { index: segment.index, wanted, gaps, unread, whole };
 }
 
-/** So many small objects in a row at the end are written again as one: what a backup that follows leaves. */
+/** If a segment ends with this many consecutive small objects, as a follower leaves them, they are rewritten as one. */
 const SMALL_ONES = 32;
 
-/** What is there, less what is better written again. The small ones stay until a prune: a manifest may name them. */
+/**
+ * Returns the existing objects, minus the small ones that should be rewritten. Those stay in the repository until a
+ * prune, because a manifest may name them.
+ */
 function mergeable(archive: LogArchive, there: readonly DataObject[], wanted: Span): readonly DataObject[] {
   const { used, gaps } = coverageOf(there, wanted);
   const lastLarge = used.findLastIndex(({ sizeBytes }) => sizeBytes >= archive.objectBytes);
@@ -245,7 +255,7 @@ function mergeable(archive: LogArchive, there: readonly DataObject[], wanted: Sp
   return there.filter(({ from, to }) => from < first.from || to > (small.at(-1)?.to ?? 0n));
 }
 
-/** Cuts a gap into objects, and resolves when all of them are durable. */
+/** Uploads a gap as one or more objects, and resolves when all of them are durable. */
 async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<Unread | undefined> {
   const pending: Promise<void>[] = [];
   const send = async (entries: readonly Entry[]) => {
@@ -255,7 +265,8 @@ async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<
         added.push(object);
         progress(object);
       });
-      // Thrown below, when all of them have ended; until then it must not count as unhandled.
+      // The error is thrown below, where the uploads are awaited. Until then it must not count as an unhandled
+      // rejection.
       sent.catch(() => {});
       pending.push(sent);
       return sent;
@@ -282,14 +293,14 @@ async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<
   }
 }
 
-/** No server gives the entry there. */
+/** A span whose first entry no server returns. */
 interface Unread extends Span {
   readonly replies: readonly Reply<unknown>[];
 }
 
 /**
- * The entries of a span that the caller knows to be determined, a chunk at a time; the next one is asked for while one
- * is worked on. Returns what could not be read, at once: behind a hole nothing is looked for.
+ * Yields the entries of a span that the caller knows to be determined, in chunks, and prefetches the next chunk. It
+ * stops at the first entry that cannot be read, and returns the rest of the span as unread.
  */
 async function* readSpan(
   loglet: Loglet,
@@ -297,7 +308,7 @@ async function* readSpan(
 ): AsyncGenerator<readonly Entry[], Unread | undefined> {
   const ask = (position: bigint) => {
     const asked = loglet.read({ from: position, to, determined: true });
-    // Thrown where it is awaited; until then it must not count as unhandled.
+    // The error is thrown where the read is awaited. Until then it must not count as an unhandled rejection.
     asked.catch(() => {});
     return asked;
   };
@@ -313,20 +324,23 @@ async function* readSpan(
   return undefined;
 }
 
-/** What a backup of a log's entries came to. */
+/** The result of backing up a log's entries. */
 export const logDataBackupSchema = z.object({
   logId: z.string(),
-  /** `partly`: no server gives what is `missing`. `refused`: nothing of this log was written, and `problem` says why. */
+  /**
+   * `partly` means that no server returns the entries in `missing`. `refused` means that nothing of this log was
+   * written, and `problem` gives the reason.
+   */
   outcome: z.enum(['done', 'partly', 'refused']),
-  /** Held without a hole from here, up to `upTo`. */
+  /** The backup has no gaps from this position to `upTo`. */
   from: positionSchema,
   upTo: positionSchema.nullable(),
-  /** Up to where entries were known to be determined: the end of what a backup may hold. */
+  /** The position up to which entries were known to be determined. A backup may not go beyond it. */
   determined: positionSchema.nullable(),
   segments: z.number(),
-  /** Segments of which a manifest says that they are whole. */
+  /** The number of segments that a manifest declares complete. */
   whole: z.number(),
-  /** By this run. */
+  /** The number of objects that this run uploaded. */
   sentObjects: z.number(),
   sentBytes: z.number(),
   missing: z.array(z.object({ from: positionSchema, to: positionSchema })),

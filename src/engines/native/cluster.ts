@@ -23,16 +23,19 @@ export interface Cluster {
   readonly snapshots?: Snapshots;
   /** The entries of logs, in the same repository. */
   readonly archive?: LogArchive;
-  /** What this machine read last from the registers; absent where nothing is kept. Of this cluster alone. */
+  /** The chains of this cluster that this machine last read from the registers. Absent if there is no cache. */
   readonly chainCache?: ChainCache;
-  /** What successors are made like, where the operator does not say otherwise. */
+  /** The policy for new loglets, unless the operator overrides it. */
   readonly policy: LogletPolicy;
   readonly clock: Clock;
   readonly random: Random;
   readonly reporter: Reporter;
 }
 
-/** A log's client inside an operation. What it reads from another MetaStore than the cluster's is not kept. */
+/**
+ * The context for a log's client inside an operation. Chains are cached only if they come from the cluster's own
+ * MetaStore.
+ */
 export function logContext(
   cluster: Cluster,
   logId: LogId,
@@ -56,7 +59,7 @@ export function logContext(
   };
 }
 
-/** A MetaStore that is asked for a thousand registers at once answers some too late, and would look broken. */
+/** If a MetaStore is asked for a thousand registers at once, some requests time out and it looks broken. */
 const REGISTERS_AT_A_TIME = 32;
 
 /** The chains of all registers, or of one log alone. */
@@ -69,7 +72,10 @@ export async function readRegisters(
   return chains.filter((chain) => chain !== undefined);
 }
 
-/** Of a log that is made now. Every register tells which stores were out of service by then: `retire` writes it into all. */
+/**
+ * The request for creating a log. It takes the retired stores from any one register, because `retire` writes them to
+ * all.
+ */
 export async function newLogIn({ clusterId, metaStore }: Cluster): Promise<CreateLogRequest> {
   try {
     const [any] = await metaStore.list();
@@ -82,8 +88,8 @@ export async function newLogIn({ clusterId, metaStore }: Cluster): Promise<Creat
 }
 
 /**
- * The register's chain, or an error that tells an unknown log from a lost register: servers that hold loglets of a log
- * prove that it had one.
+ * Returns the register's chain. If the register is empty, the error distinguishes an unknown log from a lost register:
+ * a server that holds loglets of the log proves that it had one.
  */
 export async function requireRegister(cluster: Cluster, logId: LogId): Promise<Chain> {
   const chain = await readRegister(cluster, logId);

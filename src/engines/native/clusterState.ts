@@ -15,8 +15,8 @@ import { withSightings } from './liveness.ts';
 import { observe } from './observe.ts';
 
 /**
- * One look at everything, which fails for nothing: a MetaStore that denies, or holds bytes that fail their check, is
- * part of what is wrong with the cluster.
+ * Observes the whole cluster. A MetaStore that denies access or holds corrupt data does not make this fail; it is
+ * reported as a problem of the cluster.
  */
 export async function observeCluster(cluster: Cluster): Promise<ClusterObservation> {
   const reading = new TolerantReading(cluster.metaStore);
@@ -76,7 +76,7 @@ async function checkHealth(metaStore: MetaStore): Promise<MetaStoreStatus> {
   }
 }
 
-/** The registers as far as they can be read: one that cannot must not hide the others. */
+/** Wraps a MetaStore so that one unreadable register does not hide the others. */
 class TolerantReading {
   readonly metaStore: MetaStore;
   readonly unreadable = new Map<LogId, string>();
@@ -104,7 +104,7 @@ class TolerantReading {
       return await this.#inner.get(logId);
     } catch (error) {
       if (!isPortError(error)) throw error;
-      // Silence does not say that the register is broken.
+      // An unreachable MetaStore does not show that the register is damaged.
       if (error.failure === 'unavailable') {
         this.problem = error.message;
         throw error;
@@ -127,13 +127,16 @@ class TolerantReading {
   }
 }
 
-/** What sequencers say of their loglets. One can end while its process goes on: only itself can tell. */
+/**
+ * What the sequencers report about their loglets. A sequencer can stop while its process keeps running, and only the
+ * sequencer itself can report that.
+ */
 export interface Sequencers {
   readonly refused: ReadonlySet<LogletId>;
   readonly acknowledged: ReadonlyMap<LogletId, Position>;
 }
 
-/** Asked only where they will answer: a dead server has cost its time-out already. */
+/** Queries only the sequencers that are expected to answer, because each dead server has already cost one timeout. */
 export async function askSequencers({ logServers }: Cluster, { logs }: ClusterState): Promise<Sequencers> {
   const refused = new Set<LogletId>();
   const acknowledged = new Map<LogletId, Position>();
@@ -154,7 +157,10 @@ export interface Judged {
   readonly findings: readonly Finding[];
 }
 
-/** One look, and what sequencers say: one whose loglet was sealed elsewhere takes nothing, and no copy tells. */
+/**
+ * Observes the cluster, queries the sequencers and runs the checks. A sequencer whose loglet was sealed elsewhere
+ * accepts no appends, and the copies do not show that.
+ */
 export async function judge(cluster: Cluster): Promise<Judged> {
   const seen = deriveState(await observeCluster(cluster));
   const sequencers = await askSequencers(cluster, seen);

@@ -7,13 +7,13 @@ import { joined } from '../../core/reconstruct/segments.ts';
 import { askAll, describeReplies } from '../../log/client/askAll.ts';
 import type { LogServer } from '../../log/LogServer.ts';
 
-/** Positions of all copies held against each other at a time: a digest of each is in memory. */
+/** The number of positions that are compared at a time. One digest for each position of each copy is held in memory. */
 const WINDOW = 1_024n;
 const LISTED = 1_000;
 
 export interface CopySpan {
   readonly serverId: ServerId;
-  /** What the store says that it holds. */
+  /** The range that the store reports holding. */
   readonly from: Position;
   readonly to: Position;
 }
@@ -25,9 +25,9 @@ export interface Compared {
   readonly bytes: number;
   readonly damaged: ReadonlyMap<ServerId, readonly Span[]>;
   readonly stopped: ReadonlyMap<ServerId, string>;
-  /** Positions at which two sound copies hold different bytes. */
+  /** Positions at which two intact copies hold different bytes. */
   readonly different: readonly Span[];
-  /** Positions that some copy should hold, and none gives. */
+  /** Positions that some copy should hold, but that no copy returns. */
   readonly nowhere: readonly Span[];
 }
 
@@ -41,8 +41,9 @@ interface Tally {
 }
 
 /**
- * Every copy of one loglet against every other: by digests, and position by position where these differ. All copies of a
- * window are read at once; memory is bounded by the window and one chunk for each copy, whatever the size of the loglet.
+ * Compares all copies of one loglet, first by digests and then position by position where the digests differ. All
+ * copies of a window are read concurrently. Memory use is bounded by the window plus one chunk for each copy, whatever
+ * the size of the loglet.
  */
 export async function compareCopies(
   servers: ReadonlyMap<ServerId, LogServer>,
@@ -72,12 +73,12 @@ interface Window extends Span {
   readonly copies: readonly CopySpan[];
 }
 
-/** How many parts a range is cut into, in which copies are not all equal: one difference costs a few questions. */
+/** A range in which the copies differ is split into this many parts, so that a few requests locate one difference. */
 const PARTS = 8n;
 
 /**
- * Copies tell their entries by digests; only where these differ, down to a window, are entries sent. What is equal
- * everywhere costs a few hundred bytes, whatever its size.
+ * Compares digests of ranges, and narrows a differing range down to one window before it transfers entries. A range
+ * that is equal on all copies costs a few hundred bytes, whatever its size.
  */
 async function compareSpan(
   servers: ReadonlyMap<ServerId, LogServer>,
@@ -100,7 +101,10 @@ async function compareSpan(
   }
 }
 
-/** Up to where all copies hold the same, sound entries, when they do. */
+/**
+ * Returns the position up to which all copies hold the same intact entries, or `undefined` if the digests do not show
+ * that.
+ */
 async function sameTo(
   servers: ReadonlyMap<ServerId, LogServer>,
   { logletId, copies, from, to }: Window,
@@ -147,7 +151,7 @@ async function compareWindow(
   }
 }
 
-/** What two runs of positions have in common. */
+/** The intersection of two spans. */
 export function common(a: Span, b: Span): Span {
   return { from: largest(a.from, b.from), to: smallest(a.to, b.to) };
 }
@@ -162,28 +166,34 @@ function note(tally: Tally, serverId: ServerId, read: WindowRead): void {
   tally.damaged.set(serverId, known);
 }
 
-/** Ascending. A ruined disk must not fill our memory with its list. */
+/**
+ * Adds a position, which must be above the earlier ones. The list is capped, so that a badly damaged disk cannot
+ * exhaust memory.
+ */
 function push(list: Span[], position: Position): void {
   const last = list.at(-1);
   if (last?.to === position) list[list.length - 1] = { from: last.from, to: position + 1n };
   else if (list.length < LISTED) list.push(spanAt(position));
 }
 
-/** Bytes asked at a time: what one copy holds in memory. */
+/** The size of one read, and so the memory that one copy uses. */
 const CHUNK_BYTES = 1024 * 1024;
 
-/** What one copy says of a run of positions. Payloads are not kept: their digests are. */
+/** The result of reading a range from one copy. It keeps the digests of the payloads, not the payloads. */
 interface WindowRead {
-  /** SHA-256 of the payload at `from + index`; absent where the copy gave none. */
+  /** The SHA-256 of the payload at `from + index`, or `undefined` if the copy did not return it. */
   readonly digests: readonly (string | undefined)[];
   readonly damaged: readonly Position[];
   readonly entries: number;
   readonly bytes: number;
-  /** Why it stopped before the end; such a copy is not asked again. */
+  /** Why the read stopped early. Such a copy is not queried again. */
   readonly stopped?: string;
 }
 
-/** Reads [from, to) of one copy, in bounded memory, over damaged entries. The caller knows that they are determined. */
+/**
+ * Reads [from, to) of one copy in bounded memory, and skips damaged entries. The caller must know that the entries are
+ * determined.
+ */
 async function readWindow(
   servers: ReadonlyMap<ServerId, LogServer>,
   copy: { readonly serverId: ServerId; readonly logletId: LogletId },

@@ -30,7 +30,7 @@ export interface Context {
   readonly reporter: Reporter;
   readonly prompter: Prompter;
   readonly version: string;
-  /** The command makes things: a repository that nobody has used yet is given an identity. */
+  /** True if the command creates things. An unused repository is then given an identity. */
   readonly create: boolean;
 }
 
@@ -54,7 +54,7 @@ export async function connect(
   if (isNew) await found.close();
   const repository = isNew ? await openConfiguredRepository(config, true, reporter) : found;
   const snapshots = repository && new Snapshots({ repository, clusterId, clock, random, writtenBy });
-  // Where this fails, the policy below says why.
+  // If this fails, `snapshotPolicy` below reports the reason.
   if (isNew) await snapshots?.ensureRepositoryIdentity().catch(() => {});
   const cache = new FileChainCache(config.chainCacheDir ?? join(config.stateDir, 'chain-cache'));
   let { bound, why } = await snapshotPolicy(config, snapshots);
@@ -74,7 +74,8 @@ export async function connect(
       nextRules: [
         { durability: config.durability, minNodesetSize: config.minNodesetSize, minZones: config.minZones },
       ],
-      // Read where a loglet is made. Whoever only looks at the cluster is told by `assess` and `doctor`.
+      // This is read when a loglet is created, so only then is the warning shown. Otherwise `assess` and `doctor`
+      // report the problem.
       get snapshots() {
         if (why !== undefined && !isSaid) {
           isSaid = true;
@@ -146,7 +147,7 @@ async function metaStoreDriver(
   }
 }
 
-/** Another MetaStore than the configured one, with the same credentials. */
+/** Opens a MetaStore other than the configured one, with the same credentials. */
 export async function openMetaStoreAt(address: string, config: Config, cwd: string): Promise<MetaStore> {
   const metaStore = metaStoreAt(address, config, (path) => resolve(cwd, path));
   if (metaStore === undefined)
@@ -160,7 +161,10 @@ export async function openMetaStoreAt(address: string, config: Config, cwd: stri
   );
 }
 
-/** `create`: a repository that is not there is made; without it a forgotten mount is an error, not a new one. */
+/**
+ * With `create`, a missing repository is created. Without it, a forgotten mount is an error and does not become a new
+ * repository.
+ */
 export async function openConfiguredRepository(
   { repository, timeouts }: Pick<Config, 'repository'> & Pick<RestateConfig, 'timeouts'>,
   create: boolean,
@@ -198,8 +202,8 @@ async function openUnsigned(repository: RepositoryToOpen, create: boolean): Prom
 }
 
 /**
- * Nothing is there yet, and no log misses what was there: an empty repository in the place of a lost one would look like a
- * cluster without a history. What cannot be read is something.
+ * Whether a new repository may be created here: none exists yet, and no log requires one. An empty repository in place
+ * of a lost one would look like a cluster without a history. A repository that cannot be read counts as existing.
  */
 async function mayBeMade(
   repository: Repository,
@@ -214,8 +218,8 @@ async function mayBeMade(
 }
 
 /**
- * What binds loglets made from here, and why the configured repository does not. It is named by its identity: an address can be
- * given to another.
+ * Returns the snapshot policy for new loglets and, if they cannot be bound to the configured repository, the reason.
+ * The policy names the repository by its identity, because an address can be reused for another repository.
  */
 async function snapshotPolicy({ repository }: Config, snapshots: Snapshots | undefined) {
   const bound: SnapshotPolicy = { mode: 'off' };
@@ -225,15 +229,15 @@ async function snapshotPolicy({ repository }: Config, snapshots: Snapshots | und
     if (repositoryId !== undefined) return { bound: { mode: repository.mode, repositoryId } };
     return { bound, why: `${repository.url} was never used: run \`vlog-dr backup\` once.` };
   } catch (error) {
-    // A recovery must be possible whatever is wrong with it; what its predecessor requires still binds a loglet.
+    // A broken repository must not block a recovery. A loglet is still bound by its predecessor's requirement.
     const why = `The repository ${repository.url} cannot be used, and new loglets are not bound to it: ${reasonOf(error)}`;
     return { bound, why };
   }
 }
 
 /**
- * A configured repository that could not even be opened: a disk that is not mounted. A recovery must be possible
- * without it, so only what asks it for something fails, and never finds it empty.
+ * Stands in for a configured repository that could not be opened, for example on an unmounted disk. A recovery must be
+ * possible without it, so only requests to it fail. It never appears to be empty.
  */
 function absentRepository(url: string, error: PortError): Repository {
   const fail = () => Promise.reject(error);

@@ -12,14 +12,16 @@ import { snapshotChain } from './finish.ts';
 import { observe } from './observe.ts';
 
 /**
- * The register's chain, for whoever will change something by it. It is held against everything at hand: what servers,
- * the repository and this machine know of the log. Built on an older one, a segment hides acknowledged entries.
+ * Returns the register's chain for a caller that will base a change on it. The chain is first checked against what the
+ * servers, the repository and this machine know of the log, because a segment built on an outdated chain hides
+ * acknowledged entries.
  */
 export async function currentRegister(cluster: Cluster, logId: LogId): Promise<Chain> {
   const chain = await requireRegister(cluster, logId);
   const seen = await observe(cluster, { only: logId });
   if (findProblem(chain, seen) === undefined) return chain;
-  // Somebody may have gone on between the two questions. Read after the evidence, an older register went backwards.
+  // Another client may have changed the chain between the two reads. If the register is still older when it is read
+  // after the evidence, it has gone backwards.
   const again = await requireRegister(cluster, logId);
   const problem = findProblem(again, seen);
   if (problem !== undefined) throw problem;
@@ -27,8 +29,8 @@ export async function currentRegister(cluster: Cluster, logId: LogId): Promise<C
 }
 
 /**
- * The same of many logs, by one look: all that have a register, or those named. Two sides of a fork are left to the caller,
- * who may go on with the other logs.
+ * Runs the same check for many logs with one observation: the given logs, or all that have a register. Forks are left
+ * to the caller, which may continue with the other logs.
  */
 export async function assertCurrent(
   cluster: Cluster,
@@ -44,7 +46,7 @@ export async function assertCurrent(
 
 function findProblem(chain: Chain, seen: Observation): DrError | undefined {
   const { logId } = chain;
-  // Of this log alone: to put all chains in order again for each log takes minutes for a thousand.
+  // Use only this log's chains. Sorting all chains again for each log would take minutes for a thousand logs.
   const others = chainsOf(seen, logId).filter(({ source }) => source !== 'register');
   const observation: Observation = {
     ...seen,
@@ -62,12 +64,13 @@ function findProblem(chain: Chain, seen: Observation): DrError | undefined {
   return new DrError(code, { message: `${found.message} Nothing was changed.`, context });
 }
 
-/** Lost races against others that change the chain: each one means that somebody made progress. */
+/** The limit on lost compare-and-set races. Each lost race means that another client made progress. */
 const MAX_ROUNDS = 16;
 
 /**
- * Replaces a log's chain by what `next` makes of it, by compare-and-set, and backs the new version up. `undefined` from
- * `next`: it is so already. `truth` says what is true when nothing could be written.
+ * Replaces a log's chain with the result of `next`, by compare-and-set, and backs up the new version. `next` returns
+ * `undefined` if no change is needed. `effect` describes, for error messages, the state that remains if nothing could
+ * be written.
  */
 export async function changeChain(
   cluster: Cluster,
@@ -78,7 +81,7 @@ export async function changeChain(
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
     const chain = await requireRegister(cluster, logId);
     const changed = next(chain);
-    // Again: a run that was killed may not have come to it.
+    // Take the snapshot even if nothing changes, because a killed run may not have reached that step.
     if (changed === undefined) {
       await snapshotChain(cluster, chain);
       return chain;

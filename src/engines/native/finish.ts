@@ -8,8 +8,8 @@ import type { MetaStore } from '../../log/MetaStore.ts';
 import { type Cluster, logContext } from './cluster.ts';
 
 /**
- * Gives the log a last loglet that takes appends. Run again after a crash, or beside a client that was quicker, it
- * completes what is there. Too few live servers is no failure: the log is restored, and readable.
+ * Gives the log a last loglet that accepts appends. If it runs again after a crash, or races with a faster client, it
+ * completes the existing work. Too few live servers is not a failure, because the log is still restored and readable.
  */
 export async function extendLog(
   cluster: Cluster,
@@ -17,7 +17,7 @@ export async function extendLog(
   chain: Chain,
 ): Promise<{ chain: Chain; writable: boolean }> {
   const sealed = lastSegment(chain).logletId;
-  // What is installed on the way is not kept on this machine's disk: `releaseLog` keeps the value that stays.
+  // Intermediate chains are not cached on disk. `releaseLog` caches the final one.
   const { chainCache: _, ...uncached } = cluster;
   const ctx = logContext(uncached, chain.logId, into);
   await ctx.view.learn(chain);
@@ -40,8 +40,8 @@ const PLACE_MISSING: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Reads the register back, and only then lets trim and collection go on: while the chain was in doubt, deleting what
- * it does not name would have made a mistake final.
+ * Reads the register back, and only then unfreezes trimming and collection. While the chain was in doubt, deleting
+ * loglets that it does not list would have made a mistake permanent.
  */
 export async function releaseLog(cluster: Cluster, into: MetaStore, expected: Chain): Promise<Chain> {
   const ctx = logContext(cluster, expected.logId, into);
@@ -62,7 +62,7 @@ export async function releaseLog(cluster: Cluster, into: MetaStore, expected: Ch
   });
 }
 
-/** Lost races against clients that extend the log already. */
+/** The limit on lost races against clients that are already extending the log. */
 const RELEASE_ROUNDS = 8;
 
 function assertHolds(expected: Chain, held: Chain | undefined): Chain {
@@ -77,8 +77,10 @@ function assertHolds(expected: Chain, held: Chain | undefined): Chain {
 }
 
 /**
- * Must succeed where an activation waits for it. Otherwise it is tried, and said aloud when it fails: a repository that is
- * lost with the MetaStore left registers half restored. Whoever extends the chain writes it first. `before`: the value it replaced.
+ * Writes a snapshot of the chain. With `isAwaited`, an activation depends on the snapshot, so it must succeed.
+ * Otherwise a failure is only a warning, because a repository that was lost together with the MetaStore would leave the
+ * registers half restored. The next client that extends the chain writes the snapshot first. `before` is the chain that
+ * this one replaced.
  */
 export async function snapshotChain(
   cluster: Cluster,
@@ -99,15 +101,18 @@ export async function snapshotChain(
   }
 }
 
-/** What stands in the repository is another recovery's: no failure of the repository, and never passed over. */
+/**
+ * These codes mean that the repository holds another recovery's documents. That is not a repository failure, and is
+ * never ignored.
+ */
 const OVERTAKEN: ReadonlySet<string> = new Set(['E_FENCED', 'E_CONTRADICTION']);
 
-/** Whether its last loglet was never activated, and may not be before the repository lists it. */
+/** Whether the last loglet was never activated, and may not be activated until the repository lists it. */
 export async function awaitsSnapshot(cluster: Cluster, chain: Chain): Promise<boolean> {
   return lastSegment(chain).snapshotRequired === true && !(await isWritable(cluster, chain));
 }
 
-/** Whether the last loglet takes appends from those who answer. */
+/** Whether the servers that answer show that the last loglet accepts appends. */
 export async function isWritable(cluster: Cluster, chain: Chain): Promise<boolean> {
   const last = lastSegment(chain);
   const { copies } = await openLoglet(last, cluster.logServers).states();

@@ -14,16 +14,16 @@ import { observe } from './observe.ts';
 /** Servers that answer, or data directories of stopped ones. */
 type Readers = ReadonlyMap<ServerId, Pick<LogServer, 'read'>>;
 
-/** What became of writing them out. */
+/** The result of exporting the entries. */
 export interface Written {
   entries: number;
-  /** Positions that nobody who was asked gives: damaged, trimmed, or on silent servers. */
+  /** Positions that no queried server returns, because they are damaged, trimmed or on unreachable servers. */
   readonly missing: { from: Position; to: Position }[];
 }
 
 /**
- * The entries of loglets beside the chain, as lines of JSON: one for each entry, in order, every checksum verified. Only
- * reads. `written` is filled while the lines are taken.
+ * Yields the entries of loglets outside the chain as JSON lines, one for each entry, in order and with every checksum
+ * verified. It changes nothing in the cluster. `written` is updated as the lines are consumed.
  */
 export async function* heldLines(
   readers: Readers,
@@ -67,7 +67,7 @@ async function* readEntries(
   }
 }
 
-/** Where the next copy begins, of those that were trimmed beyond here; `to` where there is none. */
+/** The lowest position at which a copy that was trimmed beyond `next` begins, or `to` if there is no such copy. */
 function firstHeldAbove(replies: readonly Reply<unknown>[], next: Position, to: Position): Position {
   return replies.reduce((least, reply) => {
     if (reply.kind !== 'no' || reply.refusal.code !== 'trimmed') return least;
@@ -79,11 +79,14 @@ function firstHeldAbove(replies: readonly Reply<unknown>[], next: Position, to: 
 interface HeldRequest {
   readonly logId: LogId;
   readonly logletId: LogletId;
-  /** Asked instead of the servers, where there are any: a disk that was replaced is not what its server shows now. */
+  /**
+   * If any are given, they are read instead of the live servers, because a server whose disk was replaced no longer has
+   * that data.
+   */
   readonly stopped: readonly StoppedServer[];
 }
 
-/** What is held of one loglet, in the chain or not, and who gives it. */
+/** Finds the stored entries of one loglet, whether or not it is in the chain, and the readers that can return them. */
 export async function findHeld(
   cluster: Cluster,
   { logId, logletId, stopped }: HeldRequest,

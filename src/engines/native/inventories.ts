@@ -19,8 +19,8 @@ import { errorCodes, tlsFailure } from '../../system/network.ts';
 import type { Cluster } from './cluster.ts';
 
 /**
- * Everything a server says of itself, as one value. Digests are computed again: a copy whose descriptor does not
- * match its digest exists, and is not used. Silence is a value too; only our own bugs are thrown.
+ * Collects a server's inventory into one value. Digests are recomputed: a copy whose descriptor does not match its
+ * digest is listed as damaged and is not used. An unreachable server is also returned as a value; only bugs throw.
  */
 export async function readInventory(
   clusterId: ClusterId,
@@ -36,7 +36,7 @@ export async function readInventory(
   }
 }
 
-/** Tells a server that refuses us from one that does not answer. */
+/** Distinguishes a server that denies access from one that is unreachable. */
 export function classifyAccessFailure(error: unknown): AccessFailure | undefined {
   if (!isPortError(error, 'denied')) return undefined;
   return tlsFailure(errorCodes(error)) === undefined ? 'credentials' : 'tls';
@@ -81,7 +81,7 @@ async function collect(
         break;
     }
   }
-  // What a cut inventory leaves out would look like something that does not exist.
+  // Items that are missing from a truncated inventory would look as if they did not exist.
   if (status === undefined || !isWhole) return { kind: 'silent', detail: 'its inventory was cut short' };
   if (status.clusterId !== clusterId) return { kind: 'other cluster', status };
   if (status.generation === undefined) return { kind: 'unadmitted', status };
@@ -97,19 +97,19 @@ function isSound(state: LogletState, clusterId: ClusterId): boolean {
 export interface RepositoryView {
   readonly chains: readonly ChainEvidence[];
   readonly rejected: readonly RejectedEvidence[];
-  /** Absent when there is none, or it does not answer. */
+  /** Absent if there is no repository, or if it is unreachable. */
   readonly evidence?: RepositoryEvidence;
-  /** Numbers of generations that recoveries took in it, ascending. */
+  /** The generation numbers that recoveries have claimed in the repository, ascending. */
   readonly numbersTaken: readonly number[];
 }
 
-/** A bucket answers each question late, and many at once. */
+/** S3 has high latency but handles concurrent requests well. */
 const LOGS_AT_A_TIME = 16;
 
 /**
- * The newest snapshot of every log, and whether this repository can carry a fence. Writes nothing but its probe; of one
- * log alone not even that. It may fail in any way, and its documents may be anybody's: what was read before is used, the
- * cause is told, and nothing else stops for it.
+ * Reads the newest snapshot of every log, and checks whether the repository can hold a fence. It writes only a probe,
+ * and nothing at all if `only` is set. The repository may fail in any way, and its documents are untrusted. After a
+ * failure, the snapshots already read are used, the cause is reported, and the caller continues.
  */
 export async function readRepository({ snapshots }: Cluster, only?: LogId): Promise<RepositoryView> {
   if (snapshots === undefined) return { chains: [], rejected: [], numbersTaken: [] };
@@ -122,7 +122,8 @@ export async function readRepository({ snapshots }: Cluster, only?: LogId): Prom
   try {
     if (only !== undefined) return { ...(await newestSound(snapshots, only)), numbersTaken };
     const { readOnly, ...guarantees } = await probed(snapshots);
-    // Before all that may be damaged, and also where no repository was made yet: a recovery may have begun there.
+    // Read the claims before anything that may be damaged, and even if the repository has no identity yet, because a
+    // recovery may have started there.
     numbersTaken = await snapshots.claimedNumbers();
     const pool = new TaskPool(LOGS_AT_A_TIME);
     let count = 0;
@@ -161,13 +162,19 @@ export async function readRepository({ snapshots }: Cluster, only?: LogId): Prom
   }
 }
 
-/** Of a repository that is not to be used as evidence: a number that was taken there cannot be taken again. */
+/**
+ * Reads only the claimed generation numbers, for a repository that is not used as evidence. A claimed number must not
+ * be reused.
+ */
 export async function readNumbersTaken({ snapshots }: Cluster): Promise<RepositoryView> {
   const numbersTaken = await snapshots?.claimedNumbers().catch(() => []);
   return { chains: [], rejected: [], numbersTaken: numbersTaken ?? [] };
 }
 
-/** Who may only add objects changes nothing by it, and is noticed. */
+/**
+ * Reports the objects that a signed repository ignored. Someone who can only add objects therefore changes nothing, and
+ * is noticed.
+ */
 function passedOver({ repository }: Snapshots): RejectedEvidence[] {
   return (repository.signed?.passedOver ?? []).map((one) => ({ source: 'object', ...one }));
 }
@@ -182,7 +189,7 @@ function fenceable(
   return { canFence, ...(problems.length > 0 && { whyNot: problems.join(' ') }) };
 }
 
-/** A broken newest one is reported, and the newest sound one below it is still evidence. */
+/** Returns the newest intact snapshot as evidence. If the newest snapshot is damaged, that is reported too. */
 async function newestSound(snapshots: Snapshots, logId: LogId) {
   const rejected: RejectedEvidence[] = [];
   for await (const item of snapshots.newestFirst(logId)) {
@@ -197,7 +204,7 @@ function toEvidence({ version, chain, takenAt }: SnapshotDocument): ChainEvidenc
   return { source: 'snapshot', name: `snapshot ${version} of log ${chain.logId}`, chain, takenAt };
 }
 
-/** What a full or read-only repository holds is evidence all the same. Nothing may rest on a fence in it. */
+/** The contents of a full or read-only repository are still evidence, but nothing may rely on a fence in it. */
 async function probed({
   repository,
 }: Snapshots): Promise<RepositoryGuarantees & { readonly readOnly?: string }> {

@@ -68,7 +68,7 @@ export async function openRegisterStoreAdmin(
   return new EtcdAdmin(options, engine, 'etcd');
 }
 
-/** How members, and copies of them, are spoken to: with the configured user and certificates. */
+/** The options for connecting to members and their copies, with the configured user and certificates. */
 async function optionsOf(
   { stateDir }: Pick<Config, 'stateDir'>,
   store: {

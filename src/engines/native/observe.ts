@@ -21,27 +21,27 @@ type Registers = Pick<MetaStore, 'list' | 'get'>;
 
 /** Evidence beyond the live servers, as the operator names it. */
 export interface ExtraEvidence {
-  /** Nothing but this log is asked about, and the repository is not tried out. */
+  /** If set, only this log is queried, and the repository is not probed. */
   readonly only?: LogId;
   /** Data directories of stopped servers, opened read-only. */
   readonly dataDirs?: readonly {
     readonly name: string;
     readonly inventory: () => AsyncIterable<InventoryItem>;
   }[];
-  /** Chains that clients had cached, already decoded; and files that could not be. */
+  /** Decoded chains from clients' caches. `rejected` lists the files that could not be decoded. */
   readonly caches?: readonly ChainEvidence[];
   readonly rejected?: readonly RejectedEvidence[];
   /** Surviving members or copies of the lost MetaStore. */
   readonly metaStores?: readonly { readonly name: string; readonly metaStore: MetaStore }[];
-  /** False: the repository is not asked, as if it were gone too. */
+  /** If false, the repository is not used as evidence, as if it were lost too. */
   readonly useRepository?: boolean;
-  /** Every server reads its entries for so long, against their checksums; without it none does. */
+  /** How long each server spends verifying its entries against their checksums. If absent, nothing is verified. */
   readonly checkMs?: number;
 }
 
 /**
- * One look at everything, in parallel: a dead server costs its time-out once, beside the others. Read-only.
- * `into` is the MetaStore whose registers the plan will be made against.
+ * Queries all sources of evidence in parallel, so that the timeouts of dead servers overlap. It is read-only. `into` is
+ * the MetaStore against whose registers the plan will be made.
  */
 export async function observe(
   cluster: Cluster,
@@ -51,7 +51,8 @@ export async function observe(
   const useRepository = extra.useRepository ?? true;
   const { only, checkMs } = extra;
   const query = omitUndefined({ checkMs, logId: only });
-  // Before the registers: a register that is older than this went backwards, whatever happens meanwhile.
+  // Read the cache before the registers. A register that is older than the cache has then gone backwards, whatever
+  // happened in between.
   const cache = await readCache(cluster, only);
   const [answers, offline, repository, registers, survivors] = await Promise.all([
     Promise.all(
@@ -106,14 +107,17 @@ function answerFrom(serverId: ServerId, answer: ServerAnswer): ServerAnswer {
   return { kind: 'silent', detail: `its configured address belongs to ${answer.status.serverId}` };
 }
 
-/** One server of another cluster is a finding. Where all that answer are of another cluster, the configuration is wrong. */
+/**
+ * One server of another cluster is only a finding. If every server that answers belongs to another cluster, the
+ * configuration is wrong.
+ */
 function assertSameCluster(cluster: Cluster, answers: readonly ServerAnswer[]): void {
   const heard = answers.filter(({ kind }) => kind !== 'silent');
   if (heard.some(({ kind }) => kind !== 'other cluster')) return;
   for (const answer of heard) if (answer.kind === 'other cluster') assertOurs(cluster, answer.status);
 }
 
-/** Configured servers, and all that any descriptor names: the universe that every proof rests on. */
+/** The set of servers that every proof assumes: the configured ones, and all that any descriptor names. */
 function universe(
   cluster: Cluster,
   answers: ReadonlyMap<ServerId, ServerAnswer>,
@@ -124,7 +128,7 @@ function universe(
   for (const answer of offline) {
     if (answer.kind !== 'answered') continue;
     const id = answer.status.serverId;
-    // A server that answers itself knows more than a copy of its directory.
+    // A live server's answer takes precedence over a copy of its directory.
     if ((all.get(id)?.kind ?? 'silent') === 'silent') all.set(id, answer);
   }
   // Copies of one loglet share their descriptor.
@@ -157,7 +161,7 @@ interface ReadChains {
   readonly rejected: readonly RejectedEvidence[];
 }
 
-/** A MetaStore that does not answer is what a recovery begins with. */
+/** An unreachable MetaStore is not an error, because it is the usual starting point of a recovery. */
 async function readIfThere(
   metaStore: Registers,
   only?: LogId,
@@ -167,7 +171,7 @@ async function readIfThere(
   return found ? { ...found, readable: true } : { chains: [], rejected: [], readable: false };
 }
 
-/** A survivor is evidence, not authority: what it holds was read from the register once. */
+/** A survivor is evidence but is not authoritative. It holds values that the register had at some time. */
 async function readSurvivor({
   name,
   metaStore,
@@ -180,7 +184,7 @@ async function readSurvivor({
   return isPortError(found) ? { chains: [], rejected: [{ source, name, problem: found.message }] } : found;
 }
 
-/** A register whose value is damaged is told of, and hides none of the others. */
+/** A damaged register is reported, and does not hide the others. */
 async function readSound(
   from: Pick<ChainEvidence, 'source' | 'name'>,
   metaStore: Registers,
@@ -213,10 +217,13 @@ function newerRegister(logId: LogId): DrError {
   });
 }
 
-/** Whose word a cached chain is. */
+/** The name under which a cached chain is reported as evidence. */
 export const THIS_MACHINE = 'a client of this machine';
 
-/** What this machine read last from the registers. A damaged cache is no evidence, and no obstacle. */
+/**
+ * The chains that this machine last read from the registers. A damaged cache is rejected as evidence, but is not an
+ * error.
+ */
 async function readCache(
   { chainCache }: Pick<Cluster, 'chainCache'>,
   only?: LogId,
@@ -237,7 +244,7 @@ async function readCache(
   return { chains, rejected };
 }
 
-/** The same of one log; nothing where it cannot be told. */
+/** The cached chain of one log, or `undefined` if there is none or it is unreadable. */
 export async function cachedChain(
   cluster: Pick<Cluster, 'chainCache'>,
   logId: LogId,

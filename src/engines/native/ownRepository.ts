@@ -7,15 +7,15 @@ import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';
 import { type Cluster, readRegisters } from './cluster.ts';
 import { readInventory } from './inventories.ts';
 
-/** A log that activates nothing before this repository has listed it. */
+/** A log that activates a loglet only after this repository has listed it. */
 interface Requirement {
   readonly logId: LogId;
   readonly repositoryId: string;
 }
 
 /**
- * The identity of the repository to back up to; one that has none is given one. Never in place of the repository that a log
- * requires: an empty one at its address would look like a log without a history.
+ * Returns the identity of the backup repository, and assigns one if it has none. It throws if a log requires a
+ * different repository, because an empty one at that address would look like a log without a history.
  */
 export async function ownRepository(snapshots: Snapshots, required: readonly Requirement[]): Promise<string> {
   const found = await snapshots.repositoryId();
@@ -25,8 +25,8 @@ export async function ownRepository(snapshots: Snapshots, required: readonly Req
 }
 
 /**
- * What the registers require; where no register can be read, what the newest loglet of each log does. For whoever is about
- * to make a repository, before anything else of the cluster was looked at.
+ * Returns the repositories that the registers require. If no register can be read, it uses the newest loglet of each
+ * log. It is for callers that are about to create a repository and have not yet observed the cluster.
  */
 export async function readRequirements(
   cluster: Pick<Cluster, 'metaStore' | 'logServers' | 'clusterId'>,
@@ -40,7 +40,7 @@ export async function readRequirements(
   return newest.flatMap(toRequirement);
 }
 
-/** Of a register, or of a loglet that binds its successor. */
+/** The requirement, if any, of a register or of a loglet that binds its successor. */
 export function toRequirement({
   logId,
   snapshots,

@@ -24,7 +24,7 @@ const historyProblemSchema = z.object({
   message: z.string(),
 });
 
-/** What `backups verify --data` read of the entries of a log. */
+/** How much `backups verify --data` read of a log's entries. */
 export const dataVerdictSchema = z.object({
   manifests: z.number(),
   objects: z.number(),
@@ -38,10 +38,10 @@ export const backupsVerifyResultSchema = z.object({
     z.object({
       logId: z.string(),
       snapshots: z.number(),
-      /** Versions that nobody had any more when they were to be written. */
+      /** The number of versions that were no longer available when their snapshots were due. */
       gaps: z.number(),
       newest: z.string().nullable(),
-      /** How the newest snapshot stands to the register; `unknown` when the MetaStore does not answer. */
+      /** How the newest snapshot compares with the register. It is `unknown` if the MetaStore is unreachable. */
       register: z.enum(['same', 'behind', 'lost', 'backwards', 'differs', 'unknown']),
       problems: z.array(historyProblemSchema),
       /** With `--data`. */
@@ -56,7 +56,10 @@ export type HistoryProblem = z.output<typeof historyProblemSchema>;
 
 export type LogVerdict = BackupsVerifyResult['logs'][number];
 
-/** Reads every document of the repository, and holds them against each other and against the registers. Writes nothing. */
+/**
+ * Reads every document in the repository, and checks the documents against each other and against the registers. Writes
+ * nothing.
+ */
 export async function verifyBackups(
   deps: BackupDeps,
   options: { readonly logs?: readonly LogId[]; readonly archive?: LogArchive } = {},
@@ -67,7 +70,7 @@ export async function verifyBackups(
   for await (const logId of options.logs ?? deps.snapshots.listLogs())
     logs.push(await verifyLog(deps, logId, data));
   return {
-    // Where nothing is, nothing is wrong, and nothing can be restored either.
+    // An empty repository has no problems, but it is not ok, because nothing can be restored from it.
     ok: logs.length > 0 && logs.every(({ problems, newest }) => problems.length === 0 && newest !== null),
     repository: deps.snapshots.repository.url,
     logs,
@@ -116,8 +119,8 @@ async function readRegister(
 }
 
 /**
- * Of two histories the backup's may be the wrong one. A MetaStore that is lost or was set back says nothing against the backups: now
- * they are needed.
+ * If the two histories differ, the backup's may be the wrong one. A MetaStore that was lost or rolled back is not a
+ * problem of the backups; it is the case that they exist for.
  */
 function registerProblems(standing: LogVerdict['register'], id: string): LogVerdict['problems'] {
   if (standing !== 'differs') return [];
@@ -127,16 +130,17 @@ function registerProblems(standing: LogVerdict['register'], id: string): LogVerd
 type Kind = HistoryProblem['kind'];
 
 /**
- * Checks the documents of one log against each other, oldest first: each snapshot links to the one before, versions
- * of a generation have no hole, nothing stands behind a fence, no later chain rewrites what an earlier one had
- * ended. Documents are seen one at a time; only the last is held. Pruned ones may be missing at the old end only.
+ * Checks the documents of one log against each other, oldest first. Each snapshot must link to the previous one, the
+ * versions of a generation must have no hole, nothing may follow a fence, and no later chain may rewrite a segment that
+ * an earlier one had ended. Pruned documents may be missing only at the old end. Documents are processed one at a time,
+ * and only the last is kept in memory.
  */
 class HistoryCheck {
   readonly problems: HistoryProblem[] = [];
   snapshots = 0;
   gaps = 0;
   newest: SnapshotDocument | undefined;
-  /** Whether the document just before the newest was damaged: then the link to it cannot be checked. */
+  /** True after a damaged document, because the next snapshot's link to its predecessor cannot be checked. */
   #isBlind = false;
   #generation: Generation | undefined;
   #opening: number | undefined;
@@ -202,7 +206,7 @@ class HistoryCheck {
   }
 }
 
-/** Results say it the other way round: where the snapshot is, seen from the register. */
+/** Results use the opposite point of view: they describe the snapshot relative to the register. */
 export const REPORTED = {
   lost: 'lost',
   older: 'backwards',
@@ -212,9 +216,9 @@ export const REPORTED = {
 } as const satisfies Record<RegisterState, BackupsVerifyResult['logs'][number]['register']>;
 
 /**
- * Reads every object and manifest of a log and holds it against its digest; then, that everything is there which a
- * manifest, or the chain in the register, names. Writes nothing. One object in memory at a time. `from`: the first position
- * that anything needs; what lies below it may have been pruned.
+ * Verifies every object and manifest of a log against its digest, then checks that everything named by a manifest or by
+ * the register's chain exists. It writes nothing, and holds one object in memory at a time. `from` is the first
+ * position that is still needed; objects below it may have been pruned.
  */
 export async function verifyData(
   archive: LogArchive,
@@ -257,7 +261,7 @@ export async function verifyData(
   return { data, problems };
 }
 
-/** `undefined`: a sound object. */
+/** Returns the manifest, or `undefined` for an intact object. */
 async function readNamed(
   archive: LogArchive,
   logId: LogId,
