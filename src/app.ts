@@ -30,7 +30,7 @@ import type { App } from './verbs/app.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
-/** Puts together what a command is given. `cleanUp` undoes what was opened, last first. */
+/** Builds the dependencies that a command receives. `cleanUp` closes everything that was opened, in reverse order. */
 export async function createApp(
   values: Values,
   { version, typed }: { readonly version: string; readonly typed: Typed },
@@ -97,7 +97,7 @@ export async function createApp(
       const serverId = 'throw-away';
       const store = { dataDir: await throwAwayDirectory(), serverId, clusterId, format: true };
       const place = { location: 'local/throw-away/1', host: '127.0.0.1', port: 0 };
-      // Nobody audits what is gone when the command ends.
+      // This server is deleted when the command ends, so it needs no audit log.
       const quiet = { ...context, version, log: () => {} };
       const { url, stop } = await serveLogServer({ ...store, ...place }, quiet);
       defer(stop);
@@ -163,7 +163,7 @@ export async function createApp(
   };
   const cleanUp = async () => {
     const undone = [];
-    // One that fails must not keep the others from being undone: it could be what stops a process.
+    // A failed clean-up must not skip the remaining ones, because one of them may have to stop a process.
     for (const undo of cleanUps.splice(0).reverse()) undone.push(...(await Promise.allSettled([undo()])));
     const failed = undone.find((one) => one.status === 'rejected');
     if (failed !== undefined) throw failed.reason;
@@ -182,7 +182,7 @@ function restateOnly(config: AnyConfig): RestateConfig {
 
 const REQUEST_TIMEOUT_MS = 5_000;
 
-/** Before there is a configuration. */
+/** Reads the timeout from the flags alone, for use before a configuration exists. */
 function readRequestTimeout({ requestTimeout }: Values): number {
   return (typeof requestTimeout === 'string' && Number(requestTimeout)) || REQUEST_TIMEOUT_MS;
 }
@@ -220,7 +220,7 @@ async function createContext(
   };
 }
 
-/** Drawn questions where they can be drawn; numbered lines elsewhere. */
+/** Uses interactive prompts if the terminal supports them, and numbered lines otherwise. */
 async function askerFor({ stdin, stderr, env }: ProcessIo): Promise<Asker> {
   const io = { input: stdin, output: stderr, terminal: openTerminal(stderr, env) };
   if (env.TERM === 'dumb' || !io.terminal.isTerminal) return plainAsker(io);

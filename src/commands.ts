@@ -37,7 +37,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   'restore-point': 'create and inspect consistent moments of the whole cluster',
 };
 
-/** What `vlog-dr` alone shows: the commands, grouped by task. */
+/** The commands grouped by task, as `vlog-dr` shows them when it is run without arguments. */
 const WANTED: readonly (readonly [what: string, commands: readonly string[]])[] = [
   ['Diagnose', ['guide', 'assess', 'doctor', 'verify']],
   ['Resume appends', ['reconfigure', 'seal', 'admit', 'retire', 'fence']],

@@ -14,13 +14,13 @@ interface Completions {
   readonly groups: Readonly<Record<string, readonly string[]>>;
   /** Long flags of each command, the global ones included. */
   readonly flags: Readonly<Record<string, readonly string[]>>;
-  /** What the arguments of a command are names of: `vlog-dr completion names KIND` prints them. */
+  /** The kind of name that each command takes as arguments. `vlog-dr completion names KIND` prints the names. */
   readonly kinds: Readonly<Record<string, string>>;
 }
 
 const SHELLS: Readonly<Record<string, (completions: Completions) => string>> = { bash, zsh, fish };
 
-/** `completion bash|zsh|fish`, `completion man`, and `completion names KIND`, which the scripts ask. */
+/** Implements `completion bash|zsh|fish`, `completion man`, and `completion names KIND`, which the scripts call. */
 export const completionCommand: Command<App> = async (app, [what = '', kind = ''], options) => {
   await app.out.bytes(await textOf(app, what, kind, options));
   return EXIT.done;
@@ -133,7 +133,7 @@ function fish({ groups, flags, kinds }: Completions): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** `man vlog-dr`, made of what `--help` is made of. */
+/** Builds the man page from the same command specs as `--help`. */
 function manPage(commands: readonly CommandSpec[], version: string): string {
   const page = [
     `.TH VLOG\\-DR 1 "" "vlog\\-dr ${version}"`,
@@ -174,13 +174,16 @@ function items(pairs: readonly (readonly [what: string, says: string, ...rest: u
   return pairs.map(([what, says]) => `.TP\n\\fB${plain(what)}\\fR\n${plain(says)}`);
 }
 
-/** Dashes stay such that can be copied, and no line is taken for a request. */
+/** Escapes text for roff, so that dashes can be copied and no line is parsed as a roff request. */
 function plain(text: string): string {
   const escaped = text.replaceAll('\\', '\\e').replaceAll('-', '\\-').replaceAll('`', '');
   return escaped.replace(/^([.'])/gm, '\\&$1');
 }
 
-/** What shells complete from the cluster and the machine at hand, by kind. Asks as little as it can. */
+/**
+ * Looks up names for shell completion in the cluster or on this machine, by kind. Each lookup sends as few requests as
+ * possible.
+ */
 const KNOWN: Readonly<Record<string, (app: App, options: Options) => Promise<readonly string[]>>> = {
   logs,
   backups,
@@ -192,13 +195,16 @@ const KNOWN: Readonly<Record<string, (app: App, options: Options) => Promise<rea
   scenarios: async () => SCENARIOS.map(({ name }) => name),
 };
 
-/** None where the kind is not known, or nothing answers: a shell must not print errors into a line that is typed. */
+/**
+ * Returns no names if the kind is unknown or the lookup fails, because completion must not print errors into the line
+ * being typed.
+ */
 async function knownNames(app: App, kind: string, options: Options): Promise<readonly string[]> {
   if (!Object.hasOwn(KNOWN, kind)) return [];
   return (await KNOWN[kind]?.(app, options).catch(() => [])) ?? [];
 }
 
-/** What the arguments of a command are names of. */
+/** Returns the kind of name that a command takes as arguments. */
 function kindOfArguments({ path, args = '' }: CommandSpec): string | undefined {
   if (args.includes('LOG')) return 'logs';
   if (args.includes('SERVER')) return 'servers';
@@ -209,7 +215,7 @@ function kindOfArguments({ path, args = '' }: CommandSpec): string | undefined {
   return { playbook: 'playbook-runs', runs: 'runs' }[path.split(' ')[0] ?? ''];
 }
 
-/** Also while the MetaStore is gone: this machine remembers the logs that it has read. */
+/** Works even if the MetaStore is lost, because this machine caches the chains that it has read. */
 async function logs(app: App): Promise<readonly string[]> {
   const { cluster, chainCache } = await app.connect();
   const found = await Promise.allSettled([cluster.metaStore.list(), chainCache.list()]);

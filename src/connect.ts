@@ -14,7 +14,7 @@ import type { VirtualLog } from './log/client/VirtualLog.ts';
 import { systemClock, systemRandom } from './system/machine.ts';
 import { silentReporter } from './system/ports.ts';
 
-/** How long a follower that has read everything waits before it looks again. */
+/** How long `follow` waits before it polls again, once it has read all entries. */
 const POLL_MS = 100;
 
 export const connect: typeof api.connect = async ({ onWarning = () => {}, ...flags } = {}) => {
@@ -41,7 +41,7 @@ export const connect: typeof api.connect = async ({ onWarning = () => {}, ...fla
     log,
     createLog: (name) =>
       calls.run(async () => {
-        // Whoever makes the first log may be the first to use the repository.
+        // The client that creates the first log may be the first to use the repository, so connect with `create`.
         const making = await open(true);
         try {
           const { cluster } = making.connection;
@@ -56,7 +56,10 @@ export const connect: typeof api.connect = async ({ onWarning = () => {}, ...fla
   };
 };
 
-/** The calls of one client. What was begun is waited for: cut off, nobody could say what became of it. */
+/**
+ * Tracks the running calls of one client. Closing waits for them, because an aborted call would have an unknown
+ * outcome.
+ */
 class Calls {
   readonly #running = new Set<Promise<unknown>>();
   readonly #ended = new AbortController();
@@ -123,7 +126,7 @@ class ConnectedLog implements api.Log {
         this.#calls.assertOpen();
       }
     } catch (error) {
-      // That no server answers any more is our own doing then.
+      // If the client was closed, report that instead: it is the reason why no server answers.
       this.#calls.assertOpen();
       throw error;
     }
@@ -153,7 +156,7 @@ class ConnectedLog implements api.Log {
 
   async trim(before: bigint): Promise<void> {
     await this.#calls.run(async () => {
-      // What is trimmed by an old register is deleted by mistake.
+      // Trimming based on an outdated register would delete entries by mistake.
       await currentRegister(this.#cluster, this.name);
       await this.#log.trim(before);
     });

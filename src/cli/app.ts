@@ -20,39 +20,42 @@ interface GlobalFlags {
   readonly verbose: boolean;
 }
 
-/** Where a command's result goes: stdout, and nothing else goes there. */
+/** Writes a command's result to stdout. Nothing else is written to stdout. */
 export interface Output {
-  /** Everything is told one by one, however much it is. */
+  /** If true, every item is listed, however long the output becomes. */
   readonly isVerbose: boolean;
   /** Prints one JSON document with `--json`. Otherwise prints the first text that fits the screen, followed by `next`. */
   result(value: object, text: () => string | readonly string[], next?: Advice): void;
-  /** One of many, for commands that follow: one JSON document per line, or one line of text. */
+  /** Prints one record of a streaming command: a JSON document on one line, or one line of text. */
   line(value: object, text: string): void;
-  /** One of many looks: a screen that is drawn over the last one where the terminal can do that, else as `line`. */
+  /**
+   * Prints one of a series of observations. Redraws the screen if the terminal supports it, and otherwise acts like
+   * `line`.
+   */
   update(
     value: object,
     text: { readonly line: string; readonly screen: string | readonly string[] },
     next: Advice,
   ): void;
-  /** Bytes as they are; only for commands whose result is data. Resolves when the reader has taken them. */
+  /** Writes raw bytes, for commands whose result is data. Resolves when the reader has accepted them. */
   bytes(chunk: Uint8Array | string): Promise<void>;
-  /** Columns of text, as wide as the terminal. */
+  /** Formats rows as a table that fits the width of the terminal. */
   table(head: readonly string[], rows: readonly (readonly string[])[]): string;
 }
 
-/** A server started in this process, until it is stopped. */
+/** A server that runs in this process until it is stopped. */
 export interface RunningServer {
   readonly url: string;
-  /** What else to say about it once it listens. */
+  /** Additional details to report once the server is listening. */
   readonly info: Readonly<Record<string, string>>;
   stop(): Promise<void>;
 }
 
-/** Where a server listens, and to whom. */
+/** The address that a server listens on, and how it authenticates clients. */
 export interface ServingLaunch {
   readonly host: string;
   readonly port: number;
-  /** A unix socket instead of these two. */
+  /** A Unix socket to use instead of `host` and `port`. */
   readonly socket?: string;
   readonly tokensFile?: string;
   readonly tls?: { readonly certFile: string; readonly keyFile: string; readonly clientCaFile?: string };
@@ -69,7 +72,7 @@ export interface LogServerLaunch extends ServingLaunch {
 
 export interface MetaStoreLaunch extends ServingLaunch {
   readonly dir: string;
-  /** The only cluster whose chains it takes; that of the first chain when absent. */
+  /** The only cluster whose chains the MetaStore accepts. Defaults to the cluster of the first chain. */
   readonly clusterId?: string;
 }
 
@@ -80,14 +83,17 @@ interface MetricsLaunch {
   readonly isHealthy: () => boolean;
 }
 
-/** The command line as it was typed: what is printed as the next command is for the same cluster, and can be pasted. */
+/**
+ * The command line as it was typed. Suggested commands reuse its flags, so that they can be pasted and address the same
+ * cluster.
+ */
 export interface Typed {
   readonly command: NextCommand;
-  /** Each flag that says which cluster is meant, with its value. */
+  /** Each flag that selects the cluster, with its value. */
   readonly cluster: readonly (readonly [flag: string, value: string])[];
-  /** `--playbooks` with each directory: an own playbook may stand in the place of a shipped one. */
+  /** Each `--playbooks` flag with its directory. A user's playbook may override a shipped one. */
   readonly playbooks: readonly (readonly [flag: string, value: string])[];
-  /** The directory of the sandbox that the command was about. */
+  /** The directory of the sandbox that the command addresses. */
   readonly sandbox?: string;
 }
 
@@ -97,7 +103,7 @@ export interface Cli {
   readonly out: Output;
   readonly reporter: Reporter;
   readonly prompter: Prompter;
-  /** A step of a playbook: what comes next, also after a failure, is said by the playbook. */
+  /** True in a playbook step. The playbook then tells the operator what comes next, even after a failure. */
   readonly isLed?: boolean;
   /** Absent in a step of a playbook. */
   readonly typed?: Typed;
@@ -107,22 +113,22 @@ export interface Cli {
   /** Aborted on the first interrupt. */
   readonly signal: AbortSignal;
   readonly stdin: { readonly isTerminal: boolean; readonly chunks: AsyncIterable<Uint8Array> };
-  /** Done when the command ends, however it ends; last registered first. */
+  /** Registers a clean-up that runs when the command ends, even on failure. Clean-ups run in reverse order. */
   defer(cleanUp: () => Promise<void>): void;
 }
 
 /** Files on this machine. */
 export interface Files {
   exists(path: string): Promise<boolean>;
-  /** Throws `E_DISK` unless a file could be made in this directory now. */
+  /** Throws `E_DISK` unless a file can be created in this directory now. */
   proveWritable(directory: string): Promise<void>;
   absolute(path: string): string;
-  /** The file itself, or the files of a directory. */
+  /** Returns the path itself if it is a file, or the files in it if it is a directory. */
   filesAt(path: string): Promise<string[]>;
   readText(file: string): Promise<string>;
   /** Creates the file; never overwrites one. */
   writeNewText(file: string, text: string | AsyncIterable<string>): Promise<void>;
-  /** Writes a file that belongs to the caller alone, and makes its directory; over what was there. */
+  /** Writes a file that only the caller uses. Creates its directory and overwrites any existing file. */
   writeLines(file: string, lines: AsyncIterable<string>): Promise<void>;
 }
 
@@ -131,7 +137,7 @@ export interface Clusters {
   /** Throws `E_USAGE` for a Restate cluster. */
   config(): Promise<Config>;
   anyConfig(): Promise<AnyConfig>;
-  /** `create`: the command makes things, so a repository that nobody has used yet is given an identity. */
+  /** With `create`, a repository that has never been used is given an identity. Commands that create things set it. */
   connect(request?: { readonly create: boolean }): Promise<Connection>;
   /** For commands that work on every engine. */
   connectAny(request?: { readonly create: boolean }): Promise<AnyConnection>;
@@ -139,31 +145,31 @@ export interface Clusters {
 
 /** Stores that are opened directly, as evidence or to be rebuilt. */
 export interface Stores {
-  /** Where a run keeps registers of Restate. */
+  /** Returns the storage in which a run saves Restate's registers. */
   registerKeep(config: RestateConfig): RegisterKeep;
-  /** Another MetaStore than the configured one: an address, or a directory. */
+  /** Opens a MetaStore other than the configured one, given its address or directory. */
   openMetaStore(url: string, config: Config): Promise<MetaStore>;
-  /** The members of the configured MetaStore as processes with data directories. */
+  /** Manages the members of the configured MetaStore as processes with data directories. */
   openMetaStoreAdmin(config: Config): Promise<MetaStoreAdmin>;
-  /** The same of the etcd that Restate keeps its registers in; `undefined` where they are in its own nodes. */
+  /** Manages the etcd that holds Restate's registers. Returns `undefined` if Restate stores them in its own nodes. */
   openRegisterStoreAdmin(config: RestateConfig): Promise<RegisterStoreAdmin | undefined>;
-  /** What the data directory of a stopped LogServer holds. Writes nothing; refused while a process has it open. */
+  /** Lists the contents of a stopped LogServer's data directory. Writes nothing, and fails if a process has it open. */
   readInventory(dataDir: string): AsyncIterable<InventoryItem>;
-  /** The same directory, for its entries too; closed when the command ends. */
+  /** Like `readInventory`, but can also read entries. The directory is closed when the command ends. */
   openDataDir(dataDir: string): Promise<StoppedServer>;
 }
 
 /** Services that are reached by their address alone. */
 export interface Endpoints {
-  /** A Restate cluster by one address alone, before there is a configuration. */
+  /** Opens a Restate cluster from a single address, before a configuration exists. */
   openRestate(address: string): Promise<RestateCluster>;
-  /** A LogServer by its address alone, before there is a configuration. */
+  /** Opens a LogServer from its address, before a configuration exists. */
   openLogServer(url: string): Promise<LogServer>;
-  /** A repository by its address alone, before there is a configuration. Never makes one. */
+  /** Opens a repository from its address, before a configuration exists. Never creates one. */
   openRepository(request: RepositoryConfig): Promise<Repository>;
-  /** How far the clocks of all that the configuration names are ahead of ours; those that say nothing are left out. */
+  /** Measures how far each configured service's clock is ahead of ours. Services that report no time are omitted. */
   clocks(config: Config): Promise<readonly ClockReading[]>;
-  /** Asks an address for nothing but to be asked, or posts a message to it; throws when it was not taken. */
+  /** Sends an empty request to the URL, or posts a message to it. Throws if the request was not accepted. */
   ping(url: string, told?: { readonly message: object; readonly signal: AbortSignal }): Promise<void>;
 }
 
@@ -171,24 +177,30 @@ export interface Endpoints {
 export interface Servers {
   serveLogServer(launch: LogServerLaunch): Promise<RunningServer>;
   serveMetaStore(launch: MetaStoreLaunch): Promise<RunningServer>;
-  /** For Prometheus. `metrics` is asked at each scrape. */
+  /** Serves metrics for Prometheus. `metrics` is called on each scrape. */
   serveMetrics(launch: MetricsLaunch): Promise<RunningServer>;
-  /** An empty MetaStore of this machine, deleted when the command ends. */
+  /** Opens an empty local MetaStore, which is deleted when the command ends. */
   openThrowAwayMetaStore(config: Config): Promise<MetaStore>;
-  /** An empty LogServer of this machine, not admitted yet; deleted when the command ends. */
+  /** Starts an empty local LogServer that is not yet admitted. It is deleted when the command ends. */
   openThrowAwayLogServer(clusterId: ClusterId): Promise<LogServer>;
-  /** Another process, with this command, that acts should this one die. What it answers ends it; `undefined`: it did not start. */
+  /**
+   * Starts a process that runs `command` if this process dies. Returns a function that stops the watchdog, or
+   * `undefined` if it did not start.
+   */
   startWatchdog(command: readonly string[]): Promise<(() => void) | undefined>;
 }
 
 /** What a command does once its line is parsed. `A` is the part of the application that it needs. */
 export type Command<A> = (app: A, args: readonly string[], options: Options) => Promise<ExitCode>;
 
-/** One command: what `--help` needs to know, and where the rest is. Nothing here loads what a command uses. */
+/**
+ * Describes one command for `--help`, and how to load its implementation. A spec does not load the command's
+ * dependencies.
+ */
 export interface CommandSpec<A = never> {
-  /** As typed: `backups list`. */
+  /** The command as it is typed, such as `backups list`. */
   readonly path: string;
-  /** As commander writes them: `<LOG>`, `[ID]`, `<ID...>`. */
+  /** The arguments in commander's syntax: `<LOG>`, `[ID]`, `<ID...>`. */
   readonly args?: string;
   /** One line for lists of commands, in lower case and without a full stop. */
   readonly summary: string;
@@ -200,30 +212,36 @@ export interface CommandSpec<A = never> {
   readonly options?: readonly (readonly [flags: string, text: string, repeat?: 'repeat'])[];
   /** Options of earlier releases. They are accepted, but left out of the help, the manual and completions. */
   readonly hiddenOptions?: CommandSpec['options'];
-  /** The same for a whole command. */
+  /** Hides the whole command, in the same way as `hiddenOptions`. */
   readonly hidden?: true;
-  /** It ends by itself when interrupted, in its own order: main only tells it. */
+  /** The command shuts itself down when it is interrupted, so `main` only signals it. */
   readonly endsItself?: true;
   readonly load: () => Promise<Command<A>>;
 }
 
-/** Of every command that plans before it acts. */
+/** The options of every command that plans before it acts. */
 export const PLAN_OPTIONS: NonNullable<CommandSpec['options']> = [
   ['--plan-out <FILE>', 'save the plan to a new file, for `vlog-dr apply FILE`'],
   ['--apply', 'apply the plan, after showing it and asking for confirmation'],
 ];
 
-/** Every command there is. Commands that list or run others are given it: none imports another by way of it. */
+/**
+ * All commands. A command that lists or runs other commands receives this table, so that it does not have to import
+ * them.
+ */
 export interface CommandTable<A = never> {
   /** In the order of `--help`. */
   readonly commands: readonly CommandSpec<A>[];
   /** Titles of the commands that only group others. */
   readonly groups: Readonly<Record<string, string>>;
-  /** What the program says without arguments. */
+  /** The text that the program prints when it is run without arguments. */
   readonly start: string;
 }
 
-/** For commands that end themselves, in work that may be left where it is: the next run goes on from there. */
+/**
+ * Stops waiting for `work` on an interrupt. Commands with `endsItself` use it for work that is safe to abandon, because
+ * the next run resumes it.
+ */
 export async function orInterrupted<T>({ signal }: Pick<Cli, 'signal'>, work: Promise<T>): Promise<T> {
   let interrupt = () => {};
   const interrupted = new Promise<never>((_, reject) => {
@@ -234,14 +252,14 @@ export async function orInterrupted<T>({ signal }: Pick<Cli, 'signal'>, work: Pr
   try {
     return await Promise.race([work, interrupted]);
   } finally {
-    // A follower asks again and again, with the same signal.
+    // A follower calls this repeatedly with the same signal, so listeners would accumulate.
     signal.removeEventListener('abort', interrupt);
   }
 }
 
 /**
- * The ordinary question before anything is applied. `--yes` answers it; it never stands for accepting loss or an
- * unproven verdict: those have flags of their own, and are part of the plan.
+ * Asks for confirmation before a plan is applied. `--yes` skips the prompt, but never accepts a loss or an unproven
+ * verdict. Those have their own flags and are part of the plan.
  */
 export async function confirmApply(
   app: Cli,
@@ -257,7 +275,7 @@ export async function confirmApply(
   });
 }
 
-/** An option, or the answer of the person who left it out. */
+/** Returns the value of an option, and prompts for it if it was omitted. */
 export async function optionOrAnswer(
   app: Cli,
   options: Options,

@@ -11,7 +11,7 @@ import { isThere } from './userFiles.ts';
 export type Environment = Readonly<Record<string, string | undefined>>;
 type Flags = Readonly<Record<string, unknown>>;
 
-/** The configuration of a native cluster; throws `E_USAGE` for another. */
+/** Loads the configuration of a native cluster. Throws `E_USAGE` for any other kind of cluster. */
 export async function loadConfig(...from: Parameters<typeof loadAnyConfig>): Promise<Config> {
   return nativeOnly(await loadAnyConfig(...from));
 }
@@ -37,7 +37,7 @@ export async function loadAnyConfig(flags: Flags, env: Environment, cwd: string)
   });
 }
 
-/** Files of credentials that the command line or the environment names. */
+/** Returns the credential files named on the command line or in the environment. */
 export function credentialsIn(
   flags: Flags,
   env: Environment,
@@ -97,7 +97,7 @@ function createContext(file: string, env: Environment, cwd: string): Context {
   };
 }
 
-/** A container may run as a user that the machine does not know: `/`, as container engines say. */
+/** A container may run as a user that has no passwd entry. The home directory is then `/`, as in container engines. */
 function findHome(env: Environment): string {
   if (env.HOME) return env.HOME;
   try {

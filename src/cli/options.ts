@@ -13,7 +13,7 @@ export class Options {
     this.#values = values;
   }
 
-  /** The same, as if these had been given too. */
+  /** Returns a copy with these values added, as if they had been given on the command line. */
   with(values: Readonly<Record<string, unknown>>): Options {
     return new Options({ ...this.#values, ...values });
   }
@@ -27,14 +27,14 @@ export class Options {
     return typeof value === 'string' ? value : undefined;
   }
 
-  /** Every use of a repeatable option. */
+  /** Returns all values of a repeatable option. */
   texts(name: string): readonly string[] {
     const value = this.#values[name];
     if (Array.isArray(value)) return value.map(String);
     return typeof value === 'string' ? [value] : [];
   }
 
-  /** `a,b` once, or `a` and `b` one by one. */
+  /** Accepts a comma-separated list (`a,b`), a repeated option, or both. */
   servers(name: string): readonly ServerId[] {
     const names = this.texts(name).flatMap((text) => text.split(','));
     return [...new Set(names.filter((one) => one !== ''))].map(serverId);
@@ -46,7 +46,7 @@ export class Options {
     return value;
   }
 
-  /** A whole number from `least` on. */
+  /** Parses a whole number that is at least `least`. */
   count(name: string, least = 0): number | undefined {
     return this.parsed(name, `a whole number from ${least} on`, (text) => {
       const value = Number(text);
@@ -83,7 +83,7 @@ export class Options {
   }
 }
 
-/** The name of a log as it was typed: nothing is asked about one that no log can have. */
+/** Validates a log name from the command line, so that no request is sent for an invalid name. */
 export function parseLogId(name: string): LogId {
   if (/^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/.test(name)) return logId(name);
   throw usageError(
@@ -91,14 +91,14 @@ export function parseLogId(name: string): LogId {
   );
 }
 
-/** Where a command takes one log at a time: a second one must not be passed over in silence. */
+/** For commands that take one log at a time. A second log is an error, so that it is not silently ignored. */
 export function theOnly(logs: readonly string[], options: Options): string {
   const [log] = logs;
   if (log !== undefined && logs.length === 1 && !options.flag('all')) return log;
   throw usageError('Of a Restate cluster, name one log at a time.');
 }
 
-/** `all`: each log of this plan, unless one of them has that name. */
+/** Expands `all` to every log of the plan, unless one of the logs is itself named `all`. */
 export function acceptedLogs(names: readonly string[], logs: readonly LogId[]): ReadonlySet<LogId> {
   const isAll = names.includes('all') && !logs.includes(logId('all'));
   return new Set(isAll ? logs : names.map(logId));
@@ -113,7 +113,7 @@ export function toFlag(name: string): string {
   return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
 }
 
-/** `{node: 2}`, or `2` for short. */
+/** Parses `--replication`, which is `{node: 2}` or the shorthand `2`. */
 export function replicationIn(options: Options): Replication | undefined {
   return options.parsed('replication', 'copies by scope, like "{node: 2}"', (text) => {
     const parsed = parseDurability(/^\d+$/.test(text) ? `{node: ${text}}` : text);

@@ -4,7 +4,7 @@ import { DrError } from '../core/errors.ts';
 import type { CommandSpec, CommandTable } from './app.ts';
 import { Options, toFlag, usageError } from './options.ts';
 
-/** Flags of every command, before or after its name. */
+/** Flags that every command accepts, before or after its name. */
 export const GLOBAL_OPTIONS: readonly (readonly [flags: string, text: string])[] = [
   ['--config <FILE>', 'the configuration file (default: ./vlog-dr.yaml)'],
   ['--cluster <NAME>', 'the cluster to use, if the file describes several'],
@@ -24,7 +24,7 @@ export interface Invocation<A> {
   readonly spec: CommandSpec<A>;
   readonly args: readonly string[];
   readonly options: Options;
-  /** Everything, the global flags included, as commander read it. */
+  /** All option values as commander parsed them, including the global flags. */
   readonly values: Readonly<Record<string, unknown>>;
 }
 
@@ -34,13 +34,13 @@ interface ParsedCommandLine<A> {
   readonly invocation?: Invocation<A>;
 }
 
-/** Throws `E_USAGE` for a command line that makes no sense. Runs nothing. */
+/** Throws `E_USAGE` for an invalid command line. Does not run the command. */
 export function parseCommandLine<A>(
   table: CommandTable<A>,
   argv: readonly string[],
   about: { readonly version: string; readonly columns: number },
 ): ParsedCommandLine<A> {
-  // No shell passes one on, and no path or URL may hold one.
+  // No shell passes a NUL or a lone surrogate, and no path or URL may contain one.
   if (argv.some((word) => word.includes('\0') || /\p{Surrogate}/u.test(word)))
     throw new DrError('E_USAGE', {
       message: 'A word of the command line holds a NUL or half a character. Nothing was done.',
@@ -118,7 +118,7 @@ function declare<A>(parent: Command, spec: CommandSpec<A>, found: (invocation: I
   }
   command.action(() => {
     const values = command.optsWithGlobals<Record<string, unknown>>();
-    // `--snapshot "$FILE"` with nothing in it would mean this directory.
+    // Without this check, `--snapshot "$FILE"` with an empty variable would mean the current directory.
     for (const [name, value] of Object.entries(values))
       if ([value].flat().includes('')) throw usageError(`${toFlag(name)} needs a value.`);
     const args = command.processedArgs.flat().filter((arg): arg is string => typeof arg === 'string');
@@ -138,7 +138,7 @@ function usageFrom(error: CommanderError, complaint: string): DrError {
     .map((line) => line.replace(/^error: /, '').trim())
     .filter((line) => line !== '')
     .join(' ');
-  // A group without a verb prints its help as a complaint: the help is the better message.
+  // For a group without a verb, commander prints the group's help as an error. That help is the most useful message.
   if (error.code === 'commander.help') return new DrError('E_USAGE', { message: complaint.trimEnd() });
   return usageError((message || error.message).replace(/[.]?$/, '.'));
 }

@@ -1,5 +1,5 @@
 import type { NextCommand } from '../core/commandLine.ts';
-/** `12 ms`, `1.2 s`, `3 min 20 s`, `2 h 5 min`: as exact as a reader needs it. */
+/** Formats a duration with a precision that suits its size: `12 ms`, `1.2 s`, `3 min 20 s`, `2 h 5 min`. */
 export function durationText(ms: number): string {
   if (ms < 1_000) return `${Math.round(ms)} ms`;
   if (ms < 100_000) return `${(ms / 1_000).toFixed(1)} s`;
@@ -8,7 +8,7 @@ export function durationText(ms: number): string {
   return `${Math.floor(seconds / 3_600)} h ${Math.floor((seconds % 3_600) / 60)} min`;
 }
 
-/** Of a clock reading in milliseconds, in UTC. */
+/** Formats a timestamp in milliseconds as a date and time in UTC. */
 export function momentText(at: number): string {
   return new Date(at)
     .toISOString()
@@ -16,10 +16,10 @@ export function momentText(at: number): string {
     .replace(/\.\d+Z$/, ' UTC');
 }
 
-/** The width that every terminal has, and that a ticket keeps. */
+/** A width that fits every terminal and is not rewrapped in a ticket. */
 const WIDTH = 80;
 
-/** Words in lines of at most `width` columns behind a label; the following lines stand under the first word. */
+/** Wraps words into lines of at most `width` columns after a label. Continuation lines align with the first word. */
 export function wrapped(
   words: readonly string[],
   {
@@ -40,7 +40,7 @@ export function wrapped(
   return [...lines, line];
 }
 
-/** Text in lines of at most 80 columns. A command in backticks is never broken, however long: it is there to be pasted. */
+/** Wraps text at 80 columns. A command in backticks is never broken, so that it can be pasted. */
 export function folded(text: string, label: string, indent = ' '.repeat(label.length)): string[] {
   return wrapped(text.match(/`[^`]*`\S*|\S+/g) ?? [], { label, indent, width: WIDTH });
 }

@@ -3,7 +3,7 @@ import type { Cli, Typed } from './app.ts';
 import { GLOBAL_OPTIONS } from './program.ts';
 import { adviceText } from './text.ts';
 
-/** Flags by which a cluster is chosen, and where what was begun on it is written down. */
+/** The flags that select a cluster and the directory that records its runs. */
 const NAMES_CLUSTER = new Set([
   '--config',
   '--cluster',
@@ -32,14 +32,14 @@ export function typedIn(argv: readonly string[]): Typed {
       verb = word;
       continue;
     }
-    // The plan is in that file already, and a file is never written over.
+    // Drop `--plan-out`: the file already holds the plan, and is never overwritten.
     if (flag === '--plan-out') continue;
     words.push(...(takesNext ? [word, value] : [word]));
     given.push([flag, value]);
   }
   const command = nextCommand(verb ?? '', ...words);
   const playbooks = given.filter(([flag]) => flag === '--playbooks');
-  // `sandbox up --metastore etcd` names a kind, and no address.
+  // In `sandbox up --metastore etcd`, the flag names a kind of MetaStore, not an address.
   if (verb !== 'sandbox')
     return { command, playbooks, cluster: given.filter(([flag]) => NAMES_CLUSTER.has(flag)) };
   const dir = given.findLast(([flag]) => flag === '--dir')?.[1];
@@ -58,13 +58,13 @@ export function sameCommand(typed: Typed | undefined, ...args: readonly string[]
  * backticks, or by a `$` prompt on a line of its own. Only the marked command is read, never the sentence around it.
  */
 const COMMANDS = /(?<=`)vlog-dr [^`\n]+(?=`)|(?<=^\s*\$ )vlog-dr .+$/gm;
-/** They are about no cluster of a configuration. */
+/** Matches commands that do not address a configured cluster. */
 const OF_NO_CLUSTER =
   /^vlog-dr (?:--|[A-Z]+ |.*--help$|(?:serve|init|schema|completion|drill (?:list|run))\b)/;
 
 const TAKES_PLAYBOOKS = /^vlog-dr (?:guide|playbook (?:list|show|run|resume))\b/;
 
-/** A text whose commands have the flags that this command line had: each can be pasted as it is. */
+/** Adds the flags of this command line to each command in the text, so that the command can be pasted unchanged. */
 export function pasteable(text: string, { cluster, playbooks, sandbox }: Omit<Typed, 'command'>): string {
   if (cluster.length + playbooks.length === 0) return text;
   return text.replace(COMMANDS, (command) => {
@@ -79,7 +79,9 @@ export function pasteable(text: string, { cluster, playbooks, sandbox }: Omit<Ty
 
 type Voices = Pick<Cli, 'out' | 'reporter' | 'prompter'>;
 
-/** The same, and whatever they say is `pasteable`: results, notes, and questions. */
+/**
+ * Wraps the output, the reporter and the prompter, so that results, notes and questions all pass through `pasteable`.
+ */
 export function sayingPasteable({ out, reporter, prompter }: Voices, typed: Typed): Voices {
   const format = (text: string) => pasteable(text, typed);
   return {

@@ -14,7 +14,9 @@ export async function readGiven(file: string): Promise<string> {
   return await orUsageError(file, () => readFile(file, 'utf8'));
 }
 
-/** The file itself, or the files of a directory; hidden and temporary ones left out. */
+/**
+ * Returns the path itself if it is a file, or the files in it if it is a directory. Skips hidden and temporary files.
+ */
 export async function filesAt(path: string): Promise<string[]> {
   return await orUsageError(path, async () => {
     if (!(await stat(path)).isDirectory()) return [path];
@@ -26,7 +28,7 @@ export async function filesAt(path: string): Promise<string[]> {
   });
 }
 
-/** Also where it may not be looked at: that is another thing than a missing one. */
+/** Also returns true if access is denied, because an inaccessible path is not a missing one. */
 export async function isThere(path: string): Promise<boolean> {
   return await access(path).then(
     () => true,
@@ -34,7 +36,7 @@ export async function isThere(path: string): Promise<boolean> {
   );
 }
 
-/** The data directory of a server that does not run. */
+/** Opens the data directory of a stopped server, read-only. */
 export async function openDataDir(dataDir: string): Promise<StoppedServer & { close(): Promise<void> }> {
   const { openStoreReadOnly, owner } = await import('../log/server/lmdb/open.ts');
   const store = await openStoreReadOnly(dataDir, owner);
@@ -69,7 +71,7 @@ async function orUsageError<T>(path: string, read: () => Promise<T>): Promise<T>
   }
 }
 
-/** `<stateDir>/runs/<run>/registers-<digest>.json`, in the form of a backup. */
+/** Saves registers to `<stateDir>/runs/<run>/registers-<digest>.json`, in the format of a backup. */
 export function registerKeep(options: {
   readonly stateDir: string;
   readonly owner: Pick<RegisterSetDocument, 'engine' | 'writtenBy'> & { readonly name: string };

@@ -10,7 +10,7 @@ export interface Span {
   readonly to: Position;
 }
 
-/** Where the entries of an ended segment are read in place. */
+/** The repository location from which the entries of an ended segment are read in place. */
 export type ArchiveRef = NonNullable<Frozen<z.infer<typeof segmentSchema>>['archive']>;
 
 /** An immutable object with the entries of one loglet at consecutive positions. */
@@ -19,16 +19,20 @@ export interface DataObject extends Span {
   readonly sha256: string;
 }
 
-/** An object is cut after the entry that reaches this. Two that cut the same entries write the same bytes. */
+/**
+ * An object ends after the entry that reaches this size, so two writers of the same entries produce identical bytes.
+ */
 export const OBJECT_BYTES = 8 * 1024 * 1024;
 
 export interface Coverage {
-  /** The fewest objects that hold what can be held, ascending. */
+  /** The fewest objects that cover every available position, in ascending order. */
   readonly used: readonly DataObject[];
   readonly gaps: readonly Span[];
 }
 
-/** What of a span these objects hold. They may overlap: an entry is the same wherever it was copied to. */
+/**
+ * Computes which parts of a span the objects cover. Objects may overlap, because all copies of an entry are identical.
+ */
 export function coverageOf(objects: readonly DataObject[], { from, to }: Span): Coverage {
   const sorted = [...objects].sort(byPlace);
   const used: DataObject[] = [];
@@ -53,7 +57,9 @@ export function coverageOf(objects: readonly DataObject[], { from, to }: Span): 
   return { used, gaps };
 }
 
-/** The same of several spans, ascending: an object may hold the end of one and the start of the next. */
+/**
+ * Like `coverageOf`, for several ascending spans. One object may hold the end of one span and the start of the next.
+ */
 export function coverageOfAll(objects: readonly DataObject[], spans: readonly Span[]): Coverage {
   const each = spans.map((span) => coverageOf(objects, span));
   return {
@@ -62,12 +68,12 @@ export function coverageOfAll(objects: readonly DataObject[], spans: readonly Sp
   };
 }
 
-/** Of two that begin at one place the longer comes first; among equals everybody finds the same one. */
+/** Orders by start, then longest first. The digest breaks ties, so that every reader chooses the same object. */
 function byPlace(a: DataObject, b: DataObject): number {
   return ascending(a.from, b.from) || ascending(b.to, a.to) || ascending(a.sha256, b.sha256);
 }
 
-/** The parts of a span that none of these has. */
+/** Returns the parts of a span that none of `spans` covers. */
 export function without({ from, to }: Span, spans: readonly Span[]): Span[] {
   const left: Span[] = [];
   let next = from;
@@ -81,12 +87,12 @@ export function without({ from, to }: Span, spans: readonly Span[]): Span[] {
   return left;
 }
 
-/** The parts of a span that these have, joined. */
+/** Returns the parts of a span that `spans` cover, with adjacent parts merged. */
 export function within(span: Span, spans: readonly Span[]): Span[] {
   return without(span, without(span, spans));
 }
 
-/** The same positions, ascending, neighbours joined. */
+/** Sorts the spans and merges those that touch or overlap. */
 export function union(spans: readonly Span[]): Span[] {
   const to = spans.reduce((most, span) => (span.to > most ? span.to : most), 0n);
   return within({ from: 0n, to }, spans);

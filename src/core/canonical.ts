@@ -14,7 +14,7 @@ export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(',')}]`;
   const before = textsOfParts.get(value);
   if (before !== undefined) return before;
-  // Joined, not added up: a text that is kept would keep every piece of itself.
+  // Use `join` rather than concatenation: a cached string built by concatenation would retain all of its pieces.
   const members: string[] = [];
   for (const key of Object.keys(value).sort()) {
     const member = (value as Record<string, unknown>)[key];
@@ -26,7 +26,10 @@ export function canonicalJson(value: unknown): string {
 /** See `digestsOnce`. */
 const textsOfParts = new WeakMap<object, string>();
 
-/** Printable ASCII without quote and backslash: nearly every text, and quicker to test than to escape. */
+/**
+ * Matches printable ASCII without quotes and backslashes. Nearly every string matches, and testing is faster than
+ * escaping.
+ */
 const NEEDS_NO_ESCAPE = /^[ !#-[\]-~]*$/;
 
 function quoted(text: string): string {
@@ -38,7 +41,7 @@ export function sha256(data: string | Uint8Array): string {
   return hash('sha256', data);
 }
 
-/** Digest of a value: SHA-256 of its canonical JSON, which need not fit into one string. */
+/** Returns the SHA-256 of a value's canonical JSON. The JSON may be too long for a single string. */
 export function digestOf(value: unknown): string {
   let text = '';
   let hashing: ReturnType<typeof createHash> | undefined;
@@ -51,10 +54,13 @@ export function digestOf(value: unknown): string {
   return hashing === undefined ? sha256(text) : hashing.update(text).digest('hex');
 }
 
-/** Characters. A call for every small piece would cost more than its hash. */
+/** The batch size in characters. For small pieces, the overhead of each call would exceed the cost of hashing. */
 const HASHED_AT_ONCE = 1 << 20;
 
-/** Canonical JSON, cut between the elements of an object's arrays: a plan has one for each log. */
+/**
+ * Yields canonical JSON in pieces, split between the elements of an object's arrays. A plan has one such element for
+ * each log.
+ */
 function* canonicalPieces(value: unknown): Iterable<string> {
   if (value === null || typeof value !== 'object' || Array.isArray(value)) return yield canonicalJson(value);
   let before = '{';
@@ -76,9 +82,9 @@ function* canonicalElements(elements: readonly unknown[]): Iterable<string> {
 }
 
 /**
- * The digest of a value that never changes, computed once for each object: chains are compared at every step. `parts`
- * are shared between values, as segments are between versions of a chain, and their texts are kept.
- * `know` takes a digest that was shown otherwise: by the canonical bytes that the value was decoded from.
+ * Memoizes the digests of immutable objects, because chains are compared at every step. `parts` returns the objects
+ * that values share, such as the segments of successive chain versions, and their canonical JSON is cached. `know`
+ * records a digest that was already verified against the canonical bytes from which the value was decoded.
  */
 export function digestsOnce<T extends object>(parts: (value: T) => readonly object[] = () => []) {
   const digests = new WeakMap<T, string>();

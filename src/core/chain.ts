@@ -12,7 +12,7 @@ export type Segment = Chain['segments'][number];
 export type AcceptedLoss = NonNullable<Segment['loss']>;
 /** Whether a chain version must be in the repository before its last loglet may be activated. */
 export type SnapshotPolicy = Chain['snapshots'];
-/** What a compare-and-set compares: never an engine's own revision alone. */
+/** The value that a compare-and-set compares. An engine's own revision is never used alone. */
 export type ChainIdentity = Frozen<z.infer<typeof chainIdentitySchema>>;
 
 export const chainDigest = digestsOnce<Chain>((chain) => chain.segments).of;
@@ -29,14 +29,17 @@ export function lastSegment(chain: Chain): Segment {
 }
 
 /**
- * Exclusive; absent while it takes appends. Where a loss was accepted the log goes on from there, whatever servers hold
- * that come back: also before there is a successor.
+ * Returns the exclusive end of a segment, or `undefined` while it accepts appends. If a loss was accepted, the segment
+ * ends where the loss starts, even before it has a successor and regardless of what returning servers hold.
  */
 export function endOfSegment({ end, loss }: Segment): Position | undefined {
   return end ?? loss?.from;
 }
 
-/** The segment that holds a position, or `undefined` below the first one and from an accepted loss on. */
+/**
+ * Returns the segment that holds a position, or `undefined` if the position is below the first segment or in an
+ * accepted loss.
+ */
 export function segmentAt(chain: Chain, position: Position): Segment | undefined {
   let low = 0;
   let high = chain.segments.length - 1;
@@ -74,8 +77,8 @@ export function extendChain(
 }
 
 /**
- * Raises the trim point; segments wholly below it are left out, the last one never. An empty segment at the trim point
- * stays: its stores are witnesses of what came after it.
+ * Raises the trim point and drops the segments that lie entirely below it. The last segment is never dropped. An empty
+ * segment at the trim point is kept, because its stores are witnesses of its successor.
  */
 export function trimChain(chain: Chain, trimPoint: Position): Chain {
   return {
@@ -88,7 +91,7 @@ export function trimChain(chain: Chain, trimPoint: Position): Chain {
   };
 }
 
-/** Why a chain is malformed; empty when it is well formed. */
+/** Lists the reasons why a chain is malformed. The list is empty for a well-formed chain. */
 export function chainProblems(chain: Chain): string[] {
   const problems: string[] = [];
   if (chain.segments.length === 0) return ['It has no segment.'];
@@ -112,7 +115,7 @@ export function chainProblems(chain: Chain): string[] {
   return problems;
 }
 
-/** Nothing is appended to an archive: only a segment that has ended can be one. */
+/** An archive accepts no appends, so only a segment that has ended can be an archive. */
 function archiveProblems({ index, kind, archive, start, end }: Segment): string[] {
   if ((kind === 'archive') !== (archive !== undefined))
     return [`Segment ${index} is ${kind}, and ${archive ? 'names' : 'does not name'} an archive.`];
@@ -122,35 +125,39 @@ function archiveProblems({ index, kind, archive, start, end }: Segment): string[
   return isInside ? [] : [`The archive of segment ${index} holds other positions than its own.`];
 }
 
-/** A later copy is made of a segment that has ended. On a store of the nodeset it would pass for the member's own. */
+/**
+ * Only an ended segment can have later copies. They must be outside the nodeset, or they would be mistaken for a
+ * member's own copy.
+ */
 function copiesProblems({ index, copies = [], nodeset, end }: Segment): string[] {
   if (copies.length > 0 && end === undefined) return [`Segment ${index} has later copies and no end.`];
   const stores = [...nodeset, ...copies].map(({ storeId }) => storeId);
   return new Set(stores).size === stores.length ? [] : [`Segment ${index} names a store twice.`];
 }
 
-/** One appended record and its place. `crc` is the CRC-32C of the payload, checked wherever an entry is read. */
+/** One appended record and its position. `crc` is the CRC-32C of the payload, and is checked on every read. */
 export interface Entry {
   readonly position: Position;
   readonly payload: Uint8Array;
   readonly crc: number;
 }
 
-/** How the value of a register compares with the newest one that something else remembers of it. */
+/** How the value of a register compares with the newest value of it that is remembered elsewhere. */
 export type RegisterState =
-  /** It is empty, and there was a chain. */
+  /** The register is empty, but it once held a chain. */
   | 'lost'
-  /** It went back to an earlier value. */
+  /** The register was rolled back to an earlier value. */
   | 'older'
   | 'same'
-  /** It holds another history: it went back once, and was changed since. */
+  /** The register holds a different history: it was rolled back and then changed. */
   | 'diverged'
-  /** It went on. */
+  /** The register has advanced. */
   | 'newer';
 
 /**
- * Within a generation every version continues the one before. A register that was set back and then went on reaches
- * higher versions than the ones remembered, and its chain is still another one: only its segments tell.
+ * Within a generation, every version continues the previous one. A register that was rolled back and then changed can
+ * reach a higher version than the remembered one while holding a different chain. Only a comparison of the segments
+ * detects this.
  */
 export function registerState(register: Chain | undefined, remembered: Chain | undefined): RegisterState {
   if (remembered === undefined) return register === undefined ? 'same' : 'newer';
@@ -163,7 +170,10 @@ export function registerState(register: Chain | undefined, remembered: Chain | u
     : 'newer';
 }
 
-/** How many versions of the register the remembered chain lacks. Of a later generation it lacks all. */
+/**
+ * Counts the versions of the register that the remembered chain lacks. If the register is in a later generation, all
+ * versions of that generation count.
+ */
 export function versionsBehind(register: Chain, remembered: Chain | undefined): number {
   if (remembered !== undefined && compareMoments(register, remembered) <= 0) return 0;
   const isSameGeneration =
@@ -176,8 +186,8 @@ function continues(before: Chain, later: Chain): boolean {
 }
 
 /**
- * Segments of one chain that are others in a later one. Within a generation a segment keeps its loglet, and once it has
- * ended, its end. A loss that was accepted with that, an archive, or where else its copies are, may come at any time.
+ * Returns the indexes of the segments that differ in a later chain. Within a generation, a segment keeps its loglet,
+ * and once it has ended, it keeps its end. Its accepted loss, its archive and its later copies may change at any time.
  */
 export function rewrittenSegments(before: Chain, after: Chain): number[] {
   const later = new Map(after.segments.map((segment) => [segment.index, segment]));
@@ -185,7 +195,8 @@ export function rewrittenSegments(before: Chain, after: Chain): number[] {
   return before.segments
     .filter((segment) => {
       const now = later.get(segment.index);
-      // Trimmed away; one that was the last then got its end in a version between them.
+      // The segment must have been trimmed away. If it was the last one, a version between the two chains gave it its
+      // end.
       if (now === undefined)
         return segment.index >= first || (segment.end ?? segment.start) > after.trimPoint;
       const isEndUnchanged = segment.end === undefined || segment.end === now.end;

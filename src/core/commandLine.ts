@@ -1,4 +1,4 @@
-/** Words as a shell takes them back. */
+/** Joins words into a command line, quoted so that a shell parses them back unchanged. */
 export function shellText(words: readonly string[]): string {
   return words
     .map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
@@ -29,17 +29,20 @@ export function nextCommand(verb: string, ...args: readonly string[]): NextComma
   return new NextCommand(verb, args);
 }
 
-/** More logs than this are not typed one by one. */
+/** The largest number of logs that a suggested command names individually. */
 const MOST_TYPED = 4;
 
-/** `reconfigure` and `seal` take several logs, or all that need it. */
+/**
+ * Builds a `reconfigure` or `seal` command for these logs. For many logs it uses `--all`, which selects every log that
+ * needs it.
+ */
 export function commandOn(verb: string, logs: readonly string[]): NextCommand {
   return new NextCommand(verb, logs.length > MOST_TYPED ? ['--all'] : logs);
 }
 
-/** One consent for each risk: `--accept-loss all` instead of sixty times `--accept-loss LOG`. */
+/** Returns one flag for each risk, and collapses many `--accept-loss LOG` flags into `--accept-loss all`. */
 export function consentFlags(needs: readonly string[]): string[] {
-  // What is guessed of a whole Restate cluster is a risk of its own.
+  // Guesses about a whole Restate cluster are a separate risk, which `all` does not cover.
   const isOfLog = (need: string) => /^--accept-(loss|unproven) (?!cluster$)/.test(need);
   const flagOf = (need: string) => need.split(' ')[0] ?? '';
   const count = (flag: string) => new Set(needs.filter((one) => isOfLog(one) && flagOf(one) === flag)).size;
@@ -49,7 +52,7 @@ export function consentFlags(needs: readonly string[]): string[] {
   return [...new Set(flags)];
 }
 
-/** The same consents as the arguments of a command. A plan stores each flag and its value in one string. */
+/** Like `consentFlags`, but split into command arguments. A plan stores each flag and its value in one string. */
 export function consentArgs(needs: readonly string[]): string[] {
   return consentFlags(needs).flatMap((need) => need.split(/ (.*)/s, 2));
 }

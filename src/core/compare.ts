@@ -1,4 +1,7 @@
-/** `Math.max`, `Math.min` and `sort` know no bigint; texts are compared by code unit, the same everywhere. */
+/**
+ * `Math.max`, `Math.min` and `sort` do not handle bigints. Strings are compared by code unit, so the order is the same
+ * in every locale.
+ */
 export function ascending<T extends bigint | string>(a: T, b: T): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
@@ -11,12 +14,12 @@ export function smallest(a: bigint, b: bigint): bigint {
   return a < b ? a : b;
 }
 
-/** Of those that there are. */
+/** Returns the smaller value, ignoring `undefined`. */
 export function least(a: bigint | undefined, b: bigint | undefined): bigint | undefined {
   return a === undefined || b === undefined ? (a ?? b) : smallest(a, b);
 }
 
-/** By what `keyOf` says of each, in the order in which they come; without those of which it says nothing. */
+/** Groups items by key and preserves their order. Items whose key is `undefined` are dropped. */
 export function grouped<K, T>(all: Iterable<T>, keyOf: (one: T) => K | undefined): Map<K, T[]> {
   const groups = new Map<K, T[]>();
   for (const one of all) {

@@ -3,10 +3,10 @@ import type { ObservedServer } from './evidence.ts';
 import type { ServerId, StoreId } from './ids.ts';
 
 /**
- * The coverage proof (protocol §5, where the chain ends): could a successor of L exist that nobody here has seen? A successor is
- * provisioned on *every* store of its nodeset before it can be installed. A store that is shown to be as old as L
- * and does not hold it is therefore not in that nodeset. All others are non-witnesses; if they cannot host an
- * admissible successor, none exists.
+ * The coverage proof (protocol §5, where the chain ends) decides whether loglet L could have a successor that we have
+ * not seen. A successor is provisioned on *every* store of its nodeset before it can be installed. A store that is
+ * proven to be as old as L and does not hold the successor is therefore not in that nodeset. All other stores are
+ * non-witnesses. If they cannot host an admissible successor, none exists.
  */
 export interface Coverage {
   readonly nonWitnesses: readonly NonWitness[];
@@ -25,11 +25,11 @@ interface CoverageInput {
   readonly oldStores: ReadonlySet<StoreId>;
   /** The stores that L's `retired` lists. */
   readonly retired: ReadonlySet<StoreId>;
-  /** Every store ever named for a server, to know when all of a silent server's stores are retired. */
+  /** Every store ever named for each server. It shows whether all stores of an unreachable server are retired. */
   readonly storesOf: ReadonlyMap<ServerId, ReadonlySet<StoreId>>;
-  /** Servers that hold records which could not be read or not be told right from wrong. */
+  /** Servers that hold records that could not be read or verified. */
   readonly damagedServers: ReadonlySet<ServerId>;
-  /** What L allows; `undefined` when nobody knows: then anything can host. */
+  /** L's successor rules. If they are unknown (`undefined`), any non-witness could host a successor. */
   readonly rules: readonly SuccessorRule[] | undefined;
 }
 
@@ -48,7 +48,7 @@ function whyNoWitness(server: ObservedServer, input: CoverageInput): NonWitness[
   switch (answer.kind) {
     case 'answered':
       if (input.damagedServers.has(serverId)) return 'damaged records';
-      // "Bring s0 back" was once answered by s0 with a new, empty disk: only age makes a witness.
+      // A server may come back with a new, empty disk, so only a store that is old enough is a witness.
       return isAsOld(answer.status.storeId, input) ? undefined : 'store of unknown age';
     case 'unadmitted':
       return isRetired(serverId, input) ? undefined : 'new store';
@@ -59,12 +59,12 @@ function whyNoWitness(server: ObservedServer, input: CoverageInput): NonWitness[
   }
 }
 
-/** A store that L lists as retired was there before L, and has refused every provisioning since. */
+/** A store that L lists as retired existed before L, and has refused all provisioning since. */
 function isAsOld(store: StoreId, { oldStores, retired }: CoverageInput): boolean {
   return oldStores.has(store) || retired.has(store);
 }
 
-/** `admit` never takes back a server that was retired: one with only retired stores is gone for good. */
+/** `admit` never readmits a retired server, so a server whose stores are all retired is permanently gone. */
 function isRetired(serverId: ServerId, input: CoverageInput): boolean {
   const stores = input.storesOf.get(serverId);
   return stores !== undefined && stores.size > 0 && [...stores].every((store) => input.retired.has(store));

@@ -6,16 +6,16 @@ import type { descriptorSchema } from './codec/shapes.ts';
 import type { Position, StoreId } from './ids.ts';
 import { LIMITS } from './limits.ts';
 
-/** What every store of a loglet keeps about it. */
+/** The immutable record that every store of a loglet keeps about it. */
 export type Descriptor = Frozen<z.infer<typeof descriptorSchema>>;
-/** A predecessor as its successors remember it. */
+/** A predecessor, as the descriptors of its successors record it. */
 export type LineageEntry = Descriptor['lineage'][number];
 
 const digests = digestsOnce<Descriptor>();
 
 export const descriptorDigest: (descriptor: Descriptor) => string = digests.of;
 
-/** For decoders alone: this descriptor came from canonical bytes with this digest. */
+/** For decoders only. Records that the descriptor was decoded from canonical bytes with this digest. */
 export const knowDescriptorDigest: (descriptor: Descriptor, digest: string) => void = digests.know;
 
 function toLineageEntry(segment: Segment): LineageEntry {
@@ -28,7 +28,7 @@ function toLineageEntry(segment: Segment): LineageEntry {
   };
 }
 
-/** The segment that a descriptor becomes once it is installed; without an end. */
+/** Returns the segment that a descriptor becomes once it is installed. The segment has no end yet. */
 export function toSegment(descriptor: Descriptor): Segment {
   return {
     index: descriptor.index,
@@ -42,8 +42,8 @@ export function toSegment(descriptor: Descriptor): Segment {
 }
 
 /**
- * Whether a segment is what its descriptor says. What the chain says of it beside that came later: an archive was native, too.
- * A rebuilt segment may not know its sequencer.
+ * Reports whether a segment matches its descriptor. Fields that the chain added later are ignored, and an archive is
+ * compared as the native segment that it once was. A rebuilt segment may lack its sequencer.
  */
 export function isDescribedBy(segment: Segment, descriptor: Descriptor): boolean {
   const { index, logletId, start, nodeset, durability, sequencer = descriptor.sequencer } = segment;
@@ -51,7 +51,7 @@ export function isDescribedBy(segment: Segment, descriptor: Descriptor): boolean
   return canonicalJson(installed) === canonicalJson(toSegment(descriptor));
 }
 
-/** The descriptor of a successor to a chain's last loglet, starting where that one was sealed. */
+/** Builds the descriptor of the successor of a chain's last loglet. It starts where that loglet was sealed. */
 export function successorDescriptor(
   chain: Chain,
   start: Position,

@@ -5,21 +5,23 @@ import { assertNever } from './errors.ts';
 import { type ServerId, serverId } from './ids.ts';
 import { LIMITS } from './limits.ts';
 
-/** Where a server stands, `region/zone/rack`. Two zones of one name in two regions are two zones. */
+/** A server's location, as `region/zone/rack`. Zones with the same name in different regions are distinct. */
 export type Location = string;
 
 /** One store of a loglet. */
 export type NodesetMember = Frozen<z.infer<typeof nodesetMemberSchema>>;
 /** Which sets of stores make an entry durable. */
 export type Durability = Frozen<z.infer<typeof durabilitySchema>>;
-/** What a loglet allows its successor to be. */
+/** A rule that a loglet imposes on its successor. */
 export type SuccessorRule = Frozen<z.infer<typeof successorRulesSchema>>[number];
 
-/** How far one loss reaches: a node, a zone with all its nodes, a region with all its zones. */
+/** The kinds of failure domain: a node, a zone with all its nodes, or a region with all its zones. */
 export const SCOPES = ['node', 'zone', 'region'] as const;
 export type Scope = (typeof SCOPES)[number];
 
-/** For each named scope, in how many of its domains an entry must have a copy (Bifrost's replication property). */
+/**
+ * For each named scope, the number of its domains in which an entry must have a copy (Bifrost's replication property).
+ */
 export type ScopedCopies = { readonly [S in Scope]?: number };
 
 export function zoneOf(location: Location): string {
@@ -27,7 +29,7 @@ export function zoneOf(location: Location): string {
   return `${region}/${zone}`;
 }
 
-/** The domain of a scope in which a member stands; `undefined` when its location does not say. */
+/** Returns a member's failure domain at this scope, or `undefined` if its location does not specify one. */
 export function domainOf(
   scope: Scope,
   { serverId: id, location }: { readonly serverId: ServerId; readonly location: Location },
@@ -53,7 +55,7 @@ export function namedScopes(copies: ScopedCopies): { readonly scope: Scope; read
   });
 }
 
-/** The members by the domain of a scope that they stand in; who has no location for it is in none. */
+/** Groups members by their failure domain at this scope. A member whose location specifies none is omitted. */
 export function byDomain<M extends { readonly serverId: ServerId; readonly location: Location }>(
   scope: Scope,
   members: readonly M[],
@@ -65,7 +67,10 @@ export function countZones(members: Iterable<{ readonly location: Location }>): 
   return new Set([...members].map((member) => zoneOf(member.location))).size;
 }
 
-/** `all`, `majority`, `count:2`, `spread:zone=2,copies=3`, `any-of:a+b,a+c`, `{zone: 2, node: 3}`: the form people write. */
+/**
+ * Formats a policy as users write it: `all`, `majority`, `count:2`, `spread:zone=2,copies=3`, `any-of:a+b,a+c` or
+ * `{zone: 2, node: 3}`.
+ */
 export function describeDurability(policy: Durability): string {
   switch (policy.kind) {
     case 'all':
@@ -87,7 +92,7 @@ export function describeDurability(policy: Durability): string {
   }
 }
 
-/** The reverse of `describeDurability`; `undefined` for text that is no policy. */
+/** The inverse of `describeDurability`. Returns `undefined` if the text is not a policy. */
 export function parseDurability(text: string): Durability | undefined {
   if (text === 'all' || text === 'majority') return { kind: text };
   const count = /^count:(\d{1,2})$/.exec(text);
@@ -113,7 +118,9 @@ function parseScopes(text: string): Durability | undefined {
   return { kind: 'scopes', copies: Object.fromEntries(pairs) };
 }
 
-/** Why a policy makes no sense on a nodeset; empty when it does. Whole sentences, for the operator. */
+/**
+ * Lists the reasons why a policy is invalid for a nodeset, as full sentences for the operator. Empty if it is valid.
+ */
 export function durabilityProblems(policy: Durability, nodeset: readonly NodesetMember[]): string[] {
   const size = nodeset.length;
   if (size === 0) return ['A nodeset needs at least one server.'];
@@ -191,7 +198,7 @@ export function canHostSuccessor(
   return rules.some((rule) => canHostUnder(rule, servers));
 }
 
-/** Every condition is monotone in the set, so the largest subset (all of them) decides. */
+/** Every condition is monotone in the set of servers, so it is enough to check the full set. */
 function canHostUnder(
   rule: SuccessorRule,
   servers: readonly { readonly serverId: ServerId; readonly location: Location }[],

@@ -1,4 +1,4 @@
-/** How a command ends. A contract with scripts: see docs/errors.md. */
+/** Exit codes. Scripts depend on them: see docs/errors.md. */
 export const EXIT = {
   done: 0,
   unexpected: 1,
@@ -13,8 +13,8 @@ export const EXIT = {
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
 /**
- * Every error a user can see: permanent code, short title, exit code, and what to do when the place that throws has
- * nothing better to say. Codes are never renamed or deleted.
+ * Every error that a user can see, with its permanent code, short title, exit code and default hint. The code that
+ * throws may supply a more specific hint. Codes are never renamed or deleted.
  */
 export const ERROR_CATALOGUE = {
   E_USAGE: {

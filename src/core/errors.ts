@@ -1,15 +1,15 @@
 import { ERROR_CATALOGUE, type ErrorCode } from './errorCatalogue.ts';
 
 /**
- * We cannot go on: said to the user, with what happened, what is now true of the data, and what to do next.
- * (An ill cluster is a finding, not an error; our own bug is an assertion.)
+ * An error that stops a command. It tells the user what happened, the state of the data, and what to do next. An
+ * unhealthy cluster is reported as a finding instead, and a bug in vlog-dr as an assertion failure.
  */
 export class DrError extends Error {
   readonly code: ErrorCode;
   readonly title: string;
   /** What to do next. */
   readonly hint: string;
-  /** Values for machines; never secrets. */
+  /** Machine-readable details. They must never include secrets. */
   readonly context: Readonly<Record<string, unknown>>;
 
   constructor(
@@ -26,8 +26,9 @@ export class DrError extends Error {
 }
 
 /**
- * The few ways in which a port fails. Drivers translate once, at their edge.
- * `unavailable`: it was certainly not done. `outcomeUnknown`: it may or may not have been done: read back, then decide.
+ * The ways in which a port can fail. Each driver translates its own errors to these once, at its boundary.
+ * `unavailable` guarantees that the call had no effect. After `outcomeUnknown` it may have had one, so the caller must
+ * read the state back before it decides what to do.
  */
 export const PORT_FAILURES = [
   'notFound',
@@ -41,7 +42,7 @@ export type PortFailure = (typeof PORT_FAILURES)[number];
 
 export class PortError extends Error {
   readonly failure: PortFailure;
-  /** What was asked: `s3 seal`, `etcd compareAndSet`. */
+  /** The call that failed, such as `s3 seal` or `etcd compareAndSet`. */
   readonly subject: string;
   /** The message without the subject. */
   readonly detail: string;
@@ -64,7 +65,10 @@ export class PortError extends Error {
   }
 }
 
-/** `notFound` for whoever can do without: the version of the engine that runs there has no such call. */
+/**
+ * The running version of the engine does not offer this call. It is a `notFound` for callers that can do without the
+ * call.
+ */
 export class NotOffered extends PortError {
   constructor(details: { subject: string; message: string }) {
     super('notFound', details);
@@ -103,26 +107,26 @@ export async function ignorePortError<T>(
   return result instanceof PortError ? undefined : result;
 }
 
-/** Of whatever was thrown. */
+/** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
 const CAUSE_LENGTH = 300;
 
-/** What others failed with, as one sentence on one line. It may be anything: an SDK throws what it likes. */
+/** Formats a thrown value as one sentence on one line. It accepts any value, because an SDK may throw anything. */
 export function causeOf(error: unknown): string {
   const message = error instanceof Error ? error.message || error.name : String(error);
   const line = message.replaceAll(/\s+/g, ' ').trim().slice(0, CAUSE_LENGTH);
   return /[.!?]$/.test(line) ? line : `${line}.`;
 }
 
-/** Without the call that failed: for a sentence that says itself what could not be done. */
+/** Like `causeOf`, but omits the failed call. Use it in a sentence that already says what could not be done. */
 export function reasonOf(error: unknown): string {
   return causeOf(error instanceof PortError ? error.detail : error);
 }
 
-/** Closes a switch over a union: a new case does not compile until it is handled. */
+/** Makes a switch over a union exhaustive: a new case does not compile until it is handled. */
 export function assertNever(value: never): never {
   throw new Error(`unreachable: ${JSON.stringify(value)}`);
 }

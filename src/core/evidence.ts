@@ -19,7 +19,10 @@ export type ServerAnswer =
   | {
       readonly kind: 'answered';
       readonly status: ServerStatus;
-      /** Read from the data directory of a stopped server: evidence, but it can be neither fenced nor sealed. */
+      /**
+       * True if this was read from the data directory of a stopped server. It counts as evidence, but cannot be fenced
+       * or sealed.
+       */
       readonly offline: boolean;
       readonly trims: readonly LogTrim[];
       readonly loglets: readonly LogletState[];
@@ -30,14 +33,14 @@ export type ServerAnswer =
       readonly detail: string;
       /** The server is running, but it rejected our credentials, or the TLS handshake failed. */
       readonly accessFailure?: AccessFailure;
-      /** Other servers can reach it. Only an assessment asks them; no proof rests on this. */
+      /** Present if other servers can reach this one. Only an assessment asks them, and no proof depends on it. */
       readonly sighting?: Sighting;
     }
-  /** A formatted store without a generation: its disk is new, it knows nothing and proves nothing. */
+  /** A formatted store without a generation. Its disk is new, so it holds nothing and proves nothing. */
   | { readonly kind: 'unadmitted'; readonly status: ServerStatus }
   | { readonly kind: 'other cluster'; readonly status: ServerStatus };
 
-/** One server of the universe: configured, or named in any descriptor. */
+/** A known server: one that is configured, or that a descriptor names. */
 export interface ObservedServer {
   readonly serverId: ServerId;
   readonly location: Location;
@@ -45,7 +48,10 @@ export interface ObservedServer {
   readonly answer: ServerAnswer;
 }
 
-/** Whether a server is demonstrably running, although this machine could not examine it. With `storeId`: and is not known to have another disk. */
+/**
+ * Reports whether a server is known to be running although this machine could not examine it. If `storeId` is given,
+ * the server must also not be known to have a different disk.
+ */
 export function isRunningUnseen(server: ObservedServer | undefined, storeId?: StoreId): boolean {
   if (server?.answer.kind !== 'silent') return false;
   const { accessFailure, sighting } = server.answer;
@@ -53,13 +59,16 @@ export function isRunningUnseen(server: ObservedServer | undefined, storeId?: St
   return storeId === undefined || sighting.storeId === storeId;
 }
 
-/** A chain that somebody read from the register once: a snapshot, a client's cache, a surviving MetaStore member. */
+/**
+ * A chain that was once read from the register. It comes from a snapshot, a client's cache or a surviving MetaStore
+ * member.
+ */
 export interface ChainEvidence {
   readonly source: 'snapshot' | 'cache' | 'metastore' | 'register';
-  /** Where it was found, for people. */
+  /** Where the chain was found, for display. */
   readonly name: string;
   readonly chain: Chain;
-  /** When a snapshot was taken, by its writer's clock. For people only; nothing is decided by it. */
+  /** When a snapshot was taken, by its writer's clock. It is informational, and no decision depends on it. */
   readonly takenAt?: number;
 }
 
@@ -72,24 +81,30 @@ export interface RejectedEvidence {
 
 export interface RepositoryEvidence {
   readonly repositoryId: string;
-  /** Complete, strongly consistent, enforcing put-if-absent: probed in this very place. */
+  /**
+   * True if a probe of this very location showed that it is complete, is strongly consistent and enforces
+   * put-if-absent.
+   */
   readonly canFence: boolean;
   readonly whyNot?: string;
-  /** Why nothing can be written to it, though it can be read: it is full, or this account may only read. */
+  /** The reason why the repository is readable but not writable: it is full, or this account has read-only access. */
   readonly readOnly?: string;
   readonly greatestClaim?: Generation;
-  /** Only what trusted keys signed is read from it. */
+  /** Only objects signed by a trusted key are read from the repository. */
   readonly isSigned?: true;
 }
 
-/** What is known of a cluster at one moment. Values only; planning is a function of this. */
+/** Everything that is known about a cluster at one moment. It is plain data, and planning is a function of it. */
 export interface Observation {
   readonly clusterId: ClusterId;
   readonly servers: readonly ObservedServer[];
   readonly chains: readonly ChainEvidence[];
   readonly rejected: readonly RejectedEvidence[];
   readonly repository?: RepositoryEvidence;
-  /** The greatest number that a recovery took in the repository: no other gets it, whatever else can be read there. */
+  /**
+   * The highest generation number that a recovery has taken in the repository. No other recovery may use it, regardless
+   * of what else is readable there.
+   */
   readonly numberTaken?: number;
   /** What the target register of each log holds; a log that is absent here has an empty register. */
   readonly registers: readonly { readonly logId: LogId; readonly chain: Chain }[];
@@ -97,17 +112,17 @@ export interface Observation {
   readonly registerReadable: boolean;
 }
 
-/** A copy of a loglet on one store of those that answered. */
+/** A copy of a loglet on one of the stores that answered. */
 export interface Copy {
   readonly serverId: ServerId;
   readonly storeId: StoreId;
   readonly offline: boolean;
-  /** Its store was taken out of service: it shows what it holds, and gives and does nothing. */
+  /** The store is retired. It reports what it holds, but serves no entries and performs no operations. */
   readonly retired?: true;
   readonly state: LogletState;
 }
 
-/** A half-open interval of positions; `to` is absent when nobody knows where it ends. */
+/** A half-open interval of positions. `to` is absent if the end is unknown. */
 export interface Interval {
   readonly from: bigint;
   readonly to?: bigint;
@@ -118,18 +133,18 @@ export function isWithin(intervals: readonly Interval[], position: Position): bo
 }
 
 /**
- * The evidence beyond the live servers that an operator named. Kept with the plan: the apply looks at the same things
- * again, on this machine or another one.
+ * The sources of evidence that an operator named in addition to the live servers. They are saved with the plan, so that
+ * the apply reads the same sources again, on this machine or another.
  */
 export const evidenceOptionsSchema = z.strictObject({
-  /** False: the repository is not asked. */
+  /** If false, the repository is not read. */
   useRepository: z.boolean(),
-  /** Snapshots by their identity, beside the newest ones. */
+  /** The ids of snapshots to read in addition to the newest ones. */
   backups: z.array(z.string().max(1024)),
   caches: z.array(z.string().max(4096)),
   metaStores: z.array(z.string().max(4096)),
   dataDirs: z.array(z.string().max(4096)),
-  /** Another MetaStore than the configured one. */
+  /** A MetaStore to use instead of the configured one. */
   into: z.string().max(4096).exactOptional(),
 });
 export type EvidenceOptions = Frozen<z.infer<typeof evidenceOptionsSchema>>;

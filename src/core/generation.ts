@@ -2,7 +2,7 @@ import type { z } from 'zod';
 import type { Frozen, generationSchema } from './codec/common.ts';
 import { recoveryId } from './ids.ts';
 
-/** Which recovery a cluster lives under. */
+/** Identifies the recovery under which a cluster runs. */
 export type Generation = Frozen<z.infer<typeof generationSchema>>;
 
 /** The generation of a cluster that was never recovered. */
@@ -12,8 +12,9 @@ export const FIRST_GENERATION: Generation = {
 };
 
 /**
- * How far a generation may be ahead of a server's own. A recovery raises the number by one, and no cluster comes to so many. Without
- * the bound one wrong call could take the last number that there is, and no recovery could raise a fence any more.
+ * How far a generation may be ahead of a server's own. Each recovery raises the number by one, so no cluster reaches
+ * this bound. Without it, one bad call could take the highest possible number, and no later recovery could raise a
+ * fence.
  */
 export const MOST_AHEAD = 2 ** 30;
 
@@ -37,19 +38,22 @@ export function greatestGeneration(all: Iterable<Generation>): Generation | unde
   return greatest;
 }
 
-/** `2/01JD…`, for people; `1` where nobody ever recovered anything. */
+/** Formats a generation for display: `2/01JD…`, or `1` for a cluster that was never recovered. */
 export function describeGeneration(generation: Generation): string {
   if (sameGeneration(generation, FIRST_GENERATION)) return String(generation.number);
   return `${generation.number}/${generation.recoveryId}`;
 }
 
-/** A value that the register held, told by its place in the order of all. */
+/** Identifies a value of a register by its place in the register's history. */
 export interface RegisterMoment {
   readonly generation: Generation;
   readonly version: number;
 }
 
-/** Negative, zero or positive: which of two values is the later one. */
+/**
+ * Orders two values of a register. The result is negative if `a` is earlier, zero if they are equal, and positive if
+ * `a` is later.
+ */
 export function compareMoments(a: RegisterMoment, b: RegisterMoment): number {
   return compareGenerations(a.generation, b.generation) || a.version - b.version;
 }

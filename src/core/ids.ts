@@ -1,6 +1,6 @@
 /**
- * Identities of the system. Branded strings: one cannot be passed where another is meant.
- * Terms: Delos (OSDI 2020) for log, loglet, chain; LogDevice for nodeset and trim point.
+ * Identifier types. They are branded strings, so that one kind cannot be passed as another. The terms log, loglet and
+ * chain come from Delos (OSDI 2020); nodeset and trim point come from LogDevice.
  */
 type Brand<T, Name extends string> = T & { readonly __brand: Name };
 
@@ -14,9 +14,9 @@ export type LogletId = Brand<string, 'LogletId'>;
 export type ServerId = Brand<string, 'ServerId'>;
 /** UUID written when a store is formatted. A replaced disk is another store. */
 export type StoreId = Brand<string, 'StoreId'>;
-/** ULID drawn by every run of a recovery. */
+/** ULID generated for each run of a recovery. */
 export type RecoveryId = Brand<string, 'RecoveryId'>;
-/** UUID drawn at every start of a LogServer process. A sequencer never survives its process. */
+/** UUID generated each time a LogServer process starts. A sequencer never outlives its process. */
 export type Incarnation = Brand<string, 'Incarnation'>;
 
 /** A place in a log, counted from 0. `tail` and `end` are exclusive, `start` and `from` inclusive. */

@@ -1,4 +1,4 @@
-/** Bounds on everything that is read from outside. A value beyond one is refused, never truncated. */
+/** Limits on all external input. A value that exceeds a limit is rejected, never truncated. */
 export const LIMITS = {
   nodesetSize: 64,
   segmentsPerChain: 1_000_000,
@@ -10,6 +10,6 @@ export const LIMITS = {
   idLength: 128,
   rulesPerDescriptor: 16,
   quorumsPerPolicy: 256,
-  /** Runs of entries that a store lists of one copy as damaged. */
+  /** The number of damaged ranges that a store lists for one copy. */
   corruptPerCopy: 1_000,
 } as const;

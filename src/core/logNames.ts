@@ -1,6 +1,9 @@
 import { ascending } from './compare.ts';
 
-/** As people count: 1, 2, 10; `orders-2` before `orders-10`. The same everywhere: no locale is asked. */
+/**
+ * Compares names in natural order: 1, 2, 10, and `orders-2` before `orders-10`. The order does not depend on the
+ * locale.
+ */
 export function byName(a: string, b: string): number {
   const [ofA, ofB] = [splitName(a), splitName(b)];
   for (let index = 0; index < Math.min(ofA.length, ofB.length); index += 1) {
@@ -17,7 +20,7 @@ function splitName(name: string): string[] {
   return name.match(/\d+|\D+/g) ?? [];
 }
 
-/** More pieces than this are counted, not named. */
+/** A list with more names and ranges than this is cut short and shown with a count. */
 const MOST_PIECES = 8;
 
 /** `log 7`; `logs 1–60`; `logs 1–3, 7 and orders`; `214 logs (1, 3, 5, 7, 9, 11, 13, 15, …)`. */
@@ -36,12 +39,12 @@ export function listed(names: readonly string[]): string {
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;
 }
 
-/** At the start of a sentence. */
+/** Capitalizes text for the start of a sentence. */
 export function capital(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** Numbers that follow one another are one piece; two of them stay two. */
+/** Collapses three or more consecutive numbers into a range. */
 function toRanges(ids: readonly string[]): string[] {
   const runs: string[][] = [];
   for (const id of ids) {

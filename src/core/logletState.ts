@@ -13,11 +13,11 @@ import type { Descriptor } from './descriptor.ts';
 export type CloseRecord = Frozen<z.infer<typeof closeRecordSchema>>;
 /** What one store knows about one loglet. */
 export type LogletState = Frozen<z.infer<typeof logletStateSchema>>;
-/** A stored record that failed its digest: it exists, and it is not used. */
+/** A stored record that failed its digest check. It is reported as present, but is not used. */
 export type DamagedRecord = Frozen<z.infer<typeof damagedRecordSchema>>;
-/** What one store knows about one log, whatever loglets it still has of it. */
+/** What one store knows about one log, regardless of which of the log's loglets it still holds. */
 export type LogTrim = Frozen<z.infer<typeof logTrimSchema>>;
-/** Who a server is, and under which generation it stands. */
+/** A server's identity and its current generation. */
 export type ServerStatus = Frozen<z.infer<typeof serverStatusSchema>>;
 export type Room = NonNullable<ServerStatus['room']>;
 

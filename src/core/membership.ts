@@ -2,13 +2,16 @@ import type { Observation, ObservedServer } from './evidence.ts';
 import { type Generation, greatestGeneration, sameGeneration } from './generation.ts';
 import type { ServerId, StoreId } from './ids.ts';
 
-/** The generation of a cluster, as far as those tell who answer. */
+/** The generation of a cluster, according to the sources that answered. */
 export interface GenerationsSeen {
-  /** The greatest of the registers, the newest snapshots and the servers; absent when nobody tells one. */
+  /** The greatest generation among the registers, the newest snapshots and the servers. Absent if none reports one. */
   readonly generation?: Generation;
-  /** Who told that one. */
+  /** The sources that reported `generation`. */
   readonly toldBy: readonly string[];
-  /** The greatest of the registers alone. Smaller than `generation`: a recovery raised its fence and did not finish. */
+  /**
+   * The greatest generation among the registers alone. If it is below `generation`, a recovery raised its fence but did
+   * not finish.
+   */
   readonly registered?: Generation;
 }
 
@@ -31,7 +34,7 @@ export function generationsSeen(observation: Observation): GenerationsSeen {
   };
 }
 
-/** Every store that anything names for a server, its present one included. */
+/** Returns every store that any evidence names for a server, including its current store. */
 export function storesNamed(observation: Observation, serverId: ServerId): Set<StoreId> {
   const stores = new Set<StoreId>();
   const add = (member: { readonly serverId: ServerId; readonly storeId: StoreId }): void => {
@@ -51,7 +54,7 @@ export function storesNamed(observation: Observation, serverId: ServerId): Set<S
   return stores;
 }
 
-/** Every store that any chain or descriptor says was taken out of service for good. */
+/** Returns every store that a chain or a descriptor lists as retired. */
 export function storesRetired(observation: Observation): Set<StoreId> {
   const stores = new Set<StoreId>(observation.chains.flatMap(({ chain }) => chain.retired));
   for (const server of observation.servers)

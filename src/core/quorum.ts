@@ -27,10 +27,10 @@ interface Requirement {
 /** A set of members, one bit for each, in the order of `members`. */
 type Mask = bigint;
 
-/** How many minimal sets are listed at most: more would not help a person choose. */
+/** The maximum number of minimal sets listed. More would not help an operator choose. */
 const LISTED_SETS = 64;
 
-/** What of a member matters here. */
+/** The fields of a member that quorums depend on. */
 export type Voter = Pick<NodesetMember, 'serverId' | 'location'>;
 
 export function quorumSystem(policy: Durability, nodeset: readonly Voter[]): QuorumSystem {
@@ -65,7 +65,8 @@ function listAlternatives(
       return policy.quorums.map((quorum) => {
         const wanted = new Set(quorum);
         const groups = singles.filter((_, bit) => wanted.has(nodeset[bit]?.serverId as ServerId));
-        // A quorum that names a stranger can never be met; `durabilityProblems` refuses such a policy earlier.
+        // A quorum that names a server outside the nodeset can never be met. `durabilityProblems` rejects such a policy
+        // earlier.
         return [{ need: wanted.size, groups }];
       });
     case 'scopes':
@@ -120,14 +121,14 @@ export function containsCommitQuorum(system: QuorumSystem, servers: ReadonlySet<
   return commits(system, toMask(system, servers));
 }
 
-/** Whether these servers meet every commit quorum: sealed on them, no append can be acknowledged any more. */
+/** Reports whether these servers intersect every commit quorum. Once they are sealed, no append can be acknowledged. */
 export function isSealQuorum(system: QuorumSystem, servers: ReadonlySet<ServerId>): boolean {
   return !commits(system, wholeMask(system) & ~toMask(system, servers));
 }
 
 /**
- * The smallest number of `from` whose loss, on top of those already missing, leaves the rest without a seal quorum:
- * 0 when it is already so, `undefined` when no loss can do it.
+ * Returns the smallest number of responders whose loss leaves the others without a seal quorum. It is 0 if they already
+ * lack one, and `undefined` if no loss can have that effect.
  */
 export function lossesUntilUnsealable(
   system: QuorumSystem,
@@ -141,8 +142,9 @@ export function lossesUntilUnsealable(
 }
 
 /**
- * The fewest candidates that, added to `have`, meet every requirement. Requirements are nested partitions (servers
- * inside zones inside regions), so taking whoever serves most of the unmet ones at once is never a mistake.
+ * Returns the smallest number of candidates that must be added to `have` to meet every requirement. Requirements are
+ * nested partitions (servers in zones in regions), so it is optimal to greedily take the candidate that helps the most
+ * unmet ones.
  */
 function additionsToMeet(
   requirements: readonly Requirement[],
@@ -179,8 +181,8 @@ function mostServing(unmet: readonly Requirement[], held: Mask, candidates: Mask
 }
 
 /**
- * The minimal sets of silent servers any one of which, answering, would make the responders a seal quorum.
- * Smallest first, at most 64; `[[]]` when the responders are one already.
+ * Returns the minimal sets of unreachable servers whose return would give the responders a seal quorum. Any one set is
+ * enough. At most 64 are listed, smallest first. The result is `[[]]` if the responders are already a seal quorum.
  */
 export function setsThatWouldSeal(system: QuorumSystem, responders: ReadonlySet<ServerId>): ServerId[][] {
   const alive = toMask(system, responders);
@@ -193,7 +195,10 @@ export function setsThatWouldSeal(system: QuorumSystem, responders: ReadonlySet<
   return sets.slice(0, LISTED_SETS).map((set) => fromMask(system, set));
 }
 
-/** Sets of servers that, added to `alive`, hold enough whole groups that `need` others cannot be found outside. */
+/**
+ * Returns the sets of servers that, together with `alive`, contain so many whole groups that fewer than `need` groups
+ * remain.
+ */
 function waysToBreak({ need, groups }: Requirement, alive: Mask): Mask[] {
   const missing = groups.map((group) => group & ~alive).filter((rest) => rest !== 0n);
   const wholeNeeded = groups.length - need + 1;
@@ -202,7 +207,7 @@ function waysToBreak({ need, groups }: Requirement, alive: Mask): Mask[] {
   return choose(missing.sort(bySize), wholeMore);
 }
 
-/** Unions of every choice of `count` masks, in order, bounded. */
+/** Returns the union of each combination of `count` masks, in order, up to a fixed limit. */
 function choose(masks: readonly Mask[], count: number): Mask[] {
   const unions: Mask[] = [];
   const pick = (from: number, left: number, union: Mask): void => {

@@ -14,7 +14,10 @@ import type { Typed } from '../app.ts';
 import { pasteable } from '../typed.ts';
 import { fitted, paint, type Terminal } from './terminal.ts';
 
-/** An error as a person reads it: what happened, what is true of the data, what to do next; with causes if asked. */
+/**
+ * Formats an error for the operator: what happened, the state of the data, and what to do next. Verbose output adds the
+ * causes.
+ */
 export function failureText(
   error: DrError,
   terminal: Terminal,
@@ -30,7 +33,7 @@ export function failureText(
   return `${lines.join('\n')}\n`;
 }
 
-/** The same for machines. */
+/** Formats an error for `--json`. */
 export function failureDocument(error: DrError): object {
   const { code, title, message, hint, context } = error;
   return { error: { code, title, message, hint, context } };
@@ -46,7 +49,7 @@ function causes(error: Error): string[] {
   return lines;
 }
 
-/** Whatever was thrown, as one of the errors that the catalogue explains. */
+/** Converts any thrown value to an error from the catalogue. */
 export function toDrError(error: unknown): DrError {
   if (error instanceof DrError) return error;
   if (isPortError(error)) return fromPort(error);
@@ -63,7 +66,7 @@ export function toDrError(error: unknown): DrError {
   });
 }
 
-/** Names the page of the command that was not understood. */
+/** Makes the hint of a usage error point to the help of the command that was typed. */
 export function withHelpHint(command: string, error: DrError): DrError {
   if (error.code !== 'E_USAGE') return error;
   const { message, hint, context } = error;
@@ -98,7 +101,8 @@ function codeOf(error: PortError): ErrorCode {
     case 'outcomeUnknown':
       return 'E_OUTCOME_UNKNOWN';
     case 'notFound':
-      // A bucket that does not exist: what is only not there is an answer, and no error.
+      // For a repository, this means that the bucket does not exist. A missing object is a normal result and is not
+      // thrown.
       return originOf(error) === 'repository' ? 'E_REPOSITORY_UNAVAILABLE' : 'E_UNEXPECTED';
     case 'conflict':
       return 'E_UNEXPECTED';

@@ -3,16 +3,17 @@ import type { Choice, GuidedQuestion, GuidedReply } from '../../system/ports.ts'
 import { type Asker, explained } from './prompter.ts';
 import { fitted, type Terminal } from './terminal.ts';
 
-/** From so many choices on, typing finds one. */
+/** A list with at least this many choices can be searched by typing. */
 const SEARCH_FROM = 12;
 
-/** What a key asks for in a list. Text is typed there for nothing else, so single keys are free. */
+/** Navigation keys in a list. A list takes no text answer, so single keys can serve as shortcuts. */
 const KEYS: Readonly<Record<string, Navigation>> = { '?': 'explain', left: 'back', escape: 'back' };
 type Navigation = 'explain' | 'back' | 'stop';
 
 /**
- * Questions with inquirer, drawn on stderr so that stdout stays for results. In lists the arrow keys choose, `?`
- * explains and the left arrow goes back; the same stand as choices at the end of the list, for those who do not know.
+ * Prompts with inquirer on stderr, so that stdout contains only results. In a list, the arrow keys select, `?` explains
+ * and the left arrow goes back. The same actions appear as choices at the end of the list, for users who do not know
+ * the keys.
  */
 export async function inquirerAsker(io: {
   readonly input: Readable;
@@ -29,7 +30,7 @@ export async function inquirerAsker(io: {
   const text = async (message: string): Promise<string> =>
     (await prompt<{ value: string }>([{ type: 'input', name: 'value', message, theme }])).value;
 
-  /** A list, or the key that was pressed instead of choosing from it. */
+  /** Shows a list. Returns the selection, or the navigation key that was pressed instead. */
   const list = async (
     question: GuidedQuestion,
     keys: readonly string[],
@@ -103,7 +104,7 @@ export async function inquirerAsker(io: {
   };
 }
 
-/** So that no answer of the cluster's can be taken for a turn. */
+/** A prefix for answers, so that a value from the cluster is never mistaken for a `Navigation` such as `back`. */
 const VALUE = '=';
 
 function formatChoice({ value, title, consequence }: Choice, terminal: Terminal) {
@@ -127,7 +128,7 @@ function unprefixed(reply: string | readonly string[]): string | readonly string
   return typeof reply === 'string' ? reply.slice(VALUE.length) : reply.map((one) => one.slice(VALUE.length));
 }
 
-/** Ctrl-C at a question is a wish to stop, and no failure. */
+/** Treats Ctrl-C at a prompt as a request to stop, not as a failure. */
 async function stoppable<T>(question: () => Promise<T>): Promise<T | 'stop'> {
   try {
     return await question();
@@ -137,7 +138,7 @@ async function stoppable<T>(question: () => Promise<T>): Promise<T | 'stop'> {
   }
 }
 
-/** inquirer's own marks are not in every character set. */
+/** Replaces inquirer's default symbols, which not every character set contains. */
 function themeFor({ hasUnicode }: Terminal): object {
   if (hasUnicode) return { prefix: { idle: '?', done: '✓' } };
   return {

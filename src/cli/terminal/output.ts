@@ -6,7 +6,7 @@ import type { Output } from '../app.ts';
 import { type Advice, withNext } from '../text.ts';
 import { fitted, marked, paint, type Terminal, textTable, widthOf } from './terminal.ts';
 
-/** Every document says which version of its schema it has. */
+/** Serializes a JSON document and adds its schema version. */
 export function document(value: object, indent?: number): string {
   return `${toJson({ schemaVersion: 1, ...value }, indent)}\n`;
 }
@@ -16,14 +16,17 @@ function writeDocument(stdout: NodeJS.WritableStream, value: object): void {
   stdout.write('\n');
 }
 
-/** From the top left, each line to its end, then nothing below: a screen that is cleared first would flicker. */
+/**
+ * Overwrites the screen from the top left, erasing the rest of each line and everything below. Clearing the screen
+ * first would flicker.
+ */
 function redrawn(screen: string): string {
   return `\u001b[H${screen.replaceAll('\n', '\u001b[K\n')}\u001b[K\n\u001b[J`;
 }
 
 /**
- * A line that is wrapped or a row too many would scroll the screen. The end says what to do next: it is kept, and whole, so that
- * it can be pasted.
+ * Truncates a screen to the terminal's size, because a wrapped line or an extra row would scroll it. The last lines say
+ * what to do next, so they are kept intact and can be pasted.
  */
 function cutTo(
   { rows, columns }: { readonly rows: number; readonly columns: number },
@@ -42,7 +45,7 @@ function heightOf(lines: readonly string[], columns: number): number {
   return lines.reduce((sum, line) => sum + Math.max(1, Math.ceil(widthOf(line) / columns)), 0);
 }
 
-/** The first that leaves a row for the prompt; the last one, where none does. */
+/** Returns the first text that leaves a row for the prompt, or the last text if none does. */
 function firstThatFits(
   texts: string | readonly string[],
   next: Advice | undefined,
@@ -72,7 +75,7 @@ export function createOutput(
       if (isJson) stdout.write(document(value));
       else if (terminal.rows === undefined) stdout.write(`${marked(terminal, line)}\n`);
       else {
-        // What stood there before is scrolled off, not written over.
+        // Scroll the earlier output off the screen instead of overwriting it.
         if (!hasScreen) stdout.write('\n'.repeat(terminal.rows));
         hasScreen = true;
         const { rows, columns } = terminal;
@@ -82,7 +85,7 @@ export function createOutput(
       }
     },
     bytes: async (chunk) => {
-      // A slow reader must not fill our memory.
+      // Wait for a slow reader, so that buffered output does not fill memory.
       if (!stdout.write(chunk)) await once(stdout, 'drain');
     },
     table: (head, rows) => textTable(terminal, head, rows),
@@ -109,12 +112,12 @@ export function lineReporter(terminal: Terminal): Reporter {
   };
 }
 
-/** A spinner while a stage lasts. `ora` is loaded by whoever knows that there is a terminal. */
+/** Shows a spinner during each stage. The caller loads `ora` only if there is a terminal. */
 export function spinnerReporter(terminal: Terminal, ora: (text: string) => Ora): Reporter {
   const lines = lineReporter(terminal);
   let current: Ora | undefined;
   const between = (print: () => void) => {
-    // A line printed into a spinning line would be overwritten by its next frame.
+    // Clear the spinner first, or its next frame would overwrite the printed line.
     current?.clear();
     print();
     current?.render();

@@ -12,8 +12,8 @@ export interface Asker {
 }
 
 /**
- * Where nobody can be asked, every question is an error that names the flag which would have answered. Never a
- * default: a prompt on a closed stdin must not look like an answer.
+ * In non-interactive mode, every question throws an error that names the flag that would answer it. No default is ever
+ * used, because a closed stdin must not look like an answer.
  */
 export function createPrompter(options: {
   readonly interactive: boolean;
@@ -45,7 +45,7 @@ export function createPrompter(options: {
   };
 }
 
-/** For a library or a drill, where there is nobody to ask. */
+/** A prompter for library use and drills, which have no operator to ask. */
 export const unattendedPrompter: Prompter = createPrompter({
   interactive: false,
   asker: () => Promise.reject(new Error('an unattended prompter asks nobody')),
@@ -59,7 +59,7 @@ function noInput(flag: string, message: string): DrError {
   });
 }
 
-/** Questions as numbered lines, for terminals where nothing can be drawn over: `TERM=dumb`, a serial console. */
+/** Prints choices as numbered lines, for terminals that cannot redraw, such as `TERM=dumb` or a serial console. */
 export function plainAsker({ input, terminal }: { input: Readable; terminal: Terminal }): Asker {
   const read = (message: string): Promise<string> => {
     terminal.write(`${message} `);
@@ -110,7 +110,7 @@ function answerIn(question: GuidedQuestion, typed: string): string | readonly st
   return kind === 'many' ? values : values.length === 1 ? values[0] : undefined;
 }
 
-/** By its number, or by its own name. */
+/** Finds a choice by its value or by its number. */
 function findChoice(choices: readonly Choice[], typed: string): Choice | undefined {
   return choices.find(({ value }) => value === typed) ?? choices[Number(typed) - 1];
 }
@@ -119,7 +119,7 @@ function closed(): DrError {
   return new DrError('E_INTERRUPTED', { message: 'The question was not answered. Nothing was changed.' });
 }
 
-/** Why it is asked, between empty lines: it must stand out from the question itself. */
+/** Formats the explanation of a question between empty lines, so that it stands out from the question. */
 export function explained({ explanation }: GuidedQuestion, terminal: Terminal): string {
   const lines = explanation.split('\n').map((line) => (line === '' ? '' : `  ${line}`));
   return `\n${fitted(lines.join('\n'), terminal)}\n\n`;

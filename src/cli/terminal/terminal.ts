@@ -4,26 +4,26 @@ import Table from 'cli-table3';
 import type { Environment } from '../configFile.ts';
 import { wrapped } from '../text.ts';
 
-/** What a terminal, or what stands in for one, can take. Decided once, from what main was given. */
+/** The capabilities of a terminal or other output stream. They are determined once, from the arguments of `main`. */
 export interface Terminal {
   readonly isTerminal: boolean;
   readonly hasColour: boolean;
   /** Whether more than ASCII can be shown. */
   readonly hasUnicode: boolean;
   readonly columns: number;
-  /** Only where what was written can be drawn over. */
+  /** Present only if the terminal can redraw its output. */
   readonly rows?: number | undefined;
   write(text: string): void;
 }
 
-/** `NO_COLOR` wins over `FORCE_COLOR`; a dumb terminal has none (no-color.org, force-color.org). */
+/** `NO_COLOR` overrides `FORCE_COLOR`, and a dumb terminal has no colour (no-color.org, force-color.org). */
 export function wantsColour(isTerminal: boolean, env: Environment): boolean {
   if (env.NO_COLOR !== undefined && env.NO_COLOR !== '') return false;
   if (env.FORCE_COLOR !== undefined) return env.FORCE_COLOR !== '0' && env.FORCE_COLOR !== 'false';
   return isTerminal && env.TERM !== 'dumb';
 }
 
-/** The locale says it, as everywhere in Unix: the first of the three that is set. */
+/** Follows the Unix convention: the first of the three locale variables that is set decides. */
 function wantsUnicode(env: Environment): boolean {
   const locale = env.LC_ALL || env.LC_CTYPE || env.LANG || '';
   return /utf-?8/i.test(locale) && env.TERM !== 'dumb';
@@ -40,12 +40,12 @@ const ASCII: Readonly<Record<string, string>> = {
   '→': '->',
 };
 
-/** The few marks that are used, for a terminal that shows ASCII only. */
+/** Replaces the few Unicode symbols that we print, for a terminal that shows only ASCII. */
 function toAscii(text: string): string {
   return text.replace(/[…✓✗✔✖·–→]/g, (mark) => ASCII[mark] ?? '?');
 }
 
-/** Moving text only where it can be taken back: a dumb terminal cannot. */
+/** Animation needs a terminal that can erase its output, which a dumb terminal cannot. */
 export function wantsMotion(isTerminal: boolean, env: Environment): boolean {
   return isTerminal && env.TERM !== 'dumb' && !isCi(env);
 }
@@ -74,7 +74,7 @@ const MARKS: readonly (readonly [RegExp, keyof typeof CODES])[] = [
   [/^Next:/gm, 'bold'],
 ];
 
-/** The words that a text is skimmed for, in colour. They are the same words without it. */
+/** Colours the keywords that a reader scans for. The text is the same without colour. */
 export function marked(terminal: Pick<Terminal, 'hasColour'>, text: string): string {
   if (!terminal.hasColour) return text;
   return MARKS.reduce(
@@ -84,8 +84,8 @@ export function marked(terminal: Pick<Terminal, 'hasColour'>, text: string): str
 }
 
 /**
- * Text whose lines fit the terminal, broken between words; what follows stands under the first word. Elsewhere lines stay whole,
- * and commands always do: somebody may copy them.
+ * Wraps lines between words to fit the terminal, and aligns continuation lines with the first word. Output that does
+ * not go to a terminal is not wrapped. Commands are never wrapped, because the operator may copy them.
  */
 export function fitted(
   text: string,
@@ -98,12 +98,12 @@ export function fitted(
     .join('\n');
 }
 
-/** In columns: colours take none. */
+/** Returns the width in columns, ignoring colour codes. */
 export function widthOf(line: string): number {
   return stripVTControlCharacters(line).length;
 }
 
-/** A space with no backtick, or both of a pair, behind it. */
+/** Matches a space outside backticks, that is, one followed by an even number of them. */
 const OUTSIDE_COMMANDS = / (?=[^`]*(?:`[^`]*`[^`]*)*$)/;
 
 function broken(line: string, columns: number): string[] {
@@ -129,7 +129,10 @@ const NO_LINES = {
   middle: '  ',
 } as const;
 
-/** Columns without lines: they survive copying into a ticket. On a terminal the widest one is folded until all have room. */
+/**
+ * Formats a table without borders, so that it can be copied into a ticket. On a terminal, the widest column is wrapped
+ * so that all columns fit.
+ */
 export function textTable(
   terminal: Pick<Terminal, 'hasColour' | 'isTerminal' | 'columns'>,
   head: readonly string[],
@@ -169,7 +172,7 @@ export function openTerminal(
     hasColour: wantsColour(isTerminal, env),
     hasUnicode,
     columns: stream.columns ?? 100,
-    // Asked each time: a window changes its size.
+    // Read on every access, because the window can be resized.
     get rows() {
       return wantsMotion(isTerminal, env) ? stream.rows : undefined;
     },
@@ -179,7 +182,7 @@ export function openTerminal(
   };
 }
 
-/** What a command line runs in: given, so that a test can run `main` without a process. */
+/** The process environment of a command. It is injected, so that a test can run `main` without starting a process. */
 export interface ProcessIo {
   readonly stdin: Readable & { readonly isTTY?: boolean };
   readonly stdout: Writable & { readonly isTTY?: boolean; readonly columns?: number };

@@ -18,12 +18,15 @@ import {
 import { compiled, SameText, shared, sharedById } from './remembered.ts';
 import { chainIdentitySchema, chainSchema, segmentSchema } from './shapes.ts';
 
-/** Thousands of segments are placed in a few ways. */
+/** Thousands of segments use only a few distinct placements, so the decoded values are shared. */
 export const SHARED_PLACEMENT = { nodeset: shared(nodesetSchema), durability: shared(durabilitySchema) };
 
 const SEGMENTS_REMEMBERED = 4_096;
 
-/** A version of a chain has nearly all segments of the one before: these are not checked, kept or digested again. */
+/**
+ * Successive versions of a chain share nearly all segments. This schema validates, stores and digests each segment only
+ * once.
+ */
 export const leanChainSchema = chainSchema.extend({
   segments: z
     .array(sharedById(segmentSchema.extend(SHARED_PLACEMENT), SEGMENTS_REMEMBERED))
@@ -31,19 +34,24 @@ export const leanChainSchema = chainSchema.extend({
     .max(LIMITS.segmentsPerChain),
 });
 
-/** One value of a register as it is stored: it carries its own digest, so that damage is seen and never served. */
+/**
+ * The stored form of a register value. It includes its own digest, so that a damaged value is detected and never
+ * served.
+ */
 const registerSchema = z.strictObject({
   schemaVersion: z.literal(1),
   digest: digestSchema,
   chain: leanChainSchema,
 });
 
-/** Bytes that were stored, or why they are not a value. */
+/** The result of decoding stored bytes: a value, or the reason why they are invalid. */
 export type Decoded<T> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly problem: string; readonly isUnknownVersion?: true };
 
-/** Refuses, as our own bug, a chain that would not be given back: nobody may store what nobody can read. */
+/**
+ * Throws if the chain could not be decoded again. That indicates a bug, and an unreadable value must never be stored.
+ */
 export function encodeRegister(logId: LogId, chain: Chain): string {
   const text = toJson({ schemaVersion: 1, digest: chainDigest(chain), chain });
   const back = decodeRegister(logId, text);
@@ -57,7 +65,7 @@ export function decodeRegister(logId: LogId, text: string): Decoded<Chain> {
   return { ok: false, problem: `It is the chain of log ${decoded.value.logId}.` };
 }
 
-/** Of whichever log: what a client had cached, what `etcdctl` printed. */
+/** Decodes the register of any log, such as one that a client cached or that `etcdctl` printed. */
 export function decodeAnyRegister(text: string): Decoded<Chain> {
   return registers.take(text, () => checked(text));
 }
@@ -95,7 +103,7 @@ export function hasLaterVersion(json: unknown): boolean {
   return Number.isInteger(version) && Number(version) > 1;
 }
 
-/** JSON text to a checked value; a problem in one line otherwise. Never throws. */
+/** Parses and validates JSON text. Returns the value or a one-line problem, and never throws. */
 export function decodeJson<T>(schema: z.ZodType<T>, text: string): Decoded<T> {
   let json: unknown;
   try {
@@ -126,7 +134,7 @@ export const compareAndSetReplySchema = z.discriminatedUnion('outcome', [
 export const registerReplySchema = z.strictObject({ chain: leanChainSchema.nullable() });
 export const logListReplySchema = z.strictObject({
   logs: z.array(logIdSchema).max(1_000_000),
-  /** One for each log, where they were asked for. An older server tells none. */
+  /** One mark for each log, if marks were requested. Older servers send none. */
   marks: z.array(z.string().max(64)).exactOptional(),
 });
 export const metaStoreHealthSchema = z.strictObject({
@@ -138,7 +146,10 @@ export const metaStoreHealthSchema = z.strictObject({
       endpoint: z.string(),
       state: z.enum(['ok', 'unreachable']),
       detail: z.string().exactOptional(),
-      /** What it has left for registers; absent while there is enough, or it does not tell. */
+      /**
+       * The space that the member has left for registers. Absent if there is enough, or if the member does not report
+       * it.
+       */
       room: roomSchema.exactOptional(),
       /** etcd only: the id of the etcd cluster that this member belongs to, and its current revision. */
       clusterId: z.string().exactOptional(),
@@ -149,7 +160,10 @@ export const metaStoreHealthSchema = z.strictObject({
   ),
 });
 export type MetaStoreHealth = Frozen<z.infer<typeof metaStoreHealthSchema>>;
-/** One line of a history: a value, a dda11f9d server's keep-alive, the end, or the failure that cut it short. */
+/**
+ * One line of a history stream: a chain, a keep-alive (sent by dda11f9d servers), the end, or the failure that
+ * interrupted it.
+ */
 export const chainLineSchema = z.union([
   z.strictObject({ chain: leanChainSchema }),
   z.strictObject({ end: z.literal(true) }),

@@ -4,8 +4,8 @@ import type { ClusterId, Incarnation, LogId, LogletId, RecoveryId, ServerId, Sto
 import { LIMITS } from '../limits.ts';
 
 /**
- * Schemas of what crosses a boundary. Shapes on the wire differ from core in one way only: a position is a decimal
- * string. `decode` gives core values; encoding is `toJson` (any core value is encodable).
+ * Schemas for data that is stored or transmitted. The wire format differs from the core types in one way only: a
+ * position is a decimal string. Decoding produces core values, and `toJson` encodes any core value.
  */
 const name = z
   .string()
@@ -27,7 +27,7 @@ export const pointIdSchema = ulidText;
 /** Below 2^63, so that every engine can hold it. */
 export const positionSchema = z
   .string()
-  // Nothing is computed from text that is no number: a decoder answers with a problem, and never throws.
+  // Abort here, so that `BigInt` never sees non-numeric text. A decoder must report a problem rather than throw.
   .regex(/^(0|[1-9][0-9]{0,18})$/, { error: 'a position: a decimal string', abort: true })
   .refine((text) => BigInt(text) < 1n << 63n, 'below 2^63')
   .transform((text) => BigInt(text));
@@ -41,15 +41,16 @@ export const locationSchema = z
   .regex(/^[^/\s]+(\/[^/\s]+){0,2}$/, 'region/zone/rack');
 
 /**
- * Which recovery a cluster lives under. Ordered as a pair: two recoveries that did not hear each other's
- * servers may draw the same number, and one must still not pass the other's fence.
+ * Identifies the recovery under which a cluster runs. Generations are ordered by both fields: two recoveries that could
+ * not reach each other's servers may choose the same number, and one of them must still be stopped by the other's
+ * fence.
  */
 export const generationSchema = z.strictObject({
   number: z.number().int().min(1).max(Number.MAX_SAFE_INTEGER),
   recoveryId: recoveryIdSchema,
 });
 
-/** One store of a loglet. The store counts, not the server: a replaced disk is not a member. */
+/** One store of a loglet. Membership belongs to the store, not the server, so a replaced disk is not a member. */
 export const nodesetMemberSchema = z.strictObject({
   serverId: serverIdSchema,
   storeId: storeIdSchema,
@@ -60,8 +61,8 @@ export const nodesetSchema = z.array(nodesetMemberSchema).min(1).max(LIMITS.node
 const copies = z.number().int().min(1).max(LIMITS.nodesetSize);
 
 /**
- * Which sets of stores make an entry durable: an upward-closed family of commit quorums over a nodeset.
- * What the family is, is decided in `quorum.ts`; everything else (seal quorums, margins, tails) derives from it.
+ * Defines which sets of stores make an entry durable: an upward-closed family of commit quorums over a nodeset.
+ * `quorum.ts` computes the family, and seal quorums, margins and tails all derive from it.
  */
 export const durabilitySchema = z.discriminatedUnion('kind', [
   z.strictObject({ kind: z.literal('all') }),
@@ -87,7 +88,7 @@ export const durabilitySchema = z.discriminatedUnion('kind', [
   }),
 ]);
 
-/** What a loglet allows its successor to be. No reconfigurer provisions outside it. */
+/** The rules that a loglet imposes on its successor. No reconfigurer provisions a loglet that violates them. */
 export const successorRulesSchema = z
   .array(
     z.strictObject({
@@ -105,7 +106,9 @@ export const snapshotPolicySchema = z.strictObject({
   repositoryId: z.uuid().exactOptional(),
 });
 
-/** Who assigns positions in a loglet: one process of a server, not the server. */
+/**
+ * Identifies the process that assigns positions in a loglet. It is one incarnation of a server, not the server itself.
+ */
 export const sequencerSchema = z.strictObject({ serverId: serverIdSchema, incarnation: incarnationSchema });
 
 /** JSON text of any core value: positions become decimal strings, absent members are left out. */
@@ -118,8 +121,8 @@ export function toJson(value: unknown, indent?: number): string {
 }
 
 /**
- * The same text, indented by two, in pieces: cut between the elements of the object's arrays. The plan of a large cluster
- * is longer than a string may be.
+ * Yields the text of `toJson(value, 2)` in pieces, split between the elements of the object's arrays. The plan of a
+ * large cluster exceeds the maximum length of a string.
  */
 export function* toJsonPieces(value: object): Iterable<string> {
   let before = '{\n  ';
@@ -134,13 +137,13 @@ export function* toJsonPieces(value: object): Iterable<string> {
 }
 
 function* elementsJson(elements: readonly unknown[]): Iterable<string> {
-  // Inside two arrays an element gets its indentation at no cost.
+  // Wrapping an element in two arrays makes `toJson` indent it correctly at no extra cost.
   for (const [index, element] of elements.entries())
     yield `${index === 0 ? '[' : ','}${toJson([[element]], 2).slice('[\n  ['.length, -'\n  ]\n]'.length)}`;
   yield '\n  ]';
 }
 
-/** A decoded value, not to be changed: built from core values without copying them. */
+/** A deeply read-only decoded value. It can be built from core values without copying them. */
 export type Frozen<T> = T extends string | number | bigint | boolean | null | undefined
   ? T
   : T extends readonly (infer Item)[]
@@ -148,15 +151,17 @@ export type Frozen<T> = T extends string | number | bigint | boolean | null | un
     : { readonly [Key in keyof T]: Frozen<T[Key]> };
 
 /**
- * For `safeParse` of what others wrote: it ends with the first problem, which is all that is told. Ten megabytes of tiny wrong elements have
- * millions, and to collect them took minutes.
+ * Makes `safeParse` stop at the first problem, which is the only one that we report. Use it for external input: ten
+ * megabytes of tiny invalid elements contain millions of problems, and collecting them takes minutes.
  */
 export const UNTIL_FIRST_PROBLEM: z.core.ParseContextInternal<z.core.$ZodIssue> = { abortEarly: true };
 
-/** What a disk has left. */
+/** How much free space a disk has. */
 export const roomSchema = z.enum(['little', 'none']);
 
-/** What is wrong with a value, in one line and a full stop: `segments.3.start: a whole number, please.` */
+/**
+ * Describes the first problem as one line that ends in a full stop, such as `segments.3.start: a whole number, please.`
+ */
 export function firstProblem({ issues: [issue] }: z.ZodError, whole = 'It'): string {
   const where = issue?.path.join('.') || whole;
   if (issue?.code === 'invalid_type' && issue.message.endsWith('received undefined'))
@@ -169,5 +174,5 @@ export function crc32c(bytes: Uint8Array): number {
   return castagnoli(bytes) >>> 0;
 }
 
-/** A plan as a file: what will be done, on what evidence, and what is proven of it. */
+/** A range of positions, as a plan file stores it. The range is open-ended if `to` is absent. */
 export const intervalSchema = z.strictObject({ from: positionSchema, to: positionSchema.exactOptional() });

@@ -17,7 +17,10 @@ import {
   storesSchema,
 } from './shapes.ts';
 
-/** Servers that say the same are read side by side, and some are far ahead of others. */
+/**
+ * The cache size in loglets. Servers that report the same loglets are read concurrently, and some run far ahead of
+ * others.
+ */
 const NEIGHBOURS = 32_768;
 
 const { nodeset } = SHARED_PLACEMENT;
@@ -47,15 +50,19 @@ const leanStateSchema = sharedById(
 type LeanState = z.infer<typeof leanStateSchema>;
 
 /**
- * Loglets as servers send them. Every store of a nodeset sends the same descriptor, and mostly the same state: decoded for
- * each copy anew, the inventories of a cluster would take twenty times the memory.
+ * Decodes the loglets that servers send, and shares equal values. Every store of a nodeset sends the same descriptor
+ * and usually the same state. Decoding each copy separately would make a cluster's inventories use twenty times the
+ * memory.
  */
 export class Descriptors {
-  /** By digest, as long as somebody holds them. */
+  /** Descriptors by digest, kept for as long as they are referenced elsewhere. */
   readonly #descriptors = new Shared<Descriptor>();
   readonly #copies = new WeakMap<LeanState, LogletState>();
 
-  /** A copy whose state is this text. Without a `state` when its descriptor cannot be read; throws for any other text. */
+  /**
+   * Decodes a copy from its state (`text`) and descriptor (`bytes`). Omits `state` if the descriptor is unreadable.
+   * Throws if `text` is invalid.
+   */
   copy(
     text: string,
     bytes: Uint8Array,
@@ -72,8 +79,9 @@ export class Descriptors {
   }
 
   /**
-   * `digest` is what the sender claims. Bytes that do not have it are decoded for themselves: written by an older
-   * version, or damaged, which whoever computes the digest of the value will see. `undefined` for what is no descriptor.
+   * `digest` is the digest that the sender claims. Bytes that do not match it are decoded without the cache. They were
+   * either written by an older version or damaged, and computing the digest of the value reveals the damage. Returns
+   * `undefined` if the bytes are not a descriptor.
    */
   #decode(bytes: Uint8Array, digest: string): Descriptor | undefined {
     if (sha256(bytes) !== digest) return decoded(bytes);
@@ -92,9 +100,11 @@ export class Descriptors {
 
 function stateOf({ logletId: _, ...lean }: LeanState, descriptor: Descriptor): LogletState {
   const own = descriptorDigest(descriptor);
-  // The same text, kept once. A claim that is not true stays what it is: whoever compares the two must see it.
+  // Share the digest string if it matches. A wrong digest is kept unchanged, so that a later comparison detects the
+  // mismatch.
   const told = own === lean.descriptorDigest && { descriptorDigest: own };
-  // Node 20 gives each object that begins with a spread a hidden class of its own: 400 bytes for each loglet.
+  // Do not start with the spread: Node 20 would give each object its own hidden class, which costs 400 bytes for each
+  // loglet.
   return { descriptor, ...lean, ...told };
 }
 
@@ -107,7 +117,7 @@ function decoded(bytes: Uint8Array): Descriptor | undefined {
   return found.ok ? found.value : undefined;
 }
 
-/** One value for each key, until nobody holds it. */
+/** A weak cache that keeps one value for each key until the value is no longer referenced. */
 class Shared<T extends object> {
   readonly #known = new Map<string, WeakRef<T>>();
   readonly #gone = new FinalizationRegistry<string>((key) => {

@@ -18,7 +18,7 @@ export function describeEntry({ position, payload }: Entry): object {
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** `undefined` where the bytes are no text. */
+/** Returns `undefined` if the bytes are not valid UTF-8. */
 function decodeText(payload: Uint8Array): string | undefined {
   try {
     return UTF8.decode(payload);
@@ -27,7 +27,7 @@ function decodeText(payload: Uint8Array): string | undefined {
   }
 }
 
-/** A line of what `log export` writes. */
+/** Formats one line of the output of `log export`. */
 export function exportedLine(
   entry: Entry,
   from: { readonly logletId: LogletId; readonly acknowledged: 'yes' | 'perhaps' },
@@ -37,7 +37,7 @@ export function exportedLine(
 
 const exportedSchema = z.looseObject({ sha256: z.string(), base64: z.base64() });
 
-/** The payload in such a line; `undefined` where it is none, or was changed. */
+/** Returns the payload of an exported line, or `undefined` if the line is invalid or was modified. */
 export function exportedPayload(line: Uint8Array): Uint8Array | undefined {
   const decoded = decodeJson(exportedSchema, Buffer.from(line).toString('utf8'));
   if (!decoded.ok) return undefined;

@@ -2,8 +2,8 @@ import { z } from 'zod';
 import { UNTIL_FIRST_PROBLEM } from './common.ts';
 
 /**
- * The values of the last keys, at most twice as many as asked for. The older half is forgotten as a whole: to keep track of
- * which single one is the oldest would cost more than it saves.
+ * Caches the values of recently used keys, up to twice the requested number. The older half is evicted at once, because
+ * tracking the single oldest key would cost more than it saves.
  */
 class Remembered<T extends object> {
   readonly #keys: number;
@@ -31,11 +31,14 @@ class Remembered<T extends object> {
   }
 }
 
-/** To compile a schema takes as long as this many uses of it: a short command compiles none. */
+/** Compiling a schema takes as long as this many parses, so a short command compiles no schema. */
 const USES_BEFORE_COMPILING = 64;
 const inUse = new WeakMap<z.ZodType, { uses: number; schema: z.ZodType }>();
 
-/** The schema to parse with: once it is used often, the same one as generated code, which is several times as fast. */
+/**
+ * Returns the schema to parse with. A frequently used schema is replaced by its compiled form, which is several times
+ * as fast.
+ */
 export function compiled<T>(schema: z.ZodType<T>): z.ZodType<T> {
   const used = inUse.get(schema) ?? { uses: 0, schema };
   if (used.uses === 0) inUse.set(schema, used);
@@ -44,14 +47,14 @@ export function compiled<T>(schema: z.ZodType<T>): z.ZodType<T> {
   return used.schema as z.ZodType<T>;
 }
 
-/** There are few: one for each way in which servers were ever chosen. */
+/** The cache size. Distinct parts are few: there is one for each placement that was ever used. */
 const PARTS = 1_024;
-/** Characters. A thousand longer ones would take too much memory. */
+/** The length of the longest cached part, in characters. A thousand longer parts would use too much memory. */
 const LONGEST_PART = 16 * 1024;
 
 /**
- * The same schema, for values that come again and again inside others: checked once, and then one value, which nobody may
- * change.
+ * Wraps the schema of a value that recurs inside other values. Each distinct value is validated once and then shared,
+ * so callers must not modify it.
  */
 export function shared<T extends object>(schema: z.ZodType<T>): z.ZodType<T> {
   const known = new Remembered<T>(PARTS);
@@ -67,7 +70,10 @@ export function shared<T extends object>(schema: z.ZodType<T>): z.ZodType<T> {
   });
 }
 
-/** Nobody has checked it yet. What is nested too deep to be written gets no text, and the schema refuses it. */
+/**
+ * The input is not validated yet. A value that is nested too deeply to serialize yields an empty text, and the schema
+ * then rejects it.
+ */
 function textOf(json: unknown): string {
   try {
     return JSON.stringify(json) ?? '';
@@ -76,7 +82,9 @@ function textOf(json: unknown): string {
   }
 }
 
-/** The same for so many loglets, kept by their ids: to compare two values costs less than to make a text of one. */
+/**
+ * Like `shared`, but caches the given number of loglets by id. Comparing two values is cheaper than serializing one.
+ */
 export function sharedById<T extends object>(schema: z.ZodType<T>, loglets: number): z.ZodType<T> {
   const known = new Remembered<T>(loglets);
   return z.unknown().transform((json, context): T => {
@@ -108,7 +116,7 @@ function checked<T>(
   return z.NEVER;
 }
 
-/** Whether this JSON would be decoded to this value: schemas of the wire change nothing but positions, into numbers. */
+/** Reports whether the JSON would decode to this value. Wire schemas only convert positions from strings to bigints. */
 function says(json: unknown, value: unknown): boolean {
   if (typeof value === 'bigint') return json === String(value);
   if (value === null || typeof value !== 'object') return json === value;
@@ -128,17 +136,18 @@ function says(json: unknown, value: unknown): boolean {
 type Members = Readonly<Record<string, unknown>>;
 
 const REMEMBERED = 16;
-/** Characters. To keep what longer texts decode to would take more memory than the time is worth. */
+/** The length of the longest cached text, in characters. For longer texts, the time saved is not worth the memory. */
 const LONGEST = 256 * 1024;
 
 /**
- * The last values that texts were decoded to. The same text decodes to the same value, and values never change: a register is
- * read several times before it moves, and every store of a nodeset answers alike.
+ * Caches the values of recently decoded texts. This is safe because the same text always decodes to the same immutable
+ * value. Texts repeat often: a register is read several times between changes, and the stores of a nodeset send the
+ * same reply.
  */
 export class SameText<T extends object> {
   readonly #values = new Remembered<T>(REMEMBERED);
 
-  /** What `decode` throws is not remembered. */
+  /** Errors thrown by `decode` are not cached. */
   take(text: string, decode: () => T): T {
     const before = this.#values.get(text);
     if (before !== undefined) return before;

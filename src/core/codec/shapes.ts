@@ -22,7 +22,7 @@ import {
   versionSchema,
 } from './common.ts';
 
-/** What MetaStores, stores and backups hold, and what they send each other. Types are made of these schemas. */
+/** Schemas of the data that MetaStores, stores and backups hold and exchange. The core types are inferred from them. */
 const indexSchema = z.number().int().min(0).max(LIMITS.segmentsPerChain);
 export const retiredStoresSchema = z.array(storeIdSchema).max(100_000);
 const spansSchema = z.array(spanSchema).max(LIMITS.segmentsPerChain);
@@ -30,46 +30,63 @@ const spansSchema = z.array(spanSchema).max(LIMITS.segmentsPerChain);
 export const segmentSchema = z.strictObject({
   index: indexSchema,
   logletId: logletIdSchema,
-  /** `archive`: it was native, no server of it is left, and its entries are read in place from a repository. */
+  /**
+   * An `archive` segment was once native. None of its servers is left, and its entries are read in place from a
+   * repository.
+   */
   kind: z.enum(['native', 'archive']),
   start: positionSchema,
   /** Exclusive. Absent on the last segment only; equal to the next one's `start`. */
   end: positionSchema.exactOptional(),
   nodeset: nodesetSchema,
   durability: durabilitySchema,
-  /** Absent only on a rebuilt segment of which no store survived: if it is the last, the log waits for a successor. */
+  /**
+   * Absent only on a rebuilt segment of which no store survived. If that is the last segment, the log waits for a
+   * successor.
+   */
   sequencer: sequencerSchema.exactOptional(),
   /**
-   * The rule of its predecessor required a snapshot before this loglet's activation. Whoever extends a chain whose
-   * last loglet has this and is not active must get that snapshot written first, whatever the rule is by then.
+   * The predecessor's policy required a snapshot before this loglet's activation. If the last loglet has this flag and
+   * is not active, a client must get that snapshot written before it extends the chain, even if the policy has changed
+   * since.
    */
   snapshotRequired: z.boolean().exactOptional(),
   /** Loss that an operator accepted: everything at or above `from` may be missing. */
   loss: z
     .strictObject({
       from: positionSchema,
-      /** Servers that were silent and that the operator stated to be cut off for good. */
+      /** Unreachable servers that the operator declared to be permanently cut off. */
       fencedOutside: z.array(serverIdSchema).max(LIMITS.nodesetSize),
       reason: z.string().max(1024),
     })
     .exactOptional(),
-  /** Positions that no server gives, and without which an operator goes on. For findings only: no verdict rests on it. */
+  /**
+   * Positions that no server can return, and that an operator has given up. Only findings use this; no verdict depends
+   * on it.
+   */
   lost: spansSchema.exactOptional(),
   /**
-   * Stores beside the nodeset that hold a whole copy, made once the end was final. They serve reads and count for
-   * redundancy. No quorum counts them: the nodeset stays what it was when entries were acknowledged.
+   * Stores outside the nodeset that hold a complete copy, made after the end became final. They serve reads and count
+   * towards redundancy. They count towards no quorum, because the nodeset stays as it was when the entries were
+   * acknowledged.
    */
   copies: nodesetSchema.exactOptional(),
   /**
-   * Of an `archive` segment: where its entries are read in place. Its other members still say what its loglet was: copies that return
-   * are what they were.
+   * The location from which the entries of an `archive` segment are read in place. The segment's other fields still
+   * describe the original loglet, so copies that return keep their meaning.
    */
   archive: z
     .strictObject({
       repositoryId: z.uuid(),
-      /** Digest of the manifest, which names every object by its own: nothing else in the repository is believed. */
+      /**
+       * The digest of the manifest, which in turn lists the digest of every object. Nothing else in the repository is
+       * trusted.
+       */
       manifest: digestSchema,
-      /** What it holds; ascending, not touching each other. The whole segment, unless a loss was accepted. */
+      /**
+       * The archived positions, as ascending spans that do not touch. They cover the whole segment, unless a loss was
+       * accepted.
+       */
       spans: spansSchema,
     })
     .exactOptional(),
@@ -84,30 +101,36 @@ export const chainSchema = z.strictObject({
   version: versionSchema,
   /** The first version of this generation: the one that has no predecessor in the repository. */
   generationStart: versionSchema,
-  /** Positions below it are gone on purpose. */
+  /** Positions below this one were deliberately deleted. */
   trimPoint: positionSchema,
-  /** Stores taken out of service for good: they can hold no successor. */
+  /** Stores that are permanently out of service. They cannot hold a successor. */
   retired: retiredStoresSchema,
   /** Ascending by index, without gaps. Segments wholly below the trim point may be left out. */
   segments: z.array(segmentSchema).min(1).max(LIMITS.segmentsPerChain),
-  /** What the last segment allows its successor to be; the same as in its descriptor. */
+  /** The rules for the successor of the last segment. They equal those in the last segment's descriptor. */
   nextRules: successorRulesSchema,
-  /** What binds the activation of the last segment's successor; the same as in its descriptor. */
+  /**
+   * The snapshot policy for activating the successor of the last segment. It equals the one in the last segment's
+   * descriptor.
+   */
   snapshots: snapshotPolicySchema,
-  /** Set by a recovery until it is verified: nothing may be trimmed or collected. */
+  /** Set by a recovery until the recovery is verified. While it is set, nothing may be trimmed or collected. */
   frozen: z.boolean().exactOptional(),
-  /** Loglets beside the chain whose entries somebody has dealt with. For findings only: no verdict rests on it. */
+  /**
+   * Loglets outside the chain whose entries an operator has dealt with. Only findings use this; no verdict depends on
+   * it.
+   */
   dismissed: z.array(logletIdSchema).max(LIMITS.segmentsPerChain).exactOptional(),
 });
 
-/** What a compare-and-set compares: never an engine's own revision alone. */
+/** The value that a compare-and-set compares. An engine's own revision is never used alone. */
 export const chainIdentitySchema = z.strictObject({
   generation: generationSchema,
   version: versionSchema,
   digest: digestSchema,
 });
 
-/** A predecessor as its successors remember it. */
+/** A predecessor, as the descriptors of its successors record it. */
 export const lineageEntrySchema = z.strictObject({
   logletId: logletIdSchema,
   index: indexSchema,
@@ -121,8 +144,8 @@ export const storesSchema = z
   .max(10_000);
 
 /**
- * What every store of a loglet keeps about it, the same bytes on each. It is written before the loglet enters the
- * chain and never changes: the chain can be rebuilt from descriptors because each one names what it extends.
+ * The immutable record of a loglet, stored as identical bytes on each of its stores. It is written before the loglet
+ * enters the chain. Each descriptor names the loglets that it extends, so the chain can be rebuilt from descriptors.
  */
 export const descriptorSchema = z.strictObject({
   clusterId: clusterIdSchema,
@@ -133,28 +156,31 @@ export const descriptorSchema = z.strictObject({
   start: positionSchema,
   nodeset: nodesetSchema,
   durability: durabilitySchema,
-  /** What the successor may be. No reconfigurer provisions outside it. */
+  /** The rules for the successor. No reconfigurer provisions a loglet that violates them. */
   nextRules: successorRulesSchema,
-  /** What binds the activation of the successor. */
+  /** The snapshot policy for activating the successor. */
   snapshots: snapshotPolicySchema,
   sequencer: sequencerSchema,
-  /** The chain version that will install it. */
+  /** The chain version that will install this loglet. */
   chainVersion: versionSchema,
   generation: generationSchema,
   /** The last eight predecessors, nearest first; empty for a log's first loglet. */
   lineage: z.array(lineageEntrySchema).max(LIMITS.lineageLength),
-  /** SHA-256 of the canonical chain that it extends; of the empty string for a log's first loglet. */
+  /** The SHA-256 of the canonical chain that this loglet extends, or of the empty string for a log's first loglet. */
   chainDigest: digestSchema,
-  /** Stores taken out of service for good when it was provisioned. */
+  /** The stores that were permanently out of service when this loglet was provisioned. */
   retired: retiredStoresSchema,
   /**
    * Stores that are at least as old as the loglet, and that held no sibling of it or of its ancestors when it was provisioned. Releases up to
    * 3c403f12 listed every store that answered.
    */
   stores: storesSchema,
-  /** Milliseconds since 1970, by the clock of whoever provisioned it. For people only; nothing is decided by it. */
+  /**
+   * Milliseconds since 1970, by the clock of the client that provisioned the loglet. It is informational, and no
+   * decision depends on it.
+   */
   createdAt: z.number().int().min(0),
-  /** Of a log that a restore point gives back: until its copies reach `end`, there is no such log yet. */
+  /** Set if the log is restored from a restore point. The log does not exist until the loglet's copies reach `end`. */
   restored: z.strictObject({ point: pointIdSchema, end: positionSchema }).exactOptional(),
 });
 
@@ -166,7 +192,10 @@ export const closeRecordSchema = z.strictObject({
     nodeset: nodesetSchema,
     chainVersion: versionSchema,
   }),
-  /** An operator gave up what lies from `end` on. Without it a copy refuses an end below what it knows to be acknowledged. */
+  /**
+   * An operator gave up the positions from `end` on. Without this flag, a copy rejects an end below what it knows to be
+   * acknowledged.
+   */
   lossAccepted: z.literal(true).exactOptional(),
 });
 
@@ -184,45 +213,51 @@ export const logletStateSchema = z.strictObject({
   localTail: positionSchema,
   sealed: z.boolean(),
   /**
-   * A later copy: made from others once the loglet's end was final, on a store that is not in the nodeset. It gives
-   * entries back, and counts for no quorum.
+   * Marks a later copy, which was made from other copies after the loglet's end became final, on a store outside the
+   * nodeset. It serves reads but counts towards no quorum.
    */
   later: z.literal(true).exactOptional(),
   /**
-   * Where its tail was when it was sealed. What repair adds later counts for no commit quorum: two reconfigurers that
-   * hear different survivors may repair to different tails, and only one of them becomes the boundary.
+   * The local tail at the time of the seal. Entries that repair adds later count towards no commit quorum: two
+   * reconfigurers that reach different survivors may repair to different tails, and only one of those becomes the
+   * boundary.
    */
   tailAtSeal: positionSchema.exactOptional(),
-  /** The chain version under which it was activated here. */
+  /** The chain version under which the loglet was activated on this store. */
   activatedAt: versionSchema.exactOptional(),
   close: closeRecordSchema.exactOptional(),
-  /** The store serves a position only below it. Raised by the sequencer, in order, or by a close record. */
+  /** The store serves only positions below this one. The sequencer raises it, in order, and so does a close record. */
   knownCommitted: positionSchema,
   /**
-   * Where entries failed their checksum on this store, as far as was noticed, or are lost and the copy was begun without them.
-   * Ascending, not touching each other; at most 1,000 are listed.
+   * Positions that are known to have failed their checksum on this store, or that were already lost when the copy was
+   * started. The spans are ascending and do not touch. At most 1,000 are listed.
    */
   corrupt: z.array(spanSchema).max(LIMITS.corruptPerCopy).exactOptional(),
-  /** Every entry below it was held against its checksum when this was asked: what failed is in `corrupt`. */
+  /**
+   * Every entry below this position was verified against its checksum for this request. The failures are in `corrupt`.
+   */
   checkedTo: positionSchema.exactOptional(),
 });
 
-/** A stored record that failed its digest: it exists, and it is not used. */
+/** A stored record that failed its digest check. It is reported as present, but is not used. */
 export const damagedRecordSchema = z.strictObject({
   logletId: logletIdSchema,
   detail: z.string(),
-  /** Where only the descriptor is damaged: what it was. The same one, from another store, makes the copy whole again. */
+  /**
+   * The original digest, if only the descriptor is damaged. The matching descriptor from another store repairs the
+   * copy.
+   */
   descriptorDigest: digestSchema.exactOptional(),
 });
 
-/** What one store knows about one log, whatever loglets it still has of it. */
+/** What one store knows about one log, regardless of which of the log's loglets it still holds. */
 export const logTrimSchema = z.strictObject({
   logId: logIdSchema,
   trimPoint: positionSchema,
   generation: generationSchema,
 });
 
-/** Who a server is, and under which generation it stands. */
+/** A server's identity and its current generation. */
 export const serverStatusSchema = z.strictObject({
   serverId: serverIdSchema,
   storeId: storeIdSchema,
@@ -230,16 +265,16 @@ export const serverStatusSchema = z.strictObject({
   location: locationSchema,
   /** Absent on a store that was formatted and not yet admitted. */
   generation: generationSchema.exactOptional(),
-  /** Taken out of service for good: it refuses every generation. */
+  /** The store is permanently out of service, and rejects every generation. */
   retired: z.boolean(),
   /**
-   * How often somebody came to rely on the store: with each loglet it was given, with each `pledge`. A server of before there were
-   * pledges says none; what it holds must be readable all the same.
+   * Counts how often a client has come to rely on the store: once for each loglet given to it, and once for each
+   * `pledge`. Servers that predate pledges omit the field. It has a default, because their data must still be readable.
    */
   pledged: z.number().int().min(0).default(0),
   incarnation: incarnationSchema,
   /** Version of the software, for `doctor`. */
   software: z.string().max(128),
-  /** What its disk has left for entries: `none` takes no more of them. Absent while there is enough. */
+  /** The disk space left for entries. With `none`, the store accepts no more entries. Absent while there is enough. */
   room: roomSchema.exactOptional(),
 });

@@ -5,17 +5,17 @@ import { grouped } from '../compare.ts';
 import { listed, logsText } from '../logNames.ts';
 import { EXPLAINED, type Finding, type FindingCode } from './finding.ts';
 
-/** A finding as it is reported, of one log or server. */
+/** A finding about one log or server, in the form in which it is reported. */
 export const findingSchema = z.object({
   severity: z.enum(['critical', 'warning', 'info']),
-  /** Permanent, and one set for all engines: see `finding.ts`. */
+  /** A permanent code. All engines share the set of codes in `finding.ts`. */
   code: z.string(),
   message: z.string(),
-  /** The playbook that fits; `null` when the next command is all there is to do. */
+  /** The matching playbook, or `null` if the next command is enough. */
   playbook: z.string().nullable(),
   next: z.string().nullable(),
   logId: logIdSchema.exactOptional(),
-  /** Loglets and servers as their engine names them: Restate has names of its own. */
+  /** Loglets and servers are named as their engine names them. Restate uses its own names. */
   logletId: z.string().exactOptional(),
   servers: z.array(z.string()).exactOptional(),
   /** The sides of a fork, as `rebuild-metastore --choose-side` takes them. */
@@ -29,7 +29,7 @@ export type WithCommand<Schema> = Omit<Frozen<z.infer<Schema>>, 'next'> & {
 export type ReportedFinding = WithCommand<typeof findingSchema>;
 type Reported = Omit<ReportedFinding, 'logId' | 'logletId' | 'sides'> & { readonly logId?: string };
 
-/** One thing that is wrong, with all that it touches: sixty logs that lost one server are one entry. */
+/** One problem, with all the logs and servers that it affects. Sixty logs that lost the same server are one entry. */
 export const causeSchema = z.object({
   ...findingSchema.pick({ severity: true, code: true, message: true }).shape,
   logs: z.array(z.string()),
@@ -40,7 +40,7 @@ export const causeSchema = z.object({
 });
 export type Cause = WithCommand<typeof causeSchema>;
 
-/** Findings by cause, in their order: worst first. A single finding keeps its own words. */
+/** Groups findings by cause and keeps their order, worst first. A single finding keeps its own message. */
 export function groupByCause(findings: readonly Reported[]): Cause[] {
   const groups = grouped(findings, ({ severity, code }) => `${severity} ${code}`);
   return [...groups.values()].flatMap((group) => {
@@ -67,7 +67,7 @@ function distinct(names: readonly string[]): string[] {
   return [...new Set(names)].filter((name) => name !== '');
 }
 
-/** The verb of a command that is about one log, and about nothing else. */
+/** Returns the verb of the next command if it is `reconfigure` or `seal` and its only argument is the finding's log. */
 export function verbFor({
   next,
   logId,

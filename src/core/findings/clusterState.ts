@@ -10,13 +10,13 @@ import { chainsOf, once, registerOf } from '../reconstruct/order.ts';
 import { logsIn, type Reconstruction, reconstructLog } from '../reconstruct/reconstruct.ts';
 import { type LastLoglet, lastLoglet } from './lastLoglet.ts';
 
-/** One look at a cluster, as it came in. */
+/** One raw observation of a cluster. */
 export interface ClusterObservation {
   readonly observation: Observation;
   readonly metaStore: MetaStoreStatus;
-  /** Registers that are there and cannot be read, and why. */
+  /** Registers that exist but cannot be read, with the reason for each. */
   readonly unreadable: ReadonlyMap<LogId, string>;
-  /** As the user wrote it; absent when none is configured. */
+  /** The URL as the user wrote it. Absent if no repository is configured. */
   readonly repositoryUrl?: string;
   /** The configured number of servers for a new loglet. */
   readonly nodesetSize?: number;
@@ -24,7 +24,7 @@ export interface ClusterObservation {
 
 export interface MetaStoreStatus extends MetaStoreHealth {
   readonly kind: string;
-  /** Why it did not answer, when it did not. */
+  /** The reason why the MetaStore did not answer. Absent if it answered. */
   readonly problem?: string;
   readonly accessFailure?: AccessFailure;
 }
@@ -40,15 +40,18 @@ export interface ServerView {
 export interface LogState {
   readonly logId: LogId;
   readonly register?: Chain;
-  /** The register's chain and what servers and backups add to it; without a register, what these give alone. */
+  /**
+   * The register's chain, extended by the evidence from servers and backups. Without a register, it is built from that
+   * evidence alone.
+   */
   readonly rebuilt: Reconstruction;
   readonly last?: LastLoglet;
   readonly snapshot?: Chain;
 }
 
-/** What all checks look at. */
+/** The input of every check. */
 export interface ClusterState extends ClusterObservation {
-  /** The greatest that a register or a server stands under. */
+  /** The greatest generation of any register or server. */
   readonly generation?: Generation;
   readonly servers: ReadonlyMap<ServerId, ServerView>;
   readonly logs: readonly LogState[];
@@ -94,7 +97,10 @@ function deriveLogState(observation: Observation, logId: LogId): LogState {
   };
 }
 
-/** The same, with what sequencers said: these loglets' own live and refuse, for they ended. */
+/**
+ * Updates the state with the sequencers' replies. `refused` lists the loglets whose sequencer is reachable but refuses
+ * requests because it has stopped.
+ */
 export function withRefused(state: ClusterState, refused: ReadonlySet<LogletId>): ClusterState {
   const servers = serversById(state.observation);
   const logs = state.logs.map((log) => {
@@ -105,7 +111,7 @@ export function withRefused(state: ClusterState, refused: ReadonlySet<LogletId>)
   return { ...state, logs };
 }
 
-/** What would be found if the MetaStore were lost now. */
+/** Returns the reconstruction that would result if the MetaStore were lost now. */
 export function withoutMetaStore(
   { observation }: ClusterObservation,
   { logId, register, rebuilt }: LogState,
@@ -113,7 +119,8 @@ export function withoutMetaStore(
   return register === undefined ? rebuilt : reconstructLog(blind(observation), logId, NO_CONSENT);
 }
 
-// Views are made once: what is derived from an observation is remembered with it, for thousands of logs.
+// Each view is created once, because derived values are cached for each observation object and shared by thousands of
+// logs.
 const blind = once(
   (observation: Observation): Observation => ({
     ...observation,
@@ -121,7 +128,10 @@ const blind = once(
   }),
 );
 
-/** A living register decides where the chain ends; a repository that lags behind it would cut it short. */
+/**
+ * A live register decides where the chain ends. A repository that lags behind it must not, or it would cut the chain
+ * short.
+ */
 const unfenced = once((observation: Observation): Observation => {
   const { repository, ...rest } = observation;
   return repository === undefined ? rest : { ...rest, repository: { ...repository, canFence: false } };
@@ -154,7 +164,7 @@ function serverState(
   }
 }
 
-/** A server all of whose stores were taken out of service is not missed. */
+/** A server whose stores are all retired is not reported as missing. */
 function isRetired(
   { serverId }: ObservedServer,
   logs: readonly LogState[],
@@ -173,12 +183,12 @@ const logletsById = once(
   ({ path }: Reconstruction['branching']) => new Map(path.map((info) => [info.logletId, info])),
 );
 
-/** Where a segment is, for checks that need its copies. */
+/** Finds a loglet of the chain, for checks that need its copies. */
 export function findLoglet({ rebuilt }: LogState, logletId: LogletId) {
   return logletsById(rebuilt.branching).get(logletId);
 }
 
-/** Servers whose very store is in the nodeset, holds the loglet and answers now. */
+/** Returns the servers that answer now and hold the loglet on the same store that the nodeset names. */
 export function findResponders(log: LogState, logletId: LogletId): ServerId[] {
   const info = findLoglet(log, logletId);
   return info === undefined ? [] : liveMembers(info).map((copy) => copy.serverId);

@@ -3,26 +3,29 @@ import type { LogId, LogletId, ServerId } from '../ids.ts';
 import { capital } from '../logNames.ts';
 import type { ClusterState } from './clusterState.ts';
 
-/** `critical`: entries or the chain are lost, or can be at any moment. `warning`: the next loss may do it. */
+/**
+ * `critical`: entries or the chain are lost, or may be lost at any moment. `warning`: the next failure may cause such a
+ * loss.
+ */
 export type Severity = 'critical' | 'warning' | 'info';
 
 /** One thing that is wrong, about one log, loglet or server. */
 export interface Finding extends Subject {
   readonly code: FindingCode;
-  /** Where it differs from what the code usually weighs. */
+  /** Overrides the code's default severity. */
   readonly severity?: Severity;
-  /** Where another playbook fits than the one that the code usually asks for. */
+  /** Overrides the code's default playbook. */
   readonly playbook?: string;
-  /** Where another command helps than the one that the code usually asks for; `null`: none does. */
+  /** Overrides the code's default command. `null` means that no command helps. */
   readonly next?: NextCommand | null;
-  /** Whole sentences: what is so, and what it means for the data. */
+  /** Full sentences that describe the problem and what it means for the data. */
   readonly message: string;
   readonly logletId?: LogletId;
   /** The sides of a fork, as `rebuild-metastore --choose-side` takes them. */
   readonly sides?: readonly string[];
 }
 
-/** Pure, and blind to all others. */
+/** A check is pure, and independent of all other checks. */
 export type Check = (state: ClusterState) => Finding[];
 
 interface Subject {
@@ -33,14 +36,14 @@ interface Subject {
 const REBUILD = nextCommand('rebuild-metastore', '--from-loglets');
 const reconfigureLog = ({ logId }: Subject): NextCommand => nextCommand('reconfigure', logId ?? '--all');
 
-/** What a code stands for, whoever it is about. */
+/** The defaults for a finding code, whichever log or server the finding is about. */
 interface Explanation {
   readonly severity: Severity;
-  /** The playbook that fits; absent when the next command is all there is to do. */
+  /** The matching playbook. Absent if the next command is enough. */
   readonly playbook?: string;
   /** What to run next; absent when nothing is to be done. */
   readonly next?: NextCommand | ((subject: Subject) => NextCommand);
-  /** What is said of several at once; what differs between them is told by `assess --log`. */
+  /** The message for several findings with this code. `assess --log` shows the details of each. */
   readonly many?: (of: {
     /** `logs 1–60`. */
     readonly logs: string;
@@ -49,12 +52,12 @@ interface Explanation {
 }
 
 /**
- * What can be wrong with a cluster, whatever its engine. Codes are permanent: scripts and playbooks rest on them. Worst first: the
- * order in which findings are listed, and in which `next` is chosen. Playbooks and commands are those of native clusters; a finding
- * of a Restate cluster names its own.
+ * The problems that a cluster of any engine can have. Codes are permanent, because scripts and playbooks depend on
+ * them. They are listed worst first, which is the order in which findings are shown and in which `next` is chosen. The
+ * playbooks and commands are for native clusters; a finding of a Restate cluster names its own.
  */
 const CODES = {
-  // Before all that one of its logs lacks: it brings that.
+  // Listed before all findings about missing parts of its logs, because finishing the restore supplies those parts.
   RESTORE_UNFINISHED: { severity: 'critical' },
   METASTORE_SPLIT: { severity: 'critical', next: nextCommand('force-new-cluster') },
   CLUSTER_LOST: { severity: 'critical', playbook: 'all-disks-lost', next: nextCommand('restore-point list') },
@@ -116,7 +119,8 @@ const CODES = {
     many: ({ logs, servers }) =>
       `Positions of ${logs} are on no server that answers. Do not wipe ${servers}: they may be there.`,
   },
-  // Before all that a reconfiguration heals: it is refused until this is settled.
+  // Listed before all findings that a reconfiguration fixes, because reconfigurations are refused until this is
+  // resolved.
   WRONG_REPOSITORY: {
     severity: 'critical',
     playbook: 'repository-lost',

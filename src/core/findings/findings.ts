@@ -9,7 +9,7 @@ import { serverChecks } from './checks/servers.ts';
 import type { ClusterState, LogState } from './clusterState.ts';
 import { EXPLAINED, type Finding, type FindingCode, type Severity } from './finding.ts';
 
-/** Those of Restate are in `verbs/assess`. */
+/** The checks for native clusters. The checks for Restate are in `verbs/assess`. */
 const CHECKS = [
   ...metaStoreChecks,
   ...accessChecks,
@@ -23,7 +23,7 @@ const CHECKS = [
 const WEIGHT: Readonly<Record<Severity, number>> = { critical: 0, warning: 1, info: 2 };
 const RANK = new Map(Object.keys(EXPLAINED).map((code, rank) => [code, rank]));
 
-/** Everything that is wrong, worst first. Pure: the same situation gives the same list. */
+/** Returns all findings, worst first. It is pure: the same state gives the same list. */
 export function runChecks(state: ClusterState): Finding[] {
   const findings = CHECKS.flatMap((check) => check(state)).sort(worstFirst);
   return isSplit(state.metaStore) ? findings.filter(({ code }) => !DEPEND_ON_ENDPOINT.has(code)) : findings;
@@ -54,7 +54,7 @@ function rankOf({ code }: Weighed): number {
   return RANK.get(code) ?? RANK.size;
 }
 
-/** While these stand, nobody can say what a segment should hold. */
+/** While one of these findings is present, the correct contents of a segment are unknown. */
 const BARRING: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'METASTORE_LOST',
   'METASTORE_STALE',
@@ -71,7 +71,7 @@ export function isUsable(log: LogState, findings: readonly Finding[]): boolean {
   return log.register !== undefined && !isBarred;
 }
 
-/** Why nothing may be done to the data, in whole sentences. */
+/** Lists the reasons why the data must not be changed, as full sentences. */
 export function barred({ observation }: ClusterState, findings: readonly Finding[]): string[] {
   if (!observation.registerReadable)
     return [

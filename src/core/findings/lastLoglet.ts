@@ -15,20 +15,20 @@ import type { LogletInfo } from '../reconstruct/logletInfo.ts';
 /** The value of a log's `taking` if nothing shows whether it takes appends. */
 export const NOT_EXAMINED = 'not examined';
 
-/** Whether a log's last loglet takes appends, and if not, what is in the way. */
+/** Whether a log's last loglet accepts appends, and if not, why. */
 type Taking =
   | 'appends'
-  /** Everything is there but the sequencer. */
+  /** Only the sequencer is missing. */
   | 'appends after a new sequencer'
-  /** Sealed, or ended by an accepted loss: it never will again, whoever returns. */
+  /** The loglet is sealed, or ended by an accepted loss. It will never accept appends again, even if servers return. */
   | 'nothing: sealed'
-  /** Not activated, whoever returns. */
+  /** The loglet is not activated, and returning servers would not change that. */
   | 'nothing: not activated'
   /** Too few members answer. */
   | 'nothing: members missing'
   /** Enough members answer, but too few of them can store entries. */
   | 'nothing: disks full'
-  /** It depends on members that are running, and that this machine could not examine. */
+  /** The answer depends on running members that this machine could not examine. */
   | typeof NOT_EXAMINED;
 
 export interface LastLoglet {
@@ -37,15 +37,15 @@ export interface LastLoglet {
   /** Members that do not answer, or answer with another store or without the loglet. */
   readonly missing: readonly ServerId[];
   readonly taking: Taking;
-  /** Of the members that answer. */
+  /** The margin, counting the members that answer. */
   readonly margin: Margin;
-  /** The same, if the members that are running unseen are counted too. Findings are based on this one. */
+  /** The margin, also counting running members that could not be examined. Findings are based on this one. */
   readonly runningMargin: Margin;
   /** Members that answer, and cannot store entries. */
   readonly full: readonly ServerId[];
 }
 
-/** `undefined` when only a close record names it: nobody here knows its policy. */
+/** Returns `undefined` if only a close record names the loglet, because its policy is then unknown. */
 export function lastLoglet(
   info: LogletInfo,
   servers: ReadonlyMap<ServerId, ObservedServer>,
@@ -85,7 +85,8 @@ interface Seen {
 
 function judgeAppends(info: LogletInfo & { readonly durability: Durability }, seen: Seen): Taking {
   const { live, unseen, full } = seen;
-  // The log goes on elsewhere, though all who had the rest may be back, and open.
+  // After an accepted loss the log continues in another loglet, even if the servers with the lost entries return
+  // unsealed.
   if (info.segment?.loss !== undefined) return 'nothing: sealed';
   const system = quorumSystem(info.durability, info.nodeset);
   const commits = (ids: readonly ServerId[]): boolean => containsCommitQuorum(system, new Set(ids));
@@ -109,8 +110,8 @@ function idsOf(copies: readonly Copy[]): ServerId[] {
 }
 
 /**
- * A sequencer is one process, and a restarted server is another. It ends at the first sealed copy that it meets,
- * though a commit quorum of others may be open.
+ * A sequencer lives in one process, so it does not survive a restart of its server. It also stops at the first sealed
+ * copy that it meets, even if a commit quorum of other copies is still open.
  */
 function hasSequencer(info: LogletInfo, { live, servers, refused }: Seen): boolean {
   const sequencer = info.descriptor?.sequencer ?? info.segment?.sequencer;
@@ -122,9 +123,12 @@ function hasSequencer(info: LogletInfo, { live, servers, refused }: Seen): boole
 /** How far a loglet is from being unsealable. */
 export interface Margin {
   readonly sealable: boolean;
-  /** 0 when it is not sealable now; absent when no loss can make it so. */
+  /**
+   * The number of further losses that make the loglet unsealable. It is 0 if it already is, and absent if no loss can
+   * do that.
+   */
   readonly losses?: number;
-  /** Single losses that would do it: of one server, or of all servers of one zone. */
+  /** The single failures that would make the loglet unsealable: of one server, or of one whole zone. */
   readonly servers: readonly ServerId[];
   readonly zones: readonly string[];
 }

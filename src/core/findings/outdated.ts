@@ -6,22 +6,24 @@ import type { LogletInfo } from '../reconstruct/logletInfo.ts';
 import type { Reconstruction } from '../reconstruct/reconstruct.ts';
 
 interface Outdated {
-  /** `locked out`: servers take changes of a later recovery only, whether or not its value is the newest. */
+  /** `locked out`: servers accept changes only from a later recovery, even if this register holds the newest chain. */
   readonly how: 'older' | 'locked out';
-  /** Whole sentences: what shows it, and what it means. */
+  /** Full sentences that give the evidence and its consequences. */
   readonly message: string;
 }
 
 /**
- * What shows that nothing may be built on a register; `undefined` when nothing does. The one comparison with everything
- * at hand: `assess` reports it, a rebuild mends it, and whoever would change the log by this register stops for it.
+ * Returns the evidence that a register is outdated and must not be built on, or `undefined` if there is none. This is
+ * the only comparison of a register with all available evidence: `assess` reports the result, a rebuild fixes it, and
+ * any command that would change the log through this register stops because of it.
  */
 export function outdated(
   register: Chain,
   { servers, chains }: Pick<Observation, 'servers' | 'chains'>,
   { branching, chain }: Pick<Reconstruction, 'branching' | 'chain'>,
 ): Outdated | undefined {
-  // First: an old control plane that is still alive sees its own register so, and must not take the cluster back.
+  // Check this first. It is what a surviving old control plane sees in its own register, and it must not take the
+  // cluster back.
   const locked = lockedOut(register, servers);
   if (locked !== undefined) return locked;
   const newer =
@@ -31,7 +33,9 @@ export function outdated(
   return { how: 'older', message };
 }
 
-/** A recovery found nothing of the first segments. Servers that came back since know them. */
+/**
+ * Detects a chain whose first segments a recovery did not find, although servers that have since returned know them.
+ */
 function lacksBeginning(
   { logId, segments }: Chain,
   found: Pick<Chain, 'segments' | 'trimPoint'>,
@@ -52,12 +56,18 @@ function installedAfter(register: Chain, path: readonly LogletInfo[]): string | 
   return later && `loglet ${later.logletId}, segment ${later.index}, was installed after it`;
 }
 
-/** By a mark that stores carry. What chains list is compared as a whole, with its version. */
+/**
+ * Counts only the marks that stores carry. Chains that list the loglet are compared separately, as a whole and by
+ * version.
+ */
 function isMarkedInstalled(info: LogletInfo): boolean {
   return info.installed.some(({ kind }) => kind !== 'listed');
 }
 
-/** Chains are read from the register before anybody keeps them: one that it does not continue was there once. */
+/**
+ * Every saved chain was first read from the register. If the register does not continue such a chain, it has lost that
+ * value.
+ */
 function remembered(
   register: Chain,
   chains: readonly ChainEvidence[],
@@ -68,14 +78,17 @@ function remembered(
     const who = source === 'snapshot' ? 'the repository' : name;
     const state = registerState(register, chain);
     if (state === 'older') return `${who} has version ${chain.version} of it`;
-    // Two sides of a fork are told as such.
+    // A fork is reported by its own finding.
     if (state === 'diverged' && !isForked)
       return `does not continue version ${chain.version}, which ${who} has`;
   }
   return undefined;
 }
 
-/** A recovery raised its fence and did not come to this register, or an older one was put back since. */
+/**
+ * Detects that a recovery fenced the servers but did not reach this register, or that an older register was restored
+ * afterwards.
+ */
 function lockedOut({ logId, generation }: Chain, servers: Observation['servers']): Outdated | undefined {
   const later = servers.flatMap(({ serverId, answer }) => {
     if (answer.kind !== 'answered' || answer.offline || answer.status.generation === undefined) return [];

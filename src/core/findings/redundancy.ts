@@ -12,38 +12,42 @@ import type { LogletInfo } from '../reconstruct/logletInfo.ts';
 import { givenTail, uncovered } from '../reconstruct/segments.ts';
 import { type ClusterState, findLoglet, type LogState } from './clusterState.ts';
 
-/** What would make the copies of one ended segment whole, and what is then still short. */
+/**
+ * The plan that restores the copies of one ended segment, and the number of copies that are still missing afterwards.
+ */
 export interface Redundancy extends Ended {
-  /** Where the segment begins by now: what is below was trimmed. */
+  /** The current start of the segment. Positions below it were trimmed. */
   readonly from: Position;
-  /** Copies that give entries now. */
+  /** The copies that can serve entries now. */
   readonly live: readonly Copy[];
-  /** Tells a store where the segment ends. Absent while only silent servers know the successor. */
+  /** Tells a store where the segment ends. Absent while only unreachable servers know the successor. */
   readonly record?: CloseRecord;
-  /** What these lack, and others have. */
+  /** The entries that live copies lack and that other copies can supply. */
   readonly completions: readonly Completion[];
   /** Servers that do not hold the segment, and get a copy of it. */
   readonly newCopies: readonly NodesetMember[];
-  /** What nobody has, and an operator gave up: new copies go on without it. */
+  /** Positions that no server holds and that an operator gave up. New copies are made without them. */
   readonly lost: readonly Span[];
-  /** The later copies that the chain names once all this is done. */
+  /** The later copies that the chain lists once the plan is applied. */
   readonly laterCopies: readonly NodesetMember[];
-  /** How many whole copies it lacks even then, of those that are awaited or cannot be made. */
+  /**
+   * The number of complete copies still missing afterwards, because their servers are awaited or no copy can be made.
+   */
   readonly short: number;
 }
 
 interface Completion {
   readonly copy: Copy;
-  /** Added at its tail. */
+  /** The positions to append at the copy's tail. */
   readonly missing?: { readonly from: Position; readonly to: Position };
-  /** Replaced: they failed their checksum. */
+  /** The positions to replace, because they failed their checksum. */
   readonly damaged: readonly Span[];
 }
 
 /**
- * Plans the copies of all ended segments of a log. What cannot return is replaced: a disk that was changed, a store that
- * was retired. What is only silent may return in a minute, and is waited for, unless it is in `replace`. A server in
- * `replace` that answers still gives its copies to others. Pure.
+ * Plans the copies of all ended segments of a log. A copy that cannot return, because its disk was replaced or its
+ * store was retired, is replaced. An unreachable server may return soon, so it is awaited unless it is in `replace`. A
+ * server in `replace` that answers is still used as a source. This function is pure.
  */
 export function planRedundancy(
   state: ClusterState,
@@ -57,7 +61,7 @@ export function planRedundancy(
   return segments.map((ended) => {
     const { info, end } = ended;
     const from = info.start > register.trimPoint ? info.start : register.trimPoint;
-    // A later copy that ended below the trim point is begun again: a copy has no holes.
+    // A later copy that ends below the trim point is started again, because a copy cannot have holes.
     const live = liveCopies(info).filter(({ state }) => state.later !== true || state.localTail >= from);
     const completions = live.flatMap((copy) => planCompletion(copy, { live, from, end }) ?? []);
     const whole = live.filter((copy) => becomesWhole(copy, { completions, from, end, info }));
@@ -67,12 +71,12 @@ export function planRedundancy(
     const wanted = log.rebuilt.segments.find((one) => one.logletId === info.logletId)?.copiesWanted ?? 0;
     const record = findCloseRecord(state, log, { ended, register });
     const lost = givenUp(live, { from, end, info });
-    // Without a record nobody could tell a new store where the segment ends.
+    // Without a close record, a new store cannot be told where the segment ends.
     const canCopy = from < end && record !== undefined && lost !== undefined && info.descriptor !== undefined;
     const newCopies = canCopy
       ? place(candidates(state, log, { info, live, replace }), { there, wanted, held })
       : [];
-    // One that is listed and lost an entry still gives the others.
+    // A listed copy that has lost an entry stays listed, because it still serves its other entries.
     const isListed = ({ storeId }: Copy) => info.laterCopies?.some((one) => one.storeId === storeId);
     const later = live.filter((copy) => copy.state.later && (whole.includes(copy) || isListed(copy)));
     const laterCopies = [
@@ -106,10 +110,11 @@ function findCloseRecord(
 ): CloseRecord | undefined {
   const inRegister = register.segments.find(({ logletId }) => logletId === info.logletId);
   if (next.descriptor !== undefined) return toCloseRecord(inRegister, next.descriptor);
-  // Another copy may have been told the end of a successor that is not in the chain.
+  // A copy's close record may name a successor that is not in the chain, so check the successor.
   if (info.close?.successor.logletId === next.logletId) return info.close;
   if (mayReturn(state, log, next).length > 0) return undefined;
-  // It is gone with its disks, and with them which version installed it. The register's was not an earlier one.
+  // The successor was lost with its disks, and so was the chain version that installed it. Use the register's version,
+  // which cannot be earlier.
   return toCloseRecord(inRegister, { ...next, start: end, chainVersion: register.version });
 }
 
@@ -123,18 +128,19 @@ function planCompletion(
   const damaged = within({ from: largest(firstHeld, from), to: end }, corrupt).flatMap((span) =>
     without(span, uncovered(span, others)),
   );
-  // It can grow only as far as the others follow without a hole, but for what it was begun without.
+  // The copy can grow only up to the first position that no other copy holds, apart from positions that it was started
+  // without.
   const gaps = localTail < end ? uncovered({ from: localTail, to: end }, others) : [];
   const [gap] = gaps.flatMap((one) => without(one, corrupt));
   const reach = gap === undefined ? end : gap.from;
-  // One that was closed by a successor which a recovery left out takes nothing beyond that end, for good.
+  // A copy never accepts entries beyond its close record, even if a recovery left out the successor that closed it.
   const { close } = copy.state;
   const to = close !== undefined && close.end < reach ? close.end : reach;
   if (localTail >= to) return damaged.length === 0 ? undefined : { copy, damaged };
   return { copy, missing: { from: localTail, to }, damaged };
 }
 
-/** Whether it holds all of the segment, or will once it is completed. */
+/** Reports whether a copy holds the whole segment, or will once it is completed. */
 export function becomesWhole(
   copy: Copy,
   segment: Pick<Redundancy, 'completions' | 'from' | 'end' | 'info'>,
@@ -148,7 +154,10 @@ export function becomesWhole(
   return reaches >= segment.end && unhealed.length === 0;
 }
 
-/** `undefined` where these copies lack more than what was given up, or more than a store can list. */
+/**
+ * Returns the gaps in these copies. Returns `undefined` if a gap was not given up, or if there are more gaps than a
+ * store can list.
+ */
 function givenUp(
   live: readonly Copy[],
   { from, end, info }: Pick<Redundancy, 'from' | 'end' | 'info'>,
@@ -158,7 +167,7 @@ function givenUp(
   return isAccepted && gaps.length <= LIMITS.corruptPerCopy ? gaps : undefined;
 }
 
-/** Holders that do not answer, and were not retired: one for each server. */
+/** Returns the holders that are unreachable and not retired, with one entry for each server. */
 function mayReturn({ servers }: ClusterState, { rebuilt }: LogState, info: LogletInfo): NodesetMember[] {
   const silent = [...(info.laterCopies ?? []), ...info.nodeset].filter(({ serverId, storeId }) => {
     const state = servers.get(serverId)?.state ?? 'unreachable';
@@ -167,7 +176,7 @@ function mayReturn({ servers }: ClusterState, { rebuilt }: LogState, info: Logle
   return [...new Map(silent.reverse().map((member) => [member.serverId, member])).values()];
 }
 
-/** Servers that can take a copy now: in service, fenced, and without one. */
+/** Returns the servers that can take a copy now: they are in service, are fenced, and hold no copy yet. */
 function candidates(
   { servers }: ClusterState,
   { rebuilt }: LogState,
@@ -187,7 +196,10 @@ function candidates(
   });
 }
 
-/** How many of these segments each server has: an empty disk takes over what the one before it held. */
+/**
+ * Counts the segments that each server holds, so that an empty replacement disk takes over the copies of its
+ * predecessor.
+ */
 function copiesHeld(segments: readonly Ended[]): Map<ServerId, number> {
   const held = new Map<ServerId, number>();
   for (const { serverId } of segments.flatMap(({ info }) => liveCopies(info)))
@@ -195,13 +207,13 @@ function copiesHeld(segments: readonly Ended[]): Map<ServerId, number> {
   return held;
 }
 
-/** Each copy into the zone that has the fewest; there, on the server that has the fewest. */
+/** Places each copy in the zone with the fewest copies, and within that zone on the server with the fewest. */
 function place(
   candidates: readonly NodesetMember[],
   need: {
     readonly there: readonly Location[];
     readonly wanted: number;
-    /** Counted on, from segment to segment. */
+    /** Updated by each call, so that the counts carry over from segment to segment. */
     readonly held: Map<ServerId, number>;
   },
 ): NodesetMember[] {
@@ -237,7 +249,10 @@ interface Ended {
   readonly next: LogletInfo;
 }
 
-/** The segments whose end is final and not wholly trimmed: a later one was activated on a commit quorum, or closed. */
+/**
+ * Returns the segments that are not entirely trimmed and whose end is final. An end is final once the segment or a
+ * later one was closed, or a later one was activated on a commit quorum.
+ */
 export function endedSegments(log: LogState, { segments, trimPoint }: Chain): Ended[] {
   const ended: Ended[] = [];
   let isFinal = false;
@@ -247,7 +262,7 @@ export function endedSegments(log: LogState, { segments, trimPoint }: Chain): En
     const info = before && findLoglet(log, before.logletId);
     isFinal ||= (next !== undefined && showsActive(next)) || info?.close !== undefined;
     if (!isFinal || info === undefined || next === undefined) continue;
-    // An empty one stays: servers may hold what was given up, and have to know that it ends there.
+    // An empty segment is kept: servers may hold entries that were given up, and must learn where the segment ends.
     if (next.start <= trimPoint && info.start < next.start) continue;
     ended.push({ info, end: next.start, next });
   }

@@ -6,7 +6,7 @@ import { joined } from '../reconstruct/segments.ts';
 import type { LogState } from './clusterState.ts';
 import { NOT_EXAMINED } from './lastLoglet.ts';
 
-/** As much of an assessed log as tells what its users can do now. */
+/** The fields of an assessed log that show what its users can do now. */
 interface ServedLog {
   readonly logId: string;
   readonly writable: boolean;
@@ -20,10 +20,10 @@ interface ServedLog {
   readonly loss: { readonly possiblyLost: readonly { readonly from: Position }[] };
 }
 
-/** Of more logs than this no positions are told. */
+/** Positions are reported only if the cluster has at most this many logs. */
 const MOST_WITH_POSITIONS = 2;
 
-/** As much of an assessment as `describeService` reads. */
+/** The fields of an assessment that `describeService` reads. */
 export interface Served {
   readonly cluster: { readonly engine: 'native' | 'restate' };
   readonly verdict: 'ok' | 'attention' | 'unreachable';
@@ -31,14 +31,14 @@ export interface Served {
   readonly findings: readonly { readonly code: string; readonly logId?: string }[];
 }
 
-/** Which positions can be read and written now, and for whom: the first thing that is said of a cluster. */
+/** Describes which positions can be read and written now, and by which clients. An assessment starts with this text. */
 export function describeService({ cluster, verdict, logs, findings }: Served): string {
   if (verdict === 'unreachable') return 'Nothing answers: no server, and no MetaStore.';
   if (logs.length === 0)
     return findings.some(({ code }) => code === 'METASTORE_ACCESS_FAILED')
       ? 'The logs could not be examined.'
       : 'No log is known.';
-  // Which of Restate's records can be read, `verify` finds out; and its clients know nothing of logs.
+  // For Restate, only `verify` determines which records are readable, and clients do not use the logs directly.
   if (cluster.engine === 'restate') return describeAppends(logs);
   if (logs.some(({ taking }) => taking === NOT_EXAMINED)) return describeAppends(logs);
   const sentences =
@@ -47,7 +47,7 @@ export function describeService({ cluster, verdict, logs, findings }: Served): s
   return [...sentences, ...(isServed ? forWhom(findings) : [])].join(' ');
 }
 
-/** Clients go on with the chain that they know; one that starts now asks the MetaStore. */
+/** Running clients keep using the chain that they know, but a new client asks the MetaStore. */
 function forWhom(findings: Served['findings']): string[] {
   const has = (...codes: readonly string[]) => findings.some(({ code }) => codes.includes(code));
   if (has('METASTORE_LOST', 'METASTORE_UNREACHABLE', 'REGISTER_UNREADABLE'))
@@ -107,20 +107,21 @@ function isReadable({ trimPoint, tail }: ServedLog): boolean {
   return tail !== null && tail > trimPoint;
 }
 
-/** Nothing that was acknowledged is out of reach. */
+/** Reports whether every acknowledged entry is reachable. */
 export function isWhole(log: ServedLog): boolean {
   return log.segments.every(({ missing }) => missing.length === 0) && !hasUnknownEnd(log);
 }
 
-/** Entries may be on silent servers alone, unless the sequencer says that the log ends before them. */
+/** Entries may exist only on unreachable servers, unless the sequencer reports that the log ends before them. */
 function hasUnknownEnd({ loss, tail, tailKind }: ServedLog): boolean {
   const end = tailKind === 'acknowledged' && tail !== null ? tail : undefined;
   return loss.possiblyLost.some(({ from }) => end === undefined || from < end);
 }
 
 /**
- * What would be lost if everything that does not answer now never came back. A living register says itself that nothing follows its last segment: that servers alone could not show it is no loss
- * then. It holds one side of a fork only. `known`: positions below it are known to have been acknowledged.
+ * Computes what would be lost if all unreachable servers never came back. A live register proves that nothing follows
+ * its last segment, so it is no loss if the servers alone cannot prove that. The register holds only one side of a
+ * fork. Positions below `known` are known to have been acknowledged.
  */
 export function lossNow({ register, rebuilt }: LogState, known: Position | undefined): Omit<Loss, 'safe'> {
   const gaps = rebuilt.segments.flatMap((segment) => segment.missing);
@@ -143,7 +144,10 @@ export function lossNow({ register, rebuilt }: LogState, known: Position | undef
   };
 }
 
-/** What a store knows to be acknowledged has no unknown outcome, though the survivors alone could not tell. */
+/**
+ * Drops the positions below `known`. A store knows that they were acknowledged, even if the surviving copies alone
+ * cannot prove it.
+ */
 function above(known: Position | undefined, intervals: readonly Interval[]): Interval[] {
   if (known === undefined) return [...intervals];
   return intervals

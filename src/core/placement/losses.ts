@@ -1,11 +1,14 @@
 import { grouped } from '../compare.ts';
 import { type Location, zoneOf } from '../durability.ts';
 
-/** What fails together, the widest first. A domain is named whole: region `eu`, zone `eu/a`, rack `eu/a/r1`, server `s1`. */
+/**
+ * The levels of failure domain, widest first. A domain has a fully qualified name: region `eu`, zone `eu/a`, rack
+ * `eu/a/r1`, server `s1`.
+ */
 export const LEVELS = ['region', 'zone', 'rack', 'server'] as const;
 export type Level = (typeof LEVELS)[number];
 
-/** A LogServer or a member of the MetaStore. One whose location nobody configured may stand anywhere. */
+/** A LogServer or a member of the MetaStore. If its location is not configured, it may be anywhere. */
 export interface Placed {
   readonly id: string;
   readonly location?: Location;
@@ -17,7 +20,7 @@ export interface Loss {
   readonly names: readonly string[];
 }
 
-/** `undefined` where the location does not say. */
+/** Returns `undefined` if the location does not specify a domain at this level. */
 export function domainOf(level: Level, { id, location }: Placed): string | undefined {
   if (level === 'server') return id;
   if (location === undefined) return undefined;
@@ -32,12 +35,12 @@ export function domainOf(level: Level, { id, location }: Placed): string | undef
   }
 }
 
-/** The domains of a level, each with what stands in it, in the order in which they come. */
+/** Groups items by their domain at this level, in order of first appearance. */
 export function byDomain<T extends Placed>(level: Level, all: readonly T[]): Map<string, T[]> {
   return grouped(all, (one) => domainOf(level, one));
 }
 
-/** *Not known* where a place is lost and nobody configured where this one stands. */
+/** Returns `unknown` if a region, zone or rack is lost and this server has no configured location. */
 export function isLost(one: Placed, losses: readonly Loss[]): boolean | 'unknown' {
   const names = losses.map((loss) => ({ loss, name: domainOf(loss.level, one) }));
   if (names.some(({ loss, name }) => name !== undefined && loss.names.includes(name))) return true;
@@ -54,21 +57,21 @@ export function describeLosses(losses: readonly Loss[]): string {
     .join('; ');
 }
 
-/** How many minimal losses are listed of one level: more would not help a person choose. */
+/** The maximum number of minimal losses listed for one level. More would not help an operator choose. */
 const LISTED = 64;
-/** A search that has looked at so many sets says that it did not see all. */
+/** The search gives up after examining this many sets, and reports that its result is incomplete. */
 const LOOKED_AT = 20_000;
 
 interface FatalLosses {
   /** Smallest first. None contains another. */
   readonly losses: readonly Loss[];
-  /** False: there are more than are listed. */
+  /** False if there may be more losses than are listed. */
   readonly complete: boolean;
 }
 
 /**
- * The minimal sets of domains of one level whose loss is fatal. `isFatal` is monotone: what is lost on top of a fatal
- * loss changes nothing.
+ * Finds the minimal sets of domains of one level whose loss is fatal. `isFatal` must be monotone: any superset of a
+ * fatal loss is also fatal.
  */
 export function minimalFatalLosses<T extends Placed>(
   level: Level,
@@ -82,7 +85,10 @@ export function minimalFatalLosses<T extends Placed>(
   const found: number[][] = [];
   const looked = new Set<string>();
   const hasGivenUp = () => looked.size >= LOOKED_AT || found.length > LISTED;
-  /** Finds those that spare these domains. Any other one than a known one spares a domain of that, too. */
+  /**
+   * Finds the minimal losses that spare these domains. Every other minimal loss must also spare a domain of each known
+   * one.
+   */
   const search = (spared: readonly number[]): void => {
     const key = spared.join();
     if (looked.has(key) || hasGivenUp()) return;

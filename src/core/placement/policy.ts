@@ -4,7 +4,7 @@ import { containsCommitQuorum, quorumSystem } from '../quorum.ts';
 import { byDomain, type Loss } from './losses.ts';
 import { type Tolerance, toleratedDomains } from './tolerance.ts';
 
-/** What a configuration lets a nodeset be. */
+/** The constraints that a configuration puts on a nodeset. */
 interface NodesetPolicy {
   readonly durability: Durability;
   readonly nodesetSize: number;
@@ -24,8 +24,8 @@ interface IntolerableNodeset {
 }
 
 /**
- * The policy at its worst: of all nodesets that it admits, one that a tolerated loss makes unsealable. For every set of
- * lost servers the worst nodeset takes as many of them as it has room for, and only as many others as it must.
+ * Searches all nodesets that the policy admits for one that a tolerated loss makes unsealable. For each set of lost
+ * servers, the worst nodeset includes as many of them as fit, and as few other servers as the policy allows.
  */
 export function intolerableNodeset(
   policy: NodesetPolicy,
@@ -49,7 +49,7 @@ export function intolerableNodeset(
   return undefined;
 }
 
-/** The nodeset that it has does not matter: a quorum that is lost whole is enough. */
+/** Under `any-of`, the nodeset does not matter: it is enough that one whole quorum is lost. */
 function intolerableQuorum(
   quorums: readonly (readonly string[])[],
   servers: readonly Server[],
@@ -80,13 +80,13 @@ function worstNodeset(
   return undefined;
 }
 
-/** As `chooseNodeset`: never less than the policy needs. */
+/** As in `chooseNodeset`, the size is never smaller than the policy requires. */
 function nodesetSize({ durability, nodesetSize, minNodesetSize, minZones }: NodesetPolicy): number {
   const copies = durability.kind === 'count' || durability.kind === 'spread' ? durability.copies : 1;
   return Math.max(nodesetSize, copies, minNodesetSize, minZones);
 }
 
-/** So many of the lost and so many others, over as many zones as these can span. */
+/** Picks up to `most` lost servers and up to `others` survivors, spread over as many zones as possible. */
 function widest(lost: readonly Server[], most: number, survivors: readonly Server[], others: number) {
   const retained = new Set(survivors.map(({ location }) => zoneOf(location)));
   const isRetained = ({ location }: Server) => retained.has(zoneOf(location));
@@ -100,7 +100,7 @@ function widest(lost: readonly Server[], most: number, survivors: readonly Serve
   return { taken, besides: besides.slice(0, others) };
 }
 
-/** One of each zone first, in the order in which zones come. */
+/** Orders servers round-robin by zone, with the zones in order of first appearance. */
 function zoneByZone(servers: readonly Server[]): Server[] {
   const pool = [...byDomain('zone', servers).values()];
   const longest = Math.max(0, ...pool.map((queue) => queue.length));

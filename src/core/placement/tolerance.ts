@@ -16,7 +16,7 @@ import {
 } from '../quorum.ts';
 import { byDomain, domainOf, isLost, type Level, type Loss, type Placed } from './losses.ts';
 
-/** So many regions, zones and servers, all of them lost at once. */
+/** The numbers of regions, zones and servers that may all be lost at the same time. */
 export interface Tolerance {
   readonly region: number;
   readonly zone: number;
@@ -24,8 +24,8 @@ export interface Tolerance {
 }
 
 /**
- * Whole domains that are lost, as many as are tolerated: losing fewer is never worse. Which servers of those `left`
- * are lost besides is for who asks to choose.
+ * Yields each way to lose the tolerated number of whole regions and zones. Smaller losses are skipped, because they are
+ * never worse. The caller chooses which of the servers in `left` are lost in addition.
  */
 export function* toleratedDomains<T extends Placed>(
   all: readonly T[],
@@ -48,7 +48,7 @@ function isIn(level: Level, names: readonly string[], one: Placed): boolean {
   return name !== undefined && names.includes(name);
 }
 
-/** Every way to take `count` of them; all of them where there are no more. */
+/** Yields every combination of `count` names, or all names if there are no more than `count`. */
 function* choices(names: readonly string[], count: number): Generator<readonly string[]> {
   if (names.length <= count || count === 0) {
     yield names.slice(0, count);
@@ -60,7 +60,10 @@ function* choices(names: readonly string[], count: number): Generator<readonly s
   }
 }
 
-/** A tolerated loss that leaves the loglet unsealable, with acknowledged entries on lost servers alone perhaps. */
+/**
+ * Finds a tolerated loss that leaves the loglet unsealable, so that acknowledged entries may exist only on lost
+ * servers.
+ */
 export function toleratedDataLoss(
   { nodeset, durability }: { readonly nodeset: readonly NodesetMember[]; readonly durability: Durability },
   tolerance: Tolerance,
@@ -76,7 +79,10 @@ export function toleratedDataLoss(
   return undefined;
 }
 
-/** `count` servers whose loss is fatal: one of them always brings it nearer by one. */
+/**
+ * Picks `count` servers whose loss is fatal. At each step, some server reduces the number of losses still needed by
+ * one.
+ */
 function worstServers(system: QuorumSystem, responders: ReadonlySet<ServerId>, count: number): ServerId[] {
   const left = new Set(responders);
   const names: ServerId[] = [];
@@ -93,7 +99,10 @@ function without(all: ReadonlySet<ServerId>, one: ServerId): Set<ServerId> {
   return new Set([...all].filter((id) => id !== one));
 }
 
-/** A tolerated loss after which no successor has room, so that appends end with the next failure at the latest. */
+/**
+ * Finds a tolerated loss after which the remaining servers cannot host a successor. Appends then stop with the next
+ * failure, if not earlier.
+ */
 export function toleratedHostLoss(
   { nextRules, universe }: Pick<PlacedLoglet, 'nextRules' | 'universe'>,
   tolerance: Tolerance,
@@ -102,7 +111,8 @@ export function toleratedHostLoss(
     nextRules.flatMap(({ durability: d }) => (d.kind === 'any-of' ? d.quorums.flat() : [])),
   );
   for (const { losses, left } of toleratedDomains(universe, tolerance)) {
-    // A server costs a zone where it stands alone, and a policy where it is named.
+    // Try two orders: losing the only server of a zone loses the zone, and losing a server that an `any-of` policy
+    // names breaks the policy.
     const bySize = smallestZonesFirst(left);
     for (const order of [
       bySize,
@@ -125,13 +135,13 @@ function smallestZonesFirst(servers: readonly PlacedServer[]): PlacedServer[] {
   );
 }
 
-/** A tolerated loss after which no majority of the MetaStore's members is surely left. */
+/** Finds a tolerated loss after which a majority of the MetaStore's members is not certain to survive. */
 export function toleratedQuorumLoss(
   members: readonly Placed[],
   tolerance: Tolerance,
 ): readonly Loss[] | undefined {
   for (const { losses, left } of toleratedDomains(members, tolerance)) {
-    // One whose place nobody knows may be lost with the domains already.
+    // Lose members with a known location first, because the others may already be lost with the domains.
     const placedFirst = [...left].sort((a, b) => Number(!a.location) - Number(!b.location));
     const names = placedFirst.slice(0, tolerance.server).map(({ id }) => id);
     const all: readonly Loss[] = [...losses, { level: 'server', names }];
@@ -140,7 +150,7 @@ export function toleratedQuorumLoss(
   return undefined;
 }
 
-/** A loglet that takes appends, and where the servers stand on which the log could go on. */
+/** A loglet that accepts appends, and the locations of the servers on which the log could continue. */
 export interface PlacedLoglet {
   readonly nodeset: readonly NodesetMember[];
   readonly durability: Durability;
@@ -155,16 +165,20 @@ export interface PlacedServer extends Placed {
   readonly location: string;
 }
 
-/** What is left of a log when these servers are lost. Nothing else is: the MetaStore is looked at by itself. */
+/**
+ * The state of a log after some LogServers are lost. No other failure is assumed, and the MetaStore is judged
+ * separately.
+ */
 export const logletOutcomeSchema = z.object({
   /**
-   * No acknowledged entry is on lost servers alone, and those left can seal: for any policy one statement (protocol §2).
+   * Whether no acknowledged entry exists only on lost servers, and the survivors can seal. For every policy these two
+   * conditions are equivalent (protocol §2).
    */
   sealable: z.boolean(),
-  /** Whether those left can be the nodeset of an admissible successor. */
+  /** Whether the survivors can form the nodeset of an admissible successor. */
   canHost: z.boolean(),
   appends: z.enum(['go on', 'go on after a reconfiguration', 'stop']),
-  /** Whether a rebuild would be proven, were the MetaStore lost too and no repository left. */
+  /** Whether a rebuild would be proven if the MetaStore and the repository were lost too. */
   rebuildProven: z.boolean(),
 });
 
@@ -185,7 +199,8 @@ export function judgeLoglet(
     sealable,
     canHost,
     appends: isUntouched ? 'go on' : moves,
-    // Active on a commit quorum, or no room for a successor that nobody saw (protocol §5).
+    // Either the loglet is active on a commit quorum, or the lost servers cannot host an unseen successor (protocol
+    // §5).
     rebuildProven: commits || (sealable && !couldHide),
   };
 }
@@ -194,7 +209,7 @@ function member({ id, location }: PlacedServer) {
   return { serverId: id, location };
 }
 
-/** Whether a sealed segment has no copy left that its policy vouches for. */
+/** Reports whether the policy no longer guarantees that every entry of a sealed segment has a surviving copy. */
 export function isSegmentAtRisk(
   { nodeset, durability }: Pick<PlacedLoglet, 'nodeset' | 'durability'>,
   lost: ReadonlySet<ServerId>,
@@ -219,8 +234,8 @@ export function isMajority(count: number, of: number): boolean {
 }
 
 /**
- * Members for a MetaStore of `count`, spread so that the fewest are lost with any one region, and with any one zone.
- * Those to `keep` are taken whatever their place; among equals the order given decides.
+ * Chooses `count` members for a MetaStore, so that the failure of any one region or zone loses as few as possible. The
+ * members in `keep` are always chosen, wherever they are. Ties follow the order of `candidates`.
  */
 export function chooseMembers<T extends Placed>(
   candidates: readonly T[],
@@ -229,7 +244,7 @@ export function chooseMembers<T extends Placed>(
 ): T[] {
   const chosen = [...keep];
   const left = candidates.filter((one) => !keep.includes(one));
-  /** A domain with more of them takes the majority along. */
+  /** If one domain has more members than this, its failure loses the majority. */
   const most = Math.floor((count - 1) / 2);
   while (chosen.length < count && left.length > 0) {
     const costs = left.map((one) => costOf(one, chosen, most));
@@ -239,7 +254,7 @@ export function chooseMembers<T extends Placed>(
   return chosen;
 }
 
-/** Smaller is better, the first difference decides. */
+/** Costs are compared lexicographically, and smaller is better. */
 function costOf(one: Placed, chosen: readonly Placed[], most: number): number[] {
   const withIt = (level: 'region' | 'zone') => {
     const name = domainOf(level, one);

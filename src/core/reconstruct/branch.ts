@@ -3,27 +3,29 @@ import { compareGenerations, compareMoments, type Generation } from '../generati
 import type { LogletId } from '../ids.ts';
 import { type LogletInfo, type MergedLoglets, mergeLoglets } from './logletInfo.ts';
 
-/** The tree of loglets, told apart into the chain and what is beside it (protocol §5, siblings). */
+/** The tree of loglets, divided into the chain and the loglets outside it (protocol §5, siblings). */
 export interface Branching {
   /** The chain: installed loglets, ascending by index, each the predecessor of the next. */
   readonly path: readonly LogletInfo[];
-  /** Installed siblings of one generation: two control planes wrote. Nothing may be changed until a side is chosen. */
+  /**
+   * Installed siblings of one generation, written by two control planes. Nothing may be changed until a side is chosen.
+   */
   readonly forks: readonly (readonly LogletInfo[])[];
-  /** The same where the operator has chosen; the kept side is on the path. */
+  /** Forks for which the operator has chosen a side. The chosen side is on the path. */
   readonly decided: readonly (readonly LogletInfo[])[];
-  /** What the forks have that the path has not, chosen or not: it may hold acknowledged entries. */
+  /** The loglets of all forks, decided or not, that are not on the path. They may hold acknowledged entries. */
   readonly otherSides: readonly LogletInfo[];
   /** Installed once, then left out by a recovery of a later generation. */
   readonly abandoned: readonly LogletInfo[];
-  /** Not known to be installed, and would succeed the chain's last loglet. */
+  /** Possible successors of the chain's last loglet that are not known to be installed. */
   readonly candidates: readonly LogletInfo[];
-  /** Not installed, and never can be: another loglet was installed in that place. */
+  /** Loglets that are not installed and never can be, because another loglet was installed in their place. */
   readonly orphans: readonly LogletInfo[];
 }
 
 /**
- * `latest`: the greatest generation that anything shows, but for the fence of the recovery that asks. `chosen`: a loglet of
- * the side that the operator keeps where there is a fork. It decides nothing that generations decide.
+ * `latest` is the greatest generation in the evidence, excluding the fence of the current recovery. `chosen` is a
+ * loglet on the side of a fork that the operator keeps. It never overrides a choice that generations decide.
  */
 export function chooseBranch(
   merged: MergedLoglets,
@@ -68,7 +70,7 @@ export function chooseBranch(
   };
 }
 
-/** Whether loglets alone, without any register, would still show a fork. */
+/** Reports whether the loglets alone, without any register, would still show a fork. */
 export function isForkedOnServers(
   { decided, abandoned }: Branching,
   copies: readonly Copy[],
@@ -85,7 +87,9 @@ function withAncestors(id: LogletId | undefined, { loglets }: MergedLoglets): Se
   return found;
 }
 
-/** Those of them that are one of `roots`, or come of one of these. `loglets` ascend by index. */
+/**
+ * Returns the loglets that are in `roots` or descend from one of them. `loglets` must be in ascending order of index.
+ */
 function descending(loglets: readonly LogletInfo[], roots: ReadonlySet<LogletInfo>): LogletInfo[] {
   const found = new Set<LogletId>();
   for (const info of loglets)
@@ -109,7 +113,10 @@ function childrenOf(installed: readonly LogletInfo[]): Map<LogletId, LogletInfo[
   return children;
 }
 
-/** The greatest generation found in a loglet's subtree: the recovery that decided last decided for this side. */
+/**
+ * Computes the greatest generation in each loglet's subtree. The side with the greatest one is the side that the latest
+ * recovery chose.
+ */
 function computeReach(
   installed: readonly LogletInfo[],
   children: ReadonlyMap<LogletId, readonly LogletInfo[]>,
@@ -159,8 +166,9 @@ function compareReach(a: LogletInfo, b: LogletInfo, reach: ReadonlyMap<LogletId,
 }
 
 /**
- * Where the walk begins. Normally there is one root. With more (more than eight segments in a row lost, and no
- * snapshot) the chain's end is in the piece of the greatest generation, and of the greatest index among those.
+ * Returns the roots at which the walk begins. Normally there is one. There are more if over eight consecutive segments
+ * are lost and no snapshot exists. The chain then ends in the tree with the greatest generation, and ties go to the
+ * greatest index.
  */
 function topRoots(
   roots: readonly LogletInfo[],
@@ -172,7 +180,10 @@ function topRoots(
   return ties.filter((info) => info.index === highest);
 }
 
-/** A loglet of another piece whose index the path holds too, in one generation, is the other side of a fork. */
+/**
+ * Finds forks between disconnected trees: a loglet of another tree has the same index and generation as a loglet on the
+ * path.
+ */
 function forksElsewhere(
   installed: readonly LogletInfo[],
   path: readonly LogletInfo[],
@@ -197,17 +208,19 @@ function findRoot(info: LogletInfo, byId: ReadonlyMap<LogletId, LogletInfo>): Lo
   return root;
 }
 
-/** Part of the chain that the walk back did not reach, not a rival of it. */
+/** A loglet below the start of the path is a part of the chain that the walk did not reach, not a rival. */
 function isBelow(info: LogletInfo, path: readonly LogletInfo[]): boolean {
   const [first] = path;
   return first !== undefined && info.index < first.index;
 }
 
 /**
- * Whether a later generation's register ended with the parent: that recovery decided that this child is not the
- * chain. A child that only a close record names has no known generation: it is older than the recovery if its version
- * is. A recovery that another one overtook may have written its register after that one took the child
- * into its own: where a later generation stands than that register's, and nothing more was made of it, it decides nothing.
+ * Reports whether a recovery excluded this child from the chain, which is so if a later generation's register ended
+ * with the parent. A child that only a close record names has no known generation, so its version shows whether it
+ * predates the recovery.
+ *
+ * An overtaken recovery may have written its register after the overtaking one had put the child in its own chain.
+ * Therefore a register that was not extended overrules nothing if a later generation exists.
  */
 export function isOverruled(
   child: LogletInfo,
@@ -228,21 +241,23 @@ interface Reach {
 }
 
 /**
- * Whether a sibling that only a close record names may be of the generation that the chosen one reached, or of a later
- * one. It is not when it has the smaller version and a recovery after the parent went on from the chosen one.
+ * Reports whether a sibling that only a close record names may belong to the generation that the chosen sibling
+ * reached, or to a later one. It cannot if a recovery after the parent continued from the chosen sibling, and the named
+ * one has a smaller version.
  */
 function mayRival(named: LogletInfo, chosen: Reach | undefined, parent: LogletInfo | undefined): boolean {
   const before = parent?.descriptor?.generation;
   if (before === undefined || chosen === undefined) return true;
   const hasRecovery = compareGenerations(chosen.generation, before) > 0;
-  // A chain that ends with the parent tells where that generation began; the chosen side only how far it had come.
+  // A chain that ends with the parent shows where that generation began. The chosen side shows only a version that it
+  // had reached.
   const from = Math.min(chosen.from, later(chosen, parent && ownReach(parent))?.from ?? chosen.from);
   return !(hasRecovery && named.chainVersion !== undefined && named.chainVersion < from);
 }
 
 /**
- * Whether the register still ended with the parent at the version that was to install this loglet, or later: versions
- * only rise, so it lost, and never was in the chain of that generation or a later one.
+ * Reports whether the register still ended with the parent at or after the version that was to install this loglet.
+ * Versions only rise, so such a loglet lost its race and was never in the chain of that generation or a later one.
  */
 function isOutdone(candidate: LogletInfo, parent: LogletInfo | undefined): boolean {
   const { descriptor } = candidate;

@@ -5,7 +5,7 @@ import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } f
 import { type LogletInfo, successorTerms } from './logletInfo.ts';
 import { once } from './order.ts';
 
-/** What the question "could there be a loglet that nobody here has seen?" is asked of. */
+/** The evidence for deciding whether a loglet could exist that we have not seen. */
 export interface Witnesses {
   readonly path: readonly LogletInfo[];
   /** Every loglet that anything mentions. */
@@ -13,17 +13,22 @@ export interface Witnesses {
   readonly servers: readonly ObservedServer[];
   readonly chains: readonly ChainEvidence[];
   readonly damagedServers: ReadonlySet<ServerId>;
-  /** The greatest number of a generation that anything tells of: recoveries up to it may have decided unseen. */
+  /**
+   * The greatest generation number in the evidence. Recoveries up to it may have made decisions that we have not seen.
+   */
   readonly latestGeneration: number;
 }
 
-/** A candidate that took no entry itself, and whose successor nobody here can have seen. */
+/** A candidate that accepted no entry itself, but may have a successor that none of the witnesses could have seen. */
 export interface UnseenSuccessor {
   readonly candidate: LogletInfo;
   readonly nonWitnesses: readonly NonWitness[];
 }
 
-/** Copies that count for quorums: the very store that the nodeset names, in service, answering now. */
+/**
+ * Returns the copies that count towards quorums. Their store is the one that the nodeset names, is in service, and
+ * answers now.
+ */
 export function liveMembers(info: LogletInfo): Copy[] {
   return info.copies.filter(
     (copy) =>
@@ -33,7 +38,7 @@ export function liveMembers(info: LogletInfo): Copy[] {
   );
 }
 
-/** All that give entries back now: the members, and later copies, which no quorum counts. */
+/** Returns all copies that can serve entries now: those of members, and later copies, which count towards no quorum. */
 export function liveCopies(info: LogletInfo): Copy[] {
   const members = liveMembers(info);
   return info.copies.filter(
@@ -45,7 +50,7 @@ export function serversOf(copies: readonly Copy[]): Set<ServerId> {
   return new Set(copies.map((copy) => copy.serverId));
 }
 
-/** Unsealed on a commit quorum: nobody can have sealed it on a seal quorum, so it has no successor. */
+/** A loglet that is unsealed on a commit quorum cannot have been sealed on a seal quorum, so it has no successor. */
 export function isUnsealed(info: LogletInfo): boolean {
   if (info.durability === undefined || info.descriptor === undefined || info.close !== undefined)
     return false;
@@ -53,23 +58,27 @@ export function isUnsealed(info: LogletInfo): boolean {
   return containsCommitQuorum(quorumSystem(info.durability, info.nodeset), serversOf(unsealed));
 }
 
-/** Whether those who answer meet every commit quorum: nothing can be acknowledged, now or ever, without one of them. */
+/**
+ * Reports whether the responders intersect every commit quorum. If so, no entry can ever be acknowledged without one of
+ * them.
+ */
 export function respondersSeal(info: LogletInfo): boolean {
   if (info.durability === undefined) return false;
   return isSealQuorum(quorumSystem(info.durability, info.nodeset), serversOf(liveMembers(info)));
 }
 
 /**
- * Unmarked, and its responders are a seal quorum: not activated on them now, and sealed by us before anything is
- * concluded, it never held and never can hold an acknowledged entry.
+ * Reports whether a candidate has no mark of installation and its responders are a seal quorum. It is not activated on
+ * them, and we seal them before we conclude anything, so it never held an acknowledged entry and never can.
  */
 export function isDeadOnArrival(candidate: LogletInfo): boolean {
   return candidate.installed.length === 0 && respondersSeal(candidate);
 }
 
 /**
- * Whether a store of its nodeset answers without it. It was not provisioned everywhere, so it was never installed, and
- * behind the fence it never will be. A store that trimmed so far may have dropped it: that one tells nothing.
+ * Reports whether a store in the candidate's nodeset answers without holding it. The candidate was then not provisioned
+ * everywhere, so it was never installed, and the fence ensures that it never will be. A store whose trim point has
+ * reached the candidate's start may have dropped it, so that store proves nothing.
  */
 export function isIncomplete(candidate: LogletInfo, witnesses: Witnesses): boolean {
   const holders = serversOf(candidate.copies);
@@ -83,20 +92,20 @@ export function isIncomplete(candidate: LogletInfo, witnesses: Witnesses): boole
   });
 }
 
-/** For people: which silent servers would make a candidate decidable. */
+/** Returns the sets of unreachable servers that would make a candidate decidable, for display. */
 export function setsThatWouldDecide(candidate: LogletInfo): ServerId[][] {
   if (candidate.durability === undefined) return candidate.nodeset.map((member) => [member.serverId]);
   const system = quorumSystem(candidate.durability, candidate.nodeset);
   return setsThatWouldSeal(system, serversOf(liveMembers(candidate)));
 }
 
-/** Who did not witness the successor of the last loglet of this path, and whether they could be its nodeset. */
+/** Finds the non-witnesses for a successor of `tip`, and whether they could be its nodeset. */
 export function coverageAfter(tip: LogletInfo, witnesses: Witnesses) {
   return coverage({
     servers: witnesses.servers,
     oldStores: oldStores([...witnesses.path, tip]),
     retired: new Set(tip.descriptor?.retired ?? []),
-    // A server that left before this log was made is named by other logs only.
+    // A server that left before this log was created is named only by other logs.
     storesOf: new Map([...storesOfAnyLog(witnesses.servers), ...storesByServer(witnesses.loglets)]),
     damagedServers: witnesses.damagedServers,
     rules: successorTerms(tip, witnesses.chains)?.nextRules,
@@ -104,9 +113,9 @@ export function coverageAfter(tip: LogletInfo, witnesses: Witnesses) {
 }
 
 /**
- * A candidate may have been installed, never activated, then sealed and extended by a reconfigurer that is bound by
- * the *candidate's* rules: its successor may be smaller than any that the tip allows. Unless the candidate is unsealed
- * on a commit quorum, it is asked the same question as the tip.
+ * A candidate may have been installed, never activated, and then sealed and extended. That reconfigurer was bound by
+ * the *candidate's* rules, so its successor may be smaller than any that the tip allows. Each candidate therefore needs
+ * the same coverage proof as the tip, unless it is unsealed on a commit quorum.
  */
 export function unseenSuccessors(candidates: readonly LogletInfo[], witnesses: Witnesses): UnseenSuccessor[] {
   return candidates.flatMap((candidate) => {
@@ -117,9 +126,9 @@ export function unseenSuccessors(candidates: readonly LogletInfo[], witnesses: W
 }
 
 /**
- * A recovery may have left out the last loglets of this path (they never took an acknowledged entry) and gone on from
- * an earlier one, bound by *its* rules. Where servers know of a later generation than anything after that loglet
- * shows, the successor which that recovery installed is asked for as well.
+ * A recovery may have dropped the last loglets of this path, which never held an acknowledged entry, and continued from
+ * an earlier loglet under *that* loglet's rules. If servers know a later generation than any loglet after that one
+ * shows, the coverage proof must also rule out the successor that such a recovery installed.
  */
 export function unseenDecisions(witnesses: Witnesses): UnseenSuccessor[] {
   const { path, latestGeneration } = witnesses;
@@ -136,8 +145,8 @@ export function unseenDecisions(witnesses: Witnesses): UnseenSuccessor[] {
 }
 
 /**
- * The servers that were not heard, if they could hold a second successor of any loglet of the path. Replaced disks count
- * toward its nodeset. Alone they hide nothing: what they held is gone.
+ * Returns the unreachable servers, if they could hold a second successor of any loglet on the path. Replaced disks
+ * count towards its nodeset, but alone they hide nothing, because their contents are gone.
  */
 export function hostsOfOtherSide(witnesses: Witnesses): ServerId[] {
   for (const [index, info] of witnesses.path.entries()) {
@@ -160,7 +169,10 @@ function oldStores(path: readonly LogletInfo[]): Set<StoreId> {
   return stores;
 }
 
-/** Of all loglets, also those beside the chain: an orphan, too, shows that a server came back with another disk. */
+/**
+ * Collects the stores of each server from all loglets, including those outside the chain. Even an orphan can show that
+ * a server came back with a different disk.
+ */
 export function storesByServer(
   loglets: Iterable<Pick<LogletInfo, 'nodeset' | 'descriptor'>>,
 ): Map<ServerId, Set<StoreId>> {

@@ -1,14 +1,14 @@
 import type { LogId, LogletId } from '../ids.ts';
 
-/** What the operator said beyond what servers can say. */
+/** Statements by the operator that the servers cannot confirm. */
 export interface Consent {
   readonly acceptLoss: ReadonlySet<LogId>;
   readonly acceptUnproven: ReadonlySet<LogId>;
-  /** The old MetaStore, and whatever could write it, is destroyed or cut off. */
+  /** The old MetaStore and every client that could write to it are destroyed or cut off. */
   readonly oldMetaStoreDestroyed: boolean;
   /** The repository that a log requires is gone for good, and will never be evidence again. */
   readonly repositoryDestroyed?: boolean;
-  /** Of a forked log: a loglet of the side that stays. */
+  /** For each forked log, a loglet on the side to keep. */
   readonly chosenSides?: ReadonlyMap<LogId, LogletId>;
 }
 

@@ -22,15 +22,15 @@ import type { LogletInfo } from './logletInfo.ts';
 
 export { isDeadOnArrival, liveMembers } from './candidates.ts';
 
-/** What shows that the last loglet found is the last one there is. */
+/** The proof that the last loglet found is the last one that exists. */
 type EndProof =
-  /** A commit quorum is unsealed: nobody can have sealed it, so nothing can have been installed after it. */
+  /** A commit quorum is unsealed, so the loglet was never sealed and no successor can have been installed. */
   | { readonly kind: 'unsealed on a commit quorum' }
-  /** Snapshots are required before activation, and this recovery occupies the next one's place. */
+  /** Snapshots are required before activation, and this recovery occupies the slot of the next snapshot. */
   | { readonly kind: 'repository fence'; readonly notListed: readonly LogletId[] }
-  /** Those who did not witness cannot host an admissible successor. */
+  /** The non-witnesses cannot host an admissible successor. */
   | { readonly kind: 'no host'; readonly nonWitnesses: readonly NonWitness[] }
-  /** None: a successor may exist. */
+  /** There is no proof, and a successor may exist. */
   | {
       readonly kind: 'none';
       readonly nonWitnesses: readonly NonWitness[];
@@ -50,7 +50,7 @@ export type LastLoglet =
   | {
       readonly state: 'unsealable';
       readonly wouldSettle: readonly (readonly ServerId[])[];
-      /** The largest local tail among the responders: where the log goes on if the operator accepts loss. */
+      /** The largest local tail among the responders. The log continues from here if the operator accepts the loss. */
       readonly tailAcceptingLoss: Position;
     };
 
@@ -58,9 +58,12 @@ export interface EndOfChain {
   readonly tip: LogletInfo;
   readonly last: LastLoglet;
   readonly proof: EndProof;
-  /** Loglets after the tip that were, at most, provisioned or installed, and never took an entry. */
+  /** Loglets after the tip that were provisioned or installed, but never accepted an entry. */
   readonly dropped: readonly LogletInfo[];
-  /** Why the repository that the log requires proved nothing: it is not the one that was in use until the end. */
+  /**
+   * The evidence that the required repository is not the one that was in use until the end, and therefore proves
+   * nothing.
+   */
   readonly staleRepository?: string;
 }
 
@@ -69,11 +72,12 @@ interface EndInput extends Witnesses {
   readonly repository: RepositoryEvidence | undefined;
 }
 
-/** Where the chain ends and why we may believe it (protocol §5), in the order of the rules. */
+/** Determines where the chain ends and what proves it, trying the rules of protocol §5 in order. */
 export function endOfChain(input: EndInput): EndOfChain | undefined {
   const tip = input.path.at(-1);
   if (tip === undefined) return undefined;
-  // A successor to a loglet that is open on a commit quorum comes of accepted loss only: then it has to be decided.
+  // A loglet that is open on a commit quorum can have a successor only after an accepted loss. Such a candidate must be
+  // decided.
   if (isUnsealed(tip) && input.candidates.length === 0) {
     const activate = !isActive(tip);
     const proof: EndProof = { kind: 'unsealed on a commit quorum' };
@@ -86,7 +90,7 @@ export function endOfChain(input: EndInput): EndOfChain | undefined {
 function isActive(info: LogletInfo): boolean {
   if (info.durability === undefined) return false;
   const active = liveMembers(info).filter((copy) => copy.state.activatedAt !== undefined);
-  // Every member that answers must take appends, or the log would limp until somebody reconfigures.
+  // Every member that answers must accept appends, or the log would run degraded until the next reconfiguration.
   return (
     active.length === liveMembers(info).length &&
     containsCommitQuorum(quorumSystem(info.durability, info.nodeset), serversOf(active))
@@ -94,9 +98,9 @@ function isActive(info: LogletInfo): boolean {
 }
 
 /**
- * Under `required`, a loglet that the repository does not list was never activated, and cannot be any more once this
- * recovery occupies its snapshot's place. So whoever is silent, the chain ends with the newest snapshot, if the repository
- * is the one that was in use until the end.
+ * Under `required`, a loglet that the repository does not list was never activated, and cannot be activated once this
+ * recovery occupies the slot of its snapshot. The chain therefore ends with the newest snapshot, whichever servers are
+ * unreachable, provided that the repository is the one that was in use until the end.
  */
 function endByRepository(input: EndInput): EndOfChain | { readonly staleRepository?: string } {
   const newest = newestSnapshot(input.chains);
@@ -136,11 +140,11 @@ function endByCoverage(input: EndInput, tip: LogletInfo): EndOfChain {
   return { tip, last: sealedState(tip), proof, dropped };
 }
 
-/** What sealing the tip on everybody who answers will show. */
+/** Predicts the result of sealing the tip on all responders. */
 function sealedState(tip: LogletInfo): LastLoglet {
   const answers = liveMembers(tip).map(({ serverId, state }) => tailAnswer(serverId, state));
   if (tip.durability === undefined) {
-    // Only a close record names it: its servers must say what it is.
+    // Only a close record names the loglet, so its policy is unknown until one of its servers answers.
     const wouldSettle = tip.nodeset.map((member) => [member.serverId]);
     return { state: 'unsealable', wouldSettle, tailAcceptingLoss: tip.start };
   }
@@ -158,19 +162,20 @@ function sealedState(tip: LogletInfo): LastLoglet {
 }
 
 interface RepositoryState {
-  /** The newest snapshot that it has of the log. */
+  /** The repository's newest snapshot of the log. */
   readonly newest: Chain;
   readonly repository: RepositoryEvidence;
-  /** Loglets that were installed after the last one that it lists. */
+  /** Loglets that were installed after the last one that the repository lists. */
   readonly beyond: readonly LogletInfo[];
   readonly chains: readonly ChainEvidence[];
-  /** The greatest number of a generation that anything tells of, but for the fence of the recovery that asks. */
+  /** The greatest generation number in the evidence, excluding the fence of the current recovery. */
   readonly latestGeneration: number;
 }
 
 /**
- * What shows that a repository is not the one that was in use until the end, but an older copy, or that it lost something:
- * what it does not list proves nothing then. No probe shows that; `undefined` means only that nothing contradicts it.
+ * Returns evidence that the repository is an older copy of the one that was in use until the end, or that it has lost
+ * data. A loglet's absence from such a repository proves nothing. No probe can detect this, so `undefined` means only
+ * that no evidence contradicts the repository.
  */
 function whyStale({
   newest,
@@ -193,8 +198,9 @@ function whyStale({
 }
 
 /**
- * Under `required` a loglet is listed before it is activated, and before anybody provisions a successor to it. One that only
- * a chain names may have waited for its snapshot, if those who answer show that it was never activated.
+ * Under `required`, a loglet is listed before it is activated and before a successor to it is provisioned. A loglet
+ * that only a chain names may still have been waiting for its snapshot, if the responders show that it was never
+ * activated.
  */
 function mustBeListed(info: LogletInfo): boolean {
   return (

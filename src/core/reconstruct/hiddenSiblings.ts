@@ -64,11 +64,14 @@ interface Link {
   readonly index: number;
   readonly rules: readonly SuccessorRule[];
   readonly retiredBefore: readonly StoreId[];
-  /** Servers that answer with a sibling which may have been activated on other servers. */
+  /** Responders that hold a sibling that may have been activated on other servers. */
   readonly holders: ReadonlySet<ServerId> | undefined;
 }
 
-/** Where on the path a store is named first, and where a descriptor lists it as checked for the last time (-1: nowhere). */
+/**
+ * The path index at which a store is first named, and the last index whose descriptor lists it as checked (-1 if none
+ * does).
+ */
 interface StoreHistory {
   readonly firstNamed: number;
   lastChecked: number;
@@ -142,7 +145,7 @@ function storeHistories({ path, servers, retired }: HiddenSiblingInput): StoreHi
   return histories;
 }
 
-/** By predecessor: the servers that hold an unmarked loglet whose other members may have activated it. */
+/** Maps each predecessor to the servers that hold an unmarked successor of it that other members may have activated. */
 function undecidedSiblings(witnesses: Witnesses): Map<LogletId, Set<ServerId>> {
   const holders = new Map<LogletId, Set<ServerId>>();
   for (const info of witnesses.loglets) {

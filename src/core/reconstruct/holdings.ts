@@ -7,33 +7,33 @@ import { committedLowerBound, tailAnswer } from '../tail.ts';
 import type { Branching } from './branch.ts';
 import type { LogletInfo } from './logletInfo.ts';
 
-/** What servers hold of a loglet that is not in the chain. */
+/** The entries that servers hold of a loglet outside the chain. */
 export const holdingSchema = z.strictObject({
   logletId: logletIdSchema,
   index: z.number().int().min(0),
   from: positionSchema,
-  /** Certainly acknowledged below it; from there on perhaps. */
+  /** Entries below this position were certainly acknowledged. Later ones may have been. */
   acknowledged: positionSchema,
   to: positionSchema,
   servers: z.array(serverIdSchema),
-  /** Milliseconds, by the clock of whoever made it. */
+  /** In milliseconds, by the clock of the client that created the loglet. */
   createdAt: z.number().exactOptional(),
 });
 export type Holding = Frozen<z.infer<typeof holdingSchema>>;
 
-/** One side of a fork. It is named by its first loglet: the first that the other sides do not have. */
+/** One side of a fork. It is named after its first loglet that the other sides do not share. */
 export const sideSchema = z.strictObject({
   logletId: logletIdSchema,
-  /** Absent while nobody has chosen. */
+  /** Absent until the operator has chosen a side. */
   kept: z.boolean().exactOptional(),
   loglets: z.array(holdingSchema),
 });
 type Side = Frozen<z.infer<typeof sideSchema>>;
 
 /**
- * An entry was certainly acknowledged where a store knows that it was committed, or a commit quorum stored it before any
- * repair (protocol §4). What lies above may have been. `next`: where the loglet's successor starts; what copies hold from
- * there on was never part of any log.
+ * An entry was certainly acknowledged if a store knows that it was committed, or if a commit quorum stored it before
+ * any repair (protocol §4). Later entries may have been acknowledged. `next` is the start of the loglet's successor.
+ * Entries that copies hold from there on were never part of any log.
  */
 function toHolding(info: LogletInfo, next?: Position): Holding {
   const { logletId, index, start, durability, nodeset, descriptor, close } = info;
@@ -67,7 +67,10 @@ function toHolding(info: LogletInfo, next?: Position): Holding {
   };
 }
 
-/** What is held of loglets that are all on one side of a fork, or in none: each ends where the next of them starts. */
+/**
+ * Lists the holdings of loglets that are all on one side of a fork, or in no fork. Each loglet ends where its successor
+ * starts.
+ */
 export function listHoldings(loglets: readonly LogletInfo[]): Holding[] {
   return loglets.map((info) => {
     const successors = loglets.filter((one) => one.predecessor === info.logletId);
@@ -83,8 +86,8 @@ export function listHoldings(loglets: readonly LogletInfo[]): Holding[] {
 }
 
 /**
- * What came back of a loglet from the position on where a loss was accepted. The log went on without it, and most of it was
- * acknowledged: a copy that was closed since does not tell any more how much.
+ * Returns the entries of a loglet that returning servers hold from the position of an accepted loss on. The log
+ * continued without them. Most were acknowledged, but a copy that has since been closed no longer shows how many.
  */
 export function givenUpIn({ logletId, index, copies, segment, close }: LogletInfo): Holding | undefined {
   const from = segment?.loss?.from ?? (close?.lossAccepted ? close.end : undefined);
@@ -102,7 +105,7 @@ export function givenUpIn({ logletId, index, copies, segment, close }: LogletInf
   return { logletId, index, from, acknowledged: lowest([known], to), to, servers };
 }
 
-/** The sides of every fork, chosen between or not. */
+/** Lists the sides of every fork, whether or not one was chosen. */
 export function listSides({ path, forks, decided, otherSides }: Branching): Side[] {
   const all = [...path, ...otherSides];
   const sidesIn = (ties: readonly LogletInfo[]): Side[] =>
@@ -118,7 +121,7 @@ export function listSides({ path, forks, decided, otherSides }: Branching): Side
   ];
 }
 
-/** Acknowledged entries that a recovery left out of the chain, and that nobody has dealt with. */
+/** Returns the acknowledged entries that a recovery left out of the chain and that no operator has dismissed. */
 export function lostBeside(
   { path, otherSides, abandoned }: Branching,
   register: Pick<Chain, 'dismissed'> | undefined,
@@ -131,7 +134,10 @@ export function lostBeside(
   );
 }
 
-/** Each side ended the last common loglet itself. What one of them took in beyond the other is that side's alone. */
+/**
+ * Each side ended the last common loglet at its own position. Entries beyond the lowest such end belong only to the
+ * side that included them.
+ */
 function ownEndOf(first: LogletInfo, ties: readonly LogletInfo[], path: readonly LogletInfo[]): Holding[] {
   const from = lowest(
     ties.map(({ start }) => start),
@@ -142,7 +148,7 @@ function ownEndOf(first: LogletInfo, ties: readonly LogletInfo[], path: readonly
   return [{ ...toHolding(parent), from, acknowledged: from, to: first.start }];
 }
 
-/** `all` ascend by index, but for where the path ends. */
+/** `all` is in ascending order of index, except where the path ends and the other sides begin. */
 function withDescendants(first: LogletInfo, all: readonly LogletInfo[]): LogletInfo[] {
   const found: LogletInfo[] = [first];
   for (const one of found) found.push(...all.filter(({ predecessor }) => predecessor === one.logletId));
@@ -170,12 +176,12 @@ export function positionsText({
   ].join(', ');
 }
 
-/** Writes what servers hold of a loglet to a file. */
+/** Returns the command that exports the entries that servers hold of a loglet to a file. */
 export function exportCommand(log: LogId, loglet: LogletId): string {
   return `vlog-dr log export ${log} --loglet ${loglet} --out log-${log}-${loglet}.jsonl`;
 }
 
-/** Appends what such a file holds at the end of the log. */
+/** Returns the command that appends the entries of an exported file to the log. */
 export function appendCommand(log: LogId, file: string): string {
   return `vlog-dr log append ${log} --exported < ${shellText([file])}`;
 }

@@ -26,24 +26,27 @@ export interface LogletInfo {
   readonly durability?: Durability;
   readonly predecessor?: LogletId;
   readonly descriptor?: Descriptor;
-  /** As some chain lists it. */
+  /** The loglet's segment, as one of the chains lists it. */
   readonly segment?: Segment;
-  /** Where a restore put its entries, by the latest chain that says so. */
+  /** The archive in which a restore put its entries, according to the latest chain that names one. */
   readonly archive?: ArchiveRef;
-  /** Positions that an operator gave up, by all chains together. One that a server still has is not missing. */
+  /**
+   * The positions that an operator gave up, merged from all chains. A position that a server still holds is not
+   * missing.
+   */
   readonly lost?: readonly Span[];
-  /** Where later copies were put, by the latest chain that lists the loglet. */
+  /** The stores with later copies, according to the latest chain that lists the loglet. */
   readonly laterCopies?: readonly NodesetMember[];
   readonly copies: readonly Copy[];
   readonly close?: CloseRecord;
   readonly installed: readonly InstallEvidence[];
-  /** The greatest generation whose chain is known to contain it; its own when nothing contains it. */
+  /** The greatest generation whose chain is known to contain the loglet, or its own generation if no chain does. */
   readonly generation?: Generation;
   /** The first version of that generation known to contain it. */
   readonly generationFrom?: number;
-  /** The smallest such: its own generation is not later. */
+  /** The smallest generation known to contain the loglet. Its own generation is no later than this. */
   readonly leastGeneration?: Generation;
-  /** The chain version that installed it, or was to. */
+  /** The chain version that installed the loglet, or was meant to. */
   readonly chainVersion?: number;
   /** The latest register value known to have ended with it. */
   readonly lastIn?: RegisterMoment;
@@ -59,7 +62,9 @@ export interface MergedLoglets {
   readonly loglets: ReadonlyMap<LogletId, LogletInfo>;
   readonly disagreements: readonly Disagreement[];
   readonly rejected: readonly RejectedEvidence[];
-  /** Loglets whose copies could not be told right from wrong: they exist, and nothing is known of them. */
+  /**
+   * Loglets whose copies disagree with no way to tell which is right. They exist, but nothing else is known about them.
+   */
   readonly undecidable: readonly LogletId[];
 }
 
@@ -113,7 +118,8 @@ function addCopy(draft: GetDraft, copy: Copy): void {
   const predecessor = descriptor.lineage[0]?.logletId;
   if (predecessor !== undefined) info.predecessor = predecessor;
   if (state.activatedAt !== undefined) info.installed.push({ kind: 'activated', by: copy.serverId });
-  // What a restore point gives back is written before the log is there: half of it is no log (protocol §10).
+  // A restore point's entries are written before the log exists, so a partial copy does not prove installation
+  // (protocol §10).
   const leastTail = descriptor.restored?.end ?? descriptor.start + 1n;
   if (state.localTail > descriptor.start && state.localTail >= leastTail)
     info.installed.push({ kind: 'entries', by: copy.serverId });
@@ -124,9 +130,9 @@ function addCopy(draft: GetDraft, copy: Copy): void {
 }
 
 /**
- * Whoever provisioned a descriptor had read, from the register, a chain with all of its lineage: marked or not, it
- * proves that those were installed. Without this an installed, never activated middle segment was dropped together
- * with its acknowledged successors.
+ * The client that provisioned a descriptor had read a chain with the whole lineage from the register. The descriptor
+ * therefore proves that those loglets were installed, whether or not it is marked itself. Without this rule, a middle
+ * segment that was installed but never activated would be dropped together with its acknowledged successors.
  */
 function addLineage(draft: GetDraft, descriptor: Descriptor): void {
   descriptor.lineage.forEach((entry: LineageEntry, index) => {
@@ -167,7 +173,7 @@ function addChain(draft: GetDraft, evidence: ChainEvidence): void {
     if (before !== undefined) info.predecessor ??= before.logletId;
     raise(info, chain.generation, chain.generationStart);
     if (index === chain.segments.length - 1) wasLast(info, chain);
-    // One line for each source, not one for each of its versions.
+    // Record one item for each source, not one for each of its versions.
     addOnce(info.installed, { kind: 'listed', by: evidence.source });
   });
 }
@@ -179,7 +185,7 @@ function noteArchive(info: Draft, archive: ArchiveRef, { generation, version }: 
   info.archivedIn = moment;
 }
 
-/** They come and go: the latest chain says where they are, also when that is nowhere. */
+/** Later copies are added and removed over time, so the latest chain wins, even if it lists none. */
 function noteLaterCopies(
   info: Draft,
   copies: Segment['copies'],
@@ -210,8 +216,8 @@ function addOnce(list: InstallEvidence[], one: InstallEvidence): void {
 }
 
 /**
- * Copies of one loglet must carry the same descriptor. Where they differ, the one that a chain or another descriptor's
- * lineage confirms is used and the others are reported; where nothing confirms one, none is used.
+ * All copies of a loglet must carry the same descriptor. If they differ, the descriptor that a chain or another
+ * descriptor's lineage confirms is used, and the others are reported. If none is confirmed, none is used.
  */
 function soundCopies(copies: readonly Copy[], chains: readonly ChainEvidence[]) {
   const byLoglet = groupBy(copies);
@@ -276,8 +282,9 @@ function isConfirmed(
 }
 
 /**
- * The rules that bind a loglet's successor, from its descriptor or from a chain that ends with it. Which repository is
- * required is in the latest such chain: a recovery releases a log, with consent, from one that is gone for good.
+ * Returns the rules for a loglet's successor, from its descriptor or from a chain that ends with it. The latest such
+ * chain determines the required repository, because a recovery can, with consent, release a log from a repository that
+ * is permanently lost.
  */
 export function successorTerms(info: LogletInfo, chains: readonly ChainEvidence[]) {
   const { descriptor } = info;

@@ -10,11 +10,14 @@ import { joined, type MissingInterval, type SegmentVerdict } from './segments.ts
 import type { TrimFinding } from './trim.ts';
 
 export interface Loss {
-  /** On nobody, and nobody who could return has it. */
+  /** Positions that no server holds, and that no returning server could supply. */
   readonly lost: readonly Interval[];
-  /** On nobody who answers, or beyond an end that is contradicted. Open-ended where nobody who answers knows how much there is. */
+  /**
+   * Positions that no responder holds, or that lie beyond a contradicted end. An interval is open-ended if no responder
+   * knows its end.
+   */
   readonly possiblyLost: readonly Interval[];
-  /** Stored, perhaps acknowledged: kept and completed by repair. */
+  /** Positions that are stored and may have been acknowledged. They are kept, and repair completes their copies. */
   readonly unknownOutcomeResolved: readonly Interval[];
   readonly safe: readonly Interval[];
 }
@@ -27,7 +30,7 @@ interface LossInput {
   readonly hiddenSibling?: HiddenSibling | undefined;
 }
 
-/** What becomes of the positions from the trim point on. Everything acknowledged is in one of the lists. */
+/** Classifies the positions from the trim point on. Every acknowledged position is in one of the lists. */
 export function computeLoss(input: LossInput): Loss {
   const { segments, end } = input;
   const missing = segments.flatMap((segment) => segment.missing);
@@ -43,7 +46,7 @@ export function computeLoss(input: LossInput): Loss {
   if (first !== undefined && first.start > claimed) possiblyLost.push({ from: claimed, to: first.start });
   if (last?.state === 'sealed' && last.contradiction) {
     const { from, to, lackedBy } = last.contradiction;
-    // Where others have it, it is lost only if the log ends here.
+    // If other servers hold these entries, they are lost only if the log ends here.
     (lackedBy.length > 0 ? possiblyLost : lost).push({ from, to });
   }
   return {
@@ -54,7 +57,10 @@ export function computeLoss(input: LossInput): Loss {
   };
 }
 
-/** Stored up to T, and acknowledged at least as far as P, or as far as a store was told. */
+/**
+ * Entries are stored up to the tail T. They are known to be acknowledged up to the committed bound P, or up to a
+ * store's `knownCommitted` if that is higher. The outcome of the entries in between is unknown.
+ */
 function unknownOutcome({ tip, last }: EndOfChain): Interval[] {
   if (last.state !== 'sealed') return [];
   const reported = tip.copies.map((copy) => copy.state.knownCommitted);
@@ -66,14 +72,18 @@ function isLost(gap: MissingInterval): boolean {
   return gap.whole || gap.wouldReturn.length === 0;
 }
 
-/** From here on, loglets that are not in this chain may hold acknowledged entries: unseen ones, or a fork's other side. */
+/**
+ * Returns the first position from which loglets outside this chain, either unseen or on a fork's other side, may hold
+ * acknowledged entries.
+ */
 function firstDoubt({ end, trim, forks, hiddenSibling }: LossInput): Position | undefined {
   if (end === undefined) return trim.trimPoint;
   const { last, proof } = end;
   const doubts = forks.flat().map((info) => info.start);
   if (hiddenSibling !== undefined) doubts.push(largest(hiddenSibling.of.start, trim.trimPoint));
   if (last.state === 'unsealable') doubts.push(last.tailAcceptingLoss);
-  // Enough answer to go on with, not enough to know all: commit quorums of such a policy need not meet.
+  // The responders can commit but may not know every entry, because the commit quorums of this policy need not
+  // intersect.
   if (last.state === 'active' && !respondersSeal(end.tip)) doubts.push(highestTail(end));
   if (proof.kind === 'none') {
     doubts.push(...proof.undecided.map((candidate) => candidate.start));
@@ -88,13 +98,16 @@ function highestTail({ tip }: EndOfChain): Position {
   return tails.reduce((most, one) => (one > most ? one : most), tip.start);
 }
 
-/** An unseen successor may start lower than the tail that these survivors show, not lower than what is known. */
+/**
+ * An unseen successor may start below the tail that the survivors show, but not below the position known to be
+ * committed.
+ */
 function knownCommitted({ tip }: EndOfChain): Position {
   const known = tip.copies.map((copy) => copy.state.knownCommitted);
   return known.reduce((most, one) => (one > most ? one : most), tip.start);
 }
 
-/** Everything from the trim point to the end of the chain, or to the first doubt, that somebody can give back. */
+/** Returns the positions that can still be read, from the trim point to the end of the chain or to the first doubt. */
 function safeParts(
   { segments, trim: { trimPoint } }: LossInput,
   missing: readonly { readonly from: Position; readonly to: Position }[],
@@ -119,8 +132,8 @@ function safeParts(
 }
 
 /**
- * Where the log goes on after an accepted loss. Never below any trim point that is told of: what was trimmed was
- * acknowledged before, and entries that were appended there again would be born trimmed.
+ * Returns the position at which the log continues after an accepted loss. It is never below a reported trim point:
+ * trimmed positions were once acknowledged, and new entries appended there would count as trimmed at once.
  */
 export function lossFrom({ last }: EndOfChain, claimed: Position): Position | undefined {
   if (last.state === 'unsealable') return endAfterLoss(last.tailAcceptingLoss, claimed);

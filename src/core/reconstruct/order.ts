@@ -6,8 +6,8 @@ import type { LogId } from '../ids.ts';
 import type { LogletState, LogTrim } from '../logletState.ts';
 
 /**
- * The same evidence in one order, whatever the order in which it came in: the same plan has the same bytes. Ordered once
- * for all logs, of which there may be thousands.
+ * Sorts the evidence into a canonical order, so that the same plan has the same bytes however the replies arrived. The
+ * sort runs once for all logs, of which there may be thousands.
  */
 export const inOrder = once(
   (observation: Observation): Observation => ({
@@ -17,7 +17,7 @@ export const inOrder = once(
   }),
 );
 
-/** What a list has of each log, sorted out once: to go through all of it for every log takes minutes for thousands. */
+/** Indexes a list by log, once. Scanning the whole list for each of thousands of logs would take minutes. */
 function byLog<T extends object>(
   logOf: (one: T) => LogId,
 ): (all: readonly T[], logId: LogId) => readonly T[] {
@@ -37,7 +37,7 @@ function byLog<T extends object>(
 const logletsIn = byLog((state: LogletState) => state.descriptor.logId);
 const chainsIn = byLog(({ chain }: ChainEvidence) => chain.logId);
 const registersIn = byLog(({ logId }: Observation['registers'][number]) => logId);
-/** What a server was told of a log's trims. */
+/** Returns the trims of a log that a server has recorded. */
 export const trimsIn = byLog(({ logId }: LogTrim) => logId);
 
 export function chainsOf({ chains }: Observation, logId: LogId): readonly ChainEvidence[] {
@@ -55,7 +55,7 @@ const serverInOrder = once((server: ObservedServer): ObservedServer => {
   return { ...server, answer: { ...answer, loglets } };
 });
 
-/** Oldest first: what is said later of a segment (its end, its loss) holds. */
+/** Orders chains oldest first, so that later information about a segment (its end, its loss) takes precedence. */
 function compareEvidence(a: ChainEvidence, b: ChainEvidence): number {
   return (
     compareMoments(a.chain, b.chain) ||
@@ -64,7 +64,7 @@ function compareEvidence(a: ChainEvidence, b: ChainEvidence): number {
   );
 }
 
-/** Every copy of a loglet of this log, wherever it answered from. */
+/** Returns every copy of this log's loglets, from every server that answered. */
 export function copiesOf(observation: Observation, logId: LogId): Copy[] {
   return observation.servers.flatMap(({ serverId, answer }) => {
     if (answer.kind !== 'answered') return [];
@@ -80,7 +80,7 @@ export function copiesOf(observation: Observation, logId: LogId): Copy[] {
   });
 }
 
-/** A function of values that never change, computed once for each and forgotten with it. */
+/** Memoizes a function of an immutable object. The result is released together with the object. */
 export function once<Key extends object, Value>(make: (key: Key) => Value): (key: Key) => Value {
   const made = new WeakMap<Key, { readonly value: Value }>();
   return (key) => {

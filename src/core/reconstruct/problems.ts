@@ -14,13 +14,13 @@ import type { TrimFinding } from './trim.ts';
 
 export type Verdict = 'proven' | 'unproven' | 'contradiction';
 
-/** What keeps a log from being proven. `weighs` says how much: a contradiction forbids everything. */
+/** A problem that prevents a log from being proven. `weighs` is its severity: a contradiction forbids every change. */
 export interface LogProblem {
   readonly kind: ProblemKind;
   readonly weighs: 'contradiction' | 'unproven';
   /** Whole sentences. */
   readonly message: string;
-  /** Sets of servers; the answer of all of one set would settle it. */
+  /** Sets of servers. If all servers of any one set answered, the problem would be settled. */
   readonly wouldSettle?: readonly (readonly ServerId[])[];
 }
 
@@ -134,12 +134,12 @@ function disagreementProblems({ merged, path }: ProblemInput): LogProblem[] {
   return [...differing, ...unused];
 }
 
-/** What stores know must fit the boundaries that the chain fixes. */
+/** Checks that the state of the stores agrees with the segment boundaries of the chain. */
 function boundaryProblems({ path, end }: ProblemInput): LogProblem[] {
   return path.flatMap((info, index) => {
     const next = path[index + 1];
     const boundary = next?.start ?? (end?.last.state === 'sealed' ? end.last.tail : undefined);
-    // A later recovery fixed this boundary, and said then what it cost: its word is not doubted again.
+    // If a later recovery fixed this boundary, it reported the cost at that time, and its decision is final.
     if (boundary === undefined || isDecidedLater(info, next)) return [];
     const gap = next === undefined && end?.last.state === 'sealed' ? end.last.contradiction : undefined;
     return [...committedBeyond(info, { boundary, next, gap }), ...closeAgainst(info, next)];
@@ -169,11 +169,11 @@ function committedBeyond(
   }: {
     readonly boundary: Position;
     readonly next: LogletInfo | undefined;
-    /** Of the last loglet: what members that answer say against each other. */
+    /** For the last loglet, the contradiction between the members that answer. */
     readonly gap: Contradiction | undefined;
   },
 ): LogProblem[] {
-  // An operator accepted this loss once, knowing that such a store may return.
+  // An operator has already accepted this loss, knowing that such a store may return.
   if (info.copies.some(({ state: { close } }) => close?.lossAccepted && close.end === boundary)) return [];
   const beyond = info.copies.filter(
     ({ state }) => state.knownCommitted > boundary && !isOfOtherSide(state, next),
@@ -196,14 +196,17 @@ function committedBeyond(
 }
 
 /**
- * The other side of a fork closed this copy at its own boundary, and raised what it knows to that. Both lie above all
- * that was acknowledged before the fork.
+ * Reports whether the other side of a fork closed this copy at its own boundary, and raised `knownCommitted` to it. The
+ * boundaries of both sides lie above everything that was acknowledged before the fork.
  */
 function isOfOtherSide({ close, knownCommitted }: LogletState, next: LogletInfo | undefined): boolean {
   return next !== undefined && close?.successor.logletId !== next.logletId && close?.end === knownCommitted;
 }
 
-/** A record that names another successor is no matter of boundaries: that one is a fork, or abandoned. */
+/**
+ * A close record that names a different successor is not a boundary problem. That successor is part of a fork, or
+ * abandoned.
+ */
 function closeAgainst(info: LogletInfo, next: LogletInfo | undefined): LogProblem[] {
   const differing = info.copies.find(
     ({ state: { close } }) => close?.successor.logletId === next?.logletId && close?.end !== next?.start,
@@ -219,8 +222,9 @@ function closeAgainst(info: LogletInfo, next: LogletInfo | undefined): LogProble
 }
 
 /**
- * Only what was acknowledged is trimmed, and everything acknowledged lies below T. (Below P would ask too much: stores
- * learn late what is committed.) A loglet that takes appends was asked at one moment and its trims at another.
+ * Only acknowledged entries are trimmed, and all of them lie below the tail T. Requiring the trim point to be below the
+ * committed bound P would be too strict, because stores learn late what is committed. A loglet that accepts appends is
+ * not checked, because its tail and its trims were read at different moments.
  */
 function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
   if (end?.last.state !== 'sealed' || trim.claimed <= end.last.tail) return [];
@@ -229,7 +233,7 @@ function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
   const by = isConfirmed ? '' : `, as only ${trim.claimedBy} says`;
   const to = isConfirmed ? trim.confirmed : trim.claimed;
   const message = `The log was trimmed to ${to}${by}, but segment ${tip.index} ends at ${last.tail}`;
-  // A recovery ended the log there, with somebody's consent: its word is not doubted again.
+  // A recovery ended the log there with an operator's consent, and its decision is final.
   if (isEndedLater(tip))
     return [
       {

@@ -8,7 +8,10 @@ const ADVICE: Readonly<Record<AccessFailure, string>> = {
   tls: 'Check the CA file, the certificates and the clocks.',
 };
 
-/** A server that is running and that this machine cannot use. It is not reported as down, because the remedies differ. */
+/**
+ * Reports a server that is running but that this machine cannot use. It is not reported as down, because the remedies
+ * differ.
+ */
 export function findAccessProblem({ serverId, answer }: ObservedServer): Finding | undefined {
   if (answer.kind !== 'silent') return undefined;
   const { accessFailure, sighting, detail } = answer;

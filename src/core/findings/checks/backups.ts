@@ -21,7 +21,7 @@ const backupMissing: Check = ({ logs, repositoryUrl, observation }) => {
       'No repository is configured: if the MetaStore is lost, the chains must be proven from the loglets alone.';
     return logs.length === 0 ? [] : [{ code: 'BACKUP_MISSING', severity: 'info', message }];
   }
-  // Without an answer nothing is known of what it holds; that is another finding.
+  // If the repository did not answer, its contents are unknown. `repositoryUnreachable` reports that case.
   if (observation.rejected.some((one) => one.name === repositoryUrl)) return [];
   return logs.flatMap(({ logId, snapshot, register }) =>
     snapshot === undefined && register !== undefined
@@ -62,7 +62,10 @@ const snapshotBroken: Check = ({ observation, repositoryUrl }) =>
       message: `The newest snapshot is damaged: ${name}. ${problem} Until a sound one is written, the repository proves less.`,
     }));
 
-/** Harmless by itself: nothing rests on them. But somebody can write there, or a client writes without the key. */
+/**
+ * Unsigned objects are harmless, because nothing relies on them. But they show that another party can write to the
+ * repository, or that a client writes without the key.
+ */
 const unsignedObjects: Check = ({ observation, repositoryUrl }) => {
   const objects = observation.rejected.filter(({ source }) => source === 'object');
   return objects.length === 0
@@ -76,8 +79,8 @@ export function unsignedText([first, ...others]: readonly { readonly name: strin
 }
 
 /**
- * One that is only silent may be the right one, and comes back: that is another finding, until a log waits for it that
- * takes no appends.
+ * An unreachable repository may be the right one and may come back, so it has its own finding. It is reported here only
+ * if a log that requires it accepts no appends.
  */
 const wrongRepository: Check = (state) =>
   state.logs.flatMap((log) => {

@@ -10,7 +10,7 @@ export function isSplit({ members }: Members): boolean {
   return new Set(members.flatMap(({ clusterId }) => clusterId ?? [])).size > 1;
 }
 
-/** The same for every engine that keeps its registers in etcd. */
+/** Reports a split etcd cluster. Every engine that keeps its registers in etcd uses this check. */
 export function findSplit({
   members,
 }: Members): { readonly code: 'METASTORE_SPLIT'; readonly message: string }[] {

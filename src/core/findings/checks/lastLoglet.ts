@@ -10,7 +10,7 @@ import type { Check, Finding } from '../finding.ts';
 import type { LastLoglet } from '../lastLoglet.ts';
 import { NOT_EXAMINED } from '../lastLoglet.ts';
 
-/** A log that takes no appends, and what is in the way. */
+/** Reports each log that accepts no appends, with the reason. */
 const notTaking: Check = (state) =>
   state.logs.flatMap((log) => {
     const { logId, last } = log;
@@ -50,7 +50,8 @@ function inTheWay(
         serverIds: missing,
         message: `Log ${logId} takes no appends: without ${listed(missing)} its last loglet has no commit quorum. ${!margin.sealable ? 'It cannot be sealed either.' : canGoOn ? 'It can be sealed, and go on in a new loglet.' : 'It can be sealed, and has no place to go on.'}`,
       };
-    // It never survives its process, and may end before it. Clients notice it; without one nobody does.
+    // A sequencer never outlives its process, and may stop earlier. A client notices this, but without clients it goes
+    // unnoticed.
     case 'appends after a new sequencer': {
       const sealed = live.filter(({ state }) => state.sealed).map(({ serverId }) => serverId);
       const fate = sealed.length > 0 ? `cannot go on: the loglet is sealed on ${listed(sealed)}` : 'is gone';
@@ -81,7 +82,10 @@ function hasPlace({ register }: LogState, state: ClusterState): boolean {
   return register === undefined || canHostSuccessor(register.nextRules, placesIn(state));
 }
 
-/** Servers that do not answer may return; retired ones, and those that nobody has an address of, do not. */
+/**
+ * Returns the servers that could host a loglet. Unreachable servers count, because they may return. Retired servers and
+ * servers without a configured address do not.
+ */
 function placesIn({ servers }: ClusterState): ObservedServer[] {
   return [...servers.values()].flatMap(({ server, state }) =>
     server.configured && state !== 'retired' ? [server] : [],
@@ -89,8 +93,8 @@ function placesIn({ servers }: ClusterState): ObservedServer[] {
 }
 
 /**
- * With every member there, a margin of one is what the policy was chosen to give, and only worth knowing; with members
- * missing it is what is left.
+ * If all members are present, a margin of one is what the chosen policy provides, so the finding is only informational.
+ * If members are missing, it is a warning.
  */
 const logletOneLoss: Check = ({ logs }) =>
   logs.flatMap(({ logId, last }) => {
@@ -111,8 +115,8 @@ const logletOneLoss: Check = ({ logs }) =>
   });
 
 /**
- * A last loglet below the log's own minimum is a warning. One that is only smaller than configured is what a failover leaves behind, and
- * is worth knowing once enough servers are back.
+ * A last loglet below the log's own minimum size is a warning. A loglet that is only smaller than configured is the
+ * normal result of a failover, and is reported as information once enough servers are back.
  */
 const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
   const usable = [...servers.values()].filter(
@@ -141,11 +145,11 @@ const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
   });
 };
 
-/** Entries may have been acknowledged on the silent servers alone: nobody can say where the log ends. */
+/** Entries may have been acknowledged on the unreachable servers alone, so the end of the log is unknown. */
 const logletUnsealable: Check = ({ logs }) =>
   logs.flatMap(({ logId, last, register }) => {
     if (last === undefined || last.runningMargin.sealable) return [];
-    // An operator has decided where it ends: what is missing is a successor.
+    // If a loss was accepted, the operator has already decided where the loglet ends. Only a successor is missing.
     const inRegister = register?.segments.find(({ logletId }) => logletId === last.info.logletId);
     if (inRegister?.loss !== undefined) return [];
     return [
@@ -154,14 +158,14 @@ const logletUnsealable: Check = ({ logs }) =>
         logId,
         logletId: last.info.logletId,
         serverIds: last.missing,
-        // With a copy and a register left, the loss can be recorded without touching the other logs.
+        // If a copy and the register survive, `seal` can record the loss without touching the other logs.
         ...(last.live.length > 0 && register !== undefined && { next: nextCommand('seal', logId) }),
         message: `The last loglet of log ${logId} cannot be sealed: ${listed(last.missing)} ${last.missing.length === 1 ? 'does' : 'do'} not answer with its data, and entries may have been acknowledged there alone. The return of any of these would settle it: ${describeSets(last).join(', or ')}.`,
       },
     ];
   });
 
-/** `s1, s2+s3`: smallest first. */
+/** Lists the sets of servers whose return would make the loglet sealable, smallest first: `s1, s2+s3`. */
 function describeSets({ info, live }: LastLoglet): string[] {
   if (info.durability === undefined) return [];
   const system = quorumSystem(info.durability, info.nodeset);

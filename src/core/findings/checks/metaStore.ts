@@ -24,12 +24,15 @@ const metaStoreDegraded: Check = ({ metaStore, observation }) => {
   return [{ code: 'METASTORE_DEGRADED', message: sentences.filter(Boolean).join(' ') }];
 };
 
-/** Then nothing that changes a chain helps before there is room again. */
+/** While the MetaStore is full, no remedy that changes a chain can work. */
 export function isFull({ members }: Pick<ClusterState['metaStore'], 'members'>): boolean {
   return members.some(({ room }) => room === 'none');
 }
 
-/** Seen before it is full. The same for every engine: what fills is an etcd, or a disk. */
+/**
+ * Reports a MetaStore that is full or nearly full. All engines use this check, because the storage is always an etcd or
+ * a disk.
+ */
 export function fillingFound({ kind, members }: Pick<ClusterState['metaStore'], 'kind' | 'members'>) {
   const filling = members.filter(({ room }) => room !== undefined);
   if (filling.length === 0) return [];
@@ -41,7 +44,7 @@ export function fillingFound({ kind, members }: Pick<ClusterState['metaStore'], 
   return [{ code: 'METASTORE_FILLING' as const, message: `${message} ${help}` }];
 }
 
-/** An empty register where there was a chain is a lost MetaStore, not a new log. */
+/** An empty register for a log that once had a chain means a lost MetaStore, not a new log. */
 const metaStoreLost: Check = ({ observation, logs, unreadable }) => {
   if (!observation.registerReadable) return [];
   return logs.flatMap(({ logId, register, rebuilt, snapshot }) => {
@@ -64,7 +67,9 @@ const metaStoreLost: Check = ({ observation, logs, unreadable }) => {
   });
 };
 
-/** Of a log whose servers all lost their disks, together with the MetaStore. */
+/**
+ * Reports a log of which only the trim point is left, because the MetaStore and the disks of all its servers were lost.
+ */
 const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) => {
   if (!observation.registerReadable) return [];
   const silent = [...servers].flatMap(([id, { state }]) =>
@@ -74,7 +79,7 @@ const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) =>
     const isLeft = register === undefined && branching.path.length === 0 && trim.claimed > 0n;
     if (!isLeft || unreadable.has(logId)) return [];
     const message = `Log ${logId} was trimmed to ${trim.claimed}, and nothing else of it is left: no register, no backup, and no loglet on a server that answers.`;
-    // A silent server may have all of it.
+    // An unreachable server may still hold the whole log.
     if (silent.length === 0)
       return {
         code: 'SEGMENT_LOST',
@@ -92,7 +97,10 @@ const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) =>
   });
 };
 
-/** The register is not the newest value of its log: a backup was restored over it, or a recovery did not come to it. */
+/**
+ * Reports a register that does not hold the newest chain of its log: a backup was restored over it, or a recovery did
+ * not reach it.
+ */
 const metaStoreStale: Check = ({ logs, observation }) =>
   logs.flatMap(({ logId, register, rebuilt }) => {
     const found = register && outdated(register, observation, rebuilt);
@@ -105,7 +113,7 @@ const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
   return [
     {
       code: 'METASTORE_UNREACHABLE',
-      // One process in front of one directory has no majority to lose.
+      // A file MetaStore is one process with one directory, so the playbook for a lost majority does not apply.
       ...(metaStore.kind === 'file' && {
         playbook: isBackedUp(logs) ? 'metastore-lost-backup' : 'metastore-lost',
       }),

@@ -17,8 +17,8 @@ import { endedSegments } from '../redundancy.ts';
 import { acceptingLosses, findGaps, isLost } from './segments.ts';
 
 /**
- * Acknowledged entries that the log lacks are a loss, until somebody states that they were dealt with. Where nobody had accepted
- * it, the recovery rested on something that was not so: an older copy of the repository was put back once.
+ * Acknowledged entries that the log lacks are a loss until an operator dismisses them. If the loss was never accepted,
+ * the recovery relied on a false assumption: an older copy of the repository had been restored.
  */
 const abandoned: Check = ({ logs }) =>
   logs.flatMap(({ logId, rebuilt: { branching }, register }) => {
@@ -49,7 +49,10 @@ function isAccepted({ start }: LogletInfo, register: Chain | undefined): boolean
   return register?.segments.some(({ loss }) => loss !== undefined && loss.from <= start) === true;
 }
 
-/** With what each side holds: that is what their owners are asked about. */
+/**
+ * Reports a fork together with the positions that each side holds, because the owners of the data must decide about
+ * those.
+ */
 const fork: Check = ({ logs }) =>
   logs.flatMap(({ logId, rebuilt: { branching, problems } }) => {
     const sides = new Map(listSides(branching).map((side) => [side.logletId, side.loglets]));
@@ -77,7 +80,10 @@ const contradiction: Check = ({ logs }) =>
       .map(({ message }) => ({ code: 'CONTRADICTION', logId, message })),
   );
 
-/** Left by whoever lost a race, or about to be installed: it holds nothing that was acknowledged. */
+/**
+ * Such a loglet was left by a reconfiguration that lost a race, or is about to be installed. It holds no acknowledged
+ * entries.
+ */
 const orphan: Check = ({ logs }) =>
   logs.flatMap(({ logId, rebuilt }) =>
     [...rebuilt.branching.orphans, ...rebuilt.branching.candidates].map((info) => ({
@@ -89,7 +95,7 @@ const orphan: Check = ({ logs }) =>
     })),
   );
 
-/** Where entries are lost for good, reading them back cannot lift the freeze: an operator has to accept the loss. */
+/** If entries are permanently lost, reading the log back cannot lift the freeze. An operator has to accept the loss. */
 const recoveryNotVerified: Check = ({ logs }) => {
   const accepting = acceptingLosses(logs);
   return logs.flatMap((log) => {
@@ -109,7 +115,7 @@ const recoveryNotVerified: Check = ({ logs }) => {
   });
 };
 
-/** What was given up stays a gap, and is told of for as long as it is one. */
+/** Positions that were given up remain a gap, and are reported for as long as the gap exists. */
 const lossAccepted: Check = ({ logs }) =>
   logs.flatMap((log) => {
     const gaps = findGaps(log, ({ accepted }) => accepted);
@@ -138,14 +144,17 @@ const lossRecorded: Check = ({ logs }) =>
     );
   });
 
-/** Servers that were silent when the loss was accepted may return with all of it. */
+/** Servers that were unreachable when the loss was accepted may return with all of the lost entries. */
 function cameBack(logId: LogId, held: Holding | undefined): string {
   if (held === undefined) return '';
   const { logletId, from, to, servers } = held;
   return ` ${listed(servers)} came back with ${from} to ${to} of them: \`${exportCommand(logId, logletId)}\` writes them to a file, from which they can be appended again.`;
 }
 
-/** It was silent when the log went on without it. Two entries are served at one position until it knows the end. */
+/**
+ * Reports a server that was unreachable when the log continued without it. Until it learns where the segment ends, two
+ * different entries are served at the same position.
+ */
 const givenUpServed: Check = ({ logs }) =>
   logs.flatMap((log) => {
     const { logId, register } = log;

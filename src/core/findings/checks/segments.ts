@@ -25,8 +25,8 @@ const descriptorsDiffer: Check = ({ logs }) =>
   });
 
 /**
- * As far as it was noticed: only a read notices. `verify` reads everything. On a retired server nothing is repaired, and what it
- * alone had is reported as lost.
+ * Reports the damage that is known so far. Only a read detects damage, and `verify` reads everything. Retired servers
+ * are skipped, because they are never repaired. Entries that only a retired server held are reported as lost.
  */
 const entriesCorrupt: Check = ({ logs }) =>
   logs.flatMap((log) =>
@@ -44,7 +44,7 @@ const entriesCorrupt: Check = ({ logs }) =>
             logId: log.logId,
             logletId: info.logletId,
             serverIds: [serverId],
-            // Copies are repaired below a final end only.
+            // Copies can be repaired only below a final end, so the last loglet must be reconfigured first.
             ...(info === log.rebuilt.end?.tip && { next: nextCommand('reconfigure', log.logId) }),
             message: `${serverId} holds ${damaged} of segment ${info.index} of log ${log.logId}, the first at ${first.from}. ${others(log, corrupt)}`,
           },
@@ -53,7 +53,10 @@ const entriesCorrupt: Check = ({ logs }) =>
     ),
   );
 
-/** What was trimmed, or lies beyond the end of its segment, is in no log. What was given up, or is archived, is not waited for. */
+/**
+ * Returns the parts of a span that the log still needs. Positions that were trimmed or lie beyond the segment's end
+ * belong to no log. Positions that were given up or archived are not expected from the servers.
+ */
 function neededSpans({ rebuilt }: LogState, info: LogletInfo, span: Span): Span[] {
   const segment = rebuilt.segments.find((one) => one.logletId === info.logletId);
   const givenUp = segment?.missing.filter(({ accepted }) => accepted) ?? [];
@@ -62,7 +65,7 @@ function neededSpans({ rebuilt }: LogState, info: LogletInfo, span: Span): Span[
   return without(span, [trimmed, ...givenUp, ...(info.archive?.spans ?? []), ...beyond]);
 }
 
-/** Whether the others have what is damaged here. */
+/** Describes whether other servers hold the entries that are damaged on this one. */
 function others({ rebuilt }: LogState, corrupt: readonly Span[]): string {
   const gaps = rebuilt.segments.flatMap((segment) => segment.missing);
   const alone = positionsIn(corrupt.flatMap((span) => within(span, gaps)));
@@ -70,7 +73,10 @@ function others({ rebuilt }: LogState, corrupt: readonly Span[]): string {
   return `No other server that answers has ${alone === positionsIn(corrupt) ? 'them' : `${alone} of them`}.`;
 }
 
-/** Nobody who could return has them: every member answered, or its store is gone or out of service. */
+/**
+ * Reports positions that no returning server could supply: every member has answered, has lost its store, or is
+ * retired.
+ */
 const segmentLost: Check = ({ logs }) => {
   const next = acceptingLosses(logs);
   return logs.flatMap((log) => {
@@ -88,19 +94,19 @@ const segmentLost: Check = ({ logs }) => {
   });
 };
 
-/** For good, and nobody has said yet that he goes on without it. */
+/** Reports whether the positions are permanently lost and no operator has accepted the loss yet. */
 export function isLost({ wouldReturn, accepted }: MissingInterval): boolean {
   return wouldReturn.length === 0 && !accepted;
 }
 
-/** One command for all logs that lost something: each of them named, or `all`. */
+/** Builds one command that accepts the losses of all affected logs, by naming each log or with `all`. */
 export function acceptingLosses(logs: readonly LogState[]): NextCommand {
   const losing = logs.filter((log) => log.register !== undefined && findGaps(log, isLost) !== undefined);
   const consents = consentArgs(losing.map(({ logId }) => `--accept-loss ${logId}`));
   return nextCommand('verify', '--apply', ...consents);
 }
 
-/** One line for each log: a long chain on a lost server would otherwise fill the page. */
+/** Reports one finding for each log, because a long chain on a lost server would otherwise fill the page. */
 const segmentUnderReplicated: Check = (state) =>
   state.logs.flatMap((log) => {
     const few = thin(log).filter((segment) => !lacksOnlyUnseenCopies(state, segment));
@@ -118,7 +124,10 @@ const segmentUnderReplicated: Check = (state) =>
     ];
   });
 
-/** Not the last one: it is replicated by its sequencer, or ended by a reconfiguration. */
+/**
+ * Returns the under-replicated segments. The last segment is excluded, because its sequencer replicates it or a
+ * reconfiguration ends it.
+ */
 function thin({ rebuilt }: LogState) {
   return rebuilt.segments.filter(
     (segment) =>
@@ -126,7 +135,7 @@ function thin({ rebuilt }: LogState) {
   );
 }
 
-/** Copies on servers that are running, and that this machine could not examine, are not known to be missing. */
+/** A copy on a running server that this machine could not examine is not known to be missing. */
 function lacksOnlyUnseenCopies({ servers }: ClusterState, { nodeset, responders }: SegmentVerdict): boolean {
   const absent = nodeset.filter(({ serverId }) => !responders.includes(serverId));
   return (
@@ -135,7 +144,10 @@ function lacksOnlyUnseenCopies({ servers }: ClusterState, { nodeset, responders 
   );
 }
 
-/** The command that changes something. A silent server may return: what it held is copied elsewhere only if it is named. */
+/**
+ * Suggests a command only if it would add copies. An unreachable server may return, so `repair` replaces its copies
+ * only if `--replace` names it.
+ */
 function suggestCommand(state: ClusterState, log: LogState) {
   if (log.register === undefined) return { because: '' };
   const adds = (replace: readonly ServerId[]): boolean =>
@@ -152,7 +164,7 @@ function suggestCommand(state: ClusterState, log: LogState) {
   return { next: null, because: ' No other server can take a copy now.' };
 }
 
-/** Of segments that are short of copies. */
+/** Returns the unreachable servers that hold segments with too few copies. */
 function silentHolders(state: ClusterState, log: LogState): ServerId[] {
   const holders = planRedundancy(state, log)
     .filter(({ short }) => short > 0)
@@ -161,7 +173,7 @@ function silentHolders(state: ClusterState, log: LogState): ServerId[] {
   return [...new Set(holders)].filter((id) => state.servers.get(id)?.state === 'unreachable').sort();
 }
 
-/** Unreachable is not lost: servers that are silent may have them. */
+/** Reports positions that are unreadable but not known to be lost, because unreachable servers may hold them. */
 const segmentUnreadable: Check = ({ logs, servers }) =>
   logs.flatMap((log) => {
     const isRunning = (id: ServerId): boolean => isRunningUnseen(servers.get(id)?.server);
@@ -181,7 +193,10 @@ const segmentUnreadable: Check = ({ logs, servers }) =>
     ];
   });
 
-/** What a log lacks, told in one sentence: a lost zone would otherwise fill pages, segment by segment. */
+/**
+ * A summary of a log's gaps that fits in one sentence. A lost zone would fill pages if it were listed segment by
+ * segment.
+ */
 interface Gaps {
   /** `Positions 0 to 20 (exclusive)`. */
   readonly positions: string;

@@ -8,7 +8,7 @@ import { storesNamed, storesRetired } from '../../membership.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check } from '../finding.ts';
 
-/** It slept through a recovery: until it is fenced, the old control plane can still use it. */
+/** Reports a server that missed a recovery. Until it is fenced, the old control plane can still use it. */
 const serverStale: Check = ({ servers, generation }) =>
   [...servers.values()].flatMap(({ server, state }) => {
     const { answer, serverId } = server;
@@ -30,7 +30,7 @@ const serverUnadmitted: Check = ({ servers, observation }) =>
     const finding = { code: 'SERVER_UNADMITTED' as const, serverIds: [serverId] };
     const empty = `${serverId} answers with a newly formatted store (${answer.status.storeId})`;
     const retired = storesRetired(observation);
-    // Nothing can be done with it, and nothing is missing: a retired server is not waited for.
+    // A retired server cannot be admitted again and nothing waits for it, so this is only informational.
     if ([...storesNamed(observation, serverId)].some((store) => retired.has(store)))
       return [
         {
@@ -61,7 +61,7 @@ function detail({ answer }: { answer: { kind: string; detail?: string } }): stri
   return answer.kind === 'silent' && answer.detail !== undefined ? ` (${answer.detail})` : '';
 }
 
-/** What hangs on it: unreachable may return, so nothing is called lost here. */
+/** Describes what depends on an unreachable server. The server may return, so nothing is called lost. */
 function holds({ logs }: ClusterState, serverId: string): string {
   const last = logs.filter((log) => isMember(log.last?.info.nodeset, serverId)).map((log) => log.logId);
   const segments = logs.flatMap((log: LogState) =>
@@ -94,7 +94,7 @@ const recordsDamaged: Check = (state) => {
   });
 };
 
-/** A copy that is not used until it has its descriptor again, and servers that hold the same one. */
+/** A copy that is unusable until its descriptor is repaired, and the servers that hold the same descriptor. */
 interface DamagedDescriptor {
   readonly server: { readonly serverId: ServerId; readonly generation: Generation };
   readonly record: DamagedRecord;
@@ -102,8 +102,8 @@ interface DamagedDescriptor {
 }
 
 /**
- * Those that can be healed now; on a stale server, once it is fenced. A descriptor never changes, so one of the same digest is the
- * one that was there.
+ * Lists the damaged descriptors that can be repaired now or, on a stale server, once it is fenced. A descriptor never
+ * changes, so any descriptor with the same digest is the original.
  */
 export function damagedDescriptors(
   { servers }: ClusterState,
@@ -140,7 +140,7 @@ function soundOn({ answer }: ObservedServer): string[] {
   return answer.loglets.map(({ descriptorDigest }) => descriptorDigest);
 }
 
-/** Seen before it is full: a full disk takes no entries, and its server no new loglets. */
+/** Warns before a disk is full. A full disk accepts no entries, and its server gets no new loglets. */
 const diskFilling: Check = ({ servers }) =>
   [...servers.values()].flatMap(({ server: { serverId, answer } }) => {
     if (answer.kind !== 'answered' || answer.offline || answer.status.retired) return [];
