@@ -7,7 +7,7 @@ import { COMMAND_TABLE } from './commands.ts';
 import { ERROR_CATALOGUE, EXIT, type ExitCode } from './core/errorCatalogue.ts';
 import type { App } from './verbs/app.ts';
 
-/** One command line from start to end; every error ends here. Loads nothing that the command does not use. */
+/** Runs one command line and handles every error. It loads only the modules that the command uses. */
 export async function main(argv: readonly string[], io: ProcessIo): Promise<ExitCode> {
   try {
     const { version } = createRequire(import.meta.url)('../package.json') as { version: string };
@@ -44,21 +44,21 @@ async function reportFailure(error: unknown, argv: readonly string[], io: Proces
     import('./cli/terminal/terminal.ts'),
   ]);
   const failure = withHelpHint(commandIn(argv), toDrError(error));
-  // Asked of argv itself: the command line may be what was not understood.
+  // Check argv directly, because the failure may be that the command line could not be parsed.
   if (argv.includes('--json')) {
     const { document } = await import('./cli/terminal/output.ts');
-    // Whoever follows reads one document per line.
+    // Consumers of `--follow` and `--watch` read one document per line.
     const follows = argv.includes('--follow') || argv.includes('--watch');
     io.stdout.write(document(failureDocument(failure), follows ? undefined : 2));
   } else if (failure.code !== 'E_INTERRUPTED' || !argv.includes('--watch')) {
-    // Whoever stops watching has ended what has no other end.
+    // An interrupt is the only way to end `--watch`, so that case is not reported as a failure.
     const options = { isVerbose: argv.includes('--verbose'), typed: typedIn(argv) };
     io.stderr.write(failureText(failure, openTerminal(io.stderr, io.env), options));
   }
   return ERROR_CATALOGUE[failure.code].exit;
 }
 
-/** With a space before it; nothing where none was understood. */
+/** The command in `argv`, with a leading space. Empty if no command was recognized. */
 function commandIn(argv: readonly string[]): string {
   const typed = `${argv.join(' ')} `;
   const [longest] = COMMAND_TABLE.commands
@@ -68,11 +68,11 @@ function commandIn(argv: readonly string[]): string {
   return longest === undefined ? '' : ` ${longest}`;
 }
 
-/** The entry of `bin/vlog-dr.js`: signals in, exit code out. */
+/** The entry point of `bin/vlog-dr.js`. It handles signals and sets the exit code. */
 export async function runAsProcess(argv: readonly string[]): Promise<void> {
   const interrupt = new AbortController();
   const onSignal = () => {
-    // A second one means: now.
+    // A second signal exits immediately.
     if (interrupt.signal.aborted) process.exit(EXIT.interrupted);
     interrupt.abort();
   };
@@ -87,6 +87,6 @@ export async function runAsProcess(argv: readonly string[]): Promise<void> {
   const exitCode = await main(argv, io);
   process.exitCode = exitCode;
   await new Promise<void>((flushed) => process.stdout.write('', () => flushed()));
-  // An interrupted command may have left requests under way that would keep the process alive.
+  // An interrupted command may have left requests in flight that would keep the process alive.
   if (exitCode !== EXIT.done) process.exit(exitCode);
 }

@@ -13,9 +13,9 @@ interface Peer {
 }
 
 /**
- * How a LogServer reaches the others: by the addresses of a configuration file, which is read again when it changes. Servers are added
- * while others run, and one that lost its machine comes back at another address: no entry could be stored there until all others
- * were restarted.
+ * A LogServer's clients for the other servers. Their addresses come from a configuration file, which is reloaded when
+ * it changes. Servers are added to a running cluster, and a server that lost its machine returns at a new address.
+ * Without the reload, no entry could be stored on such a server until all others were restarted.
  */
 export class Peers {
   readonly #file: string;
@@ -29,7 +29,7 @@ export class Peers {
     this.#warn = warn;
   }
 
-  /** Throws `E_CONFIG`: a server should not start with peers that it can never reach. */
+  /** Throws `E_CONFIG` for an unusable file, because a server should not start with peers that it can never reach. */
   static async from(file: string, warn: (message: string) => void): Promise<Peers> {
     const peers = new Peers(file, warn);
     await peers.#load();
@@ -37,7 +37,7 @@ export class Peers {
     peers.#assess = filesNow(
       [file],
       () => {
-        // A file that is broken at this moment leaves the peers as they were.
+        // If the file is currently invalid, keep the previous peers.
         loading = loading.then(() => peers.#load()).catch((error: unknown) => warn(causeOf(error)));
       },
       (error) => warn(causeOf(error)),
@@ -45,7 +45,7 @@ export class Peers {
     return peers;
   }
 
-  /** `undefined` when the file does not name it yet. */
+  /** Returns `undefined` if the file does not list the server yet. */
   readonly connect = (serverId: ServerId): LogServer | undefined => {
     this.#assess();
     return this.#peers.get(serverId)?.client;
@@ -68,7 +68,7 @@ export class Peers {
         ];
       }),
     );
-    // What is under way to an address that it has left may never be answered.
+    // Disconnect from old addresses, because requests in flight to them may never be answered.
     const left = [...before].flatMap(([id, peer]) => (this.#peers.get(id) === peer ? [] : [peer]));
     await Promise.all(left.map(({ client }) => client.disconnect()));
   }

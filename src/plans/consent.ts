@@ -1,6 +1,6 @@
 /** A plan stores its consents as flags: `needs` has those that it requires, and `given` those that the operator passed. */
 
-/** Flags without which the plan is not applied, and that were not given. */
+/** The flags that the plan requires but that were not given. */
 export function missingFlags({ needs, given }: Record<'needs' | 'given', readonly string[]>): string[] {
   return needs.filter((flag) => !given.includes(flag));
 }

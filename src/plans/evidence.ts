@@ -8,7 +8,9 @@ import type { Cluster } from '../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../engines/native/observe.ts';
 import type { MetaStore } from '../log/MetaStore.ts';
 
-/** The evidence that the flags name; local paths absolute, so that a resume from elsewhere finds the same. */
+/**
+ * The evidence that the flags name. Local paths are made absolute, so that a run can be resumed from another directory.
+ */
 export function evidenceFrom(app: Files & Stores, options: Options): EvidenceOptions {
   const into = options.text('into');
   const located = (location: string) =>
@@ -23,10 +25,13 @@ export function evidenceFrom(app: Files & Stores, options: Options): EvidenceOpt
   };
 }
 
-/** Long enough for what a small cluster holds; a large one is told that it was not read to the end. */
+/**
+ * Long enough to verify all entries of a small cluster. For a large one, the operator is told that the check is
+ * incomplete.
+ */
 const CHECK_SECONDS = 10;
 
-/** How long each server reads its entries for a plan. */
+/** How long each server may spend verifying its entries for a plan. */
 export function parseCheckTime(options: Options): Pick<ExtraEvidence, 'checkMs'> {
   const seconds = options.count('checkEntries') ?? CHECK_SECONDS;
   return seconds === 0 ? {} : { checkMs: seconds * 1_000 };
@@ -41,13 +46,13 @@ export async function openEvidence(
   const { caches, rejected } = await readCaches(app, evidence.caches);
   const metaStores = await Promise.all(
     evidence.metaStores.map(async (name) => {
-      // Opening a directory of registers would make it: a mistyped path must not become an empty MetaStore.
+      // Opening a register directory creates it, so check first: a mistyped path must not become an empty MetaStore.
       if (!isAddress(name)) await app.filesAt(name);
       return { name, metaStore: await app.openMetaStore(name, config) };
     }),
   );
   const into = evidence.into === undefined ? undefined : await app.openMetaStore(evidence.into, config);
-  // What the configured MetaStore still holds is evidence too when another one is to be filled.
+  // If the target is a different MetaStore, the contents of the configured one are evidence too.
   if (into !== undefined) metaStores.push({ name: 'the configured MetaStore', metaStore: cluster.metaStore });
   return {
     into: into ?? cluster.metaStore,
@@ -81,7 +86,9 @@ async function readCaches(
   return { caches, rejected };
 }
 
-/** Older snapshots that the operator wants held against the rest, named as in `backups list`. */
+/**
+ * Reads older snapshots that the operator wants compared with the other evidence. They are named as in `backups list`.
+ */
 async function readBackups(
   { snapshots, metaStore, reporter }: Cluster,
   wanted: readonly string[],

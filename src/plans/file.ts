@@ -7,7 +7,7 @@ import { DrError } from '../core/errors.ts';
 import { type EvidenceOptions, evidenceOptionsSchema } from '../core/evidence.ts';
 import type { Plan } from './plan.ts';
 
-/** A plan as it is kept: the plan's own members, what evidence to look at again, and a digest over both. */
+/** A saved plan. Its file holds the plan's fields, the evidence to read again at apply time, and a digest over both. */
 export interface SavedPlan<P extends Plan = Plan> {
   readonly plan: P;
   readonly evidence: EvidenceOptions;
@@ -26,7 +26,10 @@ function planFile({ plan, evidence }: SavedPlan) {
   return { ...file, fileDigest: digestOf(file) };
 }
 
-/** The same to write it down: in pieces where hundreds of thousands of segments are longer than a string may be. */
+/**
+ * Like `encodePlanFile`, but returns pieces if the text exceeds the maximum string length, as with hundreds of
+ * thousands of segments.
+ */
 export function planFileText(saved: SavedPlan): string | AsyncIterable<string> {
   try {
     return encodePlanFile(saved);

@@ -37,29 +37,29 @@ export interface PlanApp extends Cli, Files, Clusters, Stores {
   runs(config: AnyConfig): RunStore;
 }
 
-/** What an apply works on. `into` and `extra` are those that the plan was made with. */
+/** The dependencies of an apply. `into` and `extra` are the ones that the plan was made with. */
 interface PlanDeps {
   readonly cluster: Cluster;
   readonly into: MetaStore;
   readonly extra: ExtraEvidence;
   readonly journal: Journal;
   readonly writeLines: WriteLines;
-  /** The members of the MetaStore as processes; opened when asked for. */
+  /** Controls the processes of the MetaStore's members. It is opened on demand. */
   readonly metaStoreAdmin: () => Promise<MetaStoreAdmin>;
 }
 
-/** As much of it as the apply of most plans needs. */
+/** The subset of `PlanDeps` that most plans need, plus the plan. */
 export interface Applying<P extends Plan> extends Pick<PlanDeps, 'cluster' | 'journal'> {
   readonly plan: P;
 }
 
-/** What an apply to a Restate cluster works on. */
+/** The dependencies of an apply to a Restate cluster. */
 interface RestatePlanDeps extends RestateContext {
   readonly connection: RestateConnection;
   readonly evidence: EvidenceOptions;
   readonly journal: Journal;
   readonly keep: RegisterKeep;
-  /** The members of its etcd as processes; opened when asked for. */
+  /** Controls the processes of the cluster's etcd members. It is opened on demand. */
   readonly registerStoreAdmin: () => Promise<RegisterStoreAdmin | undefined>;
 }
 
@@ -70,29 +70,29 @@ export type RestateApplying<P extends Plan> = RestateContext & {
 
 export type DepsFor<P extends Plan> = P['kind'] extends RestateKind ? RestatePlanDeps : PlanDeps;
 
-/** What an apply came to, for `--json` and for people. */
+/** The result of an apply, as data for `--json` and as text. */
 export interface Applied {
   readonly results: object;
   readonly text: string;
-  /** `assess` if absent. */
+  /** The suggested next command. The default is `assess`. */
   readonly next?: Advice | undefined;
   readonly exit: ExitCode;
 }
 
-/** What a kind of plan knows of itself; one for each command that makes plans. */
+/** The behaviour of one kind of plan. Each command that makes plans has one. */
 export interface PlanKind<P extends Plan> {
   readonly steps: StepLister<P>;
   text(plan: P, out: Output): string;
   /** What to do with a plan that was only shown, if its decision does not determine that. */
   next?(plan: P, typed: Typed): Advice | undefined;
-  /** How the command ends when nothing is applied, where the plan's decision does not say it. */
+  /** The exit code when nothing is applied, if the plan's decision does not determine it. */
   exitCode?(plan: P): ExitCode;
-  /** Throws when the plan says itself that it may not be applied. Nothing has been changed then. */
+  /** Throws, without changing anything, if the plan itself says that it may not be applied. */
   refuseUnlessApplicable(plan: P): void;
   apply(plan: P, deps: DepsFor<P>): Promise<Applied>;
 }
 
-/** For plans with a decision of their own: what they need, or what stands in the way, said as an error. */
+/** Throws if the plan's decision is `refuse`. The error lists the plan's problems and its missing consents. */
 export function refuseByDecision(
   plan: Decision,
   code: ConstructorParameters<typeof DrError>[0] = 'E_CONSENT_MISSING',
@@ -125,7 +125,10 @@ interface Planned<P extends Plan> {
   readonly evidence?: EvidenceOptions;
 }
 
-/** The way of every plan: keep it if asked, then show it, or review and apply it. */
+/**
+ * The final stage of every planning command: saves the plan if requested, then either shows it or reviews and applies
+ * it.
+ */
 export async function finishPlan<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
@@ -144,7 +147,10 @@ export async function finishPlan<P extends Plan>(
   return (kind.exitCode ?? exitByDecision)(plan);
 }
 
-/** Shows the plan, asks, and carries it out: in the run that was begun for it and not finished, or in one of its own. */
+/**
+ * Shows the plan, asks for confirmation and applies it. It resumes the plan's unfinished run if there is one, or starts
+ * a new run.
+ */
 export async function applyPlan<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
@@ -170,7 +176,7 @@ export async function applyPlan<P extends Plan>(
   return print(app, await carryOut(app, connection, { saved, kind, run }));
 }
 
-/** Goes on with a run that was killed or stopped. It was consented to when it was begun. */
+/** Resumes a run that was killed or stopped. The operator already consented when the run started. */
 export async function resumeRun<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
@@ -183,7 +189,7 @@ export async function resumeRun<P extends Plan>(
   return print(app, await carryOut(app, connection, { saved, kind, run }));
 }
 
-/** A plan that was carried out: what `--json` prints, what a person reads, and how the command ends. */
+/** The outcome of an applied plan: the `--json` document, the text, the next command and the exit code. */
 interface Done extends Pick<Applied, 'text' | 'exit'> {
   readonly document: object;
   readonly next: Advice;
@@ -194,7 +200,7 @@ function print(app: PlanApp, { document, text, next, exit }: Done): ExitCode {
   return exit;
 }
 
-/** Carries out a plan that was consented to, under a journal of its own. */
+/** Applies a plan that the operator has consented to, with a new journal. */
 export async function runPlan<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
@@ -219,7 +225,7 @@ async function carryOut<P extends Plan>(
     finished ??= run.finish(outcome);
     return finished;
   };
-  // Before anything is done: an interrupt ends the run in the journal too, and gives the lock back.
+  // Register this before any step runs, so that an interrupt also ends the run in the journal and releases the lock.
   app.defer(finish);
   let applied: Applied;
   try {
@@ -239,7 +245,10 @@ async function carryOut<P extends Plan>(
   return { document, ...textAfter(applied, saved.evidence), exit: applied.exit };
 }
 
-/** What was filled is not the configured MetaStore: the next commands would ask the old one. */
+/**
+ * If the plan filled a MetaStore other than the configured one, points the suggested commands at it. They would
+ * otherwise use the old one.
+ */
 function textAfter(
   { text, next = nextCommand('assess') }: Applied,
   { into }: EvidenceOptions,
@@ -252,13 +261,16 @@ function textAfter(
   };
 }
 
-/** Nothing was done, and the plan will not hold another time: there is nothing to go on with. */
+/**
+ * Whether the plan was out of date before any step completed. It will not become valid again, so there is nothing to
+ * resume.
+ */
 function isRefused(error: unknown, journal: Journal): boolean {
   const isOutOfDate = error instanceof DrError && error.code === 'E_PLAN_OUT_OF_DATE';
   return isOutOfDate && journal.report().every(({ outcome }) => outcome !== 'done');
 }
 
-/** A plan's kind and the connection agree: `assertSameCluster` has seen to it. */
+/** `assertSameCluster` has already checked that the plan's kind matches the connection's engine. */
 async function openDeps<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,

@@ -4,19 +4,22 @@ import { clusterIdSchema, type Frozen } from '../core/codec/common.ts';
 import { evidenceOptionsSchema } from '../core/evidence.ts';
 import { stepReportSchema } from './runs/journal.ts';
 
-/** What every plan says, whatever it is for. `kind` names the command that makes and applies it. */
+/** The fields that all plans share. `kind` names the command that makes and applies the plan. */
 export const planHead = {
   schemaVersion: z.literal(1),
-  /** SHA-256 of the canonical plan without it: the same evidence gives the same plan. */
+  /** The SHA-256 of the canonical plan without this field. The same evidence always gives the same plan. */
   planId: z.string().regex(/^[0-9a-f]{64}$/),
   cluster: z.strictObject({ id: clusterIdSchema, name: z.string() }),
-  /** `refuse`: `needs` or `problems` say why. */
+  /** If the decision is `refuse`, `needs` or `problems` says why. */
   decision: z.enum(['apply', 'nothing to do', 'refuse']),
-  /** Whole sentences: why it is not applied as it is, or what to know before saying yes. */
+  /**
+   * Full sentences that say why the plan cannot be applied as it is, or what the operator should know before
+   * confirming.
+   */
   problems: z.array(z.string()),
-  /** Flags without which it is not applied. */
+  /** The consent flags that the plan requires. */
   needs: z.array(z.string()),
-  /** Flags of that kind that were given. */
+  /** The consent flags that were given. */
   given: z.array(z.string()),
   assumptions: z.array(z.string()),
   actions: z.array(
@@ -34,11 +37,11 @@ export function withPlanId<T extends object>(body: T): T & { readonly planId: st
   return { ...body, planId: digestOf(body) };
 }
 
-/** What every command that plans prints: its plan, whether it was applied, and then what became of it. */
+/** The output schema of every planning command: the plan, whether it was applied, and if so the results. */
 export function plannedResult<Results extends z.ZodRawShape>(plan: z.ZodRawShape, results: Results) {
   return z.object({
     ...plan,
-    /** Of a plan that was not applied: what evidence an apply of it will look at again. */
+    /** For a plan that was not applied, the evidence that an apply will read again. */
     evidence: evidenceOptionsSchema.optional(),
     applied: z.boolean(),
     runId: z.string().optional(),
@@ -47,7 +50,7 @@ export function plannedResult<Results extends z.ZodRawShape>(plan: z.ZodRawShape
   });
 }
 
-/** A Restate cluster: its own fingerprint as its id, where that is known. */
+/** The plan head for a Restate cluster, whose id is its fingerprint if that is known. */
 export const restateHead = {
   ...planHead,
   cluster: z.strictObject({ id: z.string().regex(/^(\d{1,20}|unknown)$/), name: z.string() }),
@@ -59,7 +62,7 @@ export const replicationSchema = z.strictObject({
   region: z.number().int().min(1).exactOptional(),
 });
 
-/** What the plan flow reads of any plan. */
+/** The fields of any plan that the plan flow reads. */
 export interface Plan extends Partial<Decision> {
   readonly kind: string;
   /** The command as it was typed, if one kind of plan serves two commands. */
@@ -85,7 +88,7 @@ export function isRestatePlan(plan: Plan): boolean {
   return RESTATE_KINDS.some((kind) => kind === plan.kind);
 }
 
-/** A rebuild has no decision of its own: it decides for each log. */
+/** Whether applying the plan would do anything. A rebuild has no overall decision, only one for each log. */
 export function hasWork(plan: Draft<Plan>): boolean {
   return plan.decision === undefined
     ? (plan.logs ?? []).some(({ decision }) => decision === 'install')

@@ -30,7 +30,7 @@ export interface StepGroup<Context> {
 /** `false` and `undefined` stand for steps that a plan does not need. */
 export type Steps<Context> = readonly (Step<Context> | StepGroup<Context> | false | undefined)[];
 
-/** The steps of one run, and what they amount to when they are done. */
+/** The steps of one run, and a function that computes the result once they are done. */
 export interface Procedure<Context, Result> {
   readonly steps: Steps<Context>;
   readonly result: (context: Context) => Result | Promise<Result>;
@@ -83,7 +83,7 @@ export function completePlan<P extends Plan>(draft: Draft<P>, listSteps: StepLis
   return withPlanId({ ...draft, actions }) as Plan as P;
 }
 
-/** A verb's planning function: its pure draft, completed with its steps. */
+/** Builds a command's planning function, which makes a pure draft and completes it with its steps. */
 export function planner<Args extends unknown[], P extends Plan>(
   draft: (...args: Args) => Draft<P>,
   listSteps: StepLister<P>,

@@ -7,17 +7,17 @@ import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
 import { missingFlags } from './consent.ts';
 import type { Decision, PlanAction } from './plan.ts';
 
-/** Of a recovery that has waited for them long enough. */
+/** Reports the nodes that had not joined when a recovery stopped waiting for them. */
 export function notJoined(nodes: readonly string[]): string[] {
   return nodes.length === 0 ? [] : [`Not joined yet: ${names(nodes)}. \`vlog-dr assess\` says what to do.`];
 }
 
-/** A list in which what is `false` or `undefined` has no place: `listOf('a', isLate && 'b')`. */
+/** Builds a list without the `false` and `undefined` items: `listOf('a', isLate && 'b')`. */
 export function listOf<T>(...all: readonly (T | false | undefined)[]): T[] {
   return all.filter((one): one is T => one !== false && one !== undefined);
 }
 
-/** How much a finding weighs: the same word wherever it is told. */
+/** The label of each severity, shared by all output. */
 export const SEVERITY_WORD = { critical: 'CRITICAL', warning: 'WARN', info: 'INFO' } as const;
 
 /** `s1, s2, s3`; `nobody` for none. */
@@ -30,7 +30,7 @@ export function anyOfText(sets: readonly (readonly string[])[]): string {
   return sets.map((set) => set.join('+')).join(', or ');
 }
 
-/** `100 to 120`, inclusive and exclusive as everywhere; `from 120 on` where nobody knows the end. */
+/** `100 to 120`, with an inclusive start and an exclusive end as everywhere, or `from 120 on` if the end is unknown. */
 export function interval({ from, to }: Interval): string {
   return to === undefined ? `from ${from} on` : `${from} to ${to}`;
 }
@@ -39,12 +39,12 @@ export function intervals(all: readonly Interval[]): string {
   return all.map(interval).join('; ');
 }
 
-/** The same within a sentence. */
+/** Like `intervals`, but separated by commas for use within a sentence. */
 export function ranges(all: readonly Interval[]): string {
   return all.map(interval).join(', ');
 }
 
-/** Registers as Restate's people name them: `bifrost_config@4`. */
+/** Registers in Restate's notation: `bifrost_config@4`. */
 export function versionsText(registers: Readonly<Record<string, number>>): string {
   return Object.entries(registers)
     .map(([key, version]) => `${key}@${version}`)
@@ -59,7 +59,10 @@ export function nodesetText(
   return durability === undefined ? members : `${members} (${describeDurability(durability)})`;
 }
 
-/** What a plan rests on that uses this repository. Nothing, where only what trusted keys signed is read from it. */
+/**
+ * The assumption that a plan makes when it uses an unsigned repository. Empty if only objects signed by trusted keys
+ * are read.
+ */
 export function unsignedAssumption({ isSigned }: { readonly isSigned: boolean }): string[] {
   return listOf(
     !isSigned &&
@@ -67,7 +70,7 @@ export function unsignedAssumption({ isSigned }: { readonly isSigned: boolean })
   );
 }
 
-/** More lines of one kind than this hide those that count. */
+/** The limit on lines of one kind. More would bury the important ones. */
 const MOST_LINES = 10;
 
 export function truncateLines(lines: readonly string[]): readonly string[] {
@@ -84,7 +87,7 @@ interface PlanEnding {
   readonly actions: readonly PlanAction[];
 }
 
-/** What will be done, in order, and what it rests on. */
+/** Lists the plan's actions in order, followed by its assumptions. */
 export function actionsText({ actions, assumptions }: PlanEnding): string[] {
   return [
     ...(actions.length === 0 ? [] : ['', 'What will be done:']),
@@ -102,7 +105,7 @@ export function titleOf(plan: DecidedPlan, what: string): string {
   return `Plan ${plan.planId.slice(0, 12)} for ${plan.cluster.name}: ${what}`;
 }
 
-/** Why it may not be done as it stands, and what will be done. */
+/** The end of a plan's text: why it cannot be applied as it is, and what will be done. */
 export function endingText(plan: DecidedPlan): string[] {
   const missing = consentFlags(missingFlags(plan));
   const isRefused = plan.decision === 'refuse' && missing.length > 0;
@@ -115,9 +118,9 @@ export function endingText(plan: DecidedPlan): string[] {
   );
 }
 
-/** More logs than this are told together. */
+/** With more logs than this, the output groups them instead of describing each in full. */
 export const MOST_IN_FULL = 2;
-/** More kinds of logs than this are counted: what is shown has to fit on a screen. */
+/** Logs beyond this many groups are only counted, so that the output fits on a screen. */
 const MOST_GROUPS = 12;
 
 interface Said {
@@ -125,7 +128,7 @@ interface Said {
   readonly text: string;
 }
 
-/** One line for all logs of which the same is to be said: `Logs 1–60: …`. */
+/** Prints one line for all logs that share the same text: `Logs 1–60: …`. */
 export function byLogs(all: readonly Said[], indent = ''): string[] {
   const groups = new Map<string, string[]>();
   for (const { logId, text } of all) {
@@ -141,7 +144,7 @@ export function byLogs(all: readonly Said[], indent = ''): string[] {
   );
 }
 
-/** What each step does, where it is done to many logs. */
+/** A short description of each step, used when it applies to many logs. */
 const STEPS: Readonly<Record<string, string>> = {
   close: 'close the copies that were left open',
   prepare: 'make a loglet that allows the new policy',
@@ -161,7 +164,7 @@ const STEPS: Readonly<Record<string, string>> = {
   verify: 'read everything back',
 };
 
-/** The steps as they are shown; those that are the same for many logs, once. */
+/** The steps as they are displayed. Steps that are the same for many logs are shown once. */
 function actionLines(actions: readonly PlanAction[]): string[] {
   const steps = actions
     .map(({ step, says, when }) => ({
@@ -201,7 +204,7 @@ export function pointTitle({ id, name }: { readonly id: string; readonly name?: 
   return name === undefined ? id : `${name} (${id})`;
 }
 
-/** `segment 3: 90 to 95 on s4, s5 (LOGLET, made 2026-12-17T08:39:45Z); acknowledged: 90 to 94, perhaps 94 to 95` */
+/** `segment 3: 90 to 95 acknowledged on s4, s5 (LOGLET, made 2026-12-17T08:39:45Z)` */
 export function holdingText(one: Holding): string {
   const made = one.createdAt === undefined ? '' : `, made ${momentText(one.createdAt)}`;
   return `segment ${one.index}: ${positionsText(one)} on ${names(one.servers)} (${one.logletId}${made})`;

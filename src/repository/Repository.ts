@@ -11,23 +11,26 @@ export interface Repository {
   readonly url: string;
 
   /**
-   * Present where only objects are given out that a trusted key signed. Absent: whoever could write to it could have written
-   * anything that is read from it.
+   * Present if the repository returns only objects that a trusted key signed. If it is absent, anyone with write access
+   * could have forged anything that is read.
    */
   readonly signed?: { readonly passedOver: readonly PassedOver[] };
 
   /**
-   * Writes the object iff no object has this key; durable when it resolves. Idempotent for the same bytes: a retry
-   * that meets its own first try answers `exists`. Throws `outcomeUnknown` when the write may have happened.
-   * Whether the engine really enforces "if absent" is not taken on trust: see `probe`.
-   * `digest` is the SHA-256 of the bytes, where the caller has it already.
+   * Writes the object if and only if the key does not exist, and resolves once it is durable. It is idempotent for the
+   * same bytes: a retry that finds its own first attempt returns `exists`. Throws `outcomeUnknown` if the write may
+   * have happened. `probe` tests whether the storage engine really enforces "if absent". `digest` is the SHA-256 of the
+   * bytes, if the caller already has it.
    */
   putIfAbsent(key: string, bytes: Uint8Array, digest?: string): Promise<'created' | 'exists'>;
 
   /** Writes or overwrites. Only for hints that nothing depends on. */
   put(key: string, bytes: Uint8Array): Promise<void>;
 
-  /** Read-after-write consistent. `undefined` when there is none. Throws `corrupt` for one that is not what its writer signed. */
+  /**
+   * Read-after-write consistent. Returns `undefined` if the object does not exist, and throws `corrupt` if it does not
+   * match its signature.
+   */
   get(key: string): Promise<Uint8Array | undefined>;
 
   /** Keys that start with the prefix, ascending. Strongly consistent. */
@@ -37,24 +40,27 @@ export interface Repository {
   delete(key: string): Promise<void>;
 
   /**
-   * Tries in this very place what recovery rests on: a second `putIfAbsent` is refused, a written object is read
-   * back and listed. Leaves nothing behind where it may delete.
+   * Tests the guarantees that recovery relies on against this repository: a second `putIfAbsent` is refused, and a
+   * written object can be read and listed. It removes its test objects if it has permission to delete.
    */
   probe(): Promise<RepositoryGuarantees>;
 
   /**
-   * How often this key was written, where the engine keeps every write (a bucket with versions); `undefined` where it
-   * does not. More than one write of a key that is created if absent: the engine let two writers win.
+   * How often this key was written, if the engine keeps every write (a versioned bucket), and otherwise `undefined`.
+   * More than one write to a create-if-absent key means that the engine let two writers win.
    */
   timesWritten?(key: string): Promise<number | undefined>;
 
-  /** When the engine itself took the object, by its own clock: what a writer says of the time is its word only. */
+  /**
+   * When the engine stored the object, by the engine's own clock. A time that the writer reports is only the writer's
+   * claim.
+   */
   storedAt?(key: string): Promise<number | undefined>;
 
   close(): Promise<void>;
 }
 
-/** An object that lies where evidence lies, and is none. */
+/** An object that is stored among the evidence but was rejected as evidence. */
 export interface PassedOver {
   readonly name: string;
   readonly problem: string;
@@ -68,7 +74,10 @@ export interface RepositoryGuarantees {
   readonly problems: readonly string[];
 }
 
-/** What lies at a key, or why it cannot be used: a damaged object never hides the others. `undefined` when there is none. */
+/**
+ * Returns the decoded object, the reason why it is unusable, or `undefined` if it does not exist. Damage is returned
+ * rather than thrown, so that one object never hides the others.
+ */
 export async function readObject<T>(
   repository: Pick<Repository, 'get'>,
   key: string,
@@ -83,7 +92,7 @@ export async function readObject<T>(
   }
 }
 
-/** What the keys below a prefix stand for; those of something else are passed over. */
+/** Parses the keys below a prefix, and skips those that `parse` does not recognize. */
 export async function listed<T>(
   repository: Pick<Repository, 'list'>,
   prefix: string,
@@ -105,24 +114,26 @@ export function isRepositoryKey(key: string): boolean {
 }
 
 /**
- * Writers that want one key at the same time, and how often that is tried. More often where versions are kept: there a race is known to have
- * several winners, and on a busy machine writers that begin together can still come one by one.
+ * How many writers race for one key, and how many races are run. Versioned buckets get more races, because they are
+ * known to allow several winners, and on a busy machine writers that start together can still arrive one by one.
  */
 const WRITERS = 8;
 const RACES = 3;
 const RACES_WITH_VERSIONS = 12;
 
 /**
- * Tries what recovery rests on, in the very place where it will rest on it. Some servers create an object where one
- * is, and only when the bucket keeps versions; Ceph 20 refuses there a second writer, and lets all win who come at
- * once. So both are tried. Leaves nothing behind where it may delete. Keys begin with `key`.
+ * Tests the guarantees that recovery relies on, against the repository that it will use. Some servers overwrite an
+ * existing object, but only in a versioned bucket. In such a bucket, Ceph 20 refuses a later writer but lets all
+ * concurrent writers win. Both cases are therefore tested. The test objects have keys that start with `key`, and are
+ * removed if deletion is permitted.
  */
 export async function probeRepository(repository: Repository, key: string): Promise<RepositoryGuarantees> {
   const { keepsVersions, ...found } = await probeOnce(repository, key);
   const races = keepsVersions ? RACES_WITH_VERSIONS : RACES;
   let createIfAbsent = found.createIfAbsent;
   let won = 0;
-  // A race that nobody won says nothing: an answer was lost, and the retry met its own first try. It is run again.
+  // A race without a winner proves nothing, so it is repeated: a response was lost, and the retry found its own first
+  // attempt.
   for (let race = 1; race <= 2 * races && won < races && createIfAbsent; race += 1) {
     const outcome = await raceFor(repository, `${key}-${race}`);
     if (outcome === 'one') won += 1;
@@ -179,7 +190,7 @@ async function textAt(repository: Repository, key: string): Promise<string | und
   return bytes && new TextDecoder().decode(bytes);
 }
 
-/** A repository that nobody may delete from is a good one; the probe stays. */
+/** A repository may legitimately forbid deletion. The probe object then stays. */
 function mayNotDelete(error: unknown): void {
   if (!isPortError(error, 'denied')) throw error;
 }

@@ -11,10 +11,15 @@ import {
   type RepositoryGuarantees,
 } from './Repository.ts';
 
-/** Where files are written before they get their names; on the same file system, and never listed. */
+/**
+ * The directory in which files are written before they get their names. It is on the same file system, and is never
+ * listed.
+ */
 const TEMPORARY = '.tmp';
 
-/** Objects are files below a directory. Durable, and created only where nothing is: a name is *linked*. */
+/**
+ * Stores objects durably as files under a directory. A file is *linked* to its name, which fails if the name exists.
+ */
 class FileRepository implements Repository {
   readonly url: string;
   readonly #dir: string;
@@ -48,7 +53,8 @@ class FileRepository implements Repository {
 
   async *list(prefix: string): AsyncIterable<string> {
     await this.#assertExists(`list ${prefix}`);
-    // From the last directory that it names: to go down from the root would read the names of all logs for each log.
+    // Start at the prefix's last directory. Descending from the root would read the names of all logs once for each
+    // log.
     yield* this.#below(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix);
   }
 
@@ -93,7 +99,9 @@ class FileRepository implements Repository {
     }
   }
 
-  /** Ascending by the whole key, a directory at a time: only the names of one path are held in memory. */
+  /**
+   * Yields keys in ascending order, one directory at a time, so only the directories along one path are held in memory.
+   */
   async *#below(parent: string, prefix: string): AsyncIterable<string> {
     for (const name of await this.#names(parent)) {
       const key = parent + name;
@@ -120,7 +128,9 @@ class FileRepository implements Repository {
     return join(this.#dir, key);
   }
 
-  /** Whoever may add names to a repository must not choose what we write elsewhere. */
+  /**
+   * Refuses symbolic links, so that someone who can add names to the repository cannot redirect our writes elsewhere.
+   */
   async #assertWithin(directory: string): Promise<void> {
     const [root, location] = await Promise.all([realpath(this.#dir), realpath(directory)]);
     if (location === join(root, relative(this.#dir, directory))) return;
@@ -128,7 +138,10 @@ class FileRepository implements Repository {
     throw new PortError('denied', { subject: `put into ${directory}`, message });
   }
 
-  /** A disk that was pulled out must not look like an empty repository: that one holds its directory for temporary files. */
+  /**
+   * A removed disk must not look like an empty repository. Even an empty repository contains its directory for
+   * temporary files.
+   */
   async #assertExists(subject: string): Promise<void> {
     if (await holdsSomething(this.#dir)) return;
     throw new PortError('unavailable', { subject, message: `${this.#dir} is not there` });
@@ -136,8 +149,8 @@ class FileRepository implements Repository {
 }
 
 /**
- * Opens `file:///dir`; makes it unless `create` is false. A directory that is not there is then no error yet: each
- * call says `unavailable`, so that a lost repository does not stand in the way of a recovery.
+ * Opens `file:///dir`, and creates it unless `create` is false. In that case a missing directory is not an error yet.
+ * Each call fails with `unavailable` instead, so that a lost repository does not block a recovery.
  */
 export async function openFileRepository(
   url: string,
@@ -148,7 +161,7 @@ export async function openFileRepository(
     const isThere = options.create !== false || (await readdir(dir).catch(() => undefined)) !== undefined;
     if (isThere) await makeDirectory(join(dir, TEMPORARY));
   } catch (error) {
-    // A copy on a read-only medium may lack that directory, and has all the rest.
+    // A copy on a read-only medium may lack the temporary directory and still be complete.
     if (!(await holdsSomething(dir))) throw fileFailure(`open ${url}`, error);
   }
   return new FileRepository(dir);
@@ -159,8 +172,8 @@ async function holdsSomething(dir: string): Promise<boolean> {
 }
 
 /**
- * Whether nothing was ever at this address: where a disk is only not mounted, its directory is there, and empty. Of other
- * repositories their own answer tells.
+ * Whether a file repository was never created at this address. An unmounted disk does not count, because its directory
+ * exists and is empty. For other kinds of repository this is false, because their own responses tell.
  */
 export async function isNotMade(url: string): Promise<boolean> {
   if (!url.startsWith('file:')) return false;

@@ -13,18 +13,23 @@ import { replaceChain, snapshotBestEffort } from './reconfigure/install.ts';
 
 export interface Trimmed {
   readonly trimPoint: Position;
-  /** Servers that did not take the trim point now, and why; empty when all did. They keep more than they need. */
+  /** The servers that did not accept the trim point, and why; empty if all did. They still hold the trimmed entries. */
   readonly behind: string;
 }
 
-/** Lost races against reconfigurations: each one means that somebody else made progress. */
+/**
+ * How often a trim may lose the race against a reconfiguration. Each lost race means that another client made progress.
+ */
 const MAX_ROUNDS = 16;
 
 /**
- * Gives up everything below a position, for good.
- *   1. every position below it is determined: what is not, could still turn out otherwise;
- *   2. the register. Killed: readers stop there, the stores keep data until the next trim;
- *   3. the stores, and loglets wholly below it. Never before 2: data would be gone that the register promises.
+ * Permanently deletes all entries below a position.
+ *
+ *   1. Check that every position below it is determined, because an undetermined position could still change.
+ *   2. Update the register. After a crash here, readers stop at the trim point and the stores keep their data until the
+ *      next trim.
+ *   3. Trim the stores, and drop the loglets that lie entirely below the trim point. This must follow step 2, or the
+ *      register would refer to deleted data.
  */
 export async function trim(ctx: LogContext, trimPoint: Position): Promise<Trimmed> {
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
@@ -47,7 +52,7 @@ export async function trim(ctx: LogContext, trimPoint: Position): Promise<Trimme
   });
 }
 
-/** Throws where a trim would be refused, and changes nothing: for a plan of it. */
+/** Throws if a trim would be refused. It changes nothing, so it can be used to plan a trim. */
 export async function assertTrimmable(ctx: LogContext, trimPoint: Position): Promise<Chain> {
   const chain = await ctx.view.fromRegister();
   if (chain.frozen === true) throw frozen(chain);
@@ -55,7 +60,7 @@ export async function assertTrimmable(ctx: LogContext, trimPoint: Position): Pro
   return chain;
 }
 
-/** The register was there already: what a killed trim left on the stores is dropped now. */
+/** Handles a register that already has the trim point: deletes any data that an interrupted trim left on the stores. */
 async function again(ctx: LogContext, chain: Chain): Promise<Trimmed> {
   const trimmed = await trimStores(ctx, chain, chain);
   await collectOrphans(ctx);
@@ -82,7 +87,7 @@ async function trimStores(ctx: LogContext, chain: Chain, before: Chain): Promise
   return { trimPoint, behind: describeReplies(replies) };
 }
 
-/** Loglets that left the chain with this trim. */
+/** Drops the loglets that this trim removed from the chain. */
 async function dropBelow(ctx: LogContext, chain: Chain, before: Chain): Promise<void> {
   const retained = new Set(chain.segments.map((segment) => segment.logletId));
   for (const segment of before.segments) {
@@ -98,9 +103,10 @@ function frozen(chain: Chain): DrError {
 }
 
 /**
- * Whether a loglet was provisioned and lost (protocol §3): at its index the register has another one, and that one
- * or a later is active on a commit quorum. One below the first segment of the chain was trimmed away, orphan or not.
- * Loglets of other generations are left to the recovery that dropped them: they need every member fenced and sealed.
+ * Whether a loglet was provisioned but never entered the chain (protocol §3): the register has another loglet at its
+ * index, and that loglet or a later one is active on a commit quorum. A loglet below the chain's first segment has been
+ * trimmed, so it counts whether or not it was an orphan. Loglets of other generations are left to the recovery that
+ * dropped them, because every member must first be fenced and sealed.
  */
 async function isOrphan(ctx: LogContext, chain: Chain, descriptor: Descriptor): Promise<boolean> {
   if (chain.frozen === true || descriptor.logId !== chain.logId) return false;
@@ -114,7 +120,7 @@ async function isOrphan(ctx: LogContext, chain: Chain, descriptor: Descriptor): 
   return false;
 }
 
-/** Deletes an orphan where its stores answer; those that do not keep it until the next collection. */
+/** Deletes an orphan from its reachable stores. Unreachable stores keep it until the next collection. */
 export async function dropOrphan(
   ctx: LogContext,
   chain: Chain,
@@ -153,7 +159,7 @@ export async function collectOrphans(ctx: LogContext): Promise<LogletId[]> {
   return dropped.sort();
 }
 
-/** Nothing from a server that does not answer, or whose inventory is cut short. */
+/** The descriptors of this log on a server. Empty if the server is unreachable or its inventory is incomplete. */
 async function provisionedOn(server: LogServer, { logId }: LogContext): Promise<Descriptor[]> {
   const descriptors: Descriptor[] = [];
   try {

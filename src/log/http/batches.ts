@@ -1,16 +1,19 @@
-/** How a kind of call shares its requests. */
+/** Describes how calls of one kind are batched into requests. */
 interface Sharing<Item, Result> {
-  /** One request for all of them; answers in their order. What it throws is every caller's. */
+  /** Sends all items in one request and returns their results in order. If it throws, every caller gets the error. */
   readonly send: (items: readonly Item[]) => Promise<readonly Result[]>;
-  /** Which part of the largest request it takes. One that is larger than all of it goes alone. */
+  /** The item's size as a fraction of the largest request. An item that weighs more than 1 is sent alone. */
   readonly weigh: (item: Item) => number;
-  /** Whether two may share a request; all may unless told. */
+  /** Whether two items may share a request. By default, all may. */
   readonly alike?: (first: Item, other: Item) => boolean;
 }
 
-/** Two: one is on its way while the server works on the other. */
+/** The limit of requests in flight: one can travel while the server processes the other. */
 const UNDER_WAY = 2;
-/** A request that takes longer may never be answered: the next one does not wait for it. */
+/**
+ * How long queued calls wait for a request in flight. A slower request may never be answered, so they are then sent
+ * anyway.
+ */
 const LONGEST_WAIT_MS = 20;
 
 interface Waiting<Item, Result> {
@@ -20,8 +23,9 @@ interface Waiting<Item, Result> {
 }
 
 /**
- * Calls that are made while requests are under way share the next request, so that a thousand callers cost a few round
- * trips and one caller waits for nobody. An item is in one request only, and in the order of the calls within it.
+ * Batches calls. Calls that are made while requests are in flight share the next request, so a thousand callers cost a
+ * few round trips and a single caller does not wait. Each item is sent in exactly one request, and the items of a
+ * request are in call order.
  */
 export class Batcher<Item, Result> {
   readonly #sharing: Sharing<Item, Result>;
@@ -46,7 +50,7 @@ export class Batcher<Item, Result> {
     this.#timer ??= setTimeout(() => this.#overtake(), LONGEST_WAIT_MS);
   }
 
-  /** A little later, so that calls which are made together go out together: an answer wakes many callers. */
+  /** Defers sending briefly so that calls made together share a request. One response often wakes many callers. */
   #begin(): void {
     this.#begun = true;
     const later = this.#underWay === 0 ? queueMicrotask : setImmediate;

@@ -3,7 +3,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { DrError, PortError } from '../../core/errors.ts';
 import { errorCodes, isOverheard, NOT_SENT, parseSocketPath, tlsFailure } from '../../system/network.ts';
 
-/** What a client shows to a server, and what it trusts the server by. The last three are PEM texts. */
+/** How a client authenticates itself and verifies the server. `ca`, `cert` and `key` are in PEM format. */
 export interface Credentials {
   readonly token?: string;
   /** The authority that signed the server's certificate. */
@@ -16,26 +16,26 @@ export interface Credentials {
 export interface ConnectionOptions {
   /** `http`, `https`, or `unix:/path/of/a.sock`. */
   readonly url: string;
-  /** How long a connection and the head of an answer may take. */
+  /** The timeout for connecting and for receiving the response headers. */
   readonly requestTimeoutMs: number;
-  /** Asked at every use. It answers the same object until something in it changes. */
+  /** Called on every use. It must return the same object until the credentials change. */
   readonly credentials?: () => Credentials;
-  /** At most so many at once; without it a connection for each stream that is open. */
+  /** The maximum number of concurrent connections. By default, each open stream gets its own. */
   readonly connections?: number;
 }
 
-/** One request, as far as its failure depends on it. */
+/** One request, with the details that are needed to classify its failure. */
 export interface Call {
-  /** `s3 seal`: who was asked what. */
+  /** Names the server and the operation in error messages, for example `s3 seal`. */
   readonly subject: string;
   readonly path: string;
   readonly body?: string | Uint8Array;
   readonly contentType?: string;
-  /** The form of the answer that is wanted, where there are several. */
+  /** The preferred content type of the response, if the server offers several. */
   readonly accept?: string;
-  /** A lost answer leaves open whether it was done. */
+  /** Whether the request changes state. If so, a lost response leaves the outcome unknown. */
   readonly changes?: boolean;
-  /** Instead of the server's usual one. */
+  /** Overrides the default timeout for this server. */
   readonly timeoutMs?: number;
 }
 
@@ -46,7 +46,7 @@ export interface Reply {
 
 const NONE: Credentials = {};
 
-/** Kept-alive connections to one server, made with the credentials of that moment. */
+/** Keep-alive connections to one server. Each new connection uses the current credentials. */
 export class Connection {
   readonly #origin: string;
   readonly #isOverheard: boolean;
@@ -69,12 +69,15 @@ export class Connection {
     });
   }
 
-  /** For an answer that is read as it comes. */
+  /** Sends a request whose response is read as a stream. */
   request(call: Call) {
     return this.#agent.request(this.#requestOptions(call));
   }
 
-  /** A whole answer, within so long if that is given. A stream and an `AbortSignal` for each would cost more than a small call. */
+  /**
+   * Returns the complete response, within `withinMs` if that is given. It avoids a stream and an `AbortSignal` per
+   * request, which would cost more than a small call itself.
+   */
   ask(call: Call, withinMs?: number): Promise<Reply> {
     let timer: NodeJS.Timeout | undefined;
     return new Promise<Reply>((resolve, reject) => {
@@ -82,7 +85,7 @@ export class Connection {
       let status = 0;
       let sending: Dispatcher.DispatchController | undefined;
       let late: Error | undefined;
-      // While there is no connection, its own failure is waited for: only that says that nothing was sent.
+      // If there is no connection yet, wait for the connect to fail: only that error proves that nothing was sent.
       const giveUp = () => {
         late = new DOMException(`no answer within ${withinMs} ms`, 'TimeoutError');
         sending?.abort(late);
@@ -125,7 +128,10 @@ export class Connection {
   }
 }
 
-/** An address may come from a flag, a configuration or a repository: here all of them pass. */
+/**
+ * Refuses to send a token without TLS. The check is here because every address passes through this class, whether it
+ * comes from a flag, the configuration or a repository.
+ */
 function overheard(url: string): DrError {
   return new DrError('E_CONFIG', {
     message: `${url} is no address for a token: without TLS, others on the way can read it. Nothing was sent there.`,
@@ -133,7 +139,7 @@ function overheard(url: string): DrError {
   });
 }
 
-/** Certificates that were renewed are used from the next connection on. */
+/** Creates a connector that picks up renewed certificates on the next connection. */
 function createConnector(
   { url, requestTimeoutMs: timeout }: ConnectionOptions,
   credentials: () => Credentials,
@@ -151,7 +157,7 @@ function createConnector(
   };
 }
 
-/** What a failed request means for the caller. Only a connection that was never made is certainly nothing. */
+/** Classifies a failed request for the caller. Only a failed connect guarantees that the request had no effect. */
 export function toFailure(call: Call, error: unknown): PortError | DrError {
   if (error instanceof PortError || error instanceof DrError) return error;
   const { subject } = call;
@@ -167,7 +173,7 @@ export function toFailure(call: Call, error: unknown): PortError | DrError {
 /** A line longer than the largest chain is an attack or a fault. */
 const LONGEST_LINE = 512 * 1024 * 1024;
 
-/** The lines of a stream. A last one without its end is not a line: it was cut. */
+/** Splits a stream into lines. A final line without a newline was truncated, so it is dropped. */
 export async function* splitLines(
   chunks: AsyncIterable<Uint8Array>,
   longest = LONGEST_LINE,

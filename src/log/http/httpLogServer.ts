@@ -43,9 +43,11 @@ interface HttpLogServerOptions extends Omit<TransportOptions, 'requestTimeoutMs'
   readonly serverId: ServerId;
   readonly requestTimeoutMs?: number;
   readonly appendTimeoutMs?: number;
-  /** What several servers say of the same loglets is kept once. */
+  /** A shared cache, so that a descriptor that several servers report is held in memory only once. */
   readonly descriptors?: Descriptors;
-  /** After one time-out do not wait for the server again until it answers: for tools, which ask many things in turn. */
+  /**
+   * After one timeout, fail fast until the server responds again. This suits commands that make many calls in sequence.
+   */
   readonly waitOnce?: boolean;
 }
 
@@ -74,7 +76,7 @@ export class HttpLogServer implements LogServer {
     send: async (asked) => parted(asked, await this.#readStates(asked.flat())),
     weigh: (logletIds) => logletIds.length / LOGLETS_PER_CALL,
   });
-  /** By loglet: each has a sequencer of its own. */
+  /** One batcher per loglet, because each loglet has its own sequencer. */
   readonly #appends = new Map<LogletId, Batcher<readonly Uint8Array[], AppendOutcome>>();
 
   constructor(options: HttpLogServerOptions) {
@@ -205,13 +207,13 @@ export class HttpLogServer implements LogServer {
     return this.#json('digest', request);
   }
 
-  /** Appends of one loglet that wait for each other share a request, and what became of it. */
+  /** Queued appends to the same loglet share one request and its outcome. */
   append(logletId: LogletId, payloads: readonly Uint8Array[]): Promise<AppendOutcome> {
     let appends = this.#appends.get(logletId);
     if (appends === undefined) {
       appends = new Batcher({ send: (batch) => this.#appendAll(logletId, batch), weigh });
       this.#appends.set(logletId, appends);
-      // What it forgets goes on by itself; loglets come and go.
+      // Bound the map, because loglets come and go. An evicted batcher still completes its pending appends.
       const [oldest = logletId] = this.#appends.keys();
       if (this.#appends.size > LOGLETS_REMEMBERED) this.#appends.delete(oldest);
     }
@@ -235,7 +237,7 @@ export class HttpLogServer implements LogServer {
       payload,
       crc: crc32c(payload),
     }));
-    // Longer than the sequencer waits for a quorum: its own answer says more than a time-out here.
+    // Wait longer than the sequencer waits for a quorum, because its response is more informative than a timeout here.
     const call = { ...this.#framed('append', logletId, 0n, entries), timeoutMs: this.#appendTimeoutMs };
     return decode(call, appendOutcomeSchema, await this.#transport.ask(call));
   }
@@ -282,7 +284,7 @@ export class HttpLogServer implements LogServer {
     return answerAlike(call, schema, await this.#transport.ask(call));
   }
 
-  /** However many there are: a call names so many at most. */
+  /** Asks about any number of loglets, in requests of at most `LOGLETS_PER_CALL` each. */
   async #many<Value>(
     logletIds: readonly LogletId[],
     ask: (some: LogletId[]) => Promise<Answer<{ loglets: PerLoglet<Value>[] }>>,
@@ -312,7 +314,7 @@ export class HttpLogServer implements LogServer {
   }
 }
 
-/** What a server says of one loglet, in a call about many. */
+/** A server's answer for one loglet, in a call that covers many. */
 interface PerLoglet<Value> {
   readonly logletId: LogletId;
   readonly answer: Answer<Value>;
@@ -323,7 +325,7 @@ interface Sealing {
   readonly logletIds: readonly LogletId[];
 }
 
-/** To each asker its own: answers come in the order of what was asked. */
+/** Splits the answers of a batch among its callers. The answers are in the order of the request. */
 function parted<T>(asked: readonly (readonly LogletId[])[], answers: readonly T[]): T[][] {
   let next = 0;
   return asked.map(({ length }) => {
@@ -332,7 +334,7 @@ function parted<T>(asked: readonly (readonly LogletId[])[], answers: readonly T[
   });
 }
 
-/** One that will be refused for its size goes alone: the others have nothing to do with it. */
+/** An append that will be refused as too large is sent alone, so that it does not make other appends fail. */
 function weigh(payloads: readonly Uint8Array[]): number {
   if (payloads.some((payload) => payload.length > LIMITS.entryBytes)) return Number.POSITIVE_INFINITY;
   const bytes = payloads.reduce((sum, payload) => sum + payload.length, 0);

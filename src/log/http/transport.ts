@@ -18,20 +18,29 @@ import {
 
 export interface TransportOptions
   extends Pick<ConnectionOptions, 'url' | 'requestTimeoutMs' | 'credentials'> {
-  /** Path of a question that changes nothing: given, a silent server costs one time-out in all. */
+  /** The path of a read-only request. If it is set, an unresponsive server costs only one timeout in total. */
   readonly probePath?: string;
 }
 
-/** Calls at a time that the server answers itself, and those that wait for others behind it: an append for each loglet. */
+/**
+ * Limits on concurrent calls. `own` is for calls that the server answers by itself. `behind` is for calls in which it
+ * waits for other servers, which means one append per loglet.
+ */
 const CONNECTIONS = { own: 32, behind: 512 };
 
-/** Requests to one server over kept-alive connections. Nothing is retried here: the caller knows what may be. */
+/**
+ * Sends requests to one server over keep-alive connections. It never retries, because only the caller knows which
+ * retries are safe.
+ */
 export class Transport {
   readonly #timeoutMs: number;
   readonly #connection: Connection;
   readonly #behind: Connection;
   readonly #silence: Silence | undefined;
-  /** A call's time begins when it can be sent: a thousand logs that move at once would take a busy server for a silent one. */
+  /**
+   * A call's timeout starts only when it can be sent. Otherwise, when a thousand logs reconfigure at once, a busy
+   * server would look unreachable.
+   */
   readonly #turns = { own: new Semaphore(CONNECTIONS.own), behind: new Semaphore(CONNECTIONS.behind) };
 
   constructor({ probePath: path, ...options }: TransportOptions) {
@@ -42,7 +51,7 @@ export class Transport {
     this.#behind = new Connection({ ...options, connections: CONNECTIONS.behind });
   }
 
-  /** An answer with status 200, or 409, which is a refusal; throws for every other. */
+  /** Returns a response with status 200 or 409 (a refusal). Throws for any other status. */
   ask(call: Call): Promise<Reply> {
     return call.timeoutMs === undefined
       ? this.#turns.own.take(() => this.#ask(call, this.#connection))
@@ -59,13 +68,13 @@ export class Transport {
         throw refused(call, reply.status, reply.body.toString());
       return reply;
     } catch (error) {
-      // A longer wait is one for others, behind the server: it says nothing about the server itself.
+      // A call with its own timeout waits for other servers, so its failure says nothing about this server.
       if (call.timeoutMs === undefined) this.#silence?.heard(error, answersBefore);
       throw toFailure(call, error);
     }
   }
 
-  /** A streamed answer, chunk by chunk, once its head is there. */
+  /** Resolves once the response headers have arrived, and streams the body in chunks. */
   async stream(
     call: Call,
   ): Promise<{ readonly contentType: string; readonly chunks: AsyncIterable<Uint8Array> }> {
@@ -97,7 +106,7 @@ export class Transport {
   }
 }
 
-/** A time-out that nothing was heard in. Any other failure comes at once, and is cheap to meet again. */
+/** The error names and codes that mean a timeout. Any other failure is immediate, so it is cheap to run into again. */
 const TIMED_OUT = [
   'TimeoutError',
   'UND_ERR_CONNECT_TIMEOUT',
@@ -106,8 +115,9 @@ const TIMED_OUT = [
 ];
 
 /**
- * A server that answers nothing costs one time-out in all: after it, calls fail at once, unsent, until a question in
- * the background is answered. To wait for it again in every step of a recovery would make a minute of seconds.
+ * Limits the cost of an unresponsive server to one timeout. After that timeout, calls fail immediately without being
+ * sent, until a background probe gets a response. Otherwise every step of a recovery would wait again, and a recovery
+ * of seconds would take a minute.
  */
 class Silence {
   readonly #ask: () => Promise<unknown>;
@@ -115,18 +125,18 @@ class Silence {
   #asking = false;
   #answers = 0;
 
-  /** `ask` is any question that changes nothing. */
+  /** `ask` sends the probe, which can be any read-only request. */
   constructor(ask: () => Promise<unknown>) {
     this.#ask = ask;
   }
 
-  /** Whether the next call would only wait. */
+  /** Whether the server is still considered unresponsive. If so, a probe is started unless one is running. */
   get lasts(): boolean {
     if (this.#lasts && !this.#asking) this.#probe();
     return this.#lasts;
   }
 
-  /** How many calls it has answered. */
+  /** The number of calls that the server has answered. */
   get answers(): number {
     return this.#answers;
   }
@@ -135,7 +145,7 @@ class Silence {
     this.#answers += 1;
   }
 
-  /** Takes note of how a call failed. A server that answered others meanwhile is busy, not silent. */
+  /** Records a failed call. A server that answered other calls in the meantime is busy, not unresponsive. */
   heard(error: unknown, answersBefore = this.#answers): void {
     const isTimeOut = namesOf(error).some((name) => TIMED_OUT.includes(name));
     if (isTimeOut && answersBefore === this.#answers) this.#lasts = true;
@@ -159,7 +169,7 @@ function namesOf(error: unknown): string[] {
   return [error.name, ...('code' in error ? [String(error.code)] : []), ...namesOf(error.cause)];
 }
 
-/** It was not even sent: the server let a whole time-out pass a moment ago. */
+/** The error for a call that was not sent because the server recently timed out. */
 function unsent({ subject }: Call): PortError {
   return new PortError('unavailable', {
     subject,
@@ -167,7 +177,7 @@ function unsent({ subject }: Call): PortError {
   });
 }
 
-/** What the server said instead of an answer. */
+/** Converts an error response into a `PortError`. */
 function refused(call: Call, status: number, text: string): PortError {
   const reason = explanation(text);
   const { subject } = call;
@@ -179,14 +189,14 @@ function refused(call: Call, status: number, text: string): PortError {
       subject,
       message: 'the LogServer runs an older version that does not support this request',
     });
-  // 503: it answered before it began. Every other failure may have come after.
+  // With 503 or 4xx, the server rejected the request before executing it. Any other failure may have come later.
   const nothingDone = status === 503 || (status >= 400 && status < 500);
   if (nothingDone || call.changes !== true)
     return new PortError('unavailable', { subject, message, isTransient: status >= 500 });
   return new PortError('outcomeUnknown', { subject, message });
 }
 
-/** The answer came and cannot be read: of a change it is not known what became. */
+/** The error for a response that cannot be decoded. If the call changes state, its outcome is unknown. */
 export function broken(call: Call, problem: string): PortError {
   const failure = call.changes === true ? 'outcomeUnknown' : 'corrupt';
   return new PortError(failure, { subject: call.subject, message: `the answer cannot be read: ${problem}` });
@@ -207,7 +217,7 @@ export function decodeAnswer<T>(call: Call, schema: z.ZodType<T>, reply: Reply):
 
 const answers = new SameText<Answer<unknown>>();
 
-/** The same, where the stores of a nodeset answer alike: what one of them said is not decoded again for the next. */
+/** Like `decodeAnswer`, but decodes identical responses only once. The stores of a nodeset often answer identically. */
 export function answerAlike<T>(call: Call, schema: z.ZodType<T>, reply: Reply): Answer<T> {
   const text = `${call.path} ${reply.status} ${reply.body}`;
   return answers.take(text, () => decodeAnswer(call, schema, reply)) as Answer<T>;
@@ -231,7 +241,7 @@ function describeError(error: unknown): string {
   return messageOf(error);
 }
 
-/** A whole inventory, or a failure: one that is not whole proves nothing about what is absent. */
+/** Yields a complete inventory or throws, because an incomplete inventory cannot prove that a loglet is absent. */
 export async function* readInventory(
   call: Call,
   transport: Transport,
@@ -253,7 +263,7 @@ export async function* readInventory(
 /** Room for a loglet with the largest descriptor. */
 const LINE_CHARS = 16 * 1024 * 1024;
 
-/** From older servers as lines of JSON. */
+/** Reads the items of an inventory. Older servers send JSON lines instead of the binary format. */
 async function* readItems(
   call: Call,
   transport: Transport,

@@ -24,9 +24,10 @@ import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../MetaSt
 import { holds, indexAfter, orDamaged } from './sameCluster.ts';
 
 /**
- * Registers in a directory of one machine; several processes may share it, without a lock. A value is a file whose
- * number is one more than the last, and it is *linked* to that number: of several who extend the same value, one
- * succeeds. A crash leaves a whole value or a temporary file. A value is served only once its name is durable.
+ * Stores registers in a local directory, which several processes may share without a lock. Each value is a file,
+ * numbered one higher than the previous value. The file is *linked* to that name, so if several writers extend the same
+ * value, exactly one succeeds. A crash leaves either a complete value or a temporary file. A value is served only once
+ * its name is durable.
  */
 class FileMetaStore implements MetaStore {
   readonly description;
@@ -53,7 +54,7 @@ class FileMetaStore implements MetaStore {
     return translated('list', async () => {
       const names = (await readdir(logsPath(this.#dir))).sort() as LogId[];
       const logIds = names.filter((name) => !name.startsWith('.'));
-      // One after the other, a thousand took longer on a busy machine than whoever asks waits.
+      // Read concurrently: on a busy machine, reading a thousand registers in sequence can exceed the caller's timeout.
       const revisions = await Promise.all(logIds.map((logId) => this.#highest(logId)));
       const marks = logIds.map((logId, index) => [logId, revisions[index] ?? 0] as const);
       return new Map(
@@ -80,19 +81,19 @@ class FileMetaStore implements MetaStore {
       if (!holds(current, expected)) return { outcome: 'conflict', current };
       const outcome = await createFile(revisionPath(register, highest + 1), text, { linked });
       if (outcome === 'exists') return { outcome: 'conflict', current: await this.#current(logId) };
-      // The first value's directory may be another process's, and not durable yet.
+      // For the first value, another process may have created the directory, which may not be durable yet.
       if (highest > 0) this.#durable.set(logId, highest + 1);
       return { outcome: 'installed' };
     } catch (error) {
       if (!isVisible || error instanceof PortError || error instanceof DrError)
         throw fileFailure(`compareAndSet ${logId}`, error);
-      // The value had its name already when the disk failed.
+      // The file was already linked when the disk failed, so the value may be visible.
       const fields = { subject: `compareAndSet ${logId}`, message: messageOf(error), cause: error };
       throw new PortError('outcomeUnknown', fields);
     }
   }
 
-  /** Writes, links and makes durable a file beside the values, and takes it away again. */
+  /** Writes, links and syncs a file in the register's directory, then deletes it. */
   proveWritable(logId: LogId): Promise<void> {
     return translated(`prove writable ${logId}`, async () => {
       const register = await this.#prepare(logId);
@@ -107,7 +108,7 @@ class FileMetaStore implements MetaStore {
     const register = registerPath(this.#dir, logId);
     const subject = `history ${logId}`;
     const read = async (revision: number) => {
-      // A long history lets other calls in.
+      // Yield to the event loop, so that a long history does not block other calls.
       await setImmediate();
       return await translated(subject, () => readRevision(register, logId, revision));
     };
@@ -138,13 +139,19 @@ class FileMetaStore implements MetaStore {
     return highest === 0 ? undefined : readRevision(registerPath(this.#dir, logId), logId, highest);
   }
 
-  /** A damaged value stays where it is, beside the one that is written over it. */
+  /**
+   * If an empty register is expected, a damaged value counts as absent. Its file stays next to the value that
+   * supersedes it.
+   */
   #valueFor(expected: ChainIdentity | undefined, logId: LogId, revision: number): Promise<Chain | undefined> {
     const value = readRevision(registerPath(this.#dir, logId), logId, revision);
     return expected === undefined ? value.catch(orDamaged) : value;
   }
 
-  /** Another process may have linked a value and not have made it durable: whoever acts on it does that first. */
+  /**
+   * Returns the highest revision after making it durable, because another process may have linked it without syncing
+   * yet.
+   */
   async #highest(logId: LogId): Promise<number> {
     const register = registerPath(this.#dir, logId);
     const known = this.#durable.get(logId) ?? 0;
@@ -165,7 +172,7 @@ class FileMetaStore implements MetaStore {
     return register;
   }
 
-  /** The first value says whose registers these are; no other cluster's are ever put among them. */
+  /** The first write records which cluster owns these registers. Chains of any other cluster are refused. */
   async #assertBelongsTo(clusterId: ClusterId): Promise<void> {
     this.#clusterId ??= await readIdentity(this.#dir);
     if (this.#clusterId === undefined) {
@@ -177,8 +184,8 @@ class FileMetaStore implements MetaStore {
 }
 
 /**
- * Opens or makes a directory of registers. Throws `E_WRONG_CLUSTER` when it is known to be another cluster's, and
- * `PortError` when it cannot be used.
+ * Opens or creates a directory of registers. Throws `E_WRONG_CLUSTER` if it is known to belong to another cluster, and
+ * `PortError` if it cannot be used.
  */
 export function openFileMetaStore(options: {
   readonly dir: string;
@@ -219,13 +226,16 @@ async function translated<T>(subject: string, call: () => Promise<T>): Promise<T
   }
 }
 
-/** `metastore.json`, and `logs/<logId>/r<revision>.json`, one file for each value that a register ever had. */
+/**
+ * The directory holds `metastore.json`, and one `logs/<logId>/r<revision>.json` for each value that a register ever
+ * had.
+ */
 const REVISION_FILE = /^r(\d{20})\.json$/;
 
 const identityPath = (dir: string) => `${dir}/metastore.json`;
 const logsPath = (dir: string) => `${dir}/logs`;
 
-/** Where a log's register is. A name that is no log id never becomes a path. */
+/** The directory of a log's register. The log id is validated first, so that an arbitrary name never becomes a path. */
 function registerPath(dir: string, logId: LogId): string {
   if (!logIdSchema.safeParse(logId).success)
     throw new PortError('notFound', {
@@ -239,7 +249,7 @@ function revisionPath(register: string, revision: number): string {
   return `${register}/r${String(revision).padStart(20, '0')}.json`;
 }
 
-/** The highest revision of a register; 0 when it has none. Revisions have no gaps and are never taken away. */
+/** The highest revision of a register, or 0 if it has none. Revisions have no gaps and are never deleted. */
 async function highestRevision(register: string, known: number): Promise<number> {
   if (known > 0 && isThere(revisionPath(register, known))) {
     let highest = known;
@@ -250,7 +260,7 @@ async function highestRevision(register: string, known: number): Promise<number>
   return names.reduce((most, name) => Math.max(most, Number(REVISION_FILE.exec(name)?.[1] ?? 0)), 0);
 }
 
-/** Names in a directory; none when it is not there. */
+/** The names in a directory, or none if it does not exist. */
 async function namesIn(dir: string): Promise<string[]> {
   try {
     return await readdir(dir);
@@ -269,12 +279,15 @@ function assertExists(dir: string): void {
   });
 }
 
-/** Not through the thread pool, nor is a value read so: each way there and back costs many times the call. */
+/**
+ * Synchronous, like the read of a value, because a round trip through the thread pool costs many times more than the
+ * call.
+ */
 function isThere(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
-/** A value that fails its check is said, and never passed over for an older one. */
+/** Throws if the value fails its check. It never falls back to an older value. */
 async function readRevision(register: string, logId: LogId, revision: number): Promise<Chain> {
   const path = revisionPath(register, revision);
   const decoded = decodeRegister(logId, readFileSync(path, 'utf8'));

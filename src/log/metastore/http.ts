@@ -21,7 +21,7 @@ interface HttpMetaStoreOptions extends Pick<ConnectionOptions, 'url' | 'credenti
   readonly requestTimeoutMs?: number;
 }
 
-/** The client of `serve metastore`. Nothing is retried here: what became of a call is told as it is known. */
+/** The client of `serve metastore`. It never retries, and reports only what is known about the outcome of a call. */
 export class HttpMetaStore implements MetaStore {
   readonly description;
   readonly #url: string;
@@ -107,7 +107,7 @@ export class HttpMetaStore implements MetaStore {
     }
   }
 
-  /** Ends without an error only when the server said that this was all. */
+  /** Streams chains, and throws unless the server marks the stream as complete. */
   async *#chains(call: Call): AsyncIterable<Chain> {
     try {
       const response = await this.#connection.request(call);
@@ -127,8 +127,9 @@ export class HttpMetaStore implements MetaStore {
 }
 
 /**
- * A dda11f9d server ignores `after` and sends the whole history. Values that are not later than `after` are held back
- * until it is clear whether `after` itself follows them. If it does not, the server has applied the filter.
+ * A server built from commit dda11f9d ignores `after` and sends the whole history. Values that are older than `after`
+ * are therefore held back until it is clear whether `after` itself follows them. If it does not, the server has applied
+ * the filter.
  */
 async function* skipThrough(after: ChainIdentity, chains: AsyncIterable<Chain>): AsyncIterable<Chain> {
   let held: Chain[] = [];
@@ -147,7 +148,7 @@ function pathOf(logId: LogId): string {
   return `/v1/logs/${encodeURIComponent(logId)}`;
 }
 
-/** What the server said instead of an answer. */
+/** Converts an error response into the error to throw. */
 function refused(call: Call, status: number, text: string): PortError | DrError {
   const decoded = decodeJson(failureReplySchema, text);
   const subject = call.subject;
@@ -161,12 +162,15 @@ function refused(call: Call, status: number, text: string): PortError | DrError 
   if (code === 'E_UNKNOWN_VERSION') return new UnknownVersion(subject);
   const known = PORT_FAILURES.find((one) => one === failure);
   if (known !== undefined && status !== 500) return new PortError(known, { subject, message });
-  // It broke while it worked: what it had done by then is not known.
+  // The server failed while it was executing the request, so how far it got is unknown.
   if (known === 'corrupt') return new PortError(known, { subject, message });
   return new PortError(call.changes === true ? 'outcomeUnknown' : 'unavailable', { subject, message });
 }
 
-/** Damage that a MetaStore finds it says itself: what cannot be read comes from something else at its address. */
+/**
+ * The error for a response that cannot be decoded. A MetaStore reports damage explicitly, so such a response must come
+ * from a different program at its address.
+ */
 function broken({ subject, changes }: Call, problem: string): PortError {
   const text = problem.replace(/\.$/, '');
   const message = `the answer cannot be read (${text}): that is no MetaStore server, or one of another version`;

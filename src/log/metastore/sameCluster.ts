@@ -5,7 +5,10 @@ import type { ClusterId, LogId } from '../../core/ids.ts';
 import { withMethods } from '../../system/ports.ts';
 import type { ChainCache, MetaStore } from '../MetaStore.ts';
 
-/** The same MetaStore; a chain of another cluster in it stops everything: the address or the configuration is wrong. */
+/**
+ * Wraps a MetaStore so that it throws on a chain of another cluster, which means that the address or the configuration
+ * is wrong.
+ */
 export function ofCluster(clusterId: ClusterId, store: MetaStore): MetaStore {
   const ours = <C extends Chain | undefined>(chain: C): C => {
     if (chain === undefined || chain.clusterId === clusterId) return chain;
@@ -25,8 +28,8 @@ export function ofCluster(clusterId: ClusterId, store: MetaStore): MetaStore {
 }
 
 /**
- * The same cache; a chain of another cluster in it stops everything. Where a MetaStore keeps each cluster apart, a wrong id
- * finds an empty register, and the cached chain would lead appends into the other cluster's log.
+ * Wraps a cache so that it throws on a chain of another cluster. If a MetaStore keeps clusters separate, a wrong
+ * cluster id finds an empty register, and the cached chain would then direct appends into the other cluster's log.
  */
 export function cacheOfCluster(clusterId: ClusterId, cache: ChainCache): ChainCache {
   return {
@@ -44,7 +47,10 @@ export function cacheOfCluster(clusterId: ClusterId, cache: ChainCache): ChainCa
   };
 }
 
-/** For what only compares: a chain of another cluster is as if there were none, and stays where it is. */
+/**
+ * Wraps a cache that is used only for comparison. A chain of another cluster is treated as absent and is never
+ * overwritten.
+ */
 export function evidenceOfCluster(clusterId: ClusterId, cache: ChainCache): ChainCache {
   const saved = new Set<LogId>();
   return {
@@ -62,7 +68,7 @@ export function evidenceOfCluster(clusterId: ClusterId, cache: ChainCache): Chai
   };
 }
 
-/** A damaged value is as good as none. */
+/** A `catch` handler that treats a damaged value as absent and rethrows any other error. */
 export function orDamaged(error: unknown): undefined {
   if (!isPortError(error, 'corrupt')) throw error;
 }
@@ -75,8 +81,8 @@ export function holds(current: Chain | undefined, expected: ChainIdentity | unde
 }
 
 /**
- * Where a history begins among a register's values: after the last one that is `after`. One that is not kept any more
- * is placed by its order, so that nothing newer is missed.
+ * The index in a register's values at which a history starts: just past the last value that equals `after`. If that
+ * value is no longer stored, the index is found by chain order, so that no newer value is missed.
  */
 export async function indexAfter(
   after: ChainIdentity | undefined,

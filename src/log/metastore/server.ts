@@ -20,7 +20,7 @@ import {
 } from '../serving/httpServer.ts';
 
 interface MetaStoreServerOptions extends Serving {
-  /** What is served. It is the caller's: `stop` does not close it. */
+  /** The MetaStore to serve. The caller owns it, so `stop` does not close it. */
   readonly store: MetaStore;
   /** Adds routes that only clients of earlier releases use. */
   readonly addEarlierRoutes?: (server: HttpServer) => void;
@@ -28,14 +28,14 @@ interface MetaStoreServerOptions extends Serving {
 
 export interface MetaStoreServer {
   readonly url: string;
-  /** Answers what has begun, and resolves when nothing is open any more. */
+  /** Finishes the requests in progress, and resolves once all connections are closed. */
   stop(): Promise<void>;
 }
 
 /** Room for a chain of some 250,000 segments. */
 const BODY_BYTES = 256 * 1024 * 1024;
 
-/** Serves a MetaStore over HTTP. Throws `E_NEEDS_TLS` rather than listen in the open without credentials. */
+/** Serves a MetaStore over HTTP. Throws `E_NEEDS_TLS` rather than listen on an exposed address without credentials. */
 export async function startMetaStoreServer(options: MetaStoreServerOptions): Promise<MetaStoreServer> {
   const server = newHttpServer(options, {
     name: 'MetaStore',
@@ -94,7 +94,7 @@ export function parseLogId(request: FastifyRequest): LogId {
 
 const historyQuerySchema = z.object({ after: z.string().max(4_096).optional() });
 
-/** `?after=<identity as JSON>`; without it from the oldest value on. */
+/** Parses `?after=<identity as JSON>`. Without it, the history starts at the oldest value. */
 export function parseAfter(request: FastifyRequest): ChainIdentity | undefined {
   const { after } = parsed(historyQuerySchema, request.query);
   if (after === undefined) return undefined;
@@ -117,7 +117,7 @@ function assertWellFormed(logId: LogId, chain: Chain): void {
   if (problems.length > 0) throw new BadRequest(`chain: ${problems.join(' ')}`);
 }
 
-/** Chains as lines of JSON; the last line says that it is the last, or what cut the stream short. */
+/** Encodes chains as JSON lines. The last line is either an end marker or the error that interrupted the stream. */
 async function* chainLines(chains: AsyncIterable<Chain>): AsyncGenerator<string> {
   try {
     for await (const chain of chains) yield `${toJson({ chain })}\n`;
@@ -134,7 +134,9 @@ export interface FailureReply {
   };
 }
 
-/** How a failure crosses the wire. What is not ours to explain is not told: it may hold anything. */
+/**
+ * Encodes an error as a response. The message of an unexpected error is withheld, because it could contain anything.
+ */
 export function failureReply(error: unknown): FailureReply {
   if (error instanceof UnknownVersion)
     return reply(503, { failure: error.failure, message: error.message, code: 'E_UNKNOWN_VERSION' });

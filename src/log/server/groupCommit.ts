@@ -16,7 +16,7 @@ import {
 
 interface Waiting {
   readonly sizeBytes: number;
-  /** Runs the command against the batch's view; what it returns is called once the batch is durable. */
+  /** Runs the command against the batch's view. The returned `settle` is called once the batch is durable. */
   readonly run: (view: Overlay) => { readonly writes: readonly Write[]; readonly settle: () => void };
   readonly full: (detail: string) => void;
   readonly fail: (error: unknown) => void;
@@ -26,9 +26,14 @@ const BATCH_BYTES = 32 * 1024 * 1024;
 const BATCH_COMMANDS = 1_024;
 
 /**
- * Group commit: 1. take the commands that arrived while the last batch was being written, 2. run each against the
- * store as the ones before it will leave it, 3. make all their writes durable in one commit, 4. only then answer.
- * A crash before 3 ends leaves nothing of the batch, and nobody was told otherwise.
+ * Commits commands in batches:
+ *
+ *   1. Take the commands that arrived while the previous batch was being written.
+ *   2. Run each against a view of the store that includes the writes of the commands before it.
+ *   3. Make all their writes durable in one commit.
+ *   4. Only then reply.
+ *
+ * A crash before step 3 completes loses the whole batch, and none of it was acknowledged.
  */
 export class GroupCommit {
   readonly #store: LogStore;
@@ -47,12 +52,12 @@ export class GroupCommit {
     this.#observe = observe;
   }
 
-  /** Set once a commit failed in an unknown way: the store is not touched again by this process. */
+  /** Set once a commit has failed with an unknown outcome. This process then stops using the store. */
   get failure(): PortError | undefined {
     return this.#failure;
   }
 
-  /** What is committed, at little cost. */
+  /** A cached view of the committed state. */
   get view(): View {
     return this.#recent;
   }
@@ -83,7 +88,7 @@ export class GroupCommit {
   }
 
   async #drain(): Promise<void> {
-    // One turn later, so that commands which arrive together share the first batch.
+    // Wait one microtask, so that commands that arrive together share the first batch.
     await Promise.resolve();
     while (this.#queue.length > 0) await this.#commit(this.#take());
     this.#running = undefined;
@@ -134,7 +139,10 @@ export class GroupCommit {
     return { writes, settled };
   }
 
-  /** A batch that does not fit may hold a seal that does: entries must not push it aside. */
+  /**
+   * Retries a batch that did not fit, one command at a time. A seal may still fit, and must not fail because of entries
+   * in its batch.
+   */
   async #oneByOne(settled: readonly { waiting: Waiting }[], error: StoreFullError): Promise<void> {
     if (settled.length === 1) settled[0]?.waiting.full(error.message);
     else for (const { waiting } of settled) await this.#commit([waiting]);
@@ -156,8 +164,8 @@ export class GroupCommit {
 }
 
 /**
- * A view that also shows writes which are not committed yet: the commands of one batch see each other's effects.
- * Nothing read from it may be answered to anyone before the batch is durable.
+ * A view that includes uncommitted writes, so that the commands of one batch see each other's effects. Nothing that is
+ * read from it may be sent in a reply before the batch is durable.
  */
 class Overlay implements View {
   readonly #base: View;
@@ -230,9 +238,9 @@ export function entryKey(copy: number, position: Position): string {
 const CACHED_LOGLETS = 1_024;
 
 /**
- * The store as its commands see it, with the records that they ask for again and again kept in memory, decoded. A process
- * owns its store alone, so what it committed last is what is there. An inventory reads the store itself: a record that
- * was damaged on the disk must be found, also while nobody needs to read it.
+ * The view of the store that commands use, with frequently read records cached in decoded form. One process owns the
+ * store exclusively, so its last commit is always the current state. An inventory bypasses this cache, because it must
+ * detect a record that is damaged on disk even if no command needs to read it.
  */
 class RecentRecords implements View {
   readonly #store: View;
@@ -243,7 +251,7 @@ class RecentRecords implements View {
     this.#store = store;
   }
 
-  /** These writes are durable now. */
+  /** Updates the cache with writes that are now durable. */
   committed(writes: readonly Write[]): void {
     for (const write of writes) {
       if (write.write === 'server') this.#server = write.record;
@@ -252,7 +260,7 @@ class RecentRecords implements View {
     }
   }
 
-  /** It is not known what the store holds. */
+  /** Clears the cache when the contents of the store are no longer known. */
   forget(): void {
     this.#server = undefined;
     this.#loglets.clear();
@@ -287,7 +295,7 @@ class RecentRecords implements View {
     return this.#store.entry(copy, position);
   }
 
-  /** What was kept longest ago goes first. */
+  /** Caches a record. If the cache is full, the record that was cached longest ago is evicted. */
   #keep(record: LogletRecord): void {
     this.#loglets.delete(record.logletId);
     this.#loglets.set(record.logletId, record);

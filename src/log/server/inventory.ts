@@ -15,13 +15,16 @@ import { ignoreCorruption } from './store.ts';
 
 const PAGE = 256;
 
-/** Of one log if given; with a check every loglet's entries are read before it is given. */
+/**
+ * `logId` limits the inventory to one log. With `check`, each loglet's entries are verified before the loglet is
+ * listed.
+ */
 interface Query {
   readonly logId?: LogId;
   readonly check?: EntryCheck;
 }
 
-/** Everything a store knows but entries. */
+/** Lists everything in a store except the entries. */
 export function listInventory(
   store: LogStore,
   status: ServerStatus,
@@ -30,7 +33,7 @@ export function listInventory(
   return listItems(store, status, query, (record) => ({ item: 'loglet', state: stateOf(store, record) }));
 }
 
-/** The same, with loglets as they are stored: what is only sent on need not be understood. */
+/** Like `listInventory`, but leaves descriptors as stored bytes. They are only forwarded, so they need no decoding. */
 export function listStoredInventory(
   store: LogStore,
   status: ServerStatus,
@@ -43,7 +46,7 @@ export function listStoredInventory(
   }));
 }
 
-/** Page by page: memory stays bounded, whatever the number of loglets. */
+/** Reads in pages, so that memory use stays bounded for any number of loglets. */
 async function* listItems<Loglet>(
   store: LogStore,
   status: ServerStatus,
@@ -86,7 +89,9 @@ function* trims(store: LogStore, query: { readonly logId?: LogId }): Iterable<In
   } while (after !== undefined);
 }
 
-/** `undefined` when it was dropped since the page was read. A damaged record is reported, never left out. */
+/**
+ * Returns `undefined` if the loglet was dropped after the page was read. A damaged record is reported, never omitted.
+ */
 async function* logletItem<Loglet>(
   store: LogStore,
   logletId: LogletId,
@@ -104,21 +109,27 @@ async function* logletItem<Loglet>(
   }
 }
 
-/** How entries are held against their checksums while an inventory is given. */
+/** Controls how entries are verified against their checksums during an inventory. */
 export interface EntryCheck {
   readonly clock: Clock;
-  /** By that clock: what is not read by then is listed as it is. */
+  /**
+   * The deadline, by `clock`. Entries that have not been read by then are not verified, but their loglets are still
+   * listed.
+   */
   readonly until: number;
-  /** Remembers a damaged entry, as a reader that met it would. */
+  /** Records a damaged entry, as a read that found it would. */
   note(logletId: LogletId, position: Position): Promise<void>;
 }
 
-/** What is read between two signs of life. */
+/** How much is read between two heartbeats (`checking` items). */
 const CHUNK_BYTES = 1024 * 1024;
-/** Of an empty entry, too: finding it costs more than its bytes. */
+/** The fixed cost of each entry, even an empty one: the lookup costs more than the bytes. */
 const ENTRY_COST_BYTES = 256;
 
-/** Reads every entry that this copy holds. Gives signs of life, then the record; `undefined` when it was dropped. */
+/**
+ * Verifies every entry of this copy. Yields heartbeats, then returns the record, or `undefined` if the loglet was
+ * dropped.
+ */
 async function* checkedRecord(
   store: LogStore,
   logletId: LogletId,
@@ -142,7 +153,7 @@ async function* checkedRecord(
       await check.note(logletId, position);
     }
     room -= (entry?.payload.length ?? 0) + ENTRY_COST_BYTES;
-    // A list that is cut says nothing about the rest.
+    // If the check stops at the damage limit or at the deadline, it says nothing about the remaining entries.
     isWhole = broken.length < LIMITS.corruptPerCopy && check.clock.now() < check.until;
     if (!isWhole) break;
     if (room > 0) continue;
@@ -151,7 +162,7 @@ async function* checkedRecord(
   }
   const record = store.loglet(logletId);
   if (record === undefined) return undefined;
-  // Also what could not be noted; less what a trim has let go of meanwhile.
+  // Include damage that could not be recorded, but not positions that were trimmed in the meantime.
   const found = broken.filter((position) => position >= record.firstHeld);
   const corrupt = union([...(record.corrupt ?? []), ...found.map(spanAt)]);
   return {
@@ -161,7 +172,7 @@ async function* checkedRecord(
   };
 }
 
-/** The entries at or above a final end, loglet by loglet: kept and listed, never served. */
+/** Lists each loglet's entries at or above its final end. These entries are kept and listed, but never served. */
 export async function* listQuarantine(
   server: Pick<LogServer, 'inventory'>,
   query: { readonly logId?: LogId },

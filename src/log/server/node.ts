@@ -39,7 +39,7 @@ export interface NodeOptions {
   readonly store: LogStore;
   readonly clock: Clock;
   readonly random: Random;
-  /** The other servers; asked again at every use, so that a new address is seen. */
+  /** Looks up another server. It is called on every use, so that a changed address takes effect. */
   readonly connect: (serverId: ServerId) => LogServer | undefined;
   readonly software: string;
   readonly appendTimeoutMs?: number;
@@ -47,7 +47,7 @@ export interface NodeOptions {
   readonly observe?: (batch: { readonly commands: number; readonly writes: number }) => void;
 }
 
-/** One LogServer process: a store, a machine in front of it, and the sequencers that live in this process. */
+/** One LogServer process: a store, the state machine in front of it, and the sequencers that run in this process. */
 export class LogServerNode implements LogServer {
   readonly serverId: ServerId;
   readonly incarnation: Incarnation;
@@ -77,7 +77,7 @@ export class LogServerNode implements LogServer {
     });
   }
 
-  /** Whether the store can still be written, or why not. */
+  /** The reason why the store can no longer be written, or `undefined` if it can. */
   get failure(): Error | undefined {
     return this.#commands.failure;
   }
@@ -125,7 +125,9 @@ export class LogServerNode implements LogServer {
     return listInventory(this.#store, this.#statusOf(this.#store.server()), this.#checked(query));
   }
 
-  /** Not of the port: the same, to be sent on as it is stored. */
+  /**
+   * Like `inventory`, but leaves descriptors as stored bytes for forwarding. It is not part of the `LogServer` port.
+   */
   storedInventory(query: InventoryQuery = {}): AsyncIterable<InventoryItem | StoredLoglet> {
     return listStoredInventory(this.#store, this.#statusOf(this.#store.server()), this.#checked(query));
   }
@@ -137,7 +139,7 @@ export class LogServerNode implements LogServer {
     return { ...query, check: { clock: this.#clock, until, note } };
   }
 
-  /** Not of the port: for people who look at what a recovery left aside. */
+  /** Lets an operator inspect the entries that a recovery set aside. It is not part of the `LogServer` port. */
   quarantine(query: { readonly logId?: LogId } = {}): AsyncIterable<QuarantineItem> {
     return listQuarantine(this, query);
   }
@@ -216,24 +218,24 @@ export class LogServerNode implements LogServer {
     return this.sequencers.resume(pauseId, logletIds);
   }
 
-  /** Lets go of nothing: this is the server itself. See `stop`. */
+  /** Does nothing, because this is the server itself and not a connection to it. See `stop`. */
   async disconnect(): Promise<void> {}
 
-  /** Waits for what was taken, then closes the store. */
+  /** Waits for accepted appends and commands to finish, then closes the store. */
   async stop(): Promise<void> {
     await this.sequencers.drain();
     await this.#commands.idle();
     await this.#store.close();
   }
 
-  /** The same answer; an entry that failed its checksum is remembered. */
+  /** Returns the answer unchanged, after recording any entry that failed its checksum. */
   async #noting<T>(logletId: LogletId, answer: Answer<T>): Promise<Answer<T>> {
     if (!answer.ok && answer.refusal.code === 'corrupt')
       await this.#noteCorrupt(logletId, answer.refusal.position);
     return answer;
   }
 
-  /** The answer to the reader stands whether or not the note could be kept. */
+  /** Ignores failures, because the reader's answer is valid whether or not the damage could be recorded. */
   async #noteCorrupt(logletId: LogletId, position: Position): Promise<void> {
     await this.#submit('noteCorrupt', { logletId, position }).catch(() => undefined);
   }
@@ -252,7 +254,8 @@ export class LogServerNode implements LogServer {
   }
 
   #statusOf({ nextCopy: _, ...server }: ServerRecord): ServerStatus {
-    // After a failed commit the store takes no entries either. Clients of every release keep new loglets off a store without room.
+    // After a failed commit the store accepts no entries, so report no room. Clients of every release then place new
+    // loglets elsewhere.
     const room = this.failure === undefined ? this.#store.room() : 'none';
     return {
       incarnation: this.incarnation,
@@ -267,7 +270,7 @@ function sizeOf(entries: Commands['store']['entries']): number {
   return entries.reduce((sum, entry) => sum + entry.payload.length, 0);
 }
 
-/** `seal` answers loglet by loglet, everything else once. */
+/** Builds the reply for a full store. `seal` has one answer per loglet; every other command has a single answer. */
 function fullReply<Kind extends CommandKind>(
   kind: Kind,
   command: Commands[Kind],

@@ -14,9 +14,9 @@ export interface SequencerOptions {
   readonly self: ServerId;
   readonly connect: (serverId: ServerId) => LogServer | undefined;
   readonly clock: Clock;
-  /** How long the oldest append may wait for a commit quorum before its outcome is called unknown. */
+  /** How long the oldest append may wait for a commit quorum before its outcome is reported as unknown. */
   readonly appendTimeoutMs: number;
-  /** Appends beyond this many waiting bytes are refused: back-pressure. */
+  /** Back-pressure: appends are refused while more than this many bytes are queued. */
   readonly queueBytes: number;
 }
 
@@ -26,7 +26,7 @@ interface Waiter {
   readonly resolve: (outcome: AppendOutcome) => void;
 }
 
-/** For a while no entry from `at` on is sent to any store. */
+/** During a pause, no entry at or above `at` is sent to any store. */
 interface Pause {
   readonly id: string;
   readonly at: Position;
@@ -41,10 +41,15 @@ export const NOT_PAUSED = { ok: false, refusal: { code: 'notPaused' } } as const
 const STORE_BATCH = { bytes: 1024 * 1024, entries: LIMITS.batchEntries };
 
 /**
- * Assigns a loglet's positions. 1. a position is assigned once, in the order of arrival; 2. entries go to every store
- * of the nodeset in parallel; 3. an append is acknowledged when the stores that hold it contain a commit quorum, in
- * position order; 4. `knownCommitted` follows on the stores. It lives in memory only: a crash ends it, the next process
- * has another incarnation and never goes on where this one was (`protocol.md` §3).
+ * Assigns a loglet's positions.
+ *
+ *   1. Each position is assigned once, in order of arrival.
+ *   2. Entries are sent to every store of the nodeset in parallel.
+ *   3. Appends are acknowledged in position order, once the stores that hold them contain a commit quorum.
+ *   4. `knownCommitted` is then propagated to the stores.
+ *
+ * A sequencer exists only in memory, so a crash ends it. The next process has a different incarnation and never resumes
+ * it (`protocol.md` §3).
  */
 export class Sequencer implements FeedSource {
   readonly logletId: LogletId;
@@ -84,7 +89,7 @@ export class Sequencer implements FeedSource {
     for (const feed of this.#feeds) feed.run().catch((error: unknown) => this.#broken(error));
   }
 
-  /** Why it takes no more appends; `undefined` while it does. */
+  /** Why the sequencer no longer accepts appends, or `undefined` while it does. */
   get stopped(): Refusal | undefined {
     return this.#stopped;
   }
@@ -107,7 +112,10 @@ export class Sequencer implements FeedSource {
     return outcome;
   }
 
-  /** Everything that has no acknowledgement by now has an unknown outcome: some store may hold it, or will. */
+  /**
+   * Stops the sequencer. Every unacknowledged append gets the outcome `unknown`, because a store may hold it now or
+   * later.
+   */
   stop(refusal: Refusal, reason: string): void {
     if (this.#stopping.signal.aborted) return;
     this.#stopped = refusal;
@@ -118,7 +126,10 @@ export class Sequencer implements FeedSource {
     this.#endPause();
   }
 
-  /** Takes no more, and resolves when everything taken has its outcome: without a commit quorum, after the time-out. */
+  /**
+   * Stops accepting appends, and resolves once every accepted append has an outcome. Without a commit quorum, that
+   * takes until the timeout.
+   */
   async drain(refusal: Refusal): Promise<void> {
     this.#endPause();
     this.#stopped ??= refusal;
@@ -130,8 +141,8 @@ export class Sequencer implements FeedSource {
   }
 
   /**
-   * Sends nothing that is taken from now on, and answers when all before it is acknowledged: then nobody can have seen more of the
-   * loglet than that. Appends are taken, and wait.
+   * Holds back all appends that arrive from now on, and resolves once all earlier ones are acknowledged. No client can
+   * then have seen more of the loglet than the returned tail. New appends are still accepted, but they wait.
    */
   async pause(id: string, forMs: number): Promise<Answer<{ readonly tail: Position }>> {
     if (this.#pause === undefined) this.#beginPause(id, forMs);
@@ -141,7 +152,7 @@ export class Sequencer implements FeedSource {
     return pause.over.signal.aborted ? NOT_PAUSED : { ok: true, value: { tail: pause.at } };
   }
 
-  /** Refused where the pause had ended by itself: then entries may have been sent since. */
+  /** Ends a pause. Refuses if the pause has already expired, because entries may have been sent since. */
   resume(id: string): Answer<{ readonly tail: Position }> {
     const pause = this.#pause;
     if (pause?.id !== id) return NOT_PAUSED;
@@ -178,7 +189,9 @@ export class Sequencer implements FeedSource {
     return this.#acknowledged;
   }
 
-  /** A store that lags far behind is fed from this server's own copy: memory stays bounded. */
+  /**
+   * Entries for a store that lags far behind are read from this server's own copy, so that memory use stays bounded.
+   */
   async entriesFrom(position: Position): Promise<readonly Entry[]> {
     if (position >= this.#window.base) {
       const entries = Math.min(STORE_BATCH.entries, Number(this.end() - position));
@@ -211,7 +224,10 @@ export class Sequencer implements FeedSource {
     this.#wakeAll();
   }
 
-  /** Where no commit quorum can do without it, waiting helps nobody: the log goes on elsewhere. */
+  /**
+   * Marks a store as full. If the others contain no commit quorum, waiting is pointless, so stop and let the log
+   * continue elsewhere.
+   */
   full(server: ServerId): void {
     this.#full.add(server);
     const others = this.#feeds.map((feed) => feed.serverId).filter((id) => !this.#full.has(id));
@@ -235,7 +251,10 @@ export class Sequencer implements FeedSource {
     return this.#acknowledged;
   }
 
-  /** Keeps what some store still lacks; beyond the bound only what this server's own copy lacks or is not decided. */
+  /**
+   * Keeps the entries that some store still lacks. Above half of `queueBytes`, keeps only those that are unacknowledged
+   * or missing from this server's own copy.
+   */
   #release(): void {
     const cursors = this.#feeds.map((feed) => feed.cursor);
     const everywhere = cursors.reduce(smallest, this.#acknowledged);
@@ -249,7 +268,10 @@ export class Sequencer implements FeedSource {
     for (const feed of this.#feeds) feed.wake();
   }
 
-  /** Stops when one append stays the oldest for the whole time: no commit quorum answers. */
+  /**
+   * Stops the sequencer if the same append stays the oldest for a whole timeout, which means that no commit quorum
+   * responds.
+   */
   async #watch(): Promise<void> {
     this.#watching = true;
     while (this.#waiters[0] !== undefined) {
@@ -303,7 +325,7 @@ class EntryWindow {
     this.#sizeBytes += payload.length;
   }
 
-  /** From `from` on, as many as fit, at least one if there is one. */
+  /** As many entries from `from` on as fit within the limits, but at least one if any exists. */
   slice(from: Position, limits: { readonly bytes: number; readonly entries: number }): Entry[] {
     const first = Number(from - this.#base);
     const taken: Entry[] = [];
@@ -316,7 +338,10 @@ class EntryWindow {
     return taken;
   }
 
-  /** Forgets what lies below a position, once that is half of what is kept: the cost for each entry stays constant. */
+  /**
+   * Drops the entries below a position once they make up half of the window, which keeps the amortized cost per entry
+   * constant.
+   */
   release(below: Position): void {
     const count = Number(below - this.#base);
     if (count <= 0 || count * 2 < this.#entries.length) return;

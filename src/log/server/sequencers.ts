@@ -10,11 +10,11 @@ interface SequencersOptions extends Omit<SequencerOptions, 'descriptor'> {
   readonly incarnation: Incarnation;
 }
 
-/** The sequencers of one process, at most one for each loglet, each made once. */
+/** The sequencers of one process. Each loglet has at most one, which is created only once. */
 export class Sequencers {
   readonly #options: SequencersOptions;
   readonly #live = new Map<LogletId, Sequencer>();
-  /** Loglets whose sequencer lived in this process and ended: never a second one, even if nothing was stored. */
+  /** Loglets whose sequencer in this process has ended. They never get a second one, even if nothing was stored. */
   readonly #ended = new Set<LogletId>();
   #stopping = false;
 
@@ -48,7 +48,7 @@ export class Sequencers {
     return await Promise.all(pauses);
   }
 
-  /** A sequencer that ended meanwhile was not paused until now. */
+  /** If a sequencer has ended in the meantime, its pause did not last until now, so the answer is `notPaused`. */
   resume(pauseId: string, logletIds: readonly LogletId[]): PausedLoglet[] {
     return logletIds.map((logletId) => ({
       logletId,
@@ -56,16 +56,21 @@ export class Sequencers {
     }));
   }
 
-  /** The local copy takes no more entries, so nothing this sequencer sends can be held everywhere any more. */
+  /**
+   * Stops the sequencer of a sealed loglet. The local copy accepts no more entries, so no new entry can reach every
+   * store.
+   */
   sealed(logletId: LogletId): void {
     const localTail = this.#options.view.loglet(logletId)?.localTail ?? 0n;
     this.#live.get(logletId)?.stop({ code: 'sealed', localTail }, 'the loglet was sealed');
     this.#live.delete(logletId);
-    // The sealed copy itself refuses from now on.
+    // From now on the sealed copy itself prevents a new sequencer.
     this.#ended.delete(logletId);
   }
 
-  /** A copy provisioned again under the same id would look untouched: its sequencer stays ended. */
+  /**
+   * Remembers that the sequencer ended, because a copy that is provisioned again under the same id would look unused.
+   */
   dropped(logletId: LogletId): void {
     this.#live.get(logletId)?.stop(notProvisioned(logletId), 'the loglet was dropped');
     this.#end(logletId);
@@ -97,8 +102,8 @@ export class Sequencers {
   }
 
   /**
-   * Only on a copy that nobody wrote to: a sequencer that went on where another one was could assign a position
-   * twice.
+   * Starts a sequencer only on a copy that has never been written to. One that resumed another sequencer's work could
+   * assign a position twice.
    */
   #start(logletId: LogletId): Sequencer | Refusal {
     const { view, self, incarnation } = this.#options;

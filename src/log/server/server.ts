@@ -13,7 +13,7 @@ export interface RunningLogServer {
   readonly serverId: ServerId;
   readonly storeId: StoreId;
   readonly incarnation: Incarnation;
-  /** Waits for appends that were taken, answers what has begun, releases the store. */
+  /** Waits for accepted appends, finishes the requests in progress, and releases the store. */
   stop(): Promise<void>;
 }
 
@@ -48,7 +48,7 @@ export async function startLogServer(options: LogServerOptions): Promise<Running
   }
 }
 
-/** What Prometheus is told. One registry for each server: several may run in one process. */
+/** Prometheus metrics. Each server has its own registry, because several may run in one process. */
 class Metrics {
   readonly registry = new Registry();
   readonly #requests = this.#counter('requests_total', 'Answered requests. Status 409 is a refusal.', [
@@ -62,7 +62,7 @@ class Metrics {
   readonly #commands = this.#counter('commands_total', 'Commands that these batches held.');
   readonly #writes = this.#counter('writes_total', 'Records and entries that these batches wrote.');
 
-  /** After each batch of the store. */
+  /** Called after each batch of the store. */
   readonly batch = ({ commands, writes }: { readonly commands: number; readonly writes: number }): void => {
     if (writes > 0) this.#commits.inc();
     this.#commands.inc(commands);

@@ -4,15 +4,15 @@ import { isPortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import type { LogletState, LogTrim, Room, ServerStatus } from '../../core/logletState.ts';
 
-/** What a store knows about itself. Written when it is formatted. */
+/** A store's record of itself, first written when the store is formatted. */
 export interface ServerRecord extends Omit<ServerStatus, 'incarnation' | 'software' | 'room'> {
-  /** The number that the next provisioned copy keeps its entries under. */
+  /** The copy number under which the next provisioned copy will store its entries. */
   readonly nextCopy: number;
 }
 
 /**
- * One loglet's copy, without its descriptor: that one is large and never changes. Entries lie under `copy`, a number
- * never used twice, so that deleting a dropped copy's entries in the background cannot touch a later copy's.
+ * The record of one loglet's copy, without the descriptor, which is large and immutable. Entries are keyed by `copy`, a
+ * number that is never reused, so deleting a dropped copy's entries in the background cannot affect a later copy.
  */
 export interface LogletRecord extends Omit<LogletState, 'descriptor' | 'checkedTo'> {
   readonly logletId: LogletId;
@@ -21,7 +21,7 @@ export interface LogletRecord extends Omit<LogletState, 'descriptor' | 'checkedT
   readonly start: Position;
 }
 
-/** One change to the store. Those of a batch happen together or not at all. */
+/** One change to the store. The changes of a batch are applied atomically. */
 export type Write =
   | { readonly write: 'server'; readonly record: ServerRecord }
   | { readonly write: 'trim'; readonly trim: LogTrim }
@@ -44,25 +44,23 @@ export interface View {
   loglet(logletId: LogletId): LogletRecord | undefined;
   descriptor(logletId: LogletId): Descriptor | undefined;
   logletsOf(logId: LogId): Iterable<LogletId>;
-  /** As stored: the caller compares `crc` with the payload. */
+  /** Returns the entry unverified. The caller must check `crc` against the payload. */
   entry(copy: number, position: Position): Entry | undefined;
 }
 
-/** A record, and how far the entries that it stands for were just held against their checksums. */
+/** A record, plus the position up to which its entries were just verified against their checksums. */
 export type CheckedRecord = LogletRecord & Pick<LogletState, 'checkedTo'>;
 
-/**
- * Where a LogServer keeps everything. The view shows committed data only, and what it shows is durable: a reply may
- * rest on it.
- */
+/** The storage of a LogServer. Its view shows only committed, durable data, so a reply may rely on it. */
 export interface LogStore extends View {
   /**
-   * Atomic; durable when it resolves. Throws `StoreFullError` when there is no room: then nothing was written. After
-   * any other error the store must not be used again: it is not known what was written.
+   * Applies the writes atomically, and resolves once they are durable. Throws `StoreFullError` if there is no room, in
+   * which case nothing was written. After any other error the store must not be used again, because it is unknown what
+   * was written.
    */
   commit(writes: readonly Write[]): Promise<void>;
 
-  /** The bytes of a descriptor's JSON, as stored; canonical but where an older version wrote them. */
+  /** The stored bytes of a descriptor's JSON. They are canonical unless an older version wrote them. */
   descriptorBytes(logletId: LogletId): Uint8Array | undefined;
 
   /** Loglet ids in ascending order, after the one given. */
@@ -71,13 +69,13 @@ export interface LogStore extends View {
   /** Log ids that have a trim point, in ascending order, after the one given. */
   trimmedLogs(query: { readonly after?: LogId; readonly limit: number }): LogId[];
 
-  /** Looked at anew each time: entries may have been trimmed, or a disk have grown. */
+  /** Evaluated on every call, because entries may have been trimmed or the disk enlarged. */
   room(): Room | undefined;
 
   close(): Promise<void>;
 }
 
-/** No room for a batch. Nothing of it was written; reads go on, and so do commits that need no new room. */
+/** There is no room for a batch, and none of it was written. Reads still work, as do commits that need no new space. */
 export class StoreFullError extends Error {
   constructor(detail: string) {
     super(detail);

@@ -4,30 +4,30 @@ import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import type { Clock } from '../../system/ports.ts';
 import type { Answer, LogServer, Refusal } from '../LogServer.ts';
 
-/** What a feed asks of its sequencer. */
+/** The sequencer, as a feed sees it. */
 export interface FeedSource {
   readonly logletId: LogletId;
-  /** The next position that will be assigned. */
+  /** The position below which entries may be sent: the next one to be assigned, or the start of the current pause. */
   end(): Position;
   acknowledged(): Position;
-  /** Consecutive entries from a position on; empty when they are to be had nowhere at the moment. */
+  /** Consecutive entries from a position on. Empty if they are currently not available from any source. */
   entriesFrom(position: Position): Promise<readonly Entry[]>;
   /** The store holds everything below this position. */
   held(server: ServerId, below: Position): void;
   /** The store has no room for entries. */
   full(server: ServerId): void;
-  /** The loglet is over: sealed, or something that must never happen. */
+  /** Ends the loglet, because the store is sealed or reported a conflict that must never occur. */
   fatal(refusal: Refusal, server: ServerId): void;
 }
 
 const FIRST_PAUSE_MS = 20;
 const LONGEST_PAUSE_MS = 1_000;
-/** How long a store waits for `knownCommitted` when no entry carries it there. */
+/** How long to wait for an entry that can carry `knownCommitted` to the store, before sending it in an empty batch. */
 const IDLE_FLUSH_MS = 3;
 
 /**
- * Sends a loglet's entries to one store, in order, one batch in flight; what accumulates meanwhile is the next batch.
- * A store that does not answer is tried again until the sequencer stops: sending twice is harmless.
+ * Sends a loglet's entries to one store, in order, with one batch in flight. Entries that accumulate meanwhile form the
+ * next batch. An unreachable store is retried until the sequencer stops, because sending an entry twice is harmless.
  */
 export class StoreFeed {
   readonly serverId: ServerId;
@@ -57,12 +57,12 @@ export class StoreFeed {
     this.#told = options.start;
   }
 
-  /** The store holds everything below it, as far as it said. */
+  /** The store has reported that it holds everything below this position. */
   get cursor(): Position {
     return this.#cursor;
   }
 
-  /** There may be something to send. */
+  /** Signals that there may be something to send. */
   wake(): void {
     this.#wake();
   }
@@ -82,9 +82,12 @@ export class StoreFeed {
     });
   }
 
-  /** An entry that follows closely carries `knownCommitted` for nothing; an empty batch costs the store a commit. */
+  /**
+   * Waits briefly first: a new entry would carry `knownCommitted` for free, whereas an empty batch costs the store a
+   * commit.
+   */
   async #flushWhenIdle(): Promise<void> {
-    // Not cut short when it is woken: to abort a sleep costs more than to let so short a one end by itself.
+    // A wake-up does not cancel the sleep, because aborting it costs more than letting such a short timer expire.
     await Promise.race([this.#woken(), this.#clock.sleep(IDLE_FLUSH_MS)]);
     if (!this.#signal.aborted && this.#cursor === this.#source.end()) await this.#send();
   }
@@ -113,7 +116,8 @@ export class StoreFeed {
     if (!answer.ok) return this.#refused(answer.refusal);
     this.#pauseMs = 0;
     this.#told = knownCommitted;
-    // What was sent, not what the store says it has: only this sequencer's own entries count.
+    // Advance by the entries sent, not to the tail that the store reports, because only this sequencer's own entries
+    // count.
     this.#cursor += BigInt(entries.length);
     if (entries.length > 0) this.#source.held(this.serverId, this.#cursor);
   }
@@ -123,7 +127,7 @@ export class StoreFeed {
       return this.#source.fatal(refusal, this.serverId);
     if (refusal.code === 'full') this.#source.full(this.serverId);
     if (refusal.code === 'gap' && refusal.localTail < this.#cursor) this.#cursor = refusal.localTail;
-    // What it trimmed it held; the positions below count no more, but the ones above can be sent.
+    // The store held the entries that it trimmed. Those positions no longer matter, so continue with the ones above.
     else if (refusal.code === 'trimmed' && refusal.firstHeld > this.#cursor) this.#cursor = refusal.firstHeld;
     await this.#pause();
   }

@@ -4,7 +4,10 @@ import { toJson } from '../../core/codec/common.ts';
 import { DrError, messageOf } from '../../core/errors.ts';
 import type { Clock } from '../../system/ports.ts';
 
-/** What a role may do, besides what needs no role. Reading entries and appending are apart: a producer need not see what others wrote. */
+/**
+ * The permissions of each role, beyond the calls that need no role. Reading and appending are separate, because a
+ * producer need not see the entries of others.
+ */
 const MAY = {
   /** Status, states, chains and metrics; no entries. */
   monitor: ['monitor'],
@@ -18,33 +21,34 @@ const ROLES = Object.keys(MAY) as Role[];
 const SHORTEST_TOKEN = 16;
 const CERTIFICATE = 'certificate:';
 
-/** What somebody showed. */
+/** The credentials that a client presented. */
 interface Shown {
-  /** The header as it came. */
+  /** The raw `Authorization` header. */
   readonly authorization?: string | undefined;
-  /** The common name of a certificate that an authority of ours has signed. */
+  /** The common name of a client certificate that a trusted authority signed. */
   readonly certificate?: string | undefined;
 }
 
-/** `who` is a name for logs: never the token. */
+/** `who` is a name for logs, and never contains the token. */
 type Verdict = { readonly verdict: 'granted' | 'weak'; readonly who: string } | { verdict: 'unknown' };
 
 /** Who may do what. */
 export interface Access {
-  /** `unknown`: nobody that is listed. `weak`: somebody whose roles do not allow it. */
+  /** Returns `unknown` if the client is not listed, and `weak` if it is listed but its roles do not allow the call. */
   check(shown: Shown, needed: Role): Verdict;
 }
 
 interface Entry {
   readonly who: string;
   readonly roles: readonly Role[];
-  /** Of a token. */
+  /** The SHA-256 of the token. Absent for a certificate. */
   readonly digest?: Buffer;
 }
 
 /**
- * Lines of `<roles> <token> [name]` or `<roles> certificate:<common name>`, roles with commas between them. Empty lines and those that
- * begin with `#` do not count. Whoever has several lines may do what any of them allows.
+ * Parses lines of the form `<roles> <token> [name]` or `<roles> certificate:<common name>`, with comma-separated roles.
+ * Empty lines and lines that start with `#` are ignored. A client that matches several lines has the roles of all of
+ * them.
  */
 export function parseAccess(text: string): Access {
   const lines = text.split('\n').map((line, at) => ({ text: line.trim(), number: at + 1 }));
@@ -54,7 +58,7 @@ export function parseAccess(text: string): Access {
     check({ authorization, certificate }, needed) {
       const given = digest(/^Bearer (.+)$/i.exec(authorization ?? '')?.[1] ?? '');
       const subject = certificate === undefined ? undefined : CERTIFICATE + certificate;
-      // All are compared, each in constant time: how long it takes says nothing about how much was right.
+      // Compare every token, each in constant time, so that timing does not reveal how much of a token was correct.
       const held = entries.filter(({ who, digest }) =>
         digest === undefined ? who === subject : timingSafeEqual(digest, given),
       );
@@ -93,19 +97,20 @@ function unusable(what: string): DrError {
 
 declare module 'fastify' {
   interface FastifyRequest {
-    /** For logs: `token:alice`, `certificate:alice`, or `local` where nobody has to say who they are. */
+    /** The client's name for logs: `token:alice`, `certificate:alice`, or `local` if no authentication is required. */
     who: string;
   }
 }
 
-/** What became of a change, and what else there is to say about it. */
+/** The outcome of a change, with any further details. */
 export type Outcome = { readonly outcome: 'done' | 'refused' | 'denied' | 'unknown' } & Readonly<
   Record<string, unknown>
 >;
 
 /**
- * Who did what. A change leaves two lines with the same id: `begun` before anything is done, and what became of it. A server that is
- * killed between them has still said who asked for what; with one line after the change, a seal that is durable would have no author.
+ * The audit log. Each change writes two lines with the same id: `begun` before it starts, and then its outcome. A
+ * server that is killed in between has still recorded who requested the change. With only a line afterwards, a durable
+ * seal could have no recorded author.
  */
 export class Audit {
   readonly #server: string;
@@ -135,7 +140,7 @@ export class Audit {
     }
   }
 
-  /** Somebody tried what their roles do not allow. */
+  /** Records a call that the client was not authorized to make. */
   denied(request: FastifyRequest): void {
     const call = request.routeOptions.url?.split('/').at(-1);
     this.#line(request, { id: randomUUID(), call, outcome: 'denied' });

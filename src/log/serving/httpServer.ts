@@ -8,36 +8,39 @@ import { isLoopback } from '../../system/network.ts';
 import type { Clock } from '../../system/ports.ts';
 import { type Access, Audit, type Role } from './access.ts';
 
-/** PEM texts. */
+/** All values are in PEM format. */
 export interface ServerTls {
   readonly cert: string;
   readonly key: string;
-  /** The authority of clients' certificates; without it none is asked for. */
+  /** The authority that signs client certificates. Without it, the server does not request one. */
   readonly ca?: string;
 }
 
-/** Where a server listens, and to whom. */
+/** Where a server listens, and which clients it accepts. */
 export interface Serving {
   readonly host: string;
-  /** 0 for a free one. */
+  /** 0 picks a free port. */
   readonly port: number;
   /** Listen on this unix socket instead. */
   readonly socket?: string;
-  /** Asked at every connection; the same object until a file changes. Needed, with `access`, for every address but loopback. */
+  /**
+   * Called for every connection, and returns the same object until a file changes. Any address other than loopback
+   * requires both `tls` and `access`.
+   */
   readonly tls?: () => ServerTls;
   readonly access?: Access;
-  /** Takes the lines that say who changed what. */
+  /** Receives the lines of the audit log. */
   readonly audit?: (line: string) => void;
-  /** Told of every failure that is not the caller's fault; clients are not told the details. */
+  /** Called for every failure that is not the client's fault. Clients are not told the details. */
   readonly report?: (failure: unknown) => void;
   readonly clock: Clock;
 }
 
-/** What differs between our servers. */
+/** The settings that differ between the LogServer and the MetaStore server. */
 interface Kind {
   /** For messages and the audit: `LogServer s1`. */
   readonly name: string;
-  /** What whoever reaches it could do. */
+  /** The damage that an unauthenticated client could do, for the `E_NEEDS_TLS` message. */
   readonly harm: string;
   readonly bodyLimit: number;
   readonly failureReply: (error: unknown) => { readonly status: number; readonly body: object };
@@ -46,15 +49,18 @@ interface Kind {
 export interface HttpServer {
   readonly routes: FastifyInstance;
   readonly audit: Audit;
-  /** Answers with the address. */
+  /** Starts listening, and returns the server's address. */
   listen(): Promise<string>;
-  /** Answers what has begun. A client that never ends its request is cut off. */
+  /** Finishes the requests in progress. A client that never completes its request is disconnected. */
   close(): Promise<void>;
 }
 
 const STOP_TIMEOUT_MS = 10_000;
 
-/** Everything about serving HTTP that is not a route. Throws `E_NEEDS_TLS` rather than listen in the open without credentials. */
+/**
+ * Sets up an HTTP server without routes. Throws `E_NEEDS_TLS` rather than listen on an exposed address without
+ * credentials.
+ */
 export function newHttpServer(serving: Serving, kind: Kind): HttpServer {
   assertSafe(serving, kind);
   const server = newFastify(serving, kind);
@@ -93,7 +99,7 @@ function newFastify({ tls, report }: Serving, { bodyLimit, failureReply }: Kind)
     keepAliveTimeout: 75_000,
     forceCloseConnections: 'idle',
     routerOptions: { maxParamLength: 256 },
-    // Of an address that cannot be decoded: it comes to no route and to no other handler.
+    // Handles a URL that cannot be decoded, which reaches no route and no other handler.
     frameworkErrors: (error: Error, _: unknown, reply: FastifyReply) => void fail(error, reply),
   } as const;
   const http = { maxHeaderSize: 16 * 1024, headersTimeout: 30_000 };
@@ -109,10 +115,10 @@ function newFastify({ tls, report }: Serving, { bodyLimit, failureReply }: Kind)
   return server;
 }
 
-/** Certificates that were renewed count from the next connection on. */
+/** Creates a TLS server that picks up renewed certificates on the next connection. */
 function overTls(tls: () => ServerTls, options: { readonly https: object }): FastifyInstance {
   let used = tls();
-  // Who shows no certificate, or a strange one, may still have a token.
+  // A client with no certificate, or an untrusted one, may still have a token.
   const clients = { requestCert: used.ca !== undefined, rejectUnauthorized: false };
   const made = fastify({ ...options, https: { ...options.https, ...used, ...clients } });
   const server = made.server as unknown as TlsServer;
@@ -124,12 +130,13 @@ function overTls(tls: () => ServerTls, options: { readonly https: object }): Fas
   return made as unknown as FastifyInstance;
 }
 
-/** What is asked of every call before anything is done for it. */
+/** Adds the checks that every request must pass before it is handled. */
 function guardRequests(server: FastifyInstance, { host, socket, access }: Serving, audit: Audit): void {
   const isLocal = socket === undefined && isLoopback(host);
   server.decorateRequest('who', 'local');
   server.addHook('onRequest', async (request) => {
-    // A page in a browser of this machine can send requests here under a name of its own, and would read the answers.
+    // DNS rebinding: a web page in a local browser could send requests here under its own host name and read the
+    // responses.
     if (isLocal && !isLoopback(nameIn(request.headers.host))) {
       const message = 'This server answers to loopback addresses only.';
       throw new BadRequest(message, { status: 421, code: 'E_DENIED' });
@@ -150,12 +157,12 @@ function guardRequests(server: FastifyInstance, { host, socket, access }: Servin
 
 const commonNames = new WeakMap<object, string | undefined>();
 
-/** The common name of a client's certificate, if an authority of ours signed it. */
+/** The common name of a client's certificate, if a trusted authority signed it. */
 function clientCommonName({ raw }: FastifyRequest): string | undefined {
   const socket = raw.socket as TLSSocket;
   if (socket.authorized !== true) return undefined;
   if (!commonNames.has(socket)) {
-    // Several common names are a list: such a certificate is nobody's.
+    // Several common names arrive as an array. Such a certificate identifies no client.
     const name: unknown = socket.getPeerCertificate().subject?.CN;
     commonNames.set(socket, typeof name === 'string' ? name : undefined);
   }
@@ -190,7 +197,7 @@ async function listen(server: FastifyInstance, serving: Serving, { name }: Kind)
   }
 }
 
-/** A server that was killed leaves its socket behind, and nobody answers there. */
+/** Removes a socket file that no server listens on, such as one left by a killed server. */
 async function removeStale(path: string): Promise<void> {
   const found = await lstat(path).catch(() => undefined);
   if (found?.isSocket() !== true) return;
@@ -201,7 +208,7 @@ async function removeStale(path: string): Promise<void> {
   if (!isAnswered) await rm(path, { force: true });
 }
 
-/** A request that is not served. It changed nothing. */
+/** A request that was rejected without changing anything. */
 export class BadRequest extends Error {
   readonly statusCode: number;
   readonly code: string;
@@ -217,7 +224,7 @@ export function sendJson(reply: FastifyReply, value: unknown): FastifyReply {
   return reply.type('application/json').send(toJson(value));
 }
 
-/** How a port's failure crosses the wire. */
+/** The HTTP status for each kind of port failure. */
 export const STATUS: Readonly<Record<PortFailure, number>> = {
   denied: 403,
   notFound: 404,
@@ -227,13 +234,16 @@ export const STATUS: Readonly<Record<PortFailure, number>> = {
   outcomeUnknown: 504,
 };
 
-/** No document of ours is deeper, or has shorter values. Others cost a multiple of their size to read, and mean nothing. */
+/**
+ * No valid request is nested more deeply, or has shorter values on average. Any other document is meaningless here, and
+ * costs a multiple of its size to parse.
+ */
 const DEEPEST = 32;
 const SHORTEST_BYTES = 3;
-/** A short document may be anything. */
+/** A document up to this size is exempt from the check on value length. */
 const SHORT_BYTES = 4_096;
 
-/** The body of a request as JSON, or a refusal before it costs more than its size. */
+/** Parses a request body as JSON, but first rejects one that would be disproportionately expensive to parse. */
 function parsedJson(text: string): unknown {
   const { values, depth } = measureJson(text);
   if (depth > DEEPEST) throw new BadRequest(`The request is nested more than ${DEEPEST} times.`);
@@ -248,7 +258,7 @@ function parsedJson(text: string): unknown {
   }
 }
 
-/** Lists, objects and what stands between commas; counted no further than it may be deep. */
+/** Estimates the number of values by counting arrays, objects and commas. It stops once the depth exceeds `DEEPEST`. */
 function measureJson(text: string): { readonly values: number; readonly depth: number } {
   let values = 0;
   let depth = 0;

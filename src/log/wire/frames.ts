@@ -49,7 +49,7 @@ export function encodeFrame({ mark, entries }: Frame): Buffer {
   return frame;
 }
 
-/** Throws `PortError` `corrupt` for anything but a whole, sound frame with consecutive positions. */
+/** Throws `PortError` `corrupt` unless the frame is complete and intact, and its positions are consecutive. */
 export function decodeFrame(frame: Buffer): Frame {
   if (frame.length < HEADER_BYTES || frame.readUInt32BE(0) !== MAGIC) throw broken('it has no frame header');
   if (checksum(frame) !== frame.readUInt32BE(16)) throw broken('its checksum is wrong');
@@ -104,12 +104,12 @@ function broken(message: string): PortError {
  */
 export const INVENTORY_TYPE = 'application/vnd.vlog-dr.inventory';
 
-/** As the port has it. */
+/** An inventory item as the `LogServer` port exposes it. */
 export type InventoryItem =
   | Exclude<z.infer<typeof inventoryItemSchema>, { item: 'loglet' }>
   | { readonly item: 'loglet'; readonly state: LogletState };
 
-/** A loglet as a server knows it without decoding what it stores. */
+/** A loglet whose descriptor is still in its stored, undecoded form. */
 export interface StoredLoglet {
   readonly logletId: LogletId;
   readonly state: Omit<LogletState, 'descriptor'>;
@@ -134,7 +134,7 @@ export function encodeInventoryLoglet({ logletId, state, descriptor }: StoredLog
   return record(LOGLET, [length, text, descriptor]);
 }
 
-/** Throws `PortError` `corrupt` for what is no sound record; a last one that was cut is not given. */
+/** Throws `PortError` `corrupt` for an invalid record. A truncated final record is dropped. */
 export async function* decodeInventory(
   chunks: AsyncIterable<Uint8Array>,
   descriptors: Descriptors,
@@ -151,7 +151,7 @@ export async function* decodeInventory(
   }
 }
 
-/** Where the record ends that begins there; `undefined` when its head is not there yet. */
+/** The end offset of the record that starts at `at`, or `undefined` if its header has not arrived yet. */
 function endOf(bytes: Buffer, at: number): number | undefined {
   if (at + HEAD_BYTES > bytes.length) return undefined;
   const length = bytes.readUInt32BE(at + 1);
@@ -170,7 +170,7 @@ function decodeRecord(bytes: Buffer, descriptors: Descriptors): InventoryItem {
     upgradeDamageLists(body.toString('utf8', 4, split)),
     body.subarray(split),
   );
-  // It exists, and it is not used: an inventory must not end over one damaged record.
+  // Report the loglet as existing but damaged, because one damaged record must not abort the inventory.
   return state === undefined
     ? { item: 'damaged', logletId, descriptorDigest, detail: 'its descriptor cannot be read' }
     : { item: 'loglet', state };

@@ -26,7 +26,7 @@ import type { Role } from '../serving/access.ts';
 export const refusalSchema = z.discriminatedUnion('code', [
   z.strictObject({ code: z.literal('noGeneration'), storeId: storeIdSchema }),
   z.strictObject({ code: z.literal('staleGeneration'), held: generationSchema }),
-  /** `most`: the greatest number that it would take. */
+  /** `most` is the greatest generation number that the server would accept. */
   z.strictObject({ code: z.literal('generationTooFar'), most: z.number().int().min(1) }),
   z.strictObject({ code: z.literal('retired') }),
   z.strictObject({ code: z.literal('alreadyAdmitted'), held: generationSchema }),
@@ -49,7 +49,7 @@ export const refusalSchema = z.discriminatedUnion('code', [
   z.strictObject({ code: z.literal('full'), detail: z.string() }),
 ]);
 
-/** The body of an HTTP 409: certainly not done, and what is true instead. */
+/** The body of an HTTP 409. The request was certainly not executed, and the refusal describes the actual state. */
 export const refusedSchema = z.strictObject({ refusal: refusalSchema });
 
 /** The body of every other failure. */
@@ -61,7 +61,7 @@ export const inventoryItemSchema = z.discriminatedUnion('item', [
   z.strictObject({ item: z.literal('server'), status: serverStatusSchema }),
   z.strictObject({ item: z.literal('log'), trim: logTrimSchema }),
   z.strictObject({ item: z.literal('loglet'), state: logletStateSchema }),
-  /** A sign of life, while the entries of a loglet are read. */
+  /** A heartbeat that is sent while the entries of a loglet are being verified. */
   z.strictObject({ item: z.literal('checking'), logletId: logletIdSchema, upTo: positionSchema }),
   z.strictObject({ item: z.literal('damaged'), ...damagedRecordSchema.shape }),
   z.strictObject({ item: z.literal('end'), loglets: z.number().int().min(0) }),
@@ -77,7 +77,7 @@ export const sealedLogletSchema = z.strictObject({
 
 export const tailSchema = z.strictObject({ tail: positionSchema });
 
-/** `tail`: what lies below is acknowledged; from there on no store has anything. */
+/** Every entry below `tail` is acknowledged, and no store holds an entry at or above it. */
 export const pausedLogletSchema = z.strictObject({
   logletId: logletIdSchema,
   answer: z.discriminatedUnion('ok', [
@@ -88,13 +88,13 @@ export const pausedLogletSchema = z.strictObject({
 
 export const appendOutcomeSchema = z.discriminatedUnion('outcome', [
   z.strictObject({ outcome: z.literal('acknowledged'), from: positionSchema }),
-  /** Certainly not stored anywhere: may be tried again elsewhere. */
+  /** The entries were certainly not stored anywhere, so the append may be retried elsewhere. */
   z.strictObject({ outcome: z.literal('rejected'), refusal: refusalSchema }),
-  /** Positions were assigned, then the sequencer stopped: settled once the loglet's end is final. */
+  /** The sequencer stopped after it assigned positions. The outcome is settled once the loglet's end is final. */
   z.strictObject({ outcome: z.literal('unknown'), from: positionSchema, reason: z.string() }),
 ]);
 
-/** How many loglets one call names at most: their descriptors may come back. */
+/** The maximum number of loglets in one call. It is limited because the response may contain their descriptors. */
 export const LOGLETS_PER_CALL = 1_000;
 
 const logletIds = z.array(logletIdSchema).max(LOGLETS_PER_CALL);
@@ -103,10 +103,10 @@ const logletId = logletIdSchema;
 const sealedLoglets = z.strictObject({ loglets: z.array(sealedLogletSchema) });
 const pauseId = z.string().min(1).max(64);
 const pausedLoglets = z.strictObject({ loglets: z.array(pausedLogletSchema) });
-/** Clients suspect a sequencer that does not answer for longer. */
+/** Clients suspect that a sequencer has failed if it does not respond for longer than this. */
 export const LONGEST_PAUSE_MS = 2_000;
 
-/** Calls that are JSON both ways: `POST /v1/<name>`. */
+/** The calls whose request and response are both JSON: `POST /v1/<name>`. */
 export const JSON_CALLS = {
   adopt: {
     role: 'operate',
@@ -204,11 +204,11 @@ export const JSON_CALLS = {
     summary: 'Read entries, and tell them by their digest: to compare copies without sending them.',
     body: z.strictObject({ logletId, from: positionSchema, to: positionSchema }),
     reply: z.strictObject({
-      /** Exclusive: a store reads so much at a time and no more. */
+      /** The exclusive end of the range that was read. A store limits how much it reads per call. */
       to: positionSchema,
-      /** Of their payloads. */
+      /** The total size of the payloads. */
       bytes: z.number().int().min(0),
-      /** Over the length (32 bit, big-endian) and payload of each. */
+      /** Computed over each entry's length (32-bit, big-endian) and payload. */
       sha256: digestSchema,
     }),
   },
@@ -230,7 +230,7 @@ export type JsonCall = keyof typeof JSON_CALLS;
 export type JsonBody<Call extends JsonCall> = z.infer<(typeof JSON_CALLS)[Call]['body']>;
 export type JsonReply<Call extends JsonCall> = z.infer<(typeof JSON_CALLS)[Call]['reply']>;
 
-/** Parameters of the calls that carry entries; everything in a query is text. */
+/** Parameters of the calls that carry entries. All query values arrive as strings. */
 export const logletParamsSchema = z.strictObject({ logletId: logletIdSchema });
 export const generationQuerySchema = z.strictObject({
   generation: z.coerce.number().int().min(1).max(Number.MAX_SAFE_INTEGER),
@@ -252,7 +252,7 @@ export const inventoryQuerySchema = z.strictObject({
 
 export const localTailSchema = z.strictObject({ localTail: positionSchema });
 
-/** One loglet's entries at or above its final end: kept, listed, never served. */
+/** One loglet's entries at or above its final end. They are kept and listed, but never served. */
 export const quarantineItemSchema = z.strictObject({
   logletId: logletIdSchema,
   from: positionSchema,

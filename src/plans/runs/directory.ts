@@ -20,15 +20,16 @@ import { decodeJournal, encodeLine, type OpenRun, type RunStore, summarize } fro
 interface RunsOptions {
   readonly stateDir: string;
   readonly config: AnyConfig;
-  /** What `open` was given to run. */
+  /** The kind of runs that this directory holds. */
   readonly of: 'commands' | 'playbooks';
   readonly clock: Clock;
   readonly random: Random;
 }
 
 /**
- * Runs of one cluster under `<stateDir>/runs/<ulid>/{plan.json, journal.jsonl}`, with the lock beside them. Clusters may share the
- * directory: runs of another one are neither listed nor gone on with, for what was consented to there was not consented to here.
+ * Stores one cluster's runs under `<stateDir>/runs/<ulid>/{plan.json, journal.jsonl}`, with the lock next to them.
+ * Clusters may share the directory. Runs of another cluster are neither listed nor resumed, because consent given for
+ * that cluster does not apply to this one.
  */
 export class RunsDirectory implements RunStore {
   readonly #place: RunsOptions;
@@ -65,7 +66,8 @@ export class RunsDirectory implements RunStore {
     try {
       const { head, records, soundBytes, planJson } = await this.#read(runId);
       const file = await JournalFile.open(this.#journalPath(runId));
-      // A cut last line must go: what is written next would otherwise make it a broken line in the middle.
+      // Remove a truncated last line. The next write would otherwise leave it as a damaged line in the middle of the
+      // file.
       await file.truncate(soundBytes);
       await file.append({ type: 'resumed', at: this.#place.clock.now() });
       return { ...this.#openRun(runId, file, lock, records), planJson, head };
@@ -130,7 +132,7 @@ export class RunsDirectory implements RunStore {
     const finish = async (outcome: RunOutcome) => {
       try {
         const end = file.append({ type: 'end', at: this.#place.clock.now(), outcome });
-        // Of a run that failed its own error is told, also when that was the journal's.
+        // A failed run reports its own error, so ignore a failure here, even if the run failed because of the journal.
         await (outcome === 'done' ? end : end.catch(() => undefined));
       } finally {
         await file.close();
@@ -153,7 +155,7 @@ function wrongCluster({ runId, cluster }: RunHead, config: AnyConfig): DrError {
   });
 }
 
-/** Who answers for what is applied. A user without a name in the system is known by number. */
+/** The operator who is responsible for the run. A user who has no name on this system is identified by uid. */
 function operatorName(): string {
   try {
     return `${userInfo().username}@${hostname()}`;
@@ -163,8 +165,8 @@ function operatorName(): string {
 }
 
 /**
- * Appends whole lines, each durable before its records are acknowledged. Records that come while the disk is at work share the next
- * line: of a thousand logs that are restored side by side, none waits for a flush of each other one.
+ * Appends whole lines, and acknowledges records only once their line is durable. Records that arrive during a flush
+ * share the next line, so a thousand logs that are restored concurrently do not each wait for a thousand flushes.
  */
 class JournalFile implements JournalSink {
   readonly #path: string;
@@ -183,7 +185,7 @@ class JournalFile implements JournalSink {
 
   append(record: JournalRecord): Promise<void> {
     this.#waiting.push(record);
-    // After a failed write the file may end in half a line: nothing may follow it.
+    // A failed write may leave a partial line, so no later write is attempted.
     if (this.#waiting.length === 1) this.#last = this.#last.then(() => this.#writeLine());
     return this.#last.catch((cause: unknown) => Promise.reject(diskError(this.#path, cause)));
   }
@@ -207,14 +209,15 @@ class JournalFile implements JournalSink {
 }
 
 /**
- * A lock of numbered files; the one with the highest number says who holds it, or that nobody does.
+ * The lock consists of numbered files. The highest-numbered file names the holder, or says that the lock is free.
  *
- * 1. Read the highest number n. Held by a living process: refuse.
- * 2. Create n+1 exclusively. Of several that saw n, one succeeds; the others start again.
- * 3. Look again: if a higher number exists, n was old; withdraw and start again.
- * 4. Only then remove lower numbers. The highest is never removed, so a crash leaves at worst a dead holder.
+ *   1. Read the highest number n. If a live process holds it, refuse.
+ *   2. Create n+1 exclusively. Of several processes that saw n, one succeeds and the others start again.
+ *   3. Check again. If a higher number exists, n was stale, so withdraw and start again.
+ *   4. Only then remove the lower numbers. The highest is never removed, so a crash leaves at worst a dead holder.
  *
- * One file that is deleted to release would not do: two who find a dead holder could each delete the other's lock.
+ * A single file that is deleted on release would not work: two processes that find a dead holder could each delete the
+ * other's lock.
  */
 interface Holder {
   readonly runId: string;
@@ -242,9 +245,9 @@ async function acquireLock(directory: string, runId: string): Promise<RunLock> {
   }
 }
 
-/** The run that holds the lock, if its process lives. */
+/** The run that holds the lock, if its process is alive. */
 async function currentHolder(directory: string): Promise<string | undefined> {
-  // Nobody ever took it: there is no directory.
+  // The directory does not exist if the lock was never taken.
   const top = await highest(directory).catch(() => 0);
   return (await livingHolder(directory, top).catch(() => undefined))?.runId;
 }
@@ -262,13 +265,15 @@ async function livingHolder(directory: string, number: number): Promise<Holder |
     const whole: Holder = { runId: holder.runId, process: holder.process };
     return (await isAlive(whole.process)) ? whole : undefined;
   } catch (error) {
-    // Removed meanwhile: somebody else holds a higher number, which the next look will show.
+    // If the file was removed in the meantime, a higher number exists, and the next check will find it.
     if (errorCode(error) === 'ENOENT' || error instanceof SyntaxError) return undefined;
     throw error;
   }
 }
 
-/** Empty where it is longer than a string may be: the journal beside it can still be read. */
+/**
+ * Returns an empty string if the file exceeds the maximum string length, so that the run's journal can still be read.
+ */
 async function readText(file: string): Promise<string> {
   return await readFile(file, 'utf8').catch((error: unknown) => {
     if (error instanceof RangeError || errorCode(error) === 'ERR_STRING_TOO_LONG') return '';

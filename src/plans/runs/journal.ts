@@ -6,7 +6,7 @@ import type { Clock } from '../../system/ports.ts';
 const at = z.number().int().min(0);
 const text = z.string().max(4096);
 
-/** The first line of a journal: which run this is. */
+/** The first line of a journal, which identifies the run. */
 const runHeadSchema = z.strictObject({
   type: z.literal('run'),
   schemaVersion: z.literal(1),
@@ -14,15 +14,17 @@ const runHeadSchema = z.strictObject({
   /** As the user would type it: `rebuild-metastore`, `reconfigure`. */
   command: text,
   cluster: z.strictObject({ id: z.string().max(128), name: z.string().max(256) }),
-  /** Who ran it, as that machine knows them: `user@host`. */
+  /** The operator's name on the machine that ran it: `user@host`. */
   by: text.exactOptional(),
-  /** How the ordinary question was answered: by typing the cluster's name, or with `--yes`. */
+  /** How the run was confirmed: by typing the cluster's name, or with `--yes`. */
   consent: z.enum(['typed', 'yes']).exactOptional(),
   at,
 });
 export type RunHead = z.infer<typeof runHeadSchema>;
 
-/** A step is begun before anything is done and done after it is durable. */
+/**
+ * A step's `begin` record is written before the step does anything, and its `done` record once its effects are durable.
+ */
 export const journalRecordSchema = z.discriminatedUnion('type', [
   runHeadSchema,
   z.strictObject({ type: z.literal('resumed'), at }),
@@ -43,40 +45,43 @@ export const journalRecordSchema = z.discriminatedUnion('type', [
 ]);
 export type JournalRecord = z.infer<typeof journalRecordSchema>;
 
-/** A line of `journal.jsonl` is what one flush made durable: a record, or several of steps that run side by side. */
+/** Each line of `journal.jsonl` is one flush. It holds one record, or several from steps that run concurrently. */
 export const journalLineSchema = z.union([
   journalRecordSchema.transform((record) => [record]),
   z.strictObject({ records: z.array(journalRecordSchema) }).transform(({ records }) => records),
 ]);
 
-/** What became of one step, for `--json` and `runs show`. */
+/** The outcome of one step, for `--json` and `runs show`. */
 export const stepReportSchema = z.object({
   step: z.string(),
   outcome: z.enum(['done', 'failed', 'unfinished']),
   startedAt: at,
   finishedAt: at.exactOptional(),
-  /** It was finished by an earlier run of this journal and was not done again. */
+  /** The step was completed before the run was resumed, and was not repeated. */
   skipped: z.boolean().exactOptional(),
   message: z.string().exactOptional(),
 });
 export type StepReport = z.infer<typeof stepReportSchema>;
 
-/** One run as `runs list` tells it. */
+/** One run as `runs list` shows it. */
 export const runSummarySchema = z.object({
   runId: z.string(),
   command: z.string(),
   startedAt: z.number(),
-  /** `refused`: its plan did not hold any more, and nothing was done. */
+  /** `refused` means that the plan was out of date and nothing was done. */
   state: z.enum(['running', 'done', 'failed', 'interrupted', 'refused', 'killed', 'unreadable']),
   stepsDone: z.number(),
   stepsBegun: z.number(),
 });
 export type RunSummary = Readonly<z.infer<typeof runSummarySchema>>;
 
-/** How a run ends that is not killed. */
+/** The outcome of a run that was not killed. */
 export type RunOutcome = Extract<JournalRecord, { type: 'end' }>['outcome'];
 
-/** Where a journal's lines go. `append` resolves when the line is durable; lines keep the order of the calls. */
+/**
+ * The destination of a journal's records. `append` resolves once the record is durable, and records keep their call
+ * order.
+ */
 export interface JournalSink {
   append(record: JournalRecord): Promise<void>;
 }
@@ -84,13 +89,13 @@ export interface JournalSink {
 /**
  * The journal of one run, as an operation's `apply` sees it.
  *
- * A step is written down before it is begun and after it is done. A step that an earlier, killed run of the same
- * journal had finished is not done again: its stored result is returned. A step that was only begun is done again,
- * so every step must be idempotent.
+ * Each step is recorded before it starts and after it completes. When a killed run is resumed, a completed step is not
+ * repeated, and its stored result is returned. A step that was only started is repeated, so every step must be
+ * idempotent.
  */
 export interface Journal {
   readonly runId: string;
-  /** The result is stored as JSON (positions as decimal strings); `decode` gives the value back on a resume. */
+  /** The result is stored as JSON, with positions as decimal strings. `decode` restores the value on resume. */
   step<T>(name: string, run: () => Promise<T>, decode: (stored: unknown) => T): Promise<T>;
   /** The steps so far, in the order in which they were first begun. */
   report(): readonly StepReport[];
@@ -125,7 +130,8 @@ export function memoryJournal(deps: Omit<JournalDeps, 'sink'>): {
   const records: JournalRecord[] = [...(deps.earlier ?? [])];
   const sink: JournalSink = {
     append: async (record) => {
-      // Through JSON, so that a result which would not survive a real journal does not survive this one either.
+      // Round-trip through JSON, so that a result that would not survive a real journal does not survive this one
+      // either.
       records.push(JSON.parse(toJson(record)) as JournalRecord);
     },
   };
@@ -194,7 +200,7 @@ class RecordedJournal implements Journal {
     const message = messageOf(error);
     this.#reports.set(name, { step: name, outcome: 'failed', startedAt, finishedAt, message });
     const code = error instanceof DrError ? { code: error.code } : {};
-    // The step's own error is the one to be told, also when the journal cannot take it any more.
+    // Report the step's own error, even if the journal can no longer be written.
     await this.#sink
       .append({ type: 'failed', step: name, at: finishedAt, ...code, message })
       .catch(() => undefined);

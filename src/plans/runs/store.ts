@@ -15,23 +15,23 @@ import {
 export interface OpenRun {
   readonly runId: string;
   readonly journal: Journal;
-  /** Writes the end down and gives the lock back. */
+  /** Records the end of the run and releases the lock. */
   finish(outcome: RunOutcome): Promise<void>;
 }
 
 /**
- * The runs of one cluster on this machine. Only one at a time applies: `open` and `resume` take the lock and throw
- * `E_LOCKED` when a living process holds it; the lock of a dead one is taken over.
+ * The runs of one cluster on this machine. Only one run may apply changes at a time: `open` and `resume` take the lock,
+ * and throw `E_LOCKED` if a live process holds it. A dead process's lock is taken over.
  */
 export interface RunStore {
-  /** Stores the plan, then the head, durably, before anything is applied. */
+  /** Durably stores the plan and then the journal's head, before anything is applied. */
   open(
     run: Pick<RunHead, 'command' | 'cluster' | 'consent'>,
     planJson: string | AsyncIterable<string>,
   ): Promise<OpenRun>;
   resume(runId: string): Promise<OpenRun & { readonly planJson: string; readonly head: RunHead }>;
   list(): Promise<RunSummary[]>;
-  /** Throws `E_BAD_JOURNAL` when more than the last line is damaged. */
+  /** Throws `E_BAD_JOURNAL` if any line other than the last is damaged. */
   show(runId: string): Promise<{
     readonly head: RunHead;
     readonly planJson: string;
@@ -40,7 +40,7 @@ export interface RunStore {
   }>;
 }
 
-/** `,"crc":"0123abcd"}`: closes a line; the CRC-32C of the line's text without it. */
+/** Matches the suffix of a line, `,"crc":"0123abcd"}`. The CRC-32C covers the line's JSON without that field. */
 const CLOSING = /^(.*),"crc":"([0-9a-f]{8})"\}$/s;
 
 export function encodeLine(records: readonly JournalRecord[]): string {
@@ -53,8 +53,9 @@ function checksum(text: string): string {
 }
 
 /**
- * The records of a journal. Its last line may be cut off: the process died while it wrote it, so what it announces
- * was either not begun or is done again. A damaged line in the middle means that the file was changed: refused.
+ * Decodes a journal. The last line may be truncated if the process died while writing it. That is safe to ignore,
+ * because the step that it describes either never started or will be repeated. A damaged line in the middle means that
+ * the file was modified, so the journal is refused.
  */
 export function decodeJournal(
   text: string,
@@ -66,7 +67,8 @@ export function decodeJournal(
   let soundBytes = 0;
   for (const [index, line] of lines.entries()) {
     const flushed = decodeLine(line, runId);
-    // A last line with its newline but damaged inside can come from a power cut: blocks are not written in order.
+    // A power failure can leave a last line that has its newline but is damaged, because blocks are not written in
+    // order.
     if (flushed === undefined && index === lines.length - 1 && tail === '') break;
     if (flushed === undefined) throw badJournal(runId, `line ${index + 1} is damaged`);
     records.push(...flushed);
@@ -82,7 +84,7 @@ export function decodeJournal(
 function decodeLine(line: string, runId: string): JournalRecord[] | undefined {
   const [, opening = '', crc] = CLOSING.exec(line) ?? [];
   const text = `${opening}}`;
-  // A result is acted on: one flipped digit of a position must not come back as another position.
+  // A resumed run acts on stored results, so a flipped digit must not turn one position into another.
   if (checksum(text) !== crc) return undefined;
   const decoded = decodeJson(journalLineSchema, text);
   if (decoded.ok) return decoded.value;
@@ -100,7 +102,7 @@ function badJournal(runId: string, what: string): DrError {
   });
 }
 
-/** What became of a run; `isAlive` says whether the process that holds its lock still lives. */
+/** Summarizes a run. `isAlive` says whether the process that holds its lock is still running. */
 export function summarize(records: readonly JournalRecord[], head: RunHead, isAlive: boolean): RunSummary {
   const begun = new Set<string>();
   const done = new Set<string>();
@@ -121,7 +123,7 @@ export function summarize(records: readonly JournalRecord[], head: RunHead, isAl
   };
 }
 
-/** The steps of a journal in the order in which they were first begun, with what last became of each. */
+/** The steps of a journal in the order in which they first started, each with its latest outcome. */
 export function listSteps(records: readonly JournalRecord[]): StepReport[] {
   const steps = new Map<string, StepReport>();
   for (const record of records) {

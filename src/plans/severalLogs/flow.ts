@@ -41,7 +41,7 @@ export interface LogVerb<P extends LogPlan, Result = unknown> extends PlanKind<P
 
 const PLANNED_AT_ONCE = 16;
 
-/** The plan of one log, or one plan, one consent and one journal for several. */
+/** Plans for one log, or combines several logs into one plan with one consent and one journal. */
 export async function planForLogs<P extends LogPlan>(
   app: PlanApp,
   connection: Connection,
@@ -67,7 +67,10 @@ export async function planForLogs<P extends LogPlan>(
   return finishPlan(app, connection, { plan, kind: severalLogsKind(kind) }, options);
 }
 
-/** A log that is refused, because it is forked for example, keeps none of the others waiting. What stops all of them is thrown. */
+/**
+ * Plans each log. A log that is refused, for example because it is forked, does not block the others. If all are
+ * refused, the first error is thrown.
+ */
 export async function planEach<P extends LogPlan>(
   logs: readonly LogId[],
   planOne: (log: LogId) => Promise<P>,
@@ -92,8 +95,8 @@ export async function planEach<P extends LogPlan>(
 }
 
 /**
- * The servers, for a plan of many logs: each says once who it is. One that is silent is not waited for again and again,
- * and none is flooded, which would make it look silent.
+ * Wraps the servers so that each is asked for its status only once while many logs are planned. An unreachable server
+ * then costs only one timeout, and no server is flooded until it looks unreachable.
  */
 function askedOnce(servers: ReadonlyMap<ServerId, LogServer>): ReadonlyMap<ServerId, LogServer> {
   return new Map([...servers].map(([id, server]) => [id, remembered(server)]));
@@ -120,8 +123,8 @@ function remembered(server: LogServer): LogServer {
 }
 
 /**
- * What `--all` means: every log for which `assess` asks for this command, and, where servers or a policy are asked for,
- * every log that is not like that yet.
+ * The logs that `--all` selects: every log for which `assess` recommends this command and, if servers or a policy were
+ * requested, every log that does not match the request yet.
  */
 export async function logsThatNeed(
   cluster: Cluster,
@@ -144,8 +147,9 @@ export async function logsThatNeed(
 const APPLIED_AT_ONCE = 8;
 
 /**
- * Carries out the plan of each log, each with steps of its own in the journal: a run that was killed goes on with those
- * that were not finished. A log that somebody else has reconfigured meanwhile fails alone, and is well.
+ * Applies each log's plan. Each log has its own steps in the journal, so a resumed run continues with the unfinished
+ * ones. If another client has reconfigured a log in the meantime, only that log's plan fails, and the log itself is
+ * healthy.
  */
 export async function applySeveral<P extends LogPlan>(
   verb: LogVerb<P>,

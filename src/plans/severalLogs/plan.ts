@@ -6,7 +6,7 @@ import { capital, logsText } from '../../core/logNames.ts';
 import { type Decision, type Plan, planHead, withPlanId } from '../plan.ts';
 import { byLogs, endingText, listOf, titleOf } from '../text.ts';
 
-/** `reconfigure` or `seal` of several logs: the plan of each, under one consent and one journal. */
+/** A `reconfigure` or `seal` of several logs. It holds each log's plan, under one consent and one journal. */
 export const severalLogsShape = {
   ...planHead,
   kind: z.literal('several-logs'),
@@ -22,7 +22,7 @@ export type SeveralLogsPlan<P extends LogPlan = LogPlan> = Frozen<
   z.infer<z.ZodObject<typeof severalLogsShape>>
 > & { readonly logs: readonly P[] };
 
-/** What became of one of them. One that fails does not stop the others. */
+/** The outcome for one log. A log that fails does not stop the others. */
 export const severalLogsResultSchema = z.object({
   logId: z.string(),
   outcome: z.enum(['done', 'attention', 'failed']),
@@ -35,8 +35,8 @@ type SeveralLogsInput<P extends LogPlan> = Pick<SeveralLogsPlan<P>, 'cluster' | 
   Partial<Pick<SeveralLogsPlan, 'unplanned'>>;
 
 /**
- * One plan of many. A log that cannot be helped now stays as it is, and stops none of the others; a consent that is
- * missing does so too, and is named. Pure.
+ * Combines the plans of several logs. A log that cannot be handled now is left unchanged and does not block the others.
+ * The same holds for a log that lacks a consent, and the plan names that consent. This function is pure.
  */
 export function planSeveral<P extends LogPlan>({
   cluster,
@@ -68,7 +68,7 @@ export function planSeveral<P extends LogPlan>({
   });
 }
 
-/** A plan for several logs as the person reads it who has to say yes. */
+/** Renders a plan for several logs for the operator to review. */
 export function severalLogsText<P extends LogPlan>(
   plan: SeveralLogsPlan<P>,
   describe: (plan: P) => string,

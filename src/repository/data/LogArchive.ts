@@ -23,9 +23,9 @@ import {
   segmentsPrefix,
 } from './format.ts';
 
-/** How often a write whose outcome stays unknown is tried before that is said. */
+/** How often a write is attempted before its unknown outcome is reported. */
 const TRIES = 3;
-/** Objects kept decoded: those that a reader is in, and the next. */
+/** The number of decoded objects to cache: enough for those being read, and the next one. */
 const CACHED_OBJECTS = 3;
 const CACHED_MANIFESTS = 8;
 
@@ -33,14 +33,14 @@ type EndedSegment = Pick<Segment, 'index' | 'logletId' | 'start'> & { readonly e
 type Contents = { readonly spans: readonly Span[]; readonly objects: readonly DataObject[] };
 
 /**
- * The entries of one cluster's logs in a repository. Objects are immutable, named by their content and created only
- * where nothing is: two who back up the same entries write the same objects. The order of writes is that of
- * docs/formats.md: a manifest after the objects that it names. Every read checks digests. Calls may throw `PortError`.
+ * The entries of one cluster's logs in a repository. Objects are immutable, content-addressed and created only if
+ * absent, so two processes that back up the same entries write the same objects. As docs/formats.md specifies, a
+ * manifest is written after the objects that it names. Every read verifies digests. Calls may throw `PortError`.
  */
 export class LogArchive {
   readonly repository: Repository;
   readonly clusterId: ClusterId;
-  /** An object is cut after the entry that reaches this. */
+  /** The target size of an object. An object ends after the entry that reaches this size. */
   readonly objectBytes: number;
   readonly #objects = new Recent<string, readonly Entry[]>(CACHED_OBJECTS);
   readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
@@ -55,17 +55,17 @@ export class LogArchive {
     this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
   }
 
-  /** What is there of a loglet; an object that is listed is whole. */
+  /** Lists the stored objects of a loglet. Every listed object is complete. */
   async objects(logId: LogId, logletId: LogletId): Promise<DataObject[]> {
     return await listed(this.repository, objectsPrefix(this.clusterId, logId, logletId), objectOfKey);
   }
 
-  /** The whole segments that are there, by index. Names only. */
+  /** Lists the completely stored segments by index. It reads only their keys. */
   async segments(logId: LogId): Promise<SegmentRef[]> {
     return await listed(this.repository, segmentsPrefix(this.clusterId, logId), segmentOfKey);
   }
 
-  /** Every name below the data of a log, by what it is. */
+  /** Lists and classifies the keys under a log's data prefix. */
   async *names(logId: LogId): AsyncIterable<NamedData> {
     for await (const key of this.repository.list(dataPrefix(this.clusterId, logId))) {
       const named = dataOfKey(key);
@@ -87,7 +87,7 @@ export class LogArchive {
     return object;
   }
 
-  /** Reads an object and checks all that can be checked. `corrupt` when it is not what its name says. */
+  /** Reads and fully verifies an object. Throws `corrupt` if it does not match its key. */
   async readObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
     const key = objectKey(this.clusterId, logId, logletId, object);
     return await this.#objects.get(key, async () => {
@@ -99,14 +99,17 @@ export class LogArchive {
     });
   }
 
-  /** What says that a segment is held; its objects are durable before. */
+  /** Writes the manifest that declares a segment stored. Its objects must already be durable. */
   async putManifest(logId: LogId, segment: EndedSegment, held: Contents): Promise<DataManifest> {
     const manifest = this.#describe(logId, segment, held);
     await this.#create(manifestKey(this.clusterId, manifest), encodeDocument(manifest));
     return manifest;
   }
 
-  /** What a restore point needs of a segment that may go on: no name tells that it is whole. */
+  /**
+   * Writes a manifest for the part of a segment that a restore point needs. The segment may still grow, so the key does
+   * not mark it as complete.
+   */
   async putPart(
     logId: LogId,
     segment: Pick<Segment, 'index' | 'logletId' | 'start'>,
@@ -154,7 +157,7 @@ export class LogArchive {
     });
   }
 
-  /** Content-addressed: whoever was quicker wrote the same. */
+  /** Objects are content-addressed, so if the key already exists, it holds the same bytes. */
   async #create(key: string, bytes: Uint8Array, digest?: string): Promise<void> {
     for (let tries = 1; ; tries += 1) {
       const outcome = await attempt(() => this.repository.putIfAbsent(key, bytes, digest), 'outcomeUnknown');
@@ -164,7 +167,7 @@ export class LogArchive {
   }
 }
 
-/** A whole segment has a name that tells so. */
+/** A manifest that covers its whole segment gets a key that says so. Any other gets a part key. */
 function manifestKey(
   cluster: ClusterId,
   manifest: Pick<DataManifest, 'logId' | 'logletId' | 'index' | 'end' | 'digest'> & {
@@ -198,7 +201,7 @@ function gone(key: string): PortError {
   return new PortError('notFound', { subject: `read ${key}`, message: 'it is not there' });
 }
 
-/** The values asked for last, so that whoever reads on does not fetch again. One that failed is asked for anew. */
+/** An LRU cache, so that a sequential reader does not fetch the same value again. Failed loads are not cached. */
 class Recent<K, V> {
   readonly #most: number;
   readonly #held = new Map<K, Promise<V>>();

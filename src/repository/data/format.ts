@@ -24,7 +24,7 @@ import {
 import { LIMITS } from '../../core/limits.ts';
 import { decodeSigned, padded } from '../snapshots/format.ts';
 
-/** A manifest of a whole segment, as its name tells: how far a log is backed up is known without reading one. */
+/** The manifest of a complete segment, as its key describes it. The keys alone show how far a log is backed up. */
 export interface SegmentRef {
   readonly index: number;
   readonly logletId: LogletId;
@@ -49,7 +49,7 @@ export function objectKey(cluster: ClusterId, log: LogId, loglet: LogletId, obje
   return `${objectsPrefix(cluster, log, loglet)}${name}.entries`;
 }
 
-/** `undefined` for a key of something else. */
+/** Returns `undefined` if the key is not that of a data object. */
 export function objectOfKey(key: string): DataObject | undefined {
   const match = /\/(\d{19})-(\d{19})-(\d{10})-([0-9a-f]{64})\.entries$/.exec(key);
   if (match === null) return undefined;
@@ -71,7 +71,7 @@ export function segmentOfKey(key: string): SegmentRef | undefined {
   return { index: Number(index), logletId: asLogletId(loglet), from: BigInt(from), end: BigInt(end), digest };
 }
 
-/** A manifest of what a restore found of a segment, or of what a restore point needs of it. */
+/** The key of a manifest for part of a segment: the part that a restore found, or that a restore point needs. */
 export function partKey(cluster: ClusterId, log: LogId, loglet: LogletId, digest: string): string {
   return `${dataPrefix(cluster, log)}parts/${loglet}-${digest}.json`;
 }
@@ -80,7 +80,7 @@ function spanName({ from, to }: Span): string {
   return `${padded(from, POSITION_DIGITS)}-${padded(to, POSITION_DIGITS)}`;
 }
 
-/** What a key below the data of a log stands for. */
+/** A key under a log's data prefix, with its parsed meaning. */
 export type NamedData = { readonly key: string } & DataName;
 
 type DataName =
@@ -101,8 +101,8 @@ export function dataOfKey(key: string): DataName | undefined {
 }
 
 /**
- * Which objects hold an ended segment; written after them, when the end is final. Nobody's name and no time is in it:
- * whoever backs up the same objects writes the same bytes.
+ * Lists the objects that hold an ended segment. It is written after them, once the end is final. It contains no author
+ * and no timestamp, so every backup of the same objects writes the same bytes.
  */
 const dataManifestSchema = z.strictObject({
   schemaVersion: z.literal(1),
@@ -113,9 +113,11 @@ const dataManifestSchema = z.strictObject({
   index: z.number().int().min(0),
   start: positionSchema,
   end: positionSchema,
-  /** What of [start, end) is held: less, where the log was trimmed before, or where a loss was accepted. */
+  /**
+   * The parts of [start, end) that are stored. They cover less if the log was already trimmed or a loss was accepted.
+   */
   spans: z.array(spanSchema),
-  /** Ascending by `from`; the last may reach beyond the end, and is used below it only. */
+  /** Sorted by `from`. The last object may extend beyond the end, but only its entries below the end are used. */
   objects: z.array(
     z.strictObject({
       from: positionSchema,
@@ -158,7 +160,7 @@ interface DataHead extends Span {
   readonly logletId: LogletId;
 }
 
-/** What an entry takes in an object. */
+/** The number of bytes that an entry occupies in an object. */
 export function entryBytes({ payload }: Entry): number {
   return ENTRY_BYTES + payload.length;
 }
@@ -180,7 +182,7 @@ export function encodeDataObject(head: DataHead, entries: readonly Entry[]): Buf
   return bytes;
 }
 
-/** Throws `PortError` `corrupt` for anything but the very object that is meant, whole and sound. */
+/** Throws `PortError` `corrupt` unless the bytes are exactly the expected object, complete and intact. */
 export function decodeDataObject(bytes: Buffer, expected: DataHead & { readonly sha256: string }): Entry[] {
   const found = sha256(bytes);
   if (found !== expected.sha256) throw broken(`its SHA-256 is ${found}`);

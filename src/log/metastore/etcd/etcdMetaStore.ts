@@ -11,20 +11,20 @@ import { checkHealth } from './health.ts';
 import { type Before, EtcdRegisters, type Written } from './registers.ts';
 
 export interface EtcdMetaStoreOptions extends GatewayOptions {
-  /** All keys begin with it and a slash; it begins with a slash and does not end with one. */
+  /** Every key starts with this prefix and a slash. The prefix must start with a slash and must not end with one. */
   readonly prefix: string;
   readonly clusterId?: ClusterId;
-  /** etcd's own `--max-request-bytes`, when it is not the usual one. */
+  /** etcd's `--max-request-bytes`, if it differs from the default. */
   readonly maxRequestBytes?: number;
 }
 
 /** etcd's default limit of a request. */
 const MAX_REQUEST_BYTES = 1_572_864;
-/** Keys, compares and framing around the value. */
+/** The overhead of a request beyond its value: keys, comparisons and framing. */
 const AROUND_BYTES = 8 * 1024;
-/** What one reconfiguration may add: the largest nodeset, with long names. */
+/** The most that one reconfiguration can add to a chain: the largest nodeset, with long names. */
 const ROOM_BYTES = 64 * 1024;
-/** The next segment, and the few pages by which the probe itself may grow etcd's database. */
+/** Room for the next segment, and for the few pages by which the probe itself may grow etcd's database. */
 const QUOTA_MARGIN_BYTES = 32 * 1024;
 
 /** Registers in etcd (3.4 and later), over its JSON gateway: one key for each log. See docs/formats.md. */
@@ -75,7 +75,10 @@ export class EtcdMetaStore implements MetaStore {
     }
   }
 
-  /** Also that the chain may still grow: a log must not be sealed and then have no room for its next segment. */
+  /**
+   * Also checks that the chain can still grow, so that a log is not sealed and then left without room for its next
+   * segment.
+   */
   proveWritable(logId: LogId): Promise<void> {
     return translated(`prove writable ${logId}`, async () => {
       const { written, cluster } = await this.#registers.readForChange(logId);
@@ -98,7 +101,7 @@ export class EtcdMetaStore implements MetaStore {
           ? registers.decode(logId, written)
           : sound(registers, logId, written);
       });
-      // Compacted since it was found, or damaged.
+      // Skip a value that is damaged, or that was compacted after it was listed.
       if (chain !== undefined) yield chain;
     }
   }
@@ -119,7 +122,7 @@ export class EtcdMetaStore implements MetaStore {
   }
 }
 
-/** The value, unless it is damaged: then it is as good as none. */
+/** Decodes a value, and treats a damaged one as absent. */
 function sound(registers: EtcdRegisters, logId: LogId, written: Written | undefined): Chain | undefined {
   try {
     return registers.decode(logId, written);
@@ -129,8 +132,8 @@ function sound(registers: EtcdRegisters, logId: LogId, written: Written | undefi
 }
 
 /**
- * Where the values lie that were written after this one, oldest first. Looked for from the newest back: etcd may have
- * begun anew from an older state, and then a revision comes again with another value.
+ * The revisions of the values that were written after `after`, oldest first. The search runs backwards from the newest
+ * value, because etcd may have been restored from an older state and then reuses revisions for other values.
  */
 async function revisionsAfter(
   registers: EtcdRegisters,
@@ -156,15 +159,19 @@ function tooLarge(logId: LogId, sizeBytes: number, why: string): DrError {
   });
 }
 
-/** Others may write the same value again, or be the first of the cluster: that is no conflict, and soon over. */
+/**
+ * Another client may rewrite the same value, or write the cluster's first register. Neither is a conflict, so a few
+ * retries suffice.
+ */
 const TRIES = 8;
 
 /**
- * 1. Read the register. Not the value expected: a conflict, nothing is sent.
- * 2. Send the transaction, once. It compares revision and value, so it can win over nothing but what was read.
- * 3. Refused: read again. The same value under another revision is no conflict, and is tried with the new one.
- * 4. No answer: look at what was written since. Only our value, or a later one of somebody else in its place, says
- *    what became of it; the register unchanged says nothing, for a delayed write may still come.
+ *   1. Read the register. If it does not hold the expected value, report a conflict and send nothing.
+ *   2. Send the transaction once. It compares both revision and value, so it can replace only the value that was read.
+ *   3. If the comparison fails, read again. The same value at another revision is not a conflict, so retry with that
+ *      revision.
+ *   4. If there is no response, inspect the writes since the read. Only our value, or another client's later value in
+ *      its place, settles the outcome. An unchanged register proves nothing, because a delayed write may still arrive.
  */
 async function compareAndSet(
   registers: EtcdRegisters,
@@ -218,7 +225,10 @@ async function settle(
   return { outcome: 'conflict', current: since };
 }
 
-/** `undefined`: it cannot be told from here. */
+/**
+ * Returns `'ours'` if our value was written, the newest value if another write won, or `undefined` if the outcome
+ * cannot be determined.
+ */
 async function writtenSince(
   registers: EtcdRegisters,
   before: Written | undefined,
@@ -232,7 +242,7 @@ async function writtenSince(
     if (before !== undefined && written.place <= before.place)
       return written.place === before.place && written.text === before.text ? newest : undefined;
     newest ??= value;
-    // All that was ever written has been seen, and it was an empty register that we wrote to.
+    // We wrote to an empty register and have now seen every value that it ever held.
     if (written.count === 1n && before === undefined) return newest;
   }
   return undefined;

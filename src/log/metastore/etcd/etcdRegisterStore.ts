@@ -33,16 +33,21 @@ const RANGE = { path: '/v3/kv/range', request: rangeRequest, reply: pageReply };
 const READ_PAIR = { path: '/v3/kv/txn', request: txnRequest, reply: pairReply };
 const TXN = { path: '/v3/kv/txn', request: txnRequest, reply: txnReply };
 const PAGE = 5_000;
-/** etcd takes 128 operations in a transaction, unless it is told otherwise; a register is written with two. */
+/** By default etcd allows 128 operations in a transaction. Writing a register takes two. */
 const READ_AT_ONCE = 128;
 const FILL_AT_ONCE = 64;
 
-/** Beside each register, its version: four bytes, the least significant first. Both are written in one transaction. */
+/**
+ * Each register has a second key that holds its version as four little-endian bytes. One transaction writes both keys.
+ */
 const VERSION_SUFFIX = '::version';
-/** Written to prove that a majority takes writes. It has no version beside it, so it is no register. */
+/** The key that is written to prove that a majority accepts writes. It has no version key, so it is not a register. */
 const PROBE = 'vlog-dr::probe';
 
-/** The registers of an engine that keeps them in an etcd of its own, without a prefix: each a value and its version. */
+/**
+ * The registers of an engine that stores them in its own etcd, without a prefix. Each register is a value key and a
+ * version key.
+ */
 export class EtcdRegisterStore implements RegisterStore {
   readonly description;
   readonly #options: GatewayOptions;
@@ -115,7 +120,7 @@ export class EtcdRegisterStore implements RegisterStore {
 
   async proveWritable(): Promise<void> {
     const key = encodeText(PROBE);
-    // Never true: so the probe's own key is written, through a majority, and no register.
+    // The comparison is never true, so the transaction writes the probe key through a majority and changes no register.
     const compare: Compare[] = [{ key, target: 'VERSION', result: 'LESS', version: '0' }];
     await this.#change(
       'prove writable',
@@ -125,7 +130,7 @@ export class EtcdRegisterStore implements RegisterStore {
     );
   }
 
-  /** How many of this etcd's keys these registers are, with what a proof has left behind. */
+  /** The number of etcd keys that these registers occupy, plus the probe key if `proveWritable` left one. */
   countOf(set: RegisterSet): Promise<number> {
     return translated('count', async () => {
       const [probe] = await this.#values([PROBE]);
@@ -141,7 +146,7 @@ export class EtcdRegisterStore implements RegisterStore {
     await this.#gateway.close();
   }
 
-  /** Of several keys at one revision. */
+  /** Reads the values of several keys at one revision. */
   async #values(keys: readonly string[]): Promise<(Uint8Array | undefined)[]> {
     const success = keys.map((key): Operation => ({ request_range: { key: encodeText(key) } }));
     const { responses } = await this.#gateway.read(READ_PAIR, { compare: [], success, failure: [] });
@@ -161,7 +166,7 @@ export class EtcdRegisterStore implements RegisterStore {
     }
   }
 
-  /** Only what has a version beside it is a register: this etcd may hold other things. */
+  /** Lists the registers. This etcd may hold other data, so only keys that have a version key count. */
   async #names(): Promise<string[]> {
     const keys = new Set<string>();
     let from = '\0';

@@ -3,8 +3,8 @@ import { DrError, PortError, type PortFailure } from '../../../core/errors.ts';
 import { errorCodes, NOT_SENT, tlsFailure } from '../../../system/network.ts';
 
 /**
- * How one request to one member failed. `notDone`: etcd certainly did nothing, it was not asked or it refused.
- * `lost`: it may have done it, or may do it yet.
+ * The failure of one request to one member. The effect `notDone` means that etcd certainly did nothing, because the
+ * request was not sent or was refused. `lost` means that etcd may have executed it, or still may.
  */
 export class EtcdError extends Error {
   readonly effect: 'notDone' | 'lost';
@@ -27,7 +27,7 @@ type Reason =
   | 'full'
   | 'noGateway';
 
-/** What etcd says, whatever status its version gives it. */
+/** Known etcd error messages. They are matched by text, whichever status a given etcd version sends with them. */
 const SAID: readonly (readonly [RegExp, Reason])[] = [
   [/invalid auth token|revision in header is old/, 'tokenExpired'],
   [/permission denied|user name|invalid user|authentication|role name/, 'denied'],
@@ -37,7 +37,7 @@ const SAID: readonly (readonly [RegExp, Reason])[] = [
   [/too many requests|future revision/, 'unreachable'],
 ];
 
-/** A member that answers, while nobody leads: it may have passed a change on to one who did. */
+/** Errors from a member that has no leader. It may already have forwarded the change to the previous leader. */
 const WITHOUT_LEADER = /no leader|leader changed|leader failure/;
 
 const MEANING: Partial<Record<Reason, string>> = {
@@ -45,7 +45,7 @@ const MEANING: Partial<Record<Reason, string>> = {
   noGateway: 'no etcd of version 3.4 or later answers here, or its JSON gateway is switched off',
 };
 
-/** An answer that is not a success. Only a refusal that etcd is known for says that nothing was done. */
+/** Classifies an error response. Only a known kind of refusal guarantees that etcd did nothing. */
 export function refusal(status: number, message: string): EtcdError {
   const known = SAID.find(([pattern]) => pattern.test(message))?.[1];
   if (known !== undefined) return new EtcdError('notDone', known, withMeaning(known, message));
@@ -60,7 +60,7 @@ function withMeaning(reason: Reason, message: string): string {
   return meaning === undefined ? message : `${message}: ${meaning}`;
 }
 
-/** A request that ended without an answer. `certificate`: ours, PEM. */
+/** Classifies a request that got no response. `certificate` is our client certificate, in PEM format. */
 export function noAnswer(endpoint: string, error: unknown, certificate?: string): EtcdError {
   const codes = errorCodes(error);
   const text = error instanceof Error ? error.message || codes.join(', ') : String(error);
@@ -70,7 +70,7 @@ export function noAnswer(endpoint: string, error: unknown, certificate?: string)
   if (codes.some((code) => NOT_SENT.includes(code)))
     return new EtcdError('notDone', 'unreachable', message, error);
   const expiry = certificate === undefined ? undefined : expiredAt(certificate);
-  // Nobody says why: a server that does not take our certificate hangs up.
+  // A server that rejects our certificate closes the connection without giving a reason.
   if (expiry !== undefined && codes.includes('UND_ERR_SOCKET')) {
     const why = `our certificate expired on ${expiry}, by this machine's clock: renew it, or set the clock`;
     return new EtcdError('lost', 'denied', `${message} (${why})`, error);
@@ -87,7 +87,10 @@ function expiredAt(certificate: string): string | undefined {
   return Date.parse(validTo) < Date.now() ? validTo : undefined;
 }
 
-/** The driver's edge. `changes`: what was lost may have changed a register, and reading back did not tell. */
+/**
+ * Converts an `EtcdError` into a `PortError` at the driver's boundary. `changes` means that a lost request may have
+ * changed a register, and that reading it back did not settle the outcome.
+ */
 export function translate(subject: string, error: unknown, changes = false): unknown {
   if (error instanceof PortError || error instanceof DrError || !(error instanceof EtcdError)) return error;
   const isLasting = error.reason === 'full' || error.reason === 'noGateway';

@@ -8,12 +8,12 @@ import { SplitGuard } from './split.ts';
 export interface GatewayOptions {
   readonly endpoints: readonly string[];
   readonly requestTimeoutMs: number;
-  /** PEM texts. */
+  /** All values are in PEM format. */
   readonly tls?: { readonly ca?: string; readonly cert?: string; readonly key?: string };
   readonly user?: { readonly name: string; readonly password: string };
 }
 
-/** One kind of request: where it goes, what it must look like, what its answer looks like. */
+/** One kind of request: its path, and the schemas of the request and the response. */
 export interface Call<Request, Reply> {
   readonly path: string;
   readonly request: z.ZodType<Request>;
@@ -25,20 +25,22 @@ interface Sent {
   readonly body: string;
 }
 
-/** No answer is longer than a register with all that the gateway adds, or a page of names. */
+/** The largest response is a register with the gateway's encoding overhead, or a page of keys. */
 const REPLY_BYTES = 256 * 1024 * 1024;
-/** Between two rounds of members without a leader. */
+/** The pause between two rounds of attempts while the members have no leader. */
 const ELECTION_PAUSE_MS = 100;
 
-/** etcd's JSON gateway at several addresses. Throws `EtcdError`; asks another address only where that is harmless. */
+/**
+ * A client for etcd's JSON gateway at several endpoints. It throws `EtcdError`, and fails over only if that is safe.
+ */
 export class EtcdGateway {
   readonly #options: GatewayOptions;
   readonly #agent: Agent;
   readonly #splitGuard: SplitGuard;
-  /** From the status requests of the split guard. */
+  /** Each member's database size, taken from the split guard's status requests. */
   readonly #dbSizes = new Map<string, bigint>();
   readonly #quotas = new Map<string, bigint>();
-  /** Place of the endpoint that answered last. */
+  /** The index of the endpoint to try first, normally the one that answered last. */
   #preferred = 0;
   #token: Promise<string> | undefined;
 
@@ -46,7 +48,8 @@ export class EtcdGateway {
     this.#options = options;
     const { requestTimeoutMs, tls } = options;
     this.#agent = new Agent({
-      // Shorter than the request's own: what was never connected was certainly not sent.
+      // Shorter than the request timeout, so that a failed connect is reported as such. It proves that nothing was
+      // sent.
       connect: { timeout: Math.ceil(requestTimeoutMs / 2), ...tls },
       headersTimeout: requestTimeoutMs,
       bodyTimeout: requestTimeoutMs,
@@ -61,8 +64,8 @@ export class EtcdGateway {
   }
 
   /**
-   * Harmless to repeat: members are asked until one answers. Members that answer without a
-   * leader are electing one, and are asked again for as long as one request may take: an election is no disaster.
+   * Reads are safe to repeat, so this tries the members until one answers. If they report that there is no leader, an
+   * election is in progress, and the read is retried for up to one request timeout.
    */
   async read<Request, Reply>(call: Call<Request, Reply>, request: NoInfer<Request>): Promise<Reply> {
     let deadline: number | undefined;
@@ -74,7 +77,8 @@ export class EtcdGateway {
         );
       } catch (error) {
         const isElecting = error instanceof EtcdError && error.reason === 'noLeader';
-        // From the first such answer: etcd holds a read back during an election, and refuses it when the new leader is there.
+        // Start the deadline at the first such response: etcd holds a read during an election, and rejects it once
+        // there is a new leader.
         deadline ??= Date.now() + this.#options.requestTimeoutMs;
         if (!isElecting || Date.now() >= deadline) throw error;
       }
@@ -82,7 +86,7 @@ export class EtcdGateway {
     }
   }
 
-  /** Another member is asked only when the one before did certainly nothing. */
+  /** Sends a write. It fails over to another member only if the previous one certainly did nothing. */
   async change<Request, Reply>(call: Call<Request, Reply>, request: NoInfer<Request>): Promise<Reply> {
     await this.#splitGuard.assertOneCluster();
     return await this.#failOver(
@@ -137,10 +141,10 @@ export class EtcdGateway {
         return answer;
       } catch (error) {
         if (!(error instanceof EtcdError) || isAboutTheRequest(error)) throw error;
-        // The next call begins elsewhere, whatever comes of this one.
+        // The next call starts at another endpoint, however this call ends.
         this.#preferred = (place + 1) % endpoints.length;
         if (!mayGoOn(error)) throw error;
-        // Of several, the one that says more than "unreachable".
+        // Of several failures, prefer one that is more specific than "unreachable".
         if (failure === undefined || error.reason !== 'unreachable') failure = error;
         // Each further endpoint could cost another timeout. None can be skipped: etcd may have members that are not configured.
         if (error.effect === 'lost')
@@ -183,7 +187,7 @@ export class EtcdGateway {
     return endpoints[index % endpoints.length] ?? '';
   }
 
-  /** One very member, by its address. */
+  /** Sends a request to one specific member, without failover. */
   async ask<Request, Reply>(
     endpoint: string,
     call: Call<Request, Reply>,
@@ -198,7 +202,7 @@ export class EtcdGateway {
     }
   }
 
-  /** A token that etcd has forgotten is renewed once; the request it came with was refused, so it is sent again. */
+  /** Renews an expired token once. etcd refused the request that carried it, so that request is safe to send again. */
   async #send(endpoint: string, sent: Sent) {
     const token = await this.#currentToken(endpoint);
     try {
@@ -220,7 +224,7 @@ export class EtcdGateway {
     } catch (error) {
       this.#token = undefined;
       if (!(error instanceof EtcdError)) throw error;
-      // Whatever became of this: what the token was for was not sent.
+      // Whatever happened to the authentication, the request that needed the token was not sent.
       throw new EtcdError('notDone', error.reason, error.message, error);
     }
   }
@@ -252,7 +256,7 @@ export class EtcdGateway {
   }
 }
 
-/** Another member would say the same. */
+/** Whether the error concerns the request itself, so that any other member would return it too. */
 function isAboutTheRequest({ reason, effect }: EtcdError): boolean {
   return reason === 'compacted' || reason === 'tooLarge' || (reason === 'full' && effect === 'notDone');
 }
@@ -273,9 +277,9 @@ function parseMessage(body: string): string {
 }
 
 /**
- * Requests and answers of etcd's JSON gateway (3.4 and later). etcd drops unknown members without a word, and an
- * absent number is zero: a misspelt `mod_revision` in a compare means "must not exist" and can win. So no request
- * leaves that is not exactly one of these.
+ * The schemas of etcd's JSON gateway (3.4 and later) follow. etcd silently ignores unknown fields and reads an absent
+ * number as zero, so a misspelt `mod_revision` in a comparison means "must not exist" and can succeed. Every request is
+ * therefore validated strictly before it is sent.
  */
 const base64 = z.string().regex(/^[A-Za-z0-9+/]+={0,2}$/, 'base64');
 const int64 = z.string().regex(/^(0|[1-9][0-9]{0,18})$/, 'a whole number as text');
@@ -309,7 +313,7 @@ export type Operation = z.infer<typeof operation>;
 const authenticateRequest = z.strictObject({ name: z.string(), password: z.string() });
 export const emptyRequest = z.strictObject({});
 
-/** 64-bit numbers are strings; one that is zero is left out. */
+/** etcd encodes 64-bit numbers as strings, and omits those that are zero. */
 const number = int64.default('0').transform((text) => BigInt(text));
 const text = z
   .string()
@@ -334,7 +338,7 @@ export const statusReply = z.object({
   header: z.object({ cluster_id: z.string(), member_id: z.string(), revision: number }),
   version: z.string(),
   leader: z.string().default('0'),
-  /** Alarms that stand: `memberID:1 alarm:NOSPACE`. */
+  /** Active alarms, such as `memberID:1 alarm:NOSPACE`. */
   errors: z.array(z.string()).default([]),
   dbSize: number,
   /** Since 3.6. */
@@ -352,7 +356,7 @@ export const memberListReply = z.object({
     )
     .default([]),
 });
-/** 3.4 says `error`, `message` and `code`; 3.5 the last two. */
+/** etcd 3.4 sends `error`, `message` and `code`; 3.5 sends only the last two. */
 const failureReply = z.object({ message: z.string() });
 
 export const encodeText = (plain: string): string => Buffer.from(plain, 'utf8').toString('base64');

@@ -20,24 +20,27 @@ const RANGE = { path: '/v3/kv/range', request: rangeRequest, reply: rangeReply }
 const TXN = { path: '/v3/kv/txn', request: txnRequest, reply: txnReply };
 const PAGE = 5_000;
 
-/** One value that the register's key had. `place` is etcd's revision, `count` how many writes there were by then. */
+/**
+ * One value of a register's key. `place` is the etcd revision that wrote it, and `count` is the number of writes to the
+ * key up to then.
+ */
 export interface Written {
   readonly place: bigint;
   readonly count: bigint;
   readonly text: string;
 }
 
-/** What a compare-and-set rests on, read at one revision. */
+/** The state that a compare-and-set is based on, read at one revision. */
 export interface Before {
   readonly written: Written | undefined;
-  /** The small key beside the register, as it is: written with every value, see `change`. */
+  /** The raw value of the register's small identity key, which is written with every value. See `change`. */
   readonly identity: string | undefined;
   readonly cluster: string | undefined;
 }
 
 export type Keys = ReturnType<typeof keysUnder>;
 
-/** docs/formats.md, "The `etcd` MetaStore". Nothing else of this etcd is read or written. */
+/** The key layout (docs/formats.md, "The `etcd` MetaStore"). No other key in this etcd is read or written. */
 function keysUnder(prefix: string) {
   return {
     cluster: `${prefix}/cluster`,
@@ -48,7 +51,10 @@ function keysUnder(prefix: string) {
   };
 }
 
-/** The keys of one cluster's registers. Reads are linearizable. Throws `EtcdError`, and what is wrong with a value. */
+/**
+ * Accesses the keys of one cluster's registers. Reads are linearizable. Throws `EtcdError` if a request fails, and
+ * other errors if a value is invalid.
+ */
 export class EtcdRegisters {
   readonly keys: Keys;
   readonly #gateway: EtcdGateway;
@@ -60,7 +66,10 @@ export class EtcdRegisters {
     this.#clusterId = clusterId;
   }
 
-  /** `at`: as it was at that revision; throws with the reason `compacted` when etcd does not keep it any more. */
+  /**
+   * Reads the register, at revision `at` if given. Throws with the reason `compacted` if etcd no longer has that
+   * revision.
+   */
   async read(logId: LogId, at?: bigint): Promise<Written | undefined> {
     const reply = await this.#gateway.read(RANGE, {
       key: encodeText(this.keys.register(logId)),
@@ -80,13 +89,13 @@ export class EtcdRegisters {
     let written = await this.read(logId);
     while (written !== undefined) {
       yield written;
-      // The first write of this key: nothing lies before it but what somebody deleted.
+      // This is the key's first write. Any earlier value belongs to a key that was deleted.
       if (written.count <= 1n) return;
       written = await this.read(logId, written.place - 1n).catch(ignoreCompacted);
     }
   }
 
-  /** All at one revision, so that a compare-and-set can be made from it. */
+  /** Reads the register, its identity key and the cluster key at one revision, as the basis of a compare-and-set. */
   async readForChange(logId: LogId): Promise<Before> {
     const keys = [this.keys.register(logId), this.keys.identity(logId), this.keys.cluster];
     const success = keys.map((key): Operation => ({ request_range: { key: encodeText(key) } }));
@@ -96,9 +105,9 @@ export class EtcdRegisters {
   }
 
   /**
-   * Writes the value iff nothing of what was read has changed; answers whether it did. The revision alone would not
-   * do: after a forced new cluster it can be that of another value. What the register holds is compared by its small
-   * identity key, so that a request does not carry two chains.
+   * Writes the value if and only if none of the keys in `before` has changed, and returns whether it did. Comparing the
+   * revision is not enough, because after a forced new cluster the same revision can belong to another value. The
+   * content is compared through the small identity key, so that the request does not carry two chains.
    */
   async change(before: Before, chain: Chain, text: string): Promise<boolean> {
     const { register, identity, cluster } = this.keys;
@@ -127,8 +136,9 @@ export class EtcdRegisters {
   }
 
   /**
-   * A write through the majority that also needs the right to write this register, and leaves it alone. The comparison is never true, but
-   * etcd charges the larger branch of a transaction to its quota. So the probe fails if a value of `sizeBytes` would not fit.
+   * Commits a write through the majority. It requires permission to write this register, but does not change it. The
+   * comparison is never true, but etcd charges the larger branch of a transaction to its quota, so the probe fails if a
+   * value of `sizeBytes` would not fit.
    */
   async probe(logId: LogId, sizeBytes: number): Promise<void> {
     await this.#gateway.assertRoomFor(sizeBytes);
@@ -143,7 +153,7 @@ export class EtcdRegisters {
   /** Every register's key, with the revision of its last write. */
   async marks(): Promise<Map<LogId, string>> {
     const marks = new Map<LogId, string>();
-    // The first key after all that begin with it.
+    // The first key after all keys with this prefix ('0' follows '/').
     const end = encodeText(`${this.keys.logs.slice(0, -1)}0`);
     let from = this.keys.logs;
     let revision: bigint | undefined;
@@ -178,13 +188,15 @@ export class EtcdRegisters {
     return decoded.value;
   }
 
-  /** Whose registers these are was written with the first of them. */
+  /**
+   * Checks the cluster key, which was written with the first register and names the cluster that owns the registers.
+   */
   async assertOurs(): Promise<void> {
     const { kvs } = await this.#gateway.read(RANGE, { key: encodeText(this.keys.cluster) });
     this.checkCluster(kvs[0]?.value, this.#clusterId);
   }
 
-  /** `text`: what the cluster key holds. */
+  /** `text` is the value of the cluster key. */
   checkCluster(text: string | undefined, asked: ClusterId | undefined): void {
     if (text === undefined) return;
     const held = decodeJson(metaStoreIdentitySchema, text);
@@ -217,7 +229,7 @@ export class EtcdRegisters {
   }
 }
 
-/** What the identity key holds beside a value. */
+/** The value of the identity key for a chain. */
 function identityText({ generation, version, digest }: ChainIdentity): string {
   return toJson({ generation, version, digest });
 }

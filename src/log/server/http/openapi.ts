@@ -33,7 +33,7 @@ import {
   tailSchema,
 } from '../../wire/logServer.ts';
 
-/** What is described once, under this name, and referred to wherever it occurs. */
+/** The schemas that the document defines once, under these names, and references everywhere else. */
 const NAMED: Readonly<Record<string, z.ZodType>> = {
   Generation: generationSchema,
   Durability: durabilitySchema,
@@ -55,14 +55,14 @@ const NAMED: Readonly<Record<string, z.ZodType>> = {
   Error: errorBodySchema,
 };
 
-/** One call of the API. Its place and its role count for the server, too. */
+/** One endpoint of the API. The server also takes the route's URL and role from here. */
 export interface Endpoint {
   readonly url: string;
-  /** Absent: whoever reaches the server may. */
+  /** The required role. If it is absent, any client that can reach the server may call the endpoint. */
   readonly role?: Role;
   readonly summary: string;
   readonly query?: z.ZodObject;
-  /** What is sent with it, by its type: then it is a POST, else a GET. */
+  /** The request body's schema, by content type. An endpoint with a body is a POST; any other is a GET. */
   readonly body?: Content;
   readonly reply: Content;
 }
@@ -74,7 +74,7 @@ const entries = { [FRAME_TYPE]: bytes };
 const json = (schema: z.ZodType) => ({ 'application/json': schema });
 const lines = (schema: z.ZodType) => ({ 'application/x-ndjson': schema });
 
-/** All but those of `JSON_CALLS`, by their names in the document. */
+/** The endpoints that are not in `JSON_CALLS`, keyed by their operation ids in the document. */
 export const ENDPOINTS = {
   // Sent by sequencers, which run inside servers: a client that could call it could forge acknowledged entries.
   store: {
@@ -123,7 +123,7 @@ export const ENDPOINTS = {
     role: 'monitor',
     summary: 'Everything but entries; complete when the last line is `end`.',
     query: inventoryQuerySchema,
-    // The binary form to whoever accepts it.
+    // A client that accepts the binary format receives it instead of JSON lines.
     reply: { ...lines(inventoryItemSchema), [INVENTORY_TYPE]: bytes },
   },
   quarantine: {
@@ -220,7 +220,7 @@ function schemaOf(schema: z.ZodType): object {
   return named ? { $ref: URI + named[0] } : (convert({ ...NAMED, Asked: schema }).Asked ?? {});
 }
 
-/** JSON Schemas of these, in which each refers to the others by name. */
+/** Converts these schemas to JSON Schemas that refer to each other by name. */
 function convert(schemas: Readonly<Record<string, z.ZodType>>): Record<string, object> {
   const registry = z.registry<{ id: string }>();
   for (const [id, schema] of Object.entries(schemas)) registry.add(schema, { id });

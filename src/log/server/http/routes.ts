@@ -35,7 +35,7 @@ import {
 import type { LogServerNode } from '../node.ts';
 import { ENDPOINTS, type Endpoint, openApiDocument } from './openapi.ts';
 
-/** Every call, where its description says and for whom. */
+/** Registers every endpoint, with the URL and the role from its description. */
 export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Registry): void {
   for (const call of Object.keys(JSON_CALLS) as JsonCall[]) addJsonRoute(server, node, call);
   server.routes.addContentTypeParser(
@@ -92,7 +92,7 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
   );
   on('health', async (_, reply) => {
     if (node.failure !== undefined) return sendJson(reply.code(503), { health: 'failed' });
-    // Still 200 with a full disk: it serves reads and seals, and a restart would not help it.
+    // A full disk still returns 200: the server can serve reads and seals, and a restart would not help.
     const { room } = await node.status();
     return sendJson(reply, { health: 'ok', ...(room !== undefined && { room }) });
   });
@@ -108,7 +108,7 @@ function logletIn(params: unknown): LogletId {
   return parse(logletParamsSchema, 'path', params).logletId;
 }
 
-/** A frame that was damaged on the way is the sender's to send again: 400, and nothing was done. */
+/** Decodes a frame. One that was damaged in transit gets a 400: nothing was done, and the sender must send it again. */
 function parseFrame(body: unknown): Frame {
   if (!Buffer.isBuffer(body)) throw new BadRequest(`The body is not of the type ${FRAME_TYPE}.`);
   try {
@@ -144,12 +144,12 @@ const CALLS: Calls = {
   resume: async (node, { pauseId, logletIds }) => answered(await node.resume(pauseId, logletIds)),
 };
 
-/** Refusals of these lie inside, loglet by loglet. */
+/** Wraps per-loglet answers. The call as a whole succeeds, and each loglet carries its own refusal, if any. */
 function answered(loglets: unknown): Answer<unknown> {
   return { ok: true, value: { loglets } };
 }
 
-/** `POST /v1/<call>`: what is JSON both ways. */
+/** Registers `POST /v1/<call>` for a call whose request and response are both JSON. */
 function addJsonRoute<Call extends JsonCall>(
   { routes, audit }: HttpServer,
   node: LogServerNode,
@@ -169,7 +169,7 @@ function addJsonRoute<Call extends JsonCall>(
   });
 }
 
-/** What a change is about, for the audit: of a descriptor its names are enough. */
+/** The subject of a change, for the audit log. A descriptor is reduced to its log id and loglet id. */
 function subjectOf(body: object): object {
   if (!('descriptor' in body)) return body;
   const { descriptor, ...rest } = body as { descriptor: Descriptor };
@@ -187,7 +187,7 @@ function toOutcome(answer: Answer<unknown>): Outcome {
 
 const CHUNK_BYTES = 64 * 1024;
 
-/** An answer of any length: one JSON value on each line, sent as fast as they are read, never held whole. */
+/** Streams a response of any length as JSON lines, at the pace of the reader, without holding it all in memory. */
 function sendLines(reply: FastifyReply, values: AsyncIterable<object>): FastifyReply {
   const lines = chunked(values, (value) => Buffer.from(`${toJson(value)}\n`));
   return reply.type('application/x-ndjson').send(Readable.from(lines, { objectMode: false }));
@@ -203,11 +203,11 @@ async function* chunked<T extends object>(
     const part = encode(value);
     parts.push(part);
     bytes += part.length;
-    // A sign of life is none while it waits for company.
+    // Send a heartbeat immediately, because it is useless while it waits in the buffer.
     if (bytes < CHUNK_BYTES && !isSignOfLife(value)) continue;
     yield Buffer.concat(parts);
     [parts, bytes] = [[], 0];
-    // Everything it reads is at hand, so it would never let another request in by itself.
+    // The store's reads are synchronous, so yield to the event loop to let other requests run.
     await setImmediate();
   }
   if (bytes > 0) yield Buffer.concat(parts);
@@ -222,7 +222,9 @@ interface FailureReply {
   readonly body: { readonly error: { readonly code: string; readonly message: string } };
 }
 
-/** How a failure crosses the wire. What is not ours to explain is not told: it may hold anything. */
+/**
+ * Encodes an error as a response. The message of an unexpected error is withheld, because it could contain anything.
+ */
 export function failureReply(error: unknown): FailureReply {
   if (error instanceof PortError) return reply(STATUS[error.failure], error.failure, error.message);
   if (error instanceof DrError) return reply(409, error.code, error.message);
@@ -242,14 +244,14 @@ function reply(status: number, code: string, message: string): FailureReply {
   return { status, body: { error: { code, message } } };
 }
 
-/** A value of a request, or a 400 that says what is wrong with it. */
+/** Validates a part of a request, or throws a 400 that says what is wrong with it. */
 function parse<T>(schema: z.ZodType<T>, what: string, given: unknown): T {
   const parsed = compiled(schema).safeParse(given, UNTIL_FIRST_PROBLEM);
   if (parsed.success) return parsed.data;
   throw new BadRequest(`The ${what} is not usable: ${z.prettifyError(parsed.error)}`);
 }
 
-/** A refusal is an answer, not an error: 409 with what is true instead. */
+/** A refusal is an answer rather than an error. It is sent as a 409 that describes the actual state. */
 function sendAnswer(reply: FastifyReply, answer: Answer<unknown>): FastifyReply {
   return answer.ok ? sendJson(reply, answer.value) : sendJson(reply.code(409), { refusal: answer.refusal });
 }

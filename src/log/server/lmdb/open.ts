@@ -25,9 +25,12 @@ import {
 } from './records.ts';
 import { LmdbLogStore, Reserve } from './store.ts';
 
-/** Who holds a store: a text that only its maker can read. */
+/**
+ * Identifies the process that owns a store. The owner string is opaque to everything but this interface's
+ * implementation.
+ */
 export interface Ownership {
-  /** This process and no other, also not a later one with the same pid. */
+  /** Identifies this process uniquely, even against a later process with the same pid. */
   readonly self: string;
   isAlive(owner: string): Promise<boolean>;
 }
@@ -38,7 +41,7 @@ export interface StoreOptions {
   readonly clusterId: ClusterId;
   /** `region/zone/rack`. */
   readonly location: string;
-  /** Write a new, empty store where there is none. An existing one is never formatted again. */
+  /** Creates an empty store if none exists. An existing store is never reformatted. */
   readonly format: boolean;
   readonly owner: Ownership;
   readonly random: Random;
@@ -46,7 +49,7 @@ export interface StoreOptions {
 
 const ownerSchema = z.strictObject({ owner: z.string() });
 
-/** Virtual; the file grows as needed. */
+/** The size of the virtual memory map. The file itself grows as needed. */
 const MAP_BYTES = 2 ** 40;
 
 export function dataFile(dataDir: string): string {
@@ -74,7 +77,7 @@ export function openDatabases(path: string, readOnly: boolean): Databases {
 }
 
 /**
- * Opens the store of this server, and of no other; takes the lock of the directory. Throws `E_STORE_UNFORMATTED`,
+ * Opens and locks this server's store, and refuses the store of any other server. Throws `E_STORE_UNFORMATTED`,
  * `E_WRONG_STORE`, `E_STORE_LOCKED`, `E_UNKNOWN_VERSION`, `E_CORRUPT` or `E_DISK`.
  */
 export async function openStore(options: StoreOptions): Promise<LmdbLogStore> {
@@ -85,7 +88,7 @@ export async function openStore(options: StoreOptions): Promise<LmdbLogStore> {
   try {
     await makeDirectory(dataDir);
     databases = openDatabases(path, false);
-    // LMDB makes it for everybody to read.
+    // LMDB creates the file world-readable.
     await chmod(path, 0o600);
     await takeOwnership(databases, options);
     return await opened(databases, path, options);
@@ -110,9 +113,11 @@ async function opened(databases: Databases, path: string, options: StoreOptions)
 }
 
 /**
- * 1. read who holds the store; 2. if that process is alive, refuse; 3. in one write transaction, which LMDB allows to
- * one process at a time: if the holder is still the one that was found dead, become the holder. Two processes that
- * start together cannot both pass 3.
+ *   1. Read the store's owner.
+ *   2. If that process is alive, refuse.
+ *   3. In one write transaction, become the owner if the owner is still the one that was found dead.
+ *
+ * LMDB allows one writer at a time, so two processes that start together cannot both pass step 3.
  */
 async function takeOwnership({ root, records }: Databases, options: StoreOptions): Promise<void> {
   const holder = readOwner(records);
@@ -136,7 +141,7 @@ function giveUpOwnership({ root, records }: Databases): void {
   });
 }
 
-/** The store is this server's and this cluster's, or it is new and may be formatted. */
+/** Checks that the store belongs to this server and cluster, or formats it if it is new and `format` is set. */
 function identify({ root, records }: Databases, options: StoreOptions): void {
   const stored = records.getBinary(KEYS.server);
   const { serverId, clusterId, location, dataDir } = options;
@@ -180,7 +185,7 @@ function wrongStore(dataDir: string, held: ServerRecord, wanted: StoreOptions): 
   });
 }
 
-/** An error of the file system, or bytes that are no store. */
+/** Converts a failure to open a store into a `DrError`: a newer format, a file system error, or corrupt data. */
 export function unusable(dataDir: string, cause: unknown): DrError {
   const message = messageOf(cause);
   if (cause instanceof UnknownVersion)
@@ -198,7 +203,7 @@ export function unusable(dataDir: string, cause: unknown): DrError {
   });
 }
 
-/** A file begins with two pages that look like this. Commits write them in turn. */
+/** An LMDB file starts with two meta pages that have this layout. Commits write them alternately. */
 const MAGIC = 0xbeefc0de;
 const AT = {
   magic: 24,
@@ -211,19 +216,19 @@ const AT = {
 } as const;
 const NO_PAGE = 2n ** 64n - 1n;
 
-/** A commit may count pages that it does not write: never so many. */
+/** A commit may count pages that it never writes, but they never add up to this many bytes. */
 const UNWRITTEN_BYTES = 16 * 1024 * 1024;
 
 /**
- * LMDB reads its file through the memory of the process. A file of another kind, or one that was cut short, would end the process with a
- * signal and without a word.
+ * Checks the file before LMDB memory-maps it. A file of another type, or a truncated one, would kill the process with a
+ * signal and no error message.
  */
 function assertLmdb(path: string): void {
   if (!existsSync(path)) return;
   const file = openSync(path, 'r');
   try {
     const { size } = fstatSync(file);
-    // New.
+    // The file is new.
     if (size === 0) return;
     const first = readHead(file, 0);
     if (first === undefined) throw new Error(`${path} is no LMDB file`);
@@ -235,8 +240,9 @@ function assertLmdb(path: string): void {
     const missing = endOf(newest.readBigUInt64LE(AT.lastPage)) - size;
     if (second === undefined || needed > size || missing > UNWRITTEN_BYTES)
       throw new Error(`${path} was cut short: ${size} bytes are left`);
-    // A whole file can lack a few pages at its end, which a commit counted and did not need. So these are added, as zeros: if they were
-    // needed, LMDB says that they are damaged. Added only, for another process may have the file open and make it longer.
+    // An intact file can lack a few trailing pages that a commit counted but did not need, so pad it with zeros. If the
+    // pages were needed, LMDB reports them as damaged. Only append, because another process may have the file open and
+    // extend it.
     if (missing > 0) appendFileSync(path, Buffer.alloc(missing));
   } finally {
     closeSync(file);
@@ -253,7 +259,7 @@ function commitOf(head: Buffer): bigint {
   return head.readBigUInt64LE(AT.commit);
 }
 
-/** What a dead server's data directory says. */
+/** Read access to the data directory of a server that is not running. */
 export interface StoreReader {
   readonly status: ServerStatus;
   inventory(query?: { readonly logId?: LogId }): AsyncIterable<InventoryItem>;
@@ -261,12 +267,12 @@ export interface StoreReader {
   close(): Promise<void>;
 }
 
-/** No process: a sequencer that named it would never be found. */
+/** An incarnation that no process has, so it never matches a running sequencer. */
 const NO_INCARNATION = incarnation('00000000-0000-0000-0000-000000000000');
 
 /**
- * Opens the data directory of a server that does not run, and writes nothing into it: LMDB's lock file goes into a
- * directory of our own, where the data file is linked to. Refuses while a process holds the store.
+ * Opens the data directory of a stopped server without writing to it. The data file is symlinked into a temporary
+ * directory, so that LMDB creates its lock file there. Refuses if a running process owns the store.
  */
 export async function openStoreReadOnly(
   dataDir: string,
@@ -318,7 +324,7 @@ function reader(store: ReadOnlyStore, close: () => Promise<void>): StoreReader {
   };
 }
 
-/** Who holds a store: a process by pid and start time, so that a reused pid never keeps it. */
+/** Identifies a store's owner by pid and start time, so that a reused pid never keeps the store locked. */
 export const owner: Pick<Ownership, 'isAlive'> = {
   isAlive: async (text) => {
     const identity = JSON.parse(text) as ProcessIdentity;

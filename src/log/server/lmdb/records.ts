@@ -31,7 +31,7 @@ export interface Databases {
   readonly entries: Database<Buffer, Buffer>;
 }
 
-/** Reads of a store: what is committed, and nothing else. */
+/** Reads a store. It sees committed data only. */
 export class LmdbView implements View {
   protected readonly databases: Databases;
 
@@ -106,8 +106,8 @@ export class LmdbView implements View {
 }
 
 /**
- * What lies in a store: two LMDB databases. `records` maps text keys to JSON behind its CRC-32C; `entries` maps
- * (copy, position), two big-endian 64-bit numbers, to the payload behind its CRC-32C.
+ * A store consists of two LMDB databases. `records` maps text keys to JSON. `entries` maps (copy, position), two
+ * big-endian 64-bit numbers, to the payload. Values are prefixed with their CRC-32C.
  */
 export const KEYS = {
   server: 'server',
@@ -115,12 +115,12 @@ export const KEYS = {
   trim: (logId: LogId | '') => `trim/${logId}`,
   loglet: (logletId: LogletId | '') => `loglet/${logletId}`,
   descriptor: (logletId: LogletId | '') => `descriptor/${logletId}`,
-  /** Which loglets a log has here; the value is empty. */
+  /** Indexes the loglets of a log in this store. The value is empty. */
   index: (logId: LogId, logletId: LogletId | '') => `of/${logId}/${logletId}`,
   garbage: (copy: number | '') => `garbage/${copy}`,
 } as const;
 
-/** Sorts after every key that continues a prefix: keys are ASCII. */
+/** Appended to a prefix, this sorts after every key with that prefix, because keys are ASCII. */
 export const AFTER_ALL = '\x7f';
 
 export const serverRecordSchema = serverStatusSchema
@@ -132,7 +132,7 @@ export const logletRecordSchema = logletStateSchema.omit({ descriptor: true, che
   logId: logIdSchema,
   copy: z.number().int().min(1),
   start: positionSchema,
-  // An answer lists a thousand at most; what is known of damage is kept whole.
+  // A response lists at most a thousand damaged spans, but the stored record has no such limit.
   corrupt: z.array(spanSchema).exactOptional(),
 }) satisfies z.ZodType<LogletRecord>;
 
@@ -147,7 +147,9 @@ export function encodeRecord(record: unknown): Buffer {
   return withCrc(Buffer.from(toJson(record)));
 }
 
-/** Canonical: its SHA-256 is its digest, and it can be sent as it is. */
+/**
+ * Encodes a descriptor as canonical JSON, so that the SHA-256 of the JSON is its digest and it can be sent unchanged.
+ */
 export function encodeDescriptor(descriptor: Descriptor): Buffer {
   return withCrc(Buffer.from(canonicalJson(descriptor)));
 }
@@ -178,7 +180,7 @@ export function assertKnownRecords({ records }: Databases): void {
     }
 }
 
-/** A record's bytes behind their checksum. */
+/** Verifies a record's checksum and returns the bytes that follow it. */
 function soundBody(key: string, stored: Buffer): Buffer {
   const body = stored.subarray(4);
   if (stored.length < 4 || crc32c(body) !== stored.readUInt32BE(0))

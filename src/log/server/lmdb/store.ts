@@ -20,10 +20,10 @@ const SWEPT_AT_ONCE = 512;
 const PAGE_BYTES = 4096;
 
 /**
- * The store of a LogServer in LMDB. A commit is one LMDB transaction: its pages are flushed (fdatasync) before the
- * root that makes them visible is written (O_DSYNC), so a crash leaves all of it or nothing, and what can be read is
- * durable. The environment must be opened without `overlappingSync`: with it, a commit is visible to readers before its
- * flush, and an answer to one could rest on what a crash takes back.
+ * The LMDB store of a LogServer. A commit is one LMDB transaction. Its pages are flushed (fdatasync) before the root
+ * that makes them visible is written (O_DSYNC), so a commit is atomic across a crash and all readable data is durable.
+ * The environment must be opened without `overlappingSync`. That option makes a commit visible before it is flushed, so
+ * a reply could depend on data that a crash then loses.
  */
 export class LmdbLogStore extends LmdbView implements LogStore {
   readonly #reserve: Reserve;
@@ -97,7 +97,9 @@ export class LmdbLogStore extends LmdbView implements LogStore {
     } else this.#discard(write);
   }
 
-  /** Entries are deleted later, a few at a time: a large loglet must not hold up a seal. */
+  /**
+   * Marks entries as garbage. They are deleted later in small batches, so that a large loglet does not delay a seal.
+   */
   #discard({ copy, from, to }: Garbage): void {
     const key = KEYS.garbage(copy);
     const earlier = this.recordAt(key, garbageSchema);
@@ -114,7 +116,9 @@ export class LmdbLogStore extends LmdbView implements LogStore {
       });
   }
 
-  /** Nothing refers to garbage, so a crash between two steps only leaves some of it for the next start. */
+  /**
+   * Nothing refers to garbage, so a crash between two steps only leaves some of it to be swept after the next start.
+   */
   async #sweep(): Promise<void> {
     while (!this.#closing) {
       let swept = false;
@@ -149,7 +153,7 @@ export class LmdbLogStore extends LmdbView implements LogStore {
     this.#keep(this.databases.records.put(key, encodeRecord(record)));
   }
 
-  /** Each put has a promise of its own; the transaction's one speaks for all of them. */
+  /** Ignores the promise of a single put, because the transaction's promise reports the outcome of all of them. */
   #keep(put: Promise<boolean>): void {
     put.catch(() => undefined);
   }
@@ -157,7 +161,7 @@ export class LmdbLogStore extends LmdbView implements LogStore {
   async #transaction(change: () => void): Promise<void> {
     try {
       await this.databases.root.batch(change);
-      // A cached read transaction would still show what was before.
+      // A cached read transaction would still show the state before this commit.
       this.databases.root.resetReadTxn();
     } catch (error) {
       const cause = (error as { commitError?: Promise<unknown> }).commitError;
@@ -168,7 +172,7 @@ export class LmdbLogStore extends LmdbView implements LogStore {
     }
   }
 
-  /** One at a time, in order of arrival; a failure of one is not the next one's. */
+  /** Runs actions one at a time, in order of arrival. The failure of one does not affect the next. */
   #exclusive(action: () => Promise<void>): Promise<void> {
     const run = this.#last.then(action, action);
     this.#last = run.catch(() => undefined);
@@ -182,23 +186,26 @@ const GROWTH_BYTES = 8 * 1024 * 1024;
 const ZEROS = Buffer.alloc(256 * 1024);
 
 /**
- * Room that the store's file has beyond what it uses. The file is grown with zeros *before* entries are written into
- * it, so a full disk shows here, where refusing is easy, and not in the middle of a commit; and seals keep a reserve
- * that entries cannot take.
+ * Manages preallocated space in the store's file. The file is extended with zeros *before* entries are written, so a
+ * full disk is detected here, when the write is easy to refuse, rather than in the middle of a commit. Part of the
+ * space is reserved for seals, and entries cannot use it.
  */
 export class Reserve {
   readonly #path: string;
   readonly #file: number;
-  /** Until the file has grown again: a small entry that still fits does not make room for the next large one. */
+  /** Stays set until the file grows again. A small entry that still fits does not mean that the next large one will. */
   #isFull = false;
 
   constructor(path: string) {
     this.#path = path;
-    // Append only: LMDB grows the file too, and no zero may ever fall on one of its pages.
+    // Open in append mode: LMDB also grows the file, and our zeros must never overwrite one of its pages.
     this.#file = openSync(path, 'a');
   }
 
-  /** Makes room for entries of this size beyond `usedBytes`. Throws `StoreFullError`; nothing is lost then. */
+  /**
+   * Makes room for `entryBytes` beyond `usedBytes`. Throws `StoreFullError` if it cannot, and no data is lost in that
+   * case.
+   */
   makeRoom(usedBytes: number, entryBytes: number): void {
     const needed = usedBytes + entryBytes + CONTROL_BYTES;
     if (this.#size() >= needed) return;
@@ -206,7 +213,7 @@ export class Reserve {
       this.#grow(needed + GROWTH_BYTES);
       this.#isFull = false;
     } catch (error) {
-      // Whatever was written of the growth is room all the same.
+      // The file may have grown enough before the write failed.
       if (this.#size() >= needed) return;
       this.#isFull = true;
       throw new StoreFullError(`no room for ${entryBytes} bytes: ${(error as Error).message}`);
@@ -217,11 +224,11 @@ export class Reserve {
     this.#isFull &&= !this.#hasRoom(usedBytes);
     if (this.#isFull) return 'none';
     const { bavail, blocks, bsize } = statfsSync(this.#path);
-    // Entries are taken as long as the file has room, whatever the disk has.
+    // Report at worst `little`: entries are accepted as long as the file has room, however full the disk is.
     return roomIn({ free: bavail * bsize, all: blocks * bsize }) && 'little';
   }
 
-  /** A store that was full is tried again: nobody else does, since it is given no new loglets. */
+  /** Tries again to grow a full store. Nothing else would try, because a full store is given no new loglets. */
   #hasRoom(usedBytes: number): boolean {
     try {
       this.makeRoom(usedBytes, GROWTH_BYTES);

@@ -25,7 +25,7 @@ export type Commands = { [Call in Called | 'close' | 'trim' | 'drop']: Frozen<Js
     readonly entries: readonly Entry[];
   };
   store: Parameters<LogServer['store']>[0];
-  /** A read met an entry that failed its checksum. */
+  /** Records that a read found an entry that failed its checksum. */
   noteCorrupt: { readonly logletId: LogletId; readonly position: Position };
 };
 
@@ -48,7 +48,7 @@ export interface Replies {
 
 export type CommandKind = keyof Commands;
 
-/** What a command comes to. The reply may be sent only when the writes are durable. */
+/** The result of a command. The reply may be sent only once the writes are durable. */
 export interface Step<Reply> {
   readonly reply: Reply;
   readonly writes: readonly Write[];
@@ -58,7 +58,7 @@ export function done<T>(value: T, writes: readonly Write[] = []): Step<Answer<T>
   return { reply: { ok: true, value }, writes };
 }
 
-/** A refusal. A greater generation stays adopted even so: the caller had the right to bring it. */
+/** Builds a refusal. Its writes can still adopt a greater generation, because the caller was entitled to present it. */
 export function refuse(
   refusal: Refusal,
   writes: readonly Write[] = [],
@@ -66,15 +66,15 @@ export function refuse(
   return { reply: { ok: false, refusal }, writes };
 }
 
-/** Whether a control call passes, and the writes that adopt its generation if it is greater. */
+/** Whether a control call is admitted, and the writes that adopt its generation if that is greater. */
 type Admission =
   | { readonly refusal: Refusal }
   | { readonly refusal?: never; readonly server: ServerRecord; readonly writes: readonly Write[] };
 
 /**
- * Every control call passes here first (`protocol.md` §5, the fence). The order matters: a retired store refuses everyone; a
- * store without a generation has forgotten the fence and obeys no one; a smaller generation is a control plane that a
- * recovery has overtaken.
+ * Every control call passes this check first (`protocol.md` §5, the fence). The order matters. A retired store refuses
+ * every caller. A store without a generation has lost its fence, so it obeys no caller. A smaller generation belongs to
+ * a control plane that a recovery has superseded.
  */
 export function enterControl(view: View, generation: Generation): Admission {
   const server = view.server();
@@ -89,13 +89,13 @@ export function enterControl(view: View, generation: Generation): Admission {
   return { server: record, writes: [{ write: 'server', record }] };
 }
 
-/** A store without a generation is held against the first one. */
+/** Refuses a generation that is too far ahead. A store without a generation compares with the first generation. */
 export function refusalOfJump({ number }: Generation, held = FIRST_GENERATION): Refusal | undefined {
   const most = held.number + MOST_AHEAD;
   return number > most ? { code: 'generationTooFar', most } : undefined;
 }
 
-/** What the data plane asks of the server: in service, and not without a generation. */
+/** Admits a data-plane call only if the server is not retired and has a generation. */
 export function enterData(view: View): Refusal | undefined {
   const server = view.server();
   if (server.retired) return { code: 'retired' };
@@ -107,7 +107,7 @@ export function stateOf(view: View, record: CheckedRecord): LogletState {
   return { descriptor: assertExists(record, view.descriptor(record.logletId)), ...toBareState(record) };
 }
 
-/** What a record says of its loglet, less the descriptor. */
+/** The loglet state in a record, without the descriptor. */
 export function toBareState(record: CheckedRecord): Omit<LogletState, 'descriptor'> {
   const { logletId: _, logId: __, copy: ___, start: ____, ...state } = record;
   return state;
@@ -123,8 +123,8 @@ export function assertExists<T>(record: LogletRecord, descriptor: T | undefined)
 }
 
 /**
- * One loglet's answer among many. A record that fails its checksum refuses for itself only: it must not keep the
- * others from being sealed.
+ * Computes one loglet's answer in a call about many. A record that fails its checksum causes a refusal for that loglet
+ * only, so that it does not prevent the others from being sealed.
  */
 export function answerFor(logletId: LogletId, answer: () => Answer<LogletState>): SealedLoglet {
   const corrupt = { ok: false, refusal: { code: 'corrupt', position: 0n } } as const;
@@ -139,7 +139,7 @@ export function putLoglet(record: LogletRecord): Write {
   return { write: 'loglet', record };
 }
 
-/** A copy begins here, under a number of its own: from now on somebody relies on this store. */
+/** Creates a copy under a new copy number. It also increments `pledged`, because a loglet now relies on this store. */
 export function begun(
   server: ServerRecord,
   descriptor: Descriptor,
@@ -154,7 +154,7 @@ export function begun(
   ]);
 }
 
-/** The entries of a copy that nobody needs any more. */
+/** The write that discards the entries of a copy that is no longer needed. */
 export function discarded({ copy, firstHeld, localTail }: LogletRecord): Write[] {
   return localTail > firstHeld ? [{ write: 'discard', copy, from: firstHeld, to: localTail }] : [];
 }

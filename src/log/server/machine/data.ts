@@ -23,9 +23,9 @@ import {
 } from './commands.ts';
 
 /**
- * Adds entries that a sequencer sends. The order of checks is `protocol.md` §3: a sealed copy refuses *everything*,
- * also a re-send of what it holds. Otherwise a re-send to copies that a losing reconfigurer has repaired would be
- * acknowledged outside the chain.
+ * Adds entries that a sequencer sends. The order of the checks follows `protocol.md` §3: a sealed copy refuses
+ * *everything*, even a retransmission of entries that it holds. Otherwise a retransmission to copies that were repaired
+ * by a client that lost a reconfiguration race would be acknowledged outside the chain.
  */
 export function store(view: View, command: Commands['store']): Step<Replies['store']> {
   const barred = enterData(view);
@@ -44,8 +44,9 @@ export function store(view: View, command: Commands['store']): Step<Replies['sto
 }
 
 /**
- * Adds entries to a sealed copy: never on an open one, where they could be taken for stored ones and count toward an
- * acknowledgement. `knownCommitted` stays: repair proves nothing about commitment. A corrupt entry is replaced.
+ * Adds entries to a sealed copy, and replaces corrupt ones. An open copy is refused, because there the entries could be
+ * mistaken for the sequencer's and count toward an acknowledgement. `knownCommitted` does not change, because a repair
+ * proves nothing about commitment.
  */
 export function repair(view: View, command: Commands['repair']): Step<Replies['repair']> {
   const entered = enterControl(view, command.generation);
@@ -54,7 +55,7 @@ export function repair(view: View, command: Commands['repair']): Step<Replies['r
   if (held === undefined) return refuse(notProvisioned(command.logletId), entered.writes);
   if (!held.sealed) return refuse({ code: 'notSealed', localTail: held.localTail }, entered.writes);
   const beyond = command.entries.find((entry) => held.close && entry.position >= held.close.end);
-  // Above a final end there is only quarantine; adding to it would invent evidence.
+  // Entries at or above a final end are quarantined, and adding to them would fabricate evidence.
   if (beyond) return refuse({ code: 'conflict', position: beyond.position }, entered.writes);
   const placed = place(view, held, command.entries, { heal: true });
   if ('code' in placed) return refuse(placed, entered.writes);
@@ -70,7 +71,10 @@ interface Placed {
   readonly healed: ReadonlySet<Position>;
 }
 
-/** Where each entry goes: at the tail it is added, below it must be the same; one that is neither refuses all. */
+/**
+ * Appends each entry that is at the tail. An entry below the tail must match the stored one. Any other entry fails the
+ * whole batch.
+ */
 function place(
   view: View,
   held: LogletRecord,
@@ -81,14 +85,14 @@ function place(
   const healed = new Set<Position>();
   let { localTail } = held;
   for (const entry of entries) {
-    // Damaged on the way here: refused before it can become the stored truth.
+    // Refuse an entry that was damaged in transit, before it can be stored.
     if (crc32c(entry.payload) !== entry.crc) return { code: 'corrupt', position: entry.position };
     if (entry.position > localTail) return { code: 'gap', localTail };
     if (entry.position < held.firstHeld) return { code: 'trimmed', firstHeld: held.firstHeld };
     if (entry.position === localTail) localTail = behind(localTail + 1n, held.corrupt);
     else {
       const refusal = differs(view, held.copy, entry);
-      // A disk may fail to read once: what is listed as damaged and reads sound is listed no more.
+      // A read error can be transient, so an entry that is listed as damaged but reads intact is taken off the list.
       if (refusal === undefined) {
         if (holds(held.corrupt ?? [], entry.position)) healed.add(entry.position);
         continue;
@@ -101,7 +105,7 @@ function place(
   return { writes, localTail, healed };
 }
 
-/** The next position that a copy can take: what is lost everywhere, a later copy goes on without. */
+/** The next position that a copy can accept. A later copy skips the spans that are lost on every store. */
 function behind(position: Position, lost: readonly Span[] = []): Position {
   return lost.find((span) => holds([span], position))?.to ?? position;
 }
@@ -118,7 +122,8 @@ function withoutCorrupt(record: LogletRecord, healed: ReadonlySet<Position>): Lo
   const { corrupt = [], ...rest } = record;
   const sound = union([...healed].map(spanAt));
   const left = corrupt.flatMap((span) => without(span, sound));
-  // One that is healed in the middle leaves two: what is sound may stay listed, for an answer lists no more.
+  // Healing the middle of a span splits it in two. If that exceeds the limit for a response, the healed entries stay
+  // listed.
   if (left.length > LIMITS.corruptPerCopy) return record;
   return left.length === 0 ? rest : { ...rest, corrupt: left };
 }
@@ -138,9 +143,10 @@ export function noteCorrupt(view: View, command: Commands['noteCorrupt']): Step<
 }
 
 /**
- * Begins a later copy (`protocol.md` §3, redundancy). Sealed with nothing in it, so that whatever `repair` adds counts as
- * repaired; closed, so that nothing above the final end gets in, and all below it is served. A store of the nodeset
- * refuses: there the copy would be taken for what the member held when the loglet was sealed.
+ * Creates a later copy (`protocol.md` §3, redundancy). The copy starts sealed and empty, so everything that `repair`
+ * adds counts as repaired. It is also closed, so it accepts nothing above the final end and serves everything below it.
+ * A store in the nodeset refuses, because there the copy would be mistaken for the member's contents at the time of the
+ * seal.
  */
 export function provisionCopy(
   view: View,
@@ -173,6 +179,6 @@ export function provisionCopy(
     knownCommitted: close.end,
     ...(lost.length > 0 && { corrupt: lost }),
   });
-  // One that ended below where the log begins by now gives way: a copy has no holes.
+  // Replace an existing copy that ends below the log's current start, because a copy cannot have holes.
   return { reply, writes: [...(held === undefined ? [] : discarded(held)), ...begins] };
 }

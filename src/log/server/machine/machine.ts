@@ -46,9 +46,9 @@ const HANDLERS: Handlers = {
 };
 
 /**
- * The LogServer as a pure function: what a command comes to, given what is stored. Whoever calls it makes the writes
- * durable, and only then sends the reply. Rules: `protocol.md` §1 (stores and generations), §3 (store, repair, close,
- * trim), §5 (the fence).
+ * The LogServer as a pure function from the stored state and a command to writes and a reply. The caller must make the
+ * writes durable before it sends the reply. The rules are in `protocol.md` §1 (stores and generations), §3 (store,
+ * repair, close, trim) and §5 (the fence).
  */
 export function step<Kind extends CommandKind>(
   view: View,
@@ -58,7 +58,9 @@ export function step<Kind extends CommandKind>(
   return HANDLERS[kind](view, command);
 }
 
-/** Takes a generation that is greater than, or the same as, the one held. Only `admit` gives a first one. */
+/**
+ * Adopts a generation that is greater than or equal to the current one. Only `admit` sets a store's first generation.
+ */
 function adopt(view: View, { generation }: Commands['adopt']): Step<Replies['adopt']> {
   const entered = enterControl(view, generation);
   return entered.refusal ? refuse(entered.refusal) : done(entered.server, entered.writes);
@@ -67,7 +69,8 @@ function adopt(view: View, { generation }: Commands['adopt']): Step<Replies['ado
 function admit(view: View, { generation, storeId }: Commands['admit']): Step<Replies['admit']> {
   const server = view.server();
   if (server.retired) return refuse({ code: 'retired' });
-  // The operator looked at one disk; another one may stand here by now, and it has forgotten other things.
+  // The operator inspected one specific store. The disk may have been replaced since, and the new one lacks different
+  // data.
   if (server.storeId !== storeId) return refuse({ code: 'wrongStore', held: server.storeId });
   if (server.generation !== undefined) {
     if (sameGeneration(server.generation, generation)) return done(server);
@@ -99,14 +102,15 @@ function retire(view: View, { generation, storeId, pledged }: Commands['retire']
 }
 
 /**
- * Records the trim point, then lets go of what lies below it. A trim point never falls, unless a recovery that did not hear of it
- * let the log go on below it. So one of an earlier generation deletes nothing any more.
+ * Records the trim point, then discards the entries below it. A trim point never decreases, unless a recovery that did
+ * not know of it continued the log below it. A trim point from an earlier generation therefore no longer deletes
+ * anything.
  */
 function trim(view: View, command: Commands['trim']): Step<Replies['trim']> {
   const entered = enterControl(view, command.generation);
   if (entered.refusal) return refuse(entered.refusal);
   const { logId, trimPoint, generation } = command;
-  // A damaged record keeps what it has; it must not keep the others from being trimmed.
+  // Skip damaged records. They keep their entries, and must not prevent the other loglets from being trimmed.
   const records = [...view.logletsOf(logId)].flatMap((id) => ignoreCorruption(() => view.loglet(id)) ?? []);
   const held = view.trim(logId);
   const isRetained = held !== undefined && held.trimPoint >= trimPoint && !isOverruled(view, held, records);
@@ -118,7 +122,7 @@ function trim(view: View, command: Commands['trim']): Step<Replies['trim']> {
   return done(retained, writes);
 }
 
-/** A later generation began a loglet below it. */
+/** Whether a later generation started a loglet below this trim point. */
 function isOverruled(
   view: View,
   { trimPoint, generation }: LogTrim,
@@ -130,7 +134,9 @@ function isOverruled(
   });
 }
 
-/** Only what this store itself knows to be committed is let go: quarantine and undecided tails outlive a trim. */
+/**
+ * Discards only entries that this store knows to be committed. Quarantined entries and undecided tails survive a trim.
+ */
 function trimmed(record: LogletRecord, trimPoint: Position): Write[] {
   const limit = servedLimit(record);
   const firstHeld = trimPoint < limit ? trimPoint : limit;
@@ -144,8 +150,8 @@ function trimmed(record: LogletRecord, trimPoint: Position): Write[] {
 }
 
 /**
- * Deletes a loglet. One that is open and active takes entries: it is no orphan, whatever the caller believes, so it
- * must be sealed first.
+ * Deletes a loglet. An active, unsealed loglet still accepts entries, so it is not an orphan, whatever the caller
+ * believes. It must be sealed first.
  */
 function drop(view: View, command: Commands['drop']): Step<Replies['drop']> {
   const entered = enterControl(view, command.generation);
@@ -158,13 +164,16 @@ function drop(view: View, command: Commands['drop']): Step<Replies['drop']> {
   return done(null, [...entered.writes, { write: 'forget', logletId, logId }, ...discarded(held)]);
 }
 
-/** Writes the descriptor. Repeating it is fine at any later time; another one for the same loglet never is. */
+/**
+ * Stores the descriptor. The call can be repeated at any time, but a different descriptor for the same loglet is always
+ * refused.
+ */
 function provision(view: View, command: Commands['provision']): Step<Replies['provision']> {
   const entered = enterControl(view, command.generation);
   if (entered.refusal) return refuse(entered.refusal);
   const { server, writes } = entered;
   const { descriptor } = command;
-  // Its generation is not taken either: it would lock this cluster's own control plane out.
+  // Do not adopt another cluster's generation either, because that would lock out this cluster's own control plane.
   if (descriptor.clusterId !== server.clusterId)
     return refuse({ code: 'wrongCluster', held: server.clusterId });
   const digest = descriptorDigest(descriptor);
@@ -172,11 +181,12 @@ function provision(view: View, command: Commands['provision']): Step<Replies['pr
   if (held !== undefined) {
     if (held.descriptorDigest !== digest)
       return refuse({ code: 'descriptorDiffers', heldDigest: held.descriptorDigest }, writes);
-    // The digest says that it is the one that was there: what was damaged is healed, and the copy is what it was.
+    // The digest proves that this is the original descriptor, so it can replace a damaged one. The copy is otherwise
+    // unchanged.
     const healed: Write[] = soundDescriptor(view, held) ? [] : [{ write: 'descriptor', descriptor }];
     return done({ ...toBareState(held), descriptor }, [...writes, ...healed]);
   }
-  // The store counts, not the server: on a replaced disk the nodeset's promise would be empty.
+  // Match the store, not just the server: a replaced disk cannot provide the durability that the nodeset promises.
   const member = descriptor.nodeset.find((one) => one.serverId === server.serverId);
   if (member?.storeId !== server.storeId) return refuse({ code: 'wrongStore', held: server.storeId }, writes);
   const { start } = descriptor;
@@ -194,7 +204,10 @@ function soundDescriptor(view: View, record: LogletRecord): Descriptor | undefin
   return stored !== undefined && descriptorDigest(stored) === record.descriptorDigest ? stored : undefined;
 }
 
-/** Marks the loglet as installed, also on a sealed copy: the mark is evidence even when it takes no entries any more. */
+/**
+ * Marks the loglet as installed. A sealed copy is marked too: it accepts no more entries, but the mark is still
+ * evidence.
+ */
 function activate(view: View, command: Commands['activate']): Step<Replies['activate']> {
   return onLoglet(view, command, (held) =>
     held.activatedAt === undefined ? { ...held, activatedAt: command.chainVersion } : held,
@@ -217,18 +230,19 @@ function sealOne(view: View, logletId: LogletId, writes: Write[]): SealedLoglet 
     const held = view.loglet(logletId);
     if (held === undefined) return { ok: false, refusal: notProvisioned(logletId) };
     const sealed = sealedRecord(held);
-    // Before the answer, which fails where the descriptor is damaged: the copy ends all the same, and is no responder.
+    // Queue the write before building the answer, which fails if the descriptor is damaged. The copy is then still
+    // sealed, but does not count as a responder.
     if (!held.sealed) writes.push(putLoglet(sealed));
     return { ok: true, value: stateOf(view, sealed) };
   });
 }
 
-/** Remembers what it held then: repair may add to the copy later, and what it adds proves nothing. */
+/** Records the tail at the time of the seal. A repair may add entries later, and those prove nothing. */
 function sealedRecord(held: LogletRecord): LogletRecord {
   return held.sealed ? held : { ...held, sealed: true, tailAtSeal: held.localTail };
 }
 
-/** The end is final: seals, and everything below it may be served. */
+/** Makes the end final. This seals the copy and allows every entry below the end to be served. */
 function close(view: View, command: Commands['close']): Step<Replies['close']> {
   return onLoglet(view, command, (held) => {
     const refusal = closeRefusal(held, command.close);
@@ -246,12 +260,16 @@ function closeRefusal(
     const same = held.close.end === end && held.close.successor.logletId === successor.logletId;
     return same ? undefined : { code: 'closeDiffers', held: held.close };
   }
-  // Ending below what the sequencer acknowledged would hide acknowledged entries: someone is wrong, and it shows here.
+  // An end below the acknowledged tail would hide acknowledged entries. That indicates an error elsewhere, so refuse
+  // it.
   if (end < held.knownCommitted && lossAccepted !== true) return { code: 'conflict', position: end };
   return undefined;
 }
 
-/** Runs a change of one loglet behind the fence; a refusal or the same record writes nothing of it. */
+/**
+ * Applies a change to one loglet after the fence check. The loglet is not written if the change is refused or returns
+ * the same record.
+ */
 function onLoglet(
   view: View,
   command: { readonly generation: Generation; readonly logletId: LogletId },

@@ -11,12 +11,15 @@ import { answerFor, notProvisioned, stateOf } from './commands.ts';
 export type ReadRequest = Parameters<LogServer['read']>[0];
 type ReadAnswer = Answer<{ readonly entries: readonly Entry[]; readonly knownCommitted: Position }>;
 
-/** What a store serves lies below this: known to be committed, held here, and not above a final end. */
+/**
+ * The bound below which a store serves entries: they are known to be committed, are held here, and lie below any final
+ * end.
+ */
 export function servedLimit(held: LogletRecord): Position {
   return smallest(heldLimit(held), held.knownCommitted);
 }
 
-/** Entries at or above a final end are quarantine: never served, but for `givenUp`. */
+/** Entries at or above a final end are quarantined. They are served only to a read with `givenUp`. */
 function heldLimit(held: LogletRecord): Position {
   return held.close === undefined ? held.localTail : smallest(held.localTail, held.close.end);
 }
@@ -27,7 +30,10 @@ function findCopy(view: View, logletId: LogletId): LogletRecord | Refusal {
   return view.loglet(logletId) ?? notProvisioned(logletId);
 }
 
-/** What an operator gave up came back with its server: it is in no log any more, and can still be saved. */
+/**
+ * Ignores a close that accepted a loss. If the server returns, the entries that the operator gave up belong to no log,
+ * but can still be saved.
+ */
 function asOpen(held: LogletRecord): LogletRecord {
   if (held.close?.lossAccepted !== true) return held;
   const { close: _, ...open } = held;
@@ -58,7 +64,7 @@ function readRefusal(held: LogletRecord, request: ReadRequest): Refusal | undefi
   return from >= held.localTail ? { code: 'gap', localTail: held.localTail } : undefined;
 }
 
-/** Stops before a damaged entry: what lies below it is still good. */
+/** Stops before a damaged entry, because the entries below it are still valid. */
 function collect(view: View, held: LogletRecord, request: ReadRequest): Entry[] {
   const entries: Entry[] = [];
   let room = Math.min(request.maxBytes ?? LIMITS.batchBytes / 4, LIMITS.batchBytes);
@@ -72,7 +78,7 @@ function collect(view: View, held: LogletRecord, request: ReadRequest): Entry[] 
   return entries;
 }
 
-/** The states of some loglets, refused one by one. */
+/** The states of several loglets. Each loglet gets its own answer or refusal. */
 export function states(view: View, logletIds: readonly LogletId[]): SealedLoglet[] {
   const { generation, storeId } = view.server();
   return logletIds.map((logletId) =>
@@ -85,10 +91,10 @@ export function states(view: View, logletIds: readonly LogletId[]): SealedLoglet
   );
 }
 
-/** What one call reads at most: it keeps others from being answered. */
+/** The most that one `digest` call reads, because it blocks other requests while it runs. */
 const BYTES = 4 * 1024 * 1024;
 
-/** Reads entries and holds each against its checksum, as a reader would; only their digest leaves the store. */
+/** Reads entries and verifies their checksums, as a read would, but returns only their digest. */
 export function digest(view: View, request: Parameters<LogServer['digest']>[0]): Answer<EntriesDigest> {
   const { logletId, from } = request;
   const held = findCopy(view, logletId);
