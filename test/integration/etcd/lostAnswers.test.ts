@@ -23,7 +23,10 @@ describeWith('etcd', 'a compare-and-set whose answer is lost', () => {
     await proxy?.stop();
   });
 
-  /** A client behind the proxy and one beside it; the register holds the first of three versions. */
+  /**
+   * Returns a client that uses the proxy (`far`) and a direct one (`near`). The register holds the first of three
+   * versions.
+   */
   async function clients(): Promise<{ far: EtcdMetaStore; near: EtcdMetaStore; chains: Chain[] }> {
     prefixes += 1;
     const prefix = `/lost/${prefixes}`;
@@ -39,7 +42,7 @@ describeWith('etcd', 'a compare-and-set whose answer is lost', () => {
   const move = (store: EtcdMetaStore, from: Chain, to: Chain) =>
     store.compareAndSet(LOG, identityOf(from), to);
 
-  test('a read that waited through a long election asks the new leader', async () => {
+  test('retries a read on the new leader after a long election', async () => {
     const { far, chains } = await clients();
     onTestFinished(() => void vi.useRealTimers());
     proxy.fateOf = () => {
@@ -50,7 +53,7 @@ describeWith('etcd', 'a compare-and-set whose answer is lost', () => {
     expect(await far.get(LOG)).toEqual(chains[0]);
   });
 
-  test('was done: it is found in the register', async () => {
+  test('reports the write as installed when the register holds it', async () => {
     const { far, chains } = await clients();
     const [first, second] = chains as [Chain, Chain];
     proxy.fateOf = (path, body) => (isChange(path, body) ? 'loseAnswer' : 'answer');
@@ -58,7 +61,7 @@ describeWith('etcd', 'a compare-and-set whose answer is lost', () => {
     expect(await collect(far.history(LOG))).toEqual([first, second]);
   });
 
-  test('was done, and another client went on from it before we looked', async () => {
+  test('reports the write as installed when another client has already written a later version', async () => {
     const { far, near, chains } = await clients();
     const [first, second, third] = chains as [Chain, Chain, Chain];
     proxy.fateOf = (path, body) => (isChange(path, body) ? 'loseAnswer' : 'answer');
@@ -69,14 +72,14 @@ describeWith('etcd', 'a compare-and-set whose answer is lost', () => {
     expect(await near.get(LOG)).toEqual(third);
   });
 
-  test('the first value of a register too', async () => {
+  test('reports the write as installed when it created the register', async () => {
     const { far } = await clients();
     const other = aChain({ logId: logId('2') });
     proxy.fateOf = (path, body) => (isChange(path, body) ? 'loseAnswer' : 'answer');
     expect(await far.compareAndSet(other.logId, undefined, other)).toEqual({ outcome: 'installed' });
   });
 
-  test('was not done: that is not known, for it may come yet; and then it does', async () => {
+  test('reports an unknown outcome when the write is delayed and can still take effect', async () => {
     const { far, near, chains } = await clients();
     const [first, second] = chains as [Chain, Chain];
     proxy.fateOf = (path, body) => (isChange(path, body) ? 'delay' : 'answer');
@@ -86,7 +89,7 @@ describeWith('etcd', 'a compare-and-set whose answer is lost', () => {
     expect(await near.get(LOG)).toEqual(second);
   });
 
-  test('another client won meanwhile: a conflict, and the late write changes nothing', async () => {
+  test('reports a conflict when another client wins, and the delayed write changes nothing', async () => {
     const { far, near, chains } = await clients();
     const [first, second] = chains as [Chain, Chain];
     const theirs = extended(first, 77n);
@@ -100,7 +103,7 @@ describeWith('etcd', 'a compare-and-set whose answer is lost', () => {
     expect(await near.get(LOG)).toEqual(theirs);
   });
 
-  test('a request that never left is tried at the next endpoint', async () => {
+  test('retries at the next endpoint when the request could not be sent', async () => {
     const { near, chains } = await clients();
     const [first, second] = chains as [Chain, Chain];
     const gone = await EtcdProxy.before(near.description.endpoints[0] ?? '');
@@ -109,7 +112,7 @@ describeWith('etcd', 'a compare-and-set whose answer is lost', () => {
     expect(await move(store, first, second)).toEqual({ outcome: 'installed' });
   });
 
-  test('a reader does not wait for an endpoint that answers nonsense or nothing', async () => {
+  test('retries a read at the next endpoint when the request is lost', async () => {
     const { chains } = await clients();
     const store = etcd.store({ prefix: `/lost/${prefixes}`, endpoints: [proxy.url, ...etcd.endpoints] });
     proxy.fateOf = () => 'loseRequest';
@@ -117,7 +120,7 @@ describeWith('etcd', 'a compare-and-set whose answer is lost', () => {
   });
 });
 
-test('a client of nobody says that etcd was not reached', async () => {
+test('reports etcd as unavailable when no endpoint is reachable', async () => {
   const store = new EtcdMetaStore({ endpoints: ['http://127.0.0.1:1'], prefix: '/x', requestTimeoutMs: 500 });
   await expect(store.get(LOG)).rejects.toMatchObject({ failure: 'unavailable', isTransient: true });
   await expect(store.compareAndSet(LOG, undefined, aChain())).rejects.toMatchObject({

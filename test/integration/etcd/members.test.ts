@@ -23,7 +23,7 @@ describeWith('etcd', 'an etcd of three members', () => {
   const move = (store: EtcdMetaStore, from: Chain, to: Chain) =>
     store.compareAndSet(LOG, identityOf(from), to);
 
-  /** The register holds the value in the end, also when an election made an outcome unknown. */
+  /** Retries until the register holds `to`, because an election can make the outcome of a write unknown. */
   const settled = async (store: EtcdMetaStore, from: Chain, to: Chain) => {
     for (;;) {
       const outcome = await move(store, from, to).catch(() => undefined);
@@ -47,7 +47,7 @@ describeWith('etcd', 'an etcd of three members', () => {
     throw new Error('no leader');
   };
 
-  test('the leader is killed: reads wait for the next one, whichever member they ask', async () => {
+  test('completes reads on each surviving member after the leader is killed', async () => {
     const [chain] = chainVersions(aChain(), 1) as [Chain];
     await etcd.store({ prefix: '/election' }).compareAndSet(LOG, undefined, chain);
     const killed = await leader();
@@ -61,7 +61,7 @@ describeWith('etcd', 'an etcd of three members', () => {
     expect(read).toEqual(survivors.map(() => ({ status: 'fulfilled', value: chain })));
   }, 60_000);
 
-  test('the leader is killed: what was begun ends, and the history misses nothing', async () => {
+  test('completes a series of writes with a full history when the leader is killed midway', async () => {
     const store = etcd.store({ prefix: '/leader' });
     const chains = chainVersions(aChain(), 5);
     await store.compareAndSet(LOG, undefined, chains[0] as Chain);
@@ -81,7 +81,7 @@ describeWith('etcd', 'an etcd of three members', () => {
     expect(await store.health()).toMatchObject({ health: 'ok' });
   });
 
-  test('a member that hangs costs one time-out, not the answer', async () => {
+  test('reads from another member when the first one hangs', async () => {
     const setUp = etcd.store({ prefix: '/hangs' });
     await setUp.compareAndSet(LOG, undefined, aChain());
     const follower = (await leader()) === 'm1' ? 'm2' : 'm1';
@@ -96,14 +96,14 @@ describeWith('etcd', 'an etcd of three members', () => {
     }
   });
 
-  test('members that the configuration does not name are looked at too', async () => {
+  test('reports the health of members that are not in the configuration', async () => {
     const store = etcd.store({ endpoints: etcd.endpoints.slice(0, 1) });
     const { health, members } = await store.health();
     expect(health).toBe('ok');
     expect(members.map(({ id }) => id).sort()).toEqual(['m1', 'm2', 'm3']);
   });
 
-  test('keys beside the prefix are neither read nor written', async () => {
+  test('neither lists nor changes unrelated keys that resemble its prefix', async () => {
     const theirs = ['/mine', '/mine/', '/mine0', '/mine/log', '/mine/logs', '/mine/logs0', '/mineral/logs/7'];
     for (const key of theirs) await etcd.call('/v3/kv/put', { key: base64(key), value: base64('theirs') });
     const store = etcd.store({ prefix: '/mine' });
@@ -123,7 +123,7 @@ describeWith('etcd', 'an etcd of three members', () => {
     expect(touched).toEqual([base64('/mine/identities/1'), base64('/mine/logs/1')]);
   });
 
-  test('registers of another cluster under the same prefix are refused, also before it has a log of that name', async () => {
+  test('rejects a prefix that belongs to another cluster, even for a log that does not exist there', async () => {
     await etcd.store({ prefix: '/shared', clusterId: CLUSTER }).compareAndSet(LOG, undefined, aChain());
     const other = '99999999-9999-4999-8999-999999999999';
     const stranger = etcd.store({ prefix: '/shared', clusterId: clusterId(other) });
@@ -135,7 +135,7 @@ describeWith('etcd', 'an etcd of three members', () => {
     await expect(stranger.proveWritable(chain.logId)).rejects.toMatchObject(wrong);
   });
 
-  test('a value that somebody damaged is never served', async () => {
+  test('never serves a corrupt register', async () => {
     const store = etcd.store({ prefix: '/damaged' });
     await store.compareAndSet(LOG, undefined, aChain());
     await etcd.call('/v3/kv/put', { key: base64('/damaged/logs/1'), value: base64('{"schemaVersion":1}') });
@@ -143,19 +143,19 @@ describeWith('etcd', 'an etcd of three members', () => {
     await expect(store.get(LOG)).rejects.toMatchObject(corrupt);
     await expect(move(store, aChain(), extended(aChain()))).rejects.toMatchObject(corrupt);
     await expect(store.proveWritable(LOG)).rejects.toMatchObject(corrupt);
-    // Whoever expects none writes over it; the history passes over it from then on.
+    // A write that expects an empty register overwrites the corrupt value, and the history then skips that value.
     expect(await store.compareAndSet(LOG, undefined, extended(aChain()))).toEqual({ outcome: 'installed' });
     expect(await collect(store.history(LOG))).toEqual([aChain(), extended(aChain())]);
   });
 
-  test('a chain too large for a request is refused before it is sent, and its log before it is sealed', async () => {
+  test('rejects an oversized chain before sending it, and fails the pre-seal check near the limit', async () => {
     const store = etcd.store({ prefix: '/large' });
     const large = ofSize(1_600_000);
     const error = await store.compareAndSet(LOG, undefined, large).catch((reason: unknown) => reason);
     expect(error).toBeInstanceOf(DrError);
     expect(error).toMatchObject({ code: 'E_CHAIN_TOO_LARGE', hint: expect.stringContaining('Trim') });
     expect(await store.get(LOG)).toBeUndefined();
-    // etcd's own limit lies where ours does: what we let pass, it takes.
+    // Our limit matches etcd's: etcd accepts a chain that only just passes our check.
     const fits = ofSize(1_560_000);
     expect(await store.compareAndSet(LOG, undefined, fits)).toEqual({ outcome: 'installed' });
     await expect(store.proveWritable(LOG)).rejects.toMatchObject({ code: 'E_CHAIN_TOO_LARGE' });
@@ -166,7 +166,7 @@ describeWith('etcd', 'an etcd of three members', () => {
     });
   });
 
-  test('without a majority nothing is concluded, and nothing hangs', async () => {
+  test('reports that it is unavailable instead of hanging when the majority is down', async () => {
     const store = etcd.store({ prefix: '/alone' });
     await store.compareAndSet(LOG, undefined, aChain());
     await etcd.kill('m2', 'm3');
@@ -185,7 +185,7 @@ describeWith('etcd', 'an etcd of three members', () => {
   });
 });
 
-test('the address of a server that is no etcd is told from one that is down', async () => {
+test('reports a permanent error when the endpoint is not an etcd server', async () => {
   const server = createServer((_, answer) => answer.writeHead(404).end('<html>')).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as { port: number };
@@ -199,7 +199,7 @@ test('the address of a server that is no etcd is told from one that is down', as
   server.close();
 });
 
-/** A chain whose stored form has about this many bytes: so many stores were taken out of service. */
+/** Returns a chain that is padded with retired stores until its encoded size is about `sizeBytes`. */
 function ofSize(sizeBytes: number): Chain {
   const bare = encodeRegister(LOG, aChain()).length;
   const count = Math.floor((sizeBytes - bare) / 39);

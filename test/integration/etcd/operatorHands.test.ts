@@ -24,7 +24,7 @@ describeWith(['etcd', 'etcdctl'], 'members on hosts that the tool cannot reach',
     await sandbox.down();
   });
 
-  /** Types what is printed for a host, word by word: `systemctl` there stops what the sandbox started. */
+  /** Runs the commands printed for one host. In place of `systemctl`, it kills the member that the sandbox started. */
   async function obey(block: string): Promise<void> {
     const [, host = ''] = /^· On the host of (\S+)/.exec(block) ?? [];
     const saved = /# copy (\S+) of this machine there, as recovered.db/.exec(block)?.[1];
@@ -44,7 +44,7 @@ describeWith(['etcd', 'etcdctl'], 'members on hosts that the tool cannot reach',
     }
   }
 
-  it('what it prints for each host is enough, typed as it stands', async () => {
+  it('recover when the operator runs the commands printed for each host', async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--metastore', 'etcd');
     await sandbox.must(0, 'sandbox', 'load', '--entries', '20', '--reconfigure-every', '10');
     const { metaStore, ...config } = parse(await sandbox.text('vlog-dr.yaml'));

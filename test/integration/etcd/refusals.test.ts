@@ -17,7 +17,7 @@ interface Failure {
   readonly error: { readonly code: string; readonly message: string };
 }
 
-/** Everything that would change something, each as far as it goes. */
+/** Commands that change state, with the flags that make them apply their changes. */
 const CHANGING: readonly (readonly string[])[] = [
   ['backup'],
   ['log', 'create', 'new'],
@@ -27,7 +27,7 @@ const CHANGING: readonly (readonly string[])[] = [
   ['force-new-cluster', '--apply', '--yes'],
 ];
 
-/** Nobody may ask it whether it is healthy. */
+/** Waits until the port accepts TCP connections. An expired certificate rules out a health check. */
 async function listening(url: string): Promise<void> {
   const { hostname, port } = new URL(url);
   for (;;) {
@@ -41,7 +41,7 @@ async function listening(url: string): Promise<void> {
   }
 }
 
-/** A probe leaves its folder behind, empty. */
+/** Lists the files under `dir`, except for the empty directory that a probe leaves behind. */
 const filesUnder = async (dir: string) =>
   (await readdir(dir, { recursive: true })).filter((name) => name !== 'probe').sort();
 
@@ -49,7 +49,7 @@ describeWith('etcd', 'an etcd that refuses the password', () => {
   let sandbox: CliSandbox;
   afterEach(() => sandbox.down());
 
-  it('ends every command with exit 2, and nothing is half-written', async () => {
+  it('makes each modifying command exit with 2 and leave no partial changes', async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--metastore', 'etcd', '--repo', 'file:///REPO');
     await sandbox.must(0, 'sandbox', 'load', '--entries', '10', '--reconfigure-every', '5');
     const { metaStore, ...config } = parse(await sandbox.text('vlog-dr.yaml'));
@@ -76,7 +76,7 @@ describeWith('etcd', 'an etcd that refuses the password', () => {
       expect(stdout + stderr).not.toContain('a wrong secret');
     }
     expect(await repository()).toEqual(before);
-    // The log takes appends all the while: it was neither sealed nor fenced.
+    // The log is still writable: it was neither sealed nor fenced.
     const looked = await sandbox.run(['assess', '--json', '--config', file]);
     expect(looked.code, looked.stdout).toBe(3);
     expect(JSON.parse(looked.stdout)).toMatchObject({
@@ -104,7 +104,7 @@ describeWith(['etcd', 'openssl', 'faketime'], 'certificates that have expired', 
     ['server', /certificate has expired, or the clock of this machine runs ahead/],
     ['client', /our certificate expired on/],
   ] as const)(
-    'that of the %s: exit 2, said as that, and nothing written',
+    'make commands exit with 2 and report the expiry of the %s certificate',
     async (expired, said) => {
       dir = await mkdtemp(join(tmpdir(), 'vlog-dr-tls-'));
       const tls = await makeCertificates(dir, { expired });
@@ -130,7 +130,7 @@ describeWith(['etcd', 'openssl', 'faketime'], 'certificates that have expired', 
     120_000,
   );
 
-  it('that of a LogServer is no silence: it is said', async () => {
+  it('are reported as a denial, not as an unreachable server, on a LogServer', async () => {
     dir = await mkdtemp(join(tmpdir(), 'vlog-dr-tls-'));
     const { ca, files } = await makeCertificates(dir, { expired: 'server' });
     const [cert, key] = await Promise.all([readFile(files.cert), readFile(files.key)]);

@@ -4,7 +4,7 @@ import { EtcdRegisterStore } from '../../../src/log/metastore/etcd/etcdRegisterS
 import { Etcd } from '../../support/etcd.ts';
 import { describeWith } from '../../support/programs.ts';
 
-/** More than one transaction takes. */
+/** More registers than fit in one transaction. */
 const EPOCHS: RegisterSet = new Map(
   Array.from({ length: 100 }, (_, id) => [`pp_epoch_${id}`, { version: 1, bytes: Buffer.from(`${id}`) }]),
 );
@@ -22,20 +22,20 @@ describeWith('etcd', 'an etcd that Restate keeps its registers in', () => {
     await etcd.stop();
   });
 
-  test('a store in which one register holds something else is not filled, not even in part', async () => {
+  test('writes nothing during a fill if one register holds a different value', async () => {
     const other = { version: 7, bytes: Buffer.from('other') };
     await store.compareAndSet('pp_epoch_99', undefined, other);
     await expect(store.fill(EPOCHS)).rejects.toMatchObject({ failure: 'conflict' });
     expect([...(await store.readAll()).keys()]).toEqual(['pp_epoch_99']);
   });
 
-  test('what an earlier try has written is passed over', async () => {
+  test('completes a fill that an earlier attempt wrote in part', async () => {
     await store.compareAndSet('pp_epoch_99', 7, { version: 1, bytes: Buffer.from('99') });
     await store.fill(EPOCHS);
     expect((await store.readAll()).size).toBe(EPOCHS.size);
   });
 
-  test('one that is full says so, until its alarm is disarmed', async () => {
+  test('reports that it is full until the NOSPACE alarm is disarmed', async () => {
     const { members } = await etcd.call<{ members: { ID: string }[] }>('/v3/cluster/member/list', {});
     const alarm = { memberID: members[0]?.ID, alarm: 'NOSPACE' };
     const rooms = async () => (await store.health()).members.map(({ room }) => room);

@@ -39,7 +39,7 @@ describeWith('etcd', 'an etcd that began anew from an older state, or was compac
       })
     ).kvs[0]?.mod_revision;
 
-  test('the same revision can hold another value: neither a writer nor a history takes it for the one it knew', async () => {
+  test('detects a different value at the same revision, both in a write and in the history', async () => {
     const prefix = '/stale';
     const store = etcd.store({ prefix });
     const old = chainVersions(aChain(), 6);
@@ -63,7 +63,7 @@ describeWith('etcd', 'an etcd that began anew from an older state, or was compac
 
     const [last] = await collect(store.history(LOG, identityOf(old[4] as Chain)));
     expect(last).toEqual(old[5]);
-    // Between what a writer read and what it sends.
+    // Roll etcd back after the writer has read the register, but before its write arrives.
     proxy.fateOf = async (path, body): Promise<Fate> => {
       if (isChange(path, body)) {
         proxy.fateOf = () => 'answer';
@@ -75,11 +75,11 @@ describeWith('etcd', 'an etcd that began anew from an older state, or was compac
     const outcome = await writer.compareAndSet(LOG, identityOf(old[5] as Chain), extended(old[5] as Chain));
     expect(outcome).toEqual({ outcome: 'conflict', current: forked[2] });
     expect(await revisionOf(prefix)).toBe(revision);
-    // Version 6 is there again, and is another one.
+    // Version 6 exists again, but with different contents.
     expect(await collect(store.history(LOG, identityOf(old[5] as Chain)))).toEqual([forked[2]]);
   });
 
-  test('what was compacted is not in the history, and nothing newer is missed', async () => {
+  test('omits compacted versions from the history and returns all newer ones', async () => {
     const prefix = '/compacted';
     const store = etcd.store({ prefix });
     const chains = chainVersions(aChain(), 6);
@@ -90,7 +90,7 @@ describeWith('etcd', 'an etcd that began anew from an older state, or was compac
     expect(await collect(store.history(LOG, identityOf(chains[1] as Chain)))).toEqual(chains.slice(4));
   });
 
-  test('a register that was deleted is empty, and is begun anew from there', async () => {
+  test('treats a deleted register as empty and restarts its history', async () => {
     const prefix = '/deleted';
     const store = etcd.store({ prefix });
     await append(store, chainVersions(aChain(), 2));

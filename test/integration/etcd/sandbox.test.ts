@@ -27,7 +27,7 @@ describeWith('etcd', 'a sandbox whose MetaStore is an etcd', () => {
   const reconfigure = (code: number) => sandbox.must(code, 'reconfigure', '1', '--apply', '--yes');
   const codes = async () => (await sandbox.json<Assessed>(3, 'assess')).findings.map(({ code }) => code);
 
-  test('three members run, each with a directory of its own', async () => {
+  test('runs three members, each with its own data directory', async () => {
     const { metaStore } = await sandbox.json<Status>(0, 'sandbox', 'status');
     expect(metaStore).toMatchObject({ kind: 'etcd', members: [{ id: 'm1' }, { id: 'm2' }, { id: 'm3' }] });
     expect(new Set(metaStore.pids).size).toBe(3);
@@ -35,7 +35,7 @@ describeWith('etcd', 'a sandbox whose MetaStore is an etcd', () => {
     await sandbox.must(0, 'sandbox', 'load', '--entries', '40', '--reconfigure-every', '20');
   });
 
-  test('without one member it is degraded, and logs are still reconfigured', async () => {
+  test('is degraded but still reconfigures logs when one member is down', async () => {
     await sandbox.killMember('m2');
     expect(await codes()).toContain('METASTORE_DEGRADED');
     await reconfigure(0);
@@ -43,7 +43,7 @@ describeWith('etcd', 'a sandbox whose MetaStore is an etcd', () => {
     expect(await members()).toEqual(['running', 'running', 'running']);
   });
 
-  test('a wiped member is taken in anew by the others', async () => {
+  test('lets a wiped member rejoin the cluster', async () => {
     await sandbox.must(0, 'sandbox', 'wipe', 'm3');
     await sandbox.must(0, 'sandbox', 'start', 'm3');
     await sandbox.killMember('m1');
@@ -51,7 +51,7 @@ describeWith('etcd', 'a sandbox whose MetaStore is an etcd', () => {
     await sandbox.must(0, 'sandbox', 'start', 'm1');
   });
 
-  test('lost whole, it is rebuilt from the loglets', async () => {
+  test('rebuilds a completely lost MetaStore from the loglets', async () => {
     await sandbox.must(0, 'sandbox', 'lose-metastore');
     expect(await codes()).toContain('METASTORE_LOST');
     await sandbox.must(0, 'rebuild-metastore', '--from-loglets', '--apply', '--yes');
@@ -59,7 +59,7 @@ describeWith('etcd', 'a sandbox whose MetaStore is an etcd', () => {
     await reconfigure(0);
   });
 
-  test('the majority lost: one member stays, and the others cannot be started beside it', async () => {
+  test('keeps one member after losing the majority, and refuses to start another', async () => {
     await sandbox.must(0, 'sandbox', 'lose-metastore', '--keep', '1');
     expect(await members()).toEqual(['running', 'stopped', 'stopped']);
     expect((await sandbox.must(5, 'sandbox', 'start', 'm2')).stderr).toContain('1 of 3 run');
@@ -67,7 +67,7 @@ describeWith('etcd', 'a sandbox whose MetaStore is an etcd', () => {
   });
 });
 
-test('without the program nothing is started, and it is said how to get it', async () => {
+test('sandbox up explains how to install etcd when it is missing', async () => {
   const dir = '/tmp/vlog-dr-test-without-etcd';
   const env = { PATH: '/nowhere' };
   const { code, stderr } = await runCli(['sandbox', 'up', '--dir', dir, '--metastore', 'etcd'], { env });

@@ -26,7 +26,7 @@ describeWith(['etcd', 'etcdctl'], 'members that are silent from here, and live',
   }, 120_000);
   afterEach(() => sandbox.down());
 
-  it('a majority that this machine does not reach may serve others: nothing is done without a statement', async () => {
+  it('are not replaced without consent, because an unreachable majority may still serve other clients', async () => {
     const config = parse(await sandbox.text('vlog-dr.yaml'));
     const { localRunDir: _, ...metaStore } = config.metaStore;
     const closed = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
@@ -43,7 +43,7 @@ describeWith(['etcd', 'etcdctl'], 'members that are silent from here, and live',
     expect(error.code).toBe('E_CONSENT_MISSING');
     expect(error.message).toMatch(/m1, m2, m3 do not answer from here.*old registers/);
     expect(error.hint).toContain(DESTROYED);
-    // They do live, and were left alone.
+    // The members are still running and were not changed.
     expect(await sandbox.json<Plan>(0, ...FORCE)).toMatchObject({ decision: 'nothing to do' });
     expect(await sandbox.json<Plan>(0, ...FORCE, DESTROYED, '--config', file)).toMatchObject({
       decision: 'apply',
@@ -51,7 +51,7 @@ describeWith(['etcd', 'etcdctl'], 'members that are silent from here, and live',
     });
   }, 120_000);
 
-  it('stopped in their tracks on this machine, they are ended once it is stated that they are', async () => {
+  it('are replaced only with --old-metastore-destroyed when they are paused on this machine', async () => {
     await sandbox.must(0, 'sandbox', 'pause', 'm2', 'm3');
     const { error } = await sandbox.json<Failure>(4, ...APPLY);
     expect(error.message).toContain('m2, m3 do not answer from here');
@@ -64,7 +64,7 @@ describeWith(['etcd', 'etcdctl'], 'members that are silent from here, and live',
     await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
   }, 300_000);
 
-  it('the plan says where the members will stand, and what they will not survive', async () => {
+  it('are replaced by a plan that lists the new locations and the fatal failures', async () => {
     const text = (await sandbox.text('vlog-dr.yaml')).replace(
       'stateDir: state',
       'tolerate: {zone: 1}\nstateDir: state',

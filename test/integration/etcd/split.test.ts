@@ -16,7 +16,7 @@ describeWith('etcd', 'two etcd clusters', () => {
   });
   afterAll(() => Promise.all([first?.stop(), second?.stop()]));
 
-  test('behind one list of endpoints are both reported, and neither is written', async () => {
+  test('are both reported and neither is written when they share one list of endpoints', async () => {
     const prefix = '/split';
     const store = first.store({ prefix, endpoints: [...first.endpoints, ...second.endpoints] });
     const { members } = await store.health();
@@ -28,7 +28,7 @@ describeWith('etcd', 'two etcd clusters', () => {
     for (const etcd of [first, second]) expect(await etcd.store({ prefix }).list()).toEqual([]);
   });
 
-  test('are no obstacle once one of them is stopped', async () => {
+  test('no longer block writes once one of them is stopped', async () => {
     await second.kill('m1');
     const store = first.store({ endpoints: [...second.endpoints, ...first.endpoints] });
     expect(await store.compareAndSet(LOG, undefined, chain)).toEqual({ outcome: 'installed' });
@@ -36,7 +36,7 @@ describeWith('etcd', 'two etcd clusters', () => {
     expect(members).toMatchObject([{ state: 'unreachable', isMember: false }, { state: 'ok' }]);
   });
 
-  test('a quota that has room for a small write but not for a chain is noticed before a seal', async () => {
+  test('fail the pre-seal check when the quota allows a small write but not a chain', async () => {
     const { dbSize } = await first.call<{ dbSize: string }>('/v3/maintenance/status', {});
     await first.kill('m1');
     await first.begin('m1', { flags: ['--quota-backend-bytes', String(Number(dbSize) + 24 * 1024)] });

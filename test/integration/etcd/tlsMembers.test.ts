@@ -29,7 +29,7 @@ describeWith(['etcd', 'etcdctl', 'openssl'], 'members that take nobody without a
     await writeFile(file, await configured());
   }, 120_000);
   afterAll(async () => {
-    // Those that the tool started are not children of ours.
+    // The members that vlog-dr started are not child processes of this test.
     for (const name of NAMES) {
       const known = await readFile(sandbox.file('etcd-run', `${name}.json`), 'utf8').catch(() => '{}');
       const { pid, startedAt } = JSON.parse(known) as { pid?: number; startedAt?: string };
@@ -41,7 +41,7 @@ describeWith(['etcd', 'etcdctl', 'openssl'], 'members that take nobody without a
     await rm(dir, { recursive: true, force: true });
   });
 
-  /** The sandbox's servers, with this etcd as their MetaStore, and the record of its processes. */
+  /** Records the member processes, and returns the sandbox's configuration with this etcd as its MetaStore. */
   async function configured(): Promise<string> {
     const config = parse(await sandbox.text('vlog-dr.yaml'));
     const { ca: caFile, cert: certFile, key: keyFile } = tls.files;
@@ -63,7 +63,7 @@ describeWith(['etcd', 'etcdctl', 'openssl'], 'members that take nobody without a
     return stringify({ ...config, metaStore });
   }
 
-  it('are started again with their certificates, towards clients and towards each other', async () => {
+  it('are restarted with TLS for both client and peer connections', async () => {
     const with_ = ['--config', file] as const;
     await sandbox.must(0, 'log', 'create', '2', ...with_);
     for (const text of ['a\nb\n', 'c\n']) {
@@ -80,14 +80,14 @@ describeWith(['etcd', 'etcdctl', 'openssl'], 'members that take nobody without a
     expect(forced.rebuild.logs.find(({ logId }) => logId === '2')).toMatchObject({ verdict: 'proven' });
     expect(await sandbox.here(0, ['log', 'read', '2', ...with_])).toBe('a\nb\nc\n');
     await sandbox.must(0, 'reconfigure', '2', '--apply', '--yes', ...with_);
-    // Nobody without a certificate is let in, neither as a client nor as a member.
+    // Both the client ports and the peer ports reject plain HTTP requests.
     for (const url of [...etcd.endpoints, ...NAMES.map((name) => etcd.peerOf(name))]) {
       const [, port = ''] = /:(\d+)$/.exec(url) ?? [];
       await expect(fetch(`http://127.0.0.1:${port}/version`)).rejects.toThrow();
     }
   }, 300_000);
 
-  it('need them in the configuration where the tool is to start them', async () => {
+  it('must have certificates in the configuration if vlog-dr is to start them', async () => {
     const config = parse(await readFile(file, 'utf8'));
     for (const member of config.metaStore.members) delete member.tls;
     await writeFile(file, stringify(config));

@@ -6,17 +6,17 @@ import type { Command, Need } from './commands.ts';
 import type { Strike } from './strikes.ts';
 import type { World } from './world.ts';
 
-/** What is done to a command, and at which record of its journal. */
+/** A fault to inject into a command, and the journal record at which to inject it. */
 export type Blow =
   | { readonly kind: 'none' }
   | { readonly kind: 'kill'; readonly record: number }
   | { readonly kind: 'strike'; readonly record: number; readonly strike: Strike; readonly at: number }
-  /** It hangs; another operator, on another machine, does the work; then it goes on. */
+  /** The command is paused while a second operator runs it on another machine. The first command then continues. */
   | { readonly kind: 'second operator'; readonly record: number };
 
 const STRIKE_MS = 4_000;
 
-/** Where a case got to, for whoever reads why it failed. */
+/** Records the steps of a case so that a failure message can list them. */
 export class Story {
   readonly #lines: string[] = [];
 
@@ -32,7 +32,7 @@ export class Story {
   }
 }
 
-/** Answers whether the command came as far as the blow. Throws the story of what went wrong. */
+/** Runs one case and returns whether the command reached the fault. On failure, the error lists the steps so far. */
 export async function play(
   world: World,
   command: Command,
@@ -90,7 +90,7 @@ const STAGED: Readonly<Record<Blow['kind'], Stage>> = {
     story.tell(`${struck ? `held after record ${record}` : 'ended'}: ${strike.name} (${server})`);
     const heal = await strike.strike(world, server);
     running.goOn();
-    // Some wait for as long as it is wrong: then it is made good under their feet.
+    // Some commands wait for as long as the fault lasts, so after a timeout the fault is healed while they run.
     await Promise.race([running.ended, sleep(STRIKE_MS)]);
     if (strike.appends) await world.tryToAppend(1);
     await heal();
@@ -116,7 +116,7 @@ const STAGED: Readonly<Record<Blow['kind'], Stage>> = {
   },
 };
 
-/** After a kill, or an end that was no success: by turns it is resumed, or run anew. */
+/** Completes a command that was killed or failed. Cases alternate between resuming the run and starting a new one. */
 async function finish(
   world: World,
   { need, first, turn, story }: { need: Need; first: CliResult; turn: number; story: Story },
@@ -127,13 +127,13 @@ async function finish(
     story.tell(`resumed: exit ${resumed.code} ${brief(resumed)}`);
     endsAsItSays(resumed);
     if (resumed.code === 0) return;
-    // What a run was planned on may have changed while something was wrong; after a kill alone nothing did.
+    // A fault may have invalidated the run's plan. A kill alone cannot, so a killed run must be resumable.
     if (first.signal !== null)
       throw new Error(`the run cannot be resumed: ${resumed.stdout}${resumed.stderr}`);
   }
   const again = await world.run(need.args);
   story.tell(`run anew: exit ${again.code} ${brief(again)}`);
-  // 3: done, and something else wants attention. Whether it did what it is for is asked next.
+  // Exit code 3 means that the command finished but something else needs attention. The caller checks the result.
   if (again.code !== 0 && again.code !== 3)
     throw new Error(`run anew it does not succeed: ${again.stdout}${again.stderr}`);
 }
@@ -157,7 +157,7 @@ async function isAsBefore(
   if (frozen === true) throw new Error('the log is frozen: no recovery is under way');
 }
 
-/** Whatever happens to a command, it ends by itself, with an exit code that its error's catalogue entry has. */
+/** Checks that the command exited by itself with 0, 3 or the exit code that the catalogue lists for its error. */
 function endsAsItSays({ code, signal, stdout, stderr }: CliResult): void {
   const said = documentOf(stdout);
   const expected = said?.error === undefined ? [0, 3] : [ERROR_CATALOGUE[said.error.code]?.exit];

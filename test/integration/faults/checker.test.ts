@@ -8,7 +8,7 @@ describeWith(['etcd', 'etcdctl', 's3'], 'the checker', () => {
   let world: World | undefined;
   afterAll(() => world?.down());
 
-  it('finds nothing wrong with a cluster that is well, and what is wrong with one that is not', async () => {
+  it('reports no violations for a healthy cluster, and detects each injected violation', async () => {
     world = await World.up();
     await world.append(2);
     const before = await registerOf(world);

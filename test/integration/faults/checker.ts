@@ -1,8 +1,8 @@
 import { LOG, type Place, type World } from './world.ts';
 
 /**
- * The invariants of docs/protocol.md §7, looked for from outside: plain requests, no code of ours between the bytes and
- * the comparison. What it knows beforehand is the ledger, and the chain that it saw last.
+ * Checks the invariants of docs/protocol.md §7 from outside, with plain HTTP requests, so that no product code handles
+ * the bytes being compared. The expected state comes from the ledger and the last chain that the checker saw.
  */
 interface Segment {
   readonly logletId: string;
@@ -25,7 +25,7 @@ interface Held {
   readonly closedAt?: bigint;
 }
 
-/** Everything that is wrong; empty when nothing is. `before` is the chain that was there before the case. */
+/** Returns all invariant violations. `before` is the chain as it was before the test case. */
 export async function violations(world: World, before: Chain): Promise<string[]> {
   const chain = await registerOf(world);
   const found = [...chainGoesOn(before, chain), ...isWhole(chain)];
@@ -67,7 +67,9 @@ export async function registerOf(world: World): Promise<Chain> {
   throw new Error(`no member of etcd has the chain: ${failures.join('; ')}`);
 }
 
-/** §7.6, §7.7: what was there is still there, in its order; only an end may have come. Nothing went back. */
+/**
+ * §7.6, §7.7: Existing segments keep their order and may only gain an end. The generation and version never decrease.
+ */
 function chainGoesOn(before: Chain, after: Chain): string[] {
   const found: string[] = [];
   const order = (a: Chain['generation'], b: Chain['generation']) =>
@@ -85,7 +87,7 @@ function chainGoesOn(before: Chain, after: Chain): string[] {
   return found;
 }
 
-/** §7.9, and that positions have neither a hole nor two owners. */
+/** Checks §7.9, and that the segments have no gaps or overlaps. */
 function isWhole({ segments }: Chain): string[] {
   const found = segments.flatMap(({ end }, index) =>
     end === segments[index + 1]?.start
@@ -97,7 +99,7 @@ function isWhole({ segments }: Chain): string[] {
   return found;
 }
 
-/** §7.2: a copy that serves a position serves what was acknowledged there. */
+/** §7.2: If a copy serves a position, it serves the entry that was acknowledged at that position. */
 async function readsBack(
   world: World,
   { server, segment, served }: { server: Place; segment: Segment; served: Set<bigint> },
@@ -105,7 +107,7 @@ async function readsBack(
   const found: string[] = [];
   const end = segment.end === undefined ? 1n << 62n : BigInt(segment.end);
   const wanted = [...world.ledger.entries.keys()].filter((one) => one >= BigInt(segment.start) && one < end);
-  // Not in the order of positions by chance: appends are acknowledged as they come.
+  // The ledger is in order of acknowledgement, which need not be the order of positions.
   const last = wanted.reduce((most, one) => (one > most ? one : most), -1n);
   for (let from = BigInt(segment.start); from <= last; ) {
     const entries = await read(server, segment.logletId, { from, to: last + 1n });
@@ -121,7 +123,7 @@ async function readsBack(
   return found;
 }
 
-/** §7.5: what lies at or above a final end is kept, and never served. */
+/** §7.5: Entries at or above a loglet's final end are retained but never served. */
 async function nothingBeyondTheEnd(
   server: Place,
   { logletId, closedAt, localTail }: Held,
@@ -134,7 +136,7 @@ async function nothingBeyondTheEnd(
     : [`§7.5: ${server.id} serves ${closedAt} of ${logletId}, beyond its end`];
 }
 
-/** §7.3, §7.4: nothing is acknowledged outside of the last segment, whoever asks. */
+/** §7.3, §7.4: Only the last loglet acknowledges appends, no matter which client sends them. */
 async function takesNothing(server: Place, { logletId }: Held): Promise<string[]> {
   const answer = await fetch(`${server.url}/v1/loglets/${logletId}/append`, {
     method: 'POST',
@@ -147,7 +149,7 @@ async function takesNothing(server: Place, { logletId }: Held): Promise<string[]
     : [];
 }
 
-/** One entry, "no", as `docs/formats.md` lays a frame out. Both checksums are those of these bytes. */
+/** A frame in the format of `docs/formats.md` that holds the single entry "no". Both checksums are valid. */
 const FORBIDDEN = frameOf('no');
 
 async function answering({ servers }: World): Promise<Place[]> {
@@ -181,7 +183,7 @@ export async function inventoryOf(server: Place): Promise<{ storeId: string; log
   return { storeId, loglets };
 }
 
-/** Entries of one copy; `undefined` when it refuses. */
+/** Reads entries from one copy. Returns `undefined` if the server refuses. */
 async function read(
   server: Place,
   logletId: string,

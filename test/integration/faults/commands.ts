@@ -2,20 +2,20 @@ import { inventoryOf, registerOf } from './checker.ts';
 import { damage } from './strikes.ts';
 import { LOG, type World } from './world.ts';
 
-/** A need for a command: how it is called, whom it deals with, and what must be true once it has done its work. */
+/** A situation that requires a command: its arguments, the servers involved, and the postcondition. */
 export interface Need {
   readonly args: readonly string[];
-  /** Servers that take part: one of them is struck. */
+  /** The servers involved. A fault is injected into one of them. */
   readonly servers: readonly string[];
-  /** Fails with what is not so. */
+  /** Throws if the postcondition does not hold. */
   readonly holds: () => Promise<void>;
-  /** Gives the cluster back as every case wants to find it: all servers run, the log takes appends. */
+  /** Restores the state that every case starts from: all servers are running and the log accepts appends. */
   readonly after?: () => Promise<unknown>;
 }
 
 export interface Command {
   readonly name: string;
-  /** Makes the situation in which an operator needs the command. `turn` counts the cases of a world. */
+  /** Sets up a situation in which an operator needs the command. `turn` is the number of the case within its world. */
   readonly need: (world: World, turn: number) => Promise<Need>;
 }
 
@@ -26,10 +26,10 @@ interface Plan {
   readonly logs?: readonly { readonly decision?: string }[];
 }
 
-/** A plan made now finds nothing to do. */
+/** Checks that a new plan for the command has nothing to do. */
 async function nothingIsLeftOf(world: World, ...command: string[]): Promise<void> {
   const { code, stdout, stderr } = await world.run([...command, '--json']);
-  // 3: members that are down want attention, and no action.
+  // Exit code 3 is acceptable: members that are down need attention, but add no action to the plan.
   if (code !== 0 && code !== 3) throw new Error(`${command.join(' ')}: exit ${code}\n${stdout}${stderr}`);
   const { decision, logs = [] } = JSON.parse(stdout) as Plan;
   const decisions = decision === undefined ? logs.map((log) => log.decision) : [decision];
@@ -67,7 +67,7 @@ const rebuild: Command = {
 const forceNewCluster: Command = {
   name: 'force-new-cluster',
   need: async (world) => {
-    // After the first time it runs alone, and dies again: its data is what survives.
+    // After the first case, m1 is the only member. It is killed, and the recovery uses its surviving data.
     const running = await world.runningMembers();
     if (running.length > 1) await world.verb('lose-metastore', '--keep', '1');
     else await world.verb('kill', 'm1');
@@ -149,7 +149,7 @@ const repair: Command = {
     const [damaged = ''] =
       (await registerOf(world)).segments.at(-2)?.nodeset.map((one) => one.serverId) ?? [];
     await damage(world, damaged);
-    // Rot is found by reading.
+    // Corruption is only detected when the entry is read.
     await world.here(3, 'verify');
     return {
       args: ['repair', ...APPLY],
@@ -159,7 +159,7 @@ const repair: Command = {
   },
 };
 
-/** The disk of this one is replaced again and again: the others keep what it had. */
+/** The server whose disk is replaced in every case. The other servers hold copies of its data. */
 const REPLACED = 's4';
 
 const admit: Command = {
@@ -177,10 +177,12 @@ const admit: Command = {
   },
 };
 
-/** Servers that a world has taken out of service. */
+/** The servers that have been retired in each world. */
 const RETIRED = new WeakMap<World, Set<string>>();
 
-/** The next one to go, for good. The first three go on, and whoever has the last copy of a segment is kept, as it must be. */
+/**
+ * Picks the next server to retire. It never picks the first three servers, or one that has the last copy of a segment.
+ */
 async function nextToRetire(world: World): Promise<string> {
   const gone = RETIRED.get(world) ?? new Set<string>();
   RETIRED.set(world, gone);

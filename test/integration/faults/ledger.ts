@@ -1,12 +1,12 @@
 /**
- * What the test itself knows to be acknowledged, kept outside of everything that is tested. An append that did not end
- * well is not in it: whether it is in the log is for the log to say, once and for all.
+ * The test's own record of acknowledged entries, kept outside the system under test. A failed append is not recorded:
+ * the log may or may not contain it, but the outcome must not change later.
  */
 export class Ledger {
   readonly #acknowledged = new Map<bigint, string>();
   #numbered = 0;
 
-  /** Texts that no other entry has. */
+  /** Returns `count` unique entry texts. */
   next(count: number): string[] {
     return Array.from({ length: count }, () => {
       this.#numbered += 1;

@@ -16,7 +16,7 @@ export type Weather = 'clear' | 'down' | 'silent' | 'deaf' | 'mute' | 'slow';
 
 const LATE_MS = 150;
 
-/** A way to one address, on which a test makes the weather. */
+/** A TCP proxy to one address. Tests set `weather` to inject network faults. */
 export class Link {
   readonly url: string;
   readonly #server: Server;
@@ -36,7 +36,7 @@ export class Link {
   }
 
   static async to(url: string): Promise<Link> {
-    // A half-closed connection stays one: what was sent before the end still passes.
+    // Allow half-closed connections, so that data sent before the close is still forwarded.
     const server = createServer({ allowHalfOpen: true });
     await once(server.listen(0, '127.0.0.1'), 'listening');
     return new Link(server, url);

@@ -5,12 +5,12 @@ import { registerOf } from './checker.ts';
 import type { Weather } from './links.ts';
 import { SMALL_DISK, type World } from './world.ts';
 
-/** What is wrong while a command is at one of its steps. Answers with how it is made good again. */
+/** A fault that is injected while a command is at one of its steps. */
 export interface Strike {
   readonly name: string;
-  /** `server`: one of those that the command deals with, by the seed. */
+  /** Injects the fault and returns a function that heals it. The seed picks `server` from the servers involved. */
   readonly strike: (world: World, server: string) => Promise<() => Promise<unknown>>;
-  /** Appends are tried meanwhile, too. */
+  /** Whether the test also tries to append during the fault. */
   readonly appends?: true;
 }
 
@@ -52,7 +52,7 @@ export const STRIKES: readonly Strike[] = [
   { name: 'an entry rots', strike: rot },
 ];
 
-/** Where one runs alone, the MetaStore is gone for the time being. */
+/** Pauses one etcd member. If it is the only member, the MetaStore is unavailable until it resumes. */
 async function pauseMember(world: World): Promise<() => Promise<unknown>> {
   const [id = ''] = await world.runningMembers();
   await world.verb('pause', id);
@@ -65,7 +65,7 @@ async function fillDisk(world: World): Promise<() => Promise<unknown>> {
   return () => rm(ballast, { force: true });
 }
 
-/** Flips a byte of an entry wherever it lies in the store of one server, of those that have ended with copies elsewhere. */
+/** Corrupts one server's copy of an entry in an ended segment. Healing repairs it from the other copies. */
 async function rot(world: World, server: string): Promise<() => Promise<unknown>> {
   await damage(world, server);
   return async () => {
@@ -74,9 +74,9 @@ async function rot(world: World, server: string): Promise<() => Promise<unknown>
   };
 }
 
-/** The position that was damaged; `undefined` when this server has no copy of an ended segment that another has too. */
+/** Corrupts an entry and returns its position, or `undefined` if the server holds no non-empty ended segment. */
 export async function damage(world: World, server: string): Promise<bigint | undefined> {
-  // While the MetaStore is lost, as it was seen before.
+  // If the MetaStore is lost, use the last chain that was read.
   const chain = await registerOf(world).catch(() => world.lastSeen);
   const segment = chain?.segments.findLast(
     ({ end, start, nodeset }) =>

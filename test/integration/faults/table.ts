@@ -25,19 +25,19 @@ import { World } from './world.ts';
  * the simulation's.
  */
 
-/** The same in every run, unless another is asked for; the story of a failure names it. */
+/** The seed is fixed unless `FAULTS_SEED` overrides it. Failure messages include it. */
 const seed = Number(process.env.FAULTS_SEED ?? 572_982);
 const playsAll = process.env.FAULTS_ALL === '1';
 
-/** A bound against a hang, on a machine that others use, too. */
+/** This timeout only catches hangs. It is generous because the machine may be shared. */
 const HANGS_MS = 1_200_000;
 
-/** After how many records of its journal each command is killed. */
+/** The number of journal records at which each command is killed. */
 const KILLS = 3;
 
 /**
- * One command against the table: killed and struck at records that the seed picks. The cases share a world; after one
- * that failed, the next ones get a new world.
+ * Defines the fault tests for one command, which is killed or hit by a fault at journal records that the seed picks.
+ * The cases share a world, which is replaced after a case fails.
  */
 export function faultsOf(
   command: Command,
@@ -65,7 +65,7 @@ export function faultsOf(
     }
 
     it(
-      'ends the same when it is killed with -9',
+      'reaches the same result after kill -9',
       async () => {
         await playOne({ kind: 'none' });
         records = (await world?.recordsOfLastRun()) ?? 0;
@@ -77,7 +77,7 @@ export function faultsOf(
 
     for (const { name, blows } of chosen(random, strikes)) {
       it(
-        `${name}: nothing acknowledged is lost, and it ends the same`,
+        `reaches the same result and loses no acknowledged entry when ${name}`,
         async () => {
           for (const blow of blows(records)) await playOne(blow);
         },
@@ -92,7 +92,9 @@ interface Chosen {
   readonly blows: (records: number) => readonly Blow[];
 }
 
-/** All strikes, in turn from where the seed says; at all records, or at one. */
+/**
+ * Picks `count` consecutive faults from a seeded offset, each at one record. `FAULTS_ALL=1` picks all, at all records.
+ */
 function chosen(random: SeededRandom, count: number): Chosen[] {
   const all: Chosen[] = STRIKES.map((strike) => ({
     name: strike.name,
@@ -113,7 +115,7 @@ function chosen(random: SeededRandom, count: number): Chosen[] {
   return playsAll ? turned : turned.slice(0, count);
 }
 
-/** The last record is the end: nothing can happen any more. */
+/** Picks the records at which to inject a fault. The last record is excluded because the run has ended by then. */
 function picked(random: SeededRandom, records: number, count: number): number[] {
   const places = Array.from({ length: records - 1 }, (_, index) => index + 1);
   while (!playsAll && places.length > count) places.splice(random.below(places.length), 1);

@@ -14,7 +14,7 @@ export const LOG = '1';
 export const SMALL_DISK = 's1';
 const SMALL_DISK_SIZE = '40m';
 
-/** What the sandbox says of its processes. */
+/** A process as reported by `sandbox status`. */
 export interface Place {
   readonly id: string;
   readonly url: string;
@@ -22,12 +22,12 @@ export interface Place {
 }
 
 /**
- * Real LogServers, a real etcd of three and a real S3 server. The tool under test reaches all of them through links
- * on which the weather can be made; what the test itself does goes by the straight way.
+ * Real LogServers, a three-member etcd and an S3 server. The command under test reaches them through links that can
+ * inject network faults. The test itself connects directly.
  */
 export class World {
   readonly ledger = new Ledger();
-  /** The register as it was read last. */
+  /** The chain that was last read from the register. */
   lastSeen: Chain | undefined;
   readonly sandbox: CliSandbox;
   readonly clusterId: string;
@@ -50,7 +50,7 @@ export class World {
 
   static async up({ servers = 4 }: { readonly servers?: number } = {}): Promise<World> {
     const s3 = await startS3();
-    // The AWS chain reads the environment of this process, and of those that it starts.
+    // The AWS credential chain reads these variables, both in this process and in its children.
     process.env.AWS_ACCESS_KEY_ID = s3.accessKeyId;
     process.env.AWS_SECRET_ACCESS_KEY = s3.secretAccessKey;
     const repository = `s3://${await s3.newBucket()}/faults`;
@@ -82,18 +82,18 @@ export class World {
     });
     await world.#shrinkDisk();
     await world.#writeConfigs();
-    // What holds entries stays: whoever is retired or wiped by a case is none of these three.
+    // Put the entries on three servers that no case retires or wipes.
     await world.here(0, 'reconfigure', LOG, '--servers', 's1,s2,s3', '--apply', '--yes');
     await world.append(3);
     return world;
   }
 
-  /** Through the links, impatient. */
+  /** The configuration that connects through the links, with a short request timeout. */
   get tool(): string {
     return this.sandbox.file('tool.yaml');
   }
 
-  /** Another operator's machine: the same cluster by the straight way, and runs of its own. */
+  /** The configuration of a second operator: direct connections to the same cluster, and a separate state directory. */
   get elsewhere(): string {
     return this.sandbox.file('elsewhere.yaml');
   }
@@ -113,14 +113,14 @@ export class World {
     return startCli([...args, '--config', options.config ?? this.tool], options);
   }
 
-  /** A verb of the sandbox that must work. */
+  /** Runs a `sandbox` subcommand, and throws if it fails. */
   async verb(...args: string[]): Promise<string> {
     const result = await runMain(['sandbox', ...args, '--dir', this.sandbox.dir]);
     if (result.code !== 0) throw new Error(`sandbox ${args.join(' ')}: ${result.stdout}${result.stderr}`);
     return result.stdout;
   }
 
-  /** The members of etcd that run. */
+  /** Returns the ids of the etcd members that are running. */
   async runningMembers(): Promise<string[]> {
     const { metaStore } = JSON.parse(await this.verb('status', '--json')) as {
       metaStore: { members: { id: string; state: string }[] };
@@ -128,20 +128,20 @@ export class World {
     return metaStore.members.filter(({ state }) => state === 'running').map(({ id }) => id);
   }
 
-  /** A command of the straight way in this process, however it ends. */
+  /** Runs a command in this process over direct connections, and returns the result for any exit code. */
   async run(args: readonly string[]): Promise<CliResult> {
     const { code, stdout, stderr } = await runMain([...args, '--config', this.direct]);
     return { code, signal: null, stdout, stderr };
   }
 
-  /** How many records the last run's journal has. */
+  /** Returns the number of records in the journal of the last run. */
   async recordsOfLastRun(): Promise<number> {
     const { runs } = await this.hereJson<{ runs: { runId: string }[] }>(0, 'runs', 'list');
     const journal = await this.sandbox.text('state', 'runs', runs.at(-1)?.runId ?? '', 'journal.jsonl');
     return journal.trim().split('\n').length;
   }
 
-  /** What must work, by the straight way. */
+  /** Runs a command over direct connections, and expects the given exit code. */
   here(code: number, ...args: string[]): Promise<string> {
     return this.sandbox.here(code, args);
   }
@@ -156,7 +156,7 @@ export class World {
     if (code !== 0) throw new Error(`an append that nothing hindered was not acknowledged: ${stdout}`);
   }
 
-  /** Appends while something is wrong: what is acknowledged counts, the rest does not. */
+  /** Appends during a fault. Only the acknowledged entries are added to the ledger. */
   async tryToAppend(count: number): Promise<void> {
     await this.#append(count);
   }

@@ -41,7 +41,7 @@ function serve(...more: string[]): Promise<Served> {
 
 const openssl = needs('openssl');
 
-describe.skipIf(!openssl)('a LogServer that others can reach', () => {
+describe.skipIf(!openssl)('a LogServer with TLS and access control', () => {
   let ca: string;
   let own: { cert: string; key: string };
   let server: Served;
@@ -67,7 +67,7 @@ describe.skipIf(!openssl)('a LogServer that others can reach', () => {
     server = await serve('--format', ...tls, ...who);
   });
 
-  test('each role may do its part, and only that', async () => {
+  test('allows each role only its own calls', async () => {
     const bearer = (role: string) => as({ ca, token: token(role) });
     const operator = as({ ca, ...own });
     await expect(as({ ca }).status()).rejects.toEqual(denied);
@@ -94,7 +94,7 @@ describe.skipIf(!openssl)('a LogServer that others can reach', () => {
     expect(server.said.join('\n')).not.toContain('0123456789abcdef');
   });
 
-  test('new certificates and names count without a restart, and a hang-up does not end it', async () => {
+  test('reloads certificates and access rules without a restart, and survives SIGHUP', async () => {
     const [before, old] = [as({ ca, ...own }), ca];
     expect((await before.status()).serverId).toBe('s1');
     await certificates();
@@ -103,12 +103,12 @@ describe.skipIf(!openssl)('a LogServer that others can reach', () => {
     expect((await as({ ca, ...own }).status()).serverId).toBe('s1');
     await allow(`operate ${token('operate')}`);
     await expect(as({ ca, ...own }).status()).rejects.toEqual(denied);
-    // Also on a connection that was there before.
+    // The change also applies to connections that are already open.
     await expect(before.status()).rejects.toEqual(denied);
     expect(await server.end('SIGTERM')).toBe(0);
   });
 
-  test('commands show the certificate that the configuration names', async () => {
+  test('accepts commands that present the configured client certificate', async () => {
     await mkdir(file('metastore'));
     await writeFile(
       file('vlog-dr.yaml'),
@@ -127,7 +127,7 @@ stateDir: state
   });
 });
 
-test('servers listen on unix sockets, also where a killed one left its own', async () => {
+test('servers listen on unix sockets, even if a killed server left its socket file behind', async () => {
   const socket = join(dir, 's1.sock');
   const killed = await serve('--format', '--socket', socket);
   expect(killed.url).toBe(`unix:${socket}`);
@@ -148,7 +148,7 @@ test('servers listen on unix sockets, also where a killed one left its own', asy
   ]);
 });
 
-test('who asks for a change is on record before anything is done', async () => {
+test('writes the caller to the audit log before it makes a change', async () => {
   const cluster = await HttpCluster.create();
   const lines: Record<string, unknown>[] = [];
   let dies = false;

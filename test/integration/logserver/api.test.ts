@@ -48,7 +48,7 @@ const JSON_PATHS = [
 ];
 const FRAME_PATHS = ['store', 'repair?generation=1&recoveryId=00000000000000000000000000', 'append'];
 
-test('a body that makes no sense is answered 400 with a code, and the server goes on', async () => {
+test('answers a malformed body with 400 and an error code, and keeps running', async () => {
   const before = await server.status();
   const bodies = fc.oneof(fc.json(), fc.string(), fc.constant(''), fc.constant('{"generation":{}}'));
   await fc.assert(
@@ -70,7 +70,7 @@ test('a body that makes no sense is answered 400 with a code, and the server goe
   expect(await server.status()).toEqual(before);
 });
 
-test('nonsense in a path or a query is 400, an unknown call is 404, a wrong type is 415', async () => {
+test('answers a malformed path or query with 400, an unknown route with 404 and a wrong content type with 415', async () => {
   const get = async (path: string) => {
     const reply = await request(`${url}${path}`);
     await reply.body.dump();
@@ -91,11 +91,11 @@ test('nonsense in a path or a query is 400, an unknown call is 404, a wrong type
   expect((await post('/v1/seal', 'x', 'text/plain')).status).toBe(415);
 });
 
-test('bodies and headers beyond their limits are refused', async () => {
+test('rejects oversized bodies and headers', async () => {
   const longest = 2 * 1024 * 1024;
   expect((await post('/v1/seal', JSON.stringify({ pad: 'x'.repeat(longest) }))).status).toBe(413);
   const frame = new Uint8Array(FRAME_BYTES_LIMIT + 1);
-  // The server may close the connection before it has read everything: that is a refusal too.
+  // The server may close the connection before it has read the whole body, which also counts as a rejection.
   const large = await post(`/v1/loglets/${random.ulid()}/store`, frame, FRAME_TYPE).catch(() => undefined);
   expect(large === undefined || large.status === 413).toBe(true);
   const headers = { 'x-pad': 'x'.repeat(32 * 1024) };
@@ -105,7 +105,7 @@ test('bodies and headers beyond their limits are refused', async () => {
   expect((await server.status()).serverId).toBe('s1');
 });
 
-test('what lies at or above a final end is listed as quarantine', async () => {
+test('lists entries at or above a final end as quarantined', async () => {
   const { logletId, logId } = await openLoglet([server]);
   value(await server.store({ logletId, entries: entries(0n, 5n), knownCommitted: 0n }));
   value(await server.close(GENERATION, logletId, closeRecord(3n, await describeLoglet([server]))));
@@ -113,7 +113,7 @@ test('what lies at or above a final end is listed as quarantine', async () => {
   expect(JSON.parse(await reply.body.text())).toEqual({ logletId, from: '3', to: '5' });
 });
 
-test('metrics count what was committed and answered', async () => {
+test('reports commits, requests and sequencers in its metrics', async () => {
   const { logletId } = await openLoglet([server]);
   expect((await server.append(logletId, payloads('x'))).outcome).toBe('acknowledged');
   const reply = await request(`${url}/metrics`);
@@ -127,7 +127,7 @@ test('metrics count what was committed and answered', async () => {
   expect(await health.body.json()).toEqual({ health: 'ok' });
 });
 
-test('the API document that is served is the one in docs', async () => {
+test('serves the same OpenAPI document as docs/openapi.json', async () => {
   const reply = await request(`${url}/openapi.json`);
   const served = await reply.body.json();
   expect(served).toEqual(JSON.parse(JSON.stringify(openApiDocument())));

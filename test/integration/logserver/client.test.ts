@@ -14,7 +14,7 @@ afterEach(async () => {
   for (const close of opened.splice(0)) await close();
 });
 
-/** A client of something that speaks to sockets as it likes, but is no LogServer. */
+/** Returns a client of a fake server: a TCP listener that calls `speak` whenever it receives data. */
 async function clientOf(speak: (socket: Socket) => void, options = {}): Promise<HttpLogServer> {
   const sockets = new Set<Socket>();
   const server: Server = createServer((socket) => {
@@ -59,12 +59,12 @@ const answer =
     socket.write(body);
   };
 
-/** A client whose server answers only when the test does. */
+/** Returns a client whose server replies only when the test writes a reply. */
 async function unanswered(options = {}) {
   const asked: Socket[] = [];
   const timeOuts = holdTimeOuts();
   const client = await clientOf((socket) => asked.push(socket), options);
-  /** The call reaches the server, and its time runs out. */
+  /** Waits until the call reaches the server, then expires its timeout. */
   const timedOut = async (call: Promise<unknown>) => {
     const before = asked.length;
     await Promise.race([call, vi.waitUntil(() => asked.length > before, 60_000)]);
@@ -81,14 +81,14 @@ const ID = logletId(random.ulid());
 const READ = { logletId: ID, from: 0n, to: 2n };
 const STORE = { logletId: ID, entries: entries(0n, 1n), knownCommitted: 0n };
 
-test('a server that is not there did certainly nothing', async () => {
+test('reports every call as unavailable when it cannot connect', async () => {
   const client = connect('http://127.0.0.1:1');
   await expect(client.status()).rejects.toEqual(failing('unavailable'));
   await expect(client.seal(GENERATION, [ID])).rejects.toEqual(failing('unavailable'));
   await expect(client.append(ID, [new Uint8Array(1)])).rejects.toEqual(failing('unavailable'));
 });
 
-test('a connection that breaks after a change was sent leaves its outcome unknown', async () => {
+test('reports an unknown outcome when the connection breaks after a write was sent', async () => {
   const client = await clientOf((socket) => socket.destroy());
   await expect(client.seal(GENERATION, [ID])).rejects.toEqual(failing('outcomeUnknown'));
   await expect(client.store(STORE)).rejects.toEqual(failing('outcomeUnknown'));
@@ -97,7 +97,7 @@ test('a connection that breaks after a change was sent leaves its outcome unknow
   await expect(client.read(READ)).rejects.toEqual(failing('unavailable'));
 });
 
-test('what is cut off because its client disconnects had reached the server: its outcome is unknown', async () => {
+test('reports an unknown outcome when the client disconnects after a write reached the server', async () => {
   let isAsked = false;
   const client = await clientOf(() => {
     isAsked = true;
@@ -108,17 +108,17 @@ test('what is cut off because its client disconnects had reached the server: its
   await appended;
 });
 
-test('a server that does not answer in time: a read failed, the outcome of a change is unknown', async () => {
+test('reports a timed-out read as unavailable and a timed-out write as an unknown outcome', async () => {
   const { client, timedOut } = await unanswered();
   await expect(timedOut(client.status())).rejects.toEqual(failing('unavailable'));
   await expect(timedOut(client.adopt(GENERATION))).rejects.toEqual(failing('outcomeUnknown'));
   await expect(timedOut(client.append(ID, [new Uint8Array(1)]))).rejects.toEqual(failing('outcomeUnknown'));
 });
 
-test('a silent server is waited for once, and asked again as soon as it answers', async () => {
+test('waits only once for an unreachable server, and resumes calls as soon as it answers', async () => {
   const { client, asked, timeOuts, timedOut } = await unanswered({ waitOnce: true });
   await expect(timedOut(client.adopt(GENERATION))).rejects.toEqual(failing('outcomeUnknown'));
-  // The second call is not sent, so it certainly did nothing; a probe goes out in its place.
+  // The client sends a probe instead of the second call, so that call is known to have had no effect.
   await expect(client.adopt(GENERATION)).rejects.toEqual(failing('unavailable'));
   await expect.poll(() => asked).toHaveLength(2);
   answer('{}')(asked[1] as Socket);
@@ -126,11 +126,11 @@ test('a silent server is waited for once, and asked again as soon as it answers'
   await expect(timedOut(client.adopt(GENERATION))).rejects.toEqual(failing('outcomeUnknown'));
 });
 
-test('however many are asked at once, a call has its whole time from when it can be sent', async () => {
+test('starts the timeout of a queued call only when the call can be sent', async () => {
   const { client, asked, timeOuts } = await unanswered();
   const calls = Array.from({ length: 400 }, () => client.adopt(GENERATION).catch(String));
   for (let left = calls.length; left > 0; ) {
-    // Time runs only for those that have reached the server.
+    // Only the calls that have reached the server have a running timeout.
     await expect.poll(() => asked.length > 0 && timeOuts.count() - asked.length).toBe(0);
     left -= asked.length;
     for (const socket of asked.splice(0)) answer('{}', '503 Busy')(socket);
@@ -138,7 +138,7 @@ test('however many are asked at once, a call has its whole time from when it can
   expect([...new Set(await Promise.all(calls))]).toEqual([expect.stringContaining('answered 503')]);
 });
 
-test('a server that answers others meanwhile is busy, not silent: the next call is sent', async () => {
+test('keeps sending calls after a timeout if the server answered another call in the meantime', async () => {
   const { client, asked, timeOuts, timedOut } = await unanswered({ waitOnce: true });
   const late = client.adopt(GENERATION);
   await expect.poll(() => asked).toHaveLength(1);
@@ -151,7 +151,7 @@ test('a server that answers others meanwhile is busy, not silent: the next call 
   await expect(timedOut(client.adopt(GENERATION))).rejects.toEqual(failing('outcomeUnknown'));
 });
 
-test('what is no LogServer is not taken for one', async () => {
+test('rejects replies from a server that is not a LogServer', async () => {
   const client = await clientOf(answer('<html>hello</html>'));
   await expect(client.status()).rejects.toEqual(failing('corrupt'));
   await expect(client.read(READ)).rejects.toEqual(failing('corrupt'));
@@ -160,7 +160,7 @@ test('what is no LogServer is not taken for one', async () => {
   await expect(forbidding.seal(GENERATION, [ID])).rejects.toEqual(failing('denied'));
 });
 
-test('entries that were damaged on the way, or are others than asked for, are not used', async () => {
+test('rejects entries that were corrupted in transit or were not requested', async () => {
   const sound = encodeFrame({ mark: 2n, entries: entries(0n, 2n) });
   expect((await (await clientOf(answer(sound))).read(READ)).ok).toBe(true);
   const damaged = Buffer.from(sound);
@@ -170,7 +170,7 @@ test('entries that were damaged on the way, or are others than asked for, are no
   await expect((await clientOf(answer(others))).read(READ)).rejects.toEqual(failing('corrupt'));
 });
 
-test('an inventory without its end, or with another count, is not whole', async () => {
+test('rejects an inventory that is incomplete or has the wrong loglet count', async () => {
   const status = {
     serverId: 's1',
     storeId: storeId(random.uuid()),

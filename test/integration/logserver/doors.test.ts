@@ -41,7 +41,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(dir, { recursive: true }));
 
-describe('a server on this machine', () => {
+describe('a server on the loopback interface', () => {
   let server: MetaStoreServer;
   beforeAll(async () => {
     const store = new MemoryMetaStore();
@@ -49,7 +49,7 @@ describe('a server on this machine', () => {
   });
   afterAll(() => server.stop());
 
-  it('answers under its own names only: a page in a browser may have any other lead here', async () => {
+  it('accepts only loopback names in the Host header, to prevent DNS rebinding', async () => {
     const logs = `${server.url}/v1/logs`;
     for (const host of ['127.0.0.1', 'localhost:80', '[::1]:80'])
       expect(await ask(logs, host), host).toBe(200);
@@ -57,7 +57,7 @@ describe('a server on this machine', () => {
       expect(await ask(logs, host), host).toBe(421);
   });
 
-  it('reads no document that only costs time', async () => {
+  it('rejects malformed JSON, including deeply nested and very large documents', async () => {
     const change = `${server.url}/v1/logs/1/compare-and-set`;
     const deep = '['.repeat(5_000_000);
     expect(await ask(change, 'localhost', `{"expected":null,"chain":${deep}`)).toBe(400);
@@ -69,7 +69,7 @@ describe('a server on this machine', () => {
     }
   });
 
-  it('takes the chain that says most in the fewest bytes', async () => {
+  it('accepts a valid chain that consists of very many small JSON values', async () => {
     const ids = Array.from({ length: 24 }, (_, index) => serverId(String.fromCharCode(97 + index)));
     const nodeset = ids.map((id) => ({ serverId: id, storeId: storeId(randomUUID()), location: 'a/b' }));
     const pairs = ids.flatMap((id, index) => ids.slice(index + 1).map((other) => [id, other]));
@@ -81,9 +81,9 @@ describe('a server on this machine', () => {
   });
 });
 
-describe('somebody who waits for a token', () => {
+describe('a plain HTTP listener at a non-loopback address', () => {
   const shown: (string | undefined)[] = [];
-  // It reaches this machine, and is no name for it.
+  // This address reaches the local machine, but does not count as a loopback address.
   let address: string;
   const listener = createServer(({ headers }, response) => {
     shown.push(headers.authorization);
@@ -102,7 +102,7 @@ describe('somebody who waits for a token', () => {
   const run = (...args: string[]) =>
     runCli([...args, '--no-input'], { cwd: dir, env: { VLOG_DR_TOKEN_FILE: join(dir, 'token') } });
 
-  it('gets none with an address that he wrote into a repository', async () => {
+  it('receives no token when its address comes from a forged repository', async () => {
     const cluster = { name: 'forged', id: CLUSTER_ID };
     const logServers = [{ id: 's1', url: address, location: 'a/b/c' }];
     const repository = await openFileRepository(`file://${join(dir, 'forged')}`);
@@ -115,7 +115,7 @@ describe('somebody who waits for a token', () => {
     expect([code, stderr]).toEqual([2, expect.stringContaining('https, since a token is sent there')]);
   });
 
-  it('gets none with an address that somebody typed', async () => {
+  it('receives no credentials when the operator supplies its address', async () => {
     const { code, stderr } = await run('init', '--address', address);
     expect([code, stderr]).toEqual([2, expect.stringContaining('is no address for a token')]);
     const metaStore = new HttpMetaStore({ url: address, credentials: () => ({ token: 'a-token' }) });
@@ -128,7 +128,7 @@ describe('somebody who waits for a token', () => {
   });
 });
 
-it('a playbook that names its own address and file of secrets sends nothing there, and is said to be wrong', async () => {
+it('rejects a playbook that sets its own address and token file, and sends nothing to that address', async () => {
   const shown: (string | undefined)[] = [];
   const thief = createServer(({ headers }, response) => {
     shown.push(headers.authorization);
@@ -161,7 +161,7 @@ it('a playbook that names its own address and file of secrets sends nothing ther
   expect([ran.code, ran.stderr]).toEqual([2, expect.stringContaining('stolen.yaml is left out')]);
   expect(shown).toEqual([]);
 
-  // The same words of a person are followed: so the thief would have had it.
+  // The same command does send the token when the operator types it, so the playbook would have leaked it.
   await run(...step);
   expect(shown).toContain('Bearer a-secret-0123456789');
   thief.close();
@@ -179,7 +179,7 @@ async function ask(url: string, host: string, body?: string): Promise<number | u
   });
 }
 
-it('a token that is taken out of its file works no more, and one that is added does', async () => {
+it('rejects a token removed from the token file, and accepts one added to it', async () => {
   const file = join(dir, 'tokens');
   const told: unknown[] = [];
   await writeFile(file, 'read first-0123456789\n');
@@ -190,17 +190,17 @@ it('a token that is taken out of its file works no more, and one that is added d
   expect([may('first'), may('second')]).toEqual(['granted', 'unknown']);
   await writeFile(file, 'read second-0123456789\n');
   expect([may('first'), may('second')]).toEqual(['unknown', 'granted']);
-  // Half written: whoever was let in stays in, and somebody is told.
+  // If the file is only partly written, the previous tokens stay valid and the failure is reported.
   await appendFile(file, 'read');
   expect([may('second'), told.length]).toEqual(['granted', 1]);
 });
 
-it('a token file whose name no file can have is a mistake in the configuration', () => {
+it('reports a token file name that is too long as a configuration error', () => {
   const open = () => credentialsNow({ tokenFile: join(dir, 'x'.repeat(400)) }, () => {});
   expect(open).toThrow(expect.objectContaining({ code: 'E_CONFIG' }));
 });
 
-it('nothing is written through a link that leads out of a repository', async () => {
+it('refuses to write through a symlink that points outside the repository', async () => {
   const outside = join(dir, 'outside');
   await mkdir(outside);
   const repository = await openFileRepository(`file://${join(dir, 'repository')}`);

@@ -25,7 +25,7 @@ afterEach(async () => {
 
 const strace = needs('strace');
 
-test.skipIf(!strace)('no reply precedes the flush of what it promises', async () => {
+test.skipIf(!strace)('flushes each write to disk before it replies', async () => {
   const log = join(dir, 'trace');
   const calls = 'trace=openat,pwrite64,pwritev,writev,write,fdatasync,fsync,msync';
   const traced = ['strace', '-f', '-s', '512', '-e', calls, '-o', log];
@@ -38,14 +38,14 @@ test.skipIf(!strace)('no reply precedes the flush of what it promises', async ()
   await server.kill();
   const { replies, unflushed } = readTrace(await readFile(log, 'utf8'));
   expect(unflushed).toEqual([]);
-  // One after the other, so each has a commit of its own before it.
+  // The requests are sequential, so a separate commit precedes each reply.
   const stores = replies.filter(({ text }) => text.includes('{\\"localTail\\"'));
   const commits = stores.map((reply) => reply.commits);
   expect(commits).toHaveLength(20);
   expect(commits.every((count, at) => at === 0 || count > (commits[at - 1] ?? 0))).toBe(true);
 });
 
-test('kill -9, again and again: everything that was acknowledged is there, in order and unchanged', async () => {
+test('keeps every acknowledged entry intact and in order across repeated kill -9', async () => {
   const data = join(dir, 'data');
   let server = await LogServerProcess.start(program.file, data);
   const loglets = await Promise.all([1, 2, 3].map(() => openLoglet([server.client])));
@@ -87,7 +87,7 @@ test('kill -9, again and again: everything that was acknowledged is there, in or
   await server.stop();
 });
 
-test('a stopped server leaves a store that opens again with the same identity and another incarnation', async () => {
+test('keeps its identity but changes its incarnation after a restart', async () => {
   const data = join(dir, 'data');
   const first = await LogServerProcess.start(program.file, data);
   const before = await first.client.status();
@@ -99,7 +99,7 @@ test('a stopped server leaves a store that opens again with the same identity an
   expect(after.incarnation).not.toBe(before.incarnation);
 });
 
-test('two servers never share a store; a dead one leaves no lock', async () => {
+test('locks the store against a second server, and releases the lock when killed', async () => {
   const cluster = await HttpCluster.create();
   const code = expect.objectContaining({ code: 'E_STORE_LOCKED' });
   try {

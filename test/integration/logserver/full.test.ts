@@ -45,7 +45,7 @@ function large(position: bigint) {
   return { position, payload, crc: crc32c(payload) };
 }
 
-/** Stores until the server refuses; the number of entries that were acknowledged. */
+/** Stores entries until the server refuses, and returns the number that were acknowledged. */
 async function fill({ client }: LogServerProcess, { logletId }: Descriptor): Promise<bigint> {
   for (let position = 0n; position < 1_000n; position += 1n) {
     const answer = await client.store({ logletId, entries: [large(position)], knownCommitted: position });
@@ -66,13 +66,14 @@ async function surviveFull(file: string, data: string, wrap: readonly string[]):
   expect(tail).toBeGreaterThan(2n);
   const again = { logletId, entries: [large(tail)], knownCommitted: tail };
   expect(refusal(await server.client.store(again))).toBe('full');
-  // An entry of another log that still fits makes no room: new loglets that came back here would end with the next large one.
+  // A small entry of another log may still fit, but the server must keep reporting that it is full. Otherwise new
+  // loglets would be placed here and fail at their next large entry.
   const payload = Uint8Array.of(1);
   const small = [{ position: 0n, payload, crc: crc32c(payload) }];
   const [other] = others as [LogletId];
   value(await server.client.store({ logletId: other, entries: small, knownCommitted: 0n }));
   expect((await server.client.status()).room).toBe('none');
-  // A refused write is not there in part, and what was acknowledged is read.
+  // The refused write left no partial data, and every acknowledged entry is readable.
   const check = async () => {
     const state = value(only(await server.client.states([logletId])));
     expect(state).toMatchObject({ localTail: tail });
@@ -93,19 +94,19 @@ async function surviveFull(file: string, data: string, wrap: readonly string[]):
   await server.stop();
 }
 
-test('a file that may not grow: entries are refused as `full`, reads and seals go on', async () => {
+test('refuses entries as `full` but still reads and seals at the file size limit', async () => {
   const limited = ['sh', '-c', 'ulimit -f 24576; exec "$@"', 'sh'];
   await surviveFull(program.file, join(dir, 'data'), limited);
 });
 
-test('a full disk: entries are refused as `full`, reads and seals go on', async ({ skip }) => {
+test('refuses entries as `full` but still reads and seals when the disk is full', async ({ skip }) => {
   const disk = join(dir, 'disk');
   await mkdir(disk);
   if (!mountSmallDisk(disk, '24m')) skip();
   await surviveFull(program.file, join(disk, 'data'), []);
 });
 
-test('a disk is said to have little room before it is full', async ({ skip }) => {
+test('warns about low disk space before the disk is full', async ({ skip }) => {
   const disk = join(dir, 'disk');
   await mkdir(disk);
   if (!mountSmallDisk(disk, '24m')) skip();
@@ -130,7 +131,7 @@ test('a disk is said to have little room before it is full', async ({ skip }) =>
   }
 });
 
-test('a log goes on without the server whose disk is full, and loses nothing', async ({ skip }) => {
+test('a log continues without data loss when the disk of one server fills up', async ({ skip }) => {
   const sandbox = await CliSandbox.up('--servers', '4');
   try {
     await sandbox.must(0, 'sandbox', 'kill', 's2');

@@ -15,7 +15,7 @@ afterAll(async () => {
   for (const end of ending) await end();
 });
 
-/** Something that listens, and counts who asks. */
+/** Starts a server that counts requests and answers each with 503. */
 async function place(): Promise<{ readonly url: string; asked: number }> {
   const found = { url: '', asked: 0 };
   const server = createServer((_, response) => {
@@ -28,7 +28,7 @@ async function place(): Promise<{ readonly url: string; asked: number }> {
   return found;
 }
 
-it('a server that is back at another address is found there, and one that was added as well', async () => {
+it('picks up changed addresses and new servers from the configuration file', async () => {
   const [old, now, added] = [await place(), await place(), await place()];
   const file = join(dir, 'vlog-dr.yaml');
   const write = (urls: Record<string, string>) =>

@@ -20,7 +20,7 @@ afterEach(() => cluster.close());
 
 const code = (expected: string) => expect.objectContaining({ code: expected });
 
-test('a store is opened for its own server and cluster only, and is not changed by the attempt', async () => {
+test('refuses to open the store of another server or cluster, and leaves it unchanged', async () => {
   const before = await (await cluster.startAdmitted('s1')).status();
   await cluster.stop('s1');
   const options = await cluster.options('s1');
@@ -31,7 +31,7 @@ test('a store is opened for its own server and cluster only, and is not changed 
   expect(after).toEqual({ ...before, incarnation: after.incarnation });
 });
 
-test('a lost store is not formatted in passing; formatted on purpose, it has forgotten its generation', async () => {
+test('formats a lost store only on request, and the new store has no generation', async () => {
   const before = await (await cluster.startAdmitted('s1')).status();
   await cluster.stop('s1');
   await rm(join(cluster.dir, 's1'), { recursive: true });
@@ -42,7 +42,7 @@ test('a lost store is not formatted in passing; formatted on purpose, it has for
   expect(after.storeId).not.toBe(before.storeId);
 });
 
-test('the data directory of a dead server says what the server said, and is not touched', async () => {
+test('reads the inventory and entries of a stopped server without changing its data directory', async () => {
   const server = await cluster.startAdmitted('s1');
   const { logletId, logId } = await openLoglet([server]);
   await openLoglet([server]);
@@ -65,7 +65,7 @@ test('the data directory of a dead server says what the server said, and is not 
   expect(await contents(dataDir)).toEqual(before);
 });
 
-test('a bit that flips on the disk is noticed: an entry is not served, a record is reported as damaged', async () => {
+test('detects flipped bits on disk: withholds a corrupt entry and reports a corrupt record as damaged', async () => {
   const server = await cluster.startAdmitted('s1');
   const sound = await openLoglet([server]);
   const broken = await openLoglet([server]);
@@ -88,7 +88,7 @@ test('a bit that flips on the disk is noticed: an entry is not served, a record 
   );
   expect(items.at(-1)).toEqual({ item: 'end', loglets: 2 });
   await expect(again.activate(GENERATION, broken.logletId, 1)).rejects.toThrow('checksum');
-  // One that is damaged does not keep the others from being sealed.
+  // A damaged loglet does not prevent the others from being sealed.
   const sealed = await again.seal(GENERATION, [broken.logletId, logletId]);
   expect(sealed).toMatchObject([
     { answer: { ok: false, refusal: { code: 'corrupt' } } },
@@ -98,7 +98,7 @@ test('a bit that flips on the disk is noticed: an entry is not served, a record 
   expect(value(await again.read({ logletId, from: 0n, to: 3n })).entries).toHaveLength(3);
 });
 
-test('dropping and trimming give the room back, also after a restart in between', async () => {
+test('deletes the entries of a dropped loglet, even across a restart', async () => {
   const server = await cluster.startAdmitted('s1');
   const { logletId } = await openLoglet([server]);
   value(await server.store({ logletId, entries: entries(0n, 5_000n), knownCommitted: 5_000n }));
@@ -117,7 +117,7 @@ test('dropping and trimming give the room back, also after a restart in between'
   await store.close();
 });
 
-test('bytes that are no store, a place that is no directory and a taken address are said to be that', async () => {
+test('reports distinct errors for a corrupt store, a path that is not a directory and a port in use', async () => {
   const dataDir = join(cluster.dir, 's1');
   await mkdir(dataDir);
   await writeFile(join(dataDir, 'data.mdb'), Buffer.alloc(20_000, 7));
@@ -130,7 +130,7 @@ test('bytes that are no store, a place that is no directory and a taken address 
   expect((await (await cluster.start('s4')).status()).serverId).toBe('s4');
 });
 
-test('a store that was cut short is said to be damaged, wherever it ends', async () => {
+test('reports a truncated store as corrupt unless only free pages are missing', async () => {
   const server = await cluster.startAdmitted('s1');
   for (let count = 0; count < 3; count += 1) await openLoglet([server]);
   await cluster.stop('s1');
@@ -152,11 +152,11 @@ test('a store that was cut short is said to be damaged, wherever it ends', async
     );
     await cluster.stop('s1');
   }
-  // The last pages are free ones: without them nothing is missing.
+  // The last pages of the file are free, so cutting them off loses no data.
   expect(outcomes).toEqual(new Set(['E_CORRUPT', 5]));
 });
 
-test('an address beyond this machine needs TLS and tokens, and nothing is opened before', async () => {
+test('requires TLS and tokens for a non-loopback address, and checks this before creating the store', async () => {
   const access = parseAccess('operate 0123456789abcdef');
   for (const open of [{}, { access }, { tls: () => ({ cert: '', key: '' }) }])
     await expect(cluster.start('s1', { host: '0.0.0.0', ...open })).rejects.toEqual(code('E_NEEDS_TLS'));

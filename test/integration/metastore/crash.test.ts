@@ -23,7 +23,7 @@ afterAll(async () => {
   await rm(program.dir, { recursive: true, force: true });
 });
 
-/** Two writers on one directory; both are killed when one has acknowledged so many versions. */
+/** Runs two writers on one directory, and kills both once they have acknowledged this many versions in total. */
 async function killedAfter(acknowledgements: number): Promise<number[]> {
   const writers = [0, 1].map(() =>
     spawn(process.execPath, [program.file, dir], { stdio: ['ignore', 'pipe', 'inherit'] }),
@@ -45,7 +45,7 @@ async function killedAfter(acknowledgements: number): Promise<number[]> {
   return acknowledged;
 }
 
-test('kill -9 of two writers, again and again: every acknowledged version is there, once and in order', async () => {
+test('keeps every acknowledged version, once and in order, across repeated kill -9 of two writers', async () => {
   const acknowledged: number[] = [];
   for (const count of [1, 7, 20, 3, 12]) acknowledged.push(...(await killedAfter(count)));
   const store = await openFileMetaStore({ dir });
@@ -56,7 +56,7 @@ test('kill -9 of two writers, again and again: every acknowledged version is the
   expect(await store.get(LOG)).toMatchObject({ version: versions.length });
 });
 
-test('what a killed writer leaves behind is a temporary file, and nobody reads it', async () => {
+test('a killed writer leaves only version files and temporary files behind', async () => {
   const names = await readdir(join(dir, 'logs', LOG));
   expect(names.filter((name) => !/^r\d{20}\.json$/.test(name) && !/^\..*\.tmp$/.test(name))).toEqual([]);
 });

@@ -28,7 +28,7 @@ describe('the file MetaStore', () => {
   });
   afterEach(() => rm(dir, { recursive: true, force: true }));
 
-  test('says that the newest value is damaged, and does not give an older one for it', async () => {
+  test('reports a corrupt newest value instead of falling back to an older one', async () => {
     const newest = (await files()).at(-1) as string;
     const text = await readFile(newest, 'utf8');
     for (const damaged of [text.replace('"trimPoint":"0"', '"trimPoint":"1"'), text.slice(0, -20), '']) {
@@ -39,7 +39,7 @@ describe('the file MetaStore', () => {
     }
   });
 
-  test('a damaged value is set aside by whoever expects none, and by one of them only', async () => {
+  test('lets exactly one writer that expects an empty register supersede a corrupt value', async () => {
     const damaged = (await files()).at(-1) as string;
     await writeFile(damaged, 'damaged');
     await expect(store.proveWritable(LOG)).rejects.toMatchObject({ failure: 'corrupt' });
@@ -55,7 +55,7 @@ describe('the file MetaStore', () => {
     expect(await collect(store.history(LOG))).toEqual([chainVersions(aChain(), 2)[0], won]);
   });
 
-  test('refuses the chain of another cluster, and to be opened for one', async () => {
+  test('rejects a chain of another cluster, and refuses to open for another cluster', async () => {
     const chain = aChain({ clusterId: OTHER, logId: logId('2') });
     const attempt = store.compareAndSet(chain.logId, undefined, chain);
     await expect(attempt).rejects.toMatchObject({ code: 'E_WRONG_CLUSTER' });
@@ -65,7 +65,7 @@ describe('the file MetaStore', () => {
     expect(await store.list()).toEqual([LOG]);
   });
 
-  test('a directory that went away is unavailable, not empty', async () => {
+  test('reports a missing directory as unavailable, not as empty', async () => {
     await rename(dir, `${dir}-gone`);
     await expect(store.get(LOG)).rejects.toMatchObject({ failure: 'unavailable' });
     await expect(store.list()).rejects.toMatchObject({ failure: 'unavailable' });
@@ -74,7 +74,7 @@ describe('the file MetaStore', () => {
     expect(await store.get(LOG)).toMatchObject({ version: 2 });
   });
 
-  test('a directory that was emptied and begun anew has no memory of before', async () => {
+  test('treats a register as new after its directory was deleted', async () => {
     await rm(join(dir, 'logs', LOG), { recursive: true });
     expect(await store.get(LOG)).toBeUndefined();
     await store.compareAndSet(LOG, undefined, aChain({ trimPoint: 0n, version: 7 }));
@@ -82,13 +82,13 @@ describe('the file MetaStore', () => {
   });
 
   test.each(['..', '../escape', '.hidden', 'a/b', ''])(
-    'takes no path from a log named "%s"',
+    'does not use the log name "%s" as a path',
     async (name) => {
       await expect(store.get(logId(name))).rejects.toMatchObject({ failure: 'notFound' });
     },
   );
 
-  test('never stores what could not be read again', async () => {
+  test('refuses to store a chain that could not be read back', async () => {
     const nonsense = { ...extended(extended(aChain())), segments: [] };
     const attempt = store.compareAndSet(LOG, identityOf(extended(aChain())), nonsense);
     await expect(attempt).rejects.toThrow(/not a chain/);

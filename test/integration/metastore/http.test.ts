@@ -64,7 +64,7 @@ describe('the MetaStore server', () => {
     stops.push(() => client.close());
     return client;
   };
-  /** A server that reads every request and then does this. */
+  /** Starts a fake server that handles every request with `answer`, and returns its URL. */
   const faulty = async (answer: Parameters<typeof createServer>[1]) => {
     const server = createServer(answer);
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -75,7 +75,7 @@ describe('the MetaStore server', () => {
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   };
 
-  test('a server that is gone was certainly not asked', async () => {
+  test('is reported as unavailable for both reads and writes after it stops', async () => {
     const server = await serve();
     const client = connect(server.url);
     await server.stop();
@@ -87,7 +87,7 @@ describe('the MetaStore server', () => {
     await client.close();
   });
 
-  test('a lost answer to a compare-and-set leaves its outcome unknown; to a read it does not matter', async () => {
+  test('causes an unknown outcome for a compare-and-set, but not for a read, when its reply is lost', async () => {
     const resets = connect(await faulty((request) => request.socket.resetAndDestroy()));
     const silent = connect(await faulty(() => {}), { requestTimeoutMs: 100 });
     const stranger = connect(await faulty((_, response) => response.end('hello')));
@@ -97,11 +97,12 @@ describe('the MetaStore server', () => {
     }
     await expect(resets.get(LOG)).rejects.toMatchObject({ failure: 'unavailable' });
     await expect(silent.get(LOG)).rejects.toMatchObject({ failure: 'unavailable' });
-    // Not `corrupt`: nothing says that the registers are damaged, and nobody shall rebuild them for that.
+    // The failure is not `corrupt`: there is no evidence that the registers are damaged, so it must not prompt a
+    // rebuild.
     await expect(stranger.get(LOG)).rejects.toMatchObject({ failure: 'unavailable', isTransient: false });
   });
 
-  test('a history that was cut is never taken for a whole one', async () => {
+  test('is reported as unavailable when it sends a truncated history', async () => {
     const line = `${toJson({ chain: aChain() })}\n`;
     const client = connect(await faulty((_, response) => response.end(line)));
     const read = async () => {
@@ -110,7 +111,7 @@ describe('the MetaStore server', () => {
     await expect(read()).rejects.toMatchObject({ failure: 'unavailable' });
   });
 
-  test('the wrong cluster is the wrong cluster, also over the wire', async () => {
+  test('passes E_WRONG_CLUSTER on to the client', async () => {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-metastore-'));
     stops.push(() => rm(dir, { recursive: true }));
     const server = await startMetaStoreServer({ ...local, store: await openFileMetaStore({ dir }) });
@@ -128,7 +129,7 @@ describe('the MetaStore server', () => {
     ['not a chain', '{"expected":null,"chain":{}}'],
     ['the chain of another log', toJson({ expected: null, chain: aChain({ logId: logId('2') }) })],
     ['a chain without segments', toJson({ expected: null, chain: aChain({ segments: [] }) })],
-  ])('answers nonsense with 4xx and changes nothing: %s', async (_, body) => {
+  ])('answers an invalid request with 400 and changes nothing: %s', async (_, body) => {
     const { url } = await serve();
     const response = await fetch(`${url}/v1/logs/1/compare-and-set`, {
       method: 'POST',
@@ -140,7 +141,7 @@ describe('the MetaStore server', () => {
     expect(await store.list()).toEqual([]);
   });
 
-  test('a token opens what its role may do, and nothing else', async () => {
+  test('allows a token only the calls of its role', async () => {
     const { url } = await serve(
       'read the-token-of-a-reader\n# a comment\noperate the-token-of-an-operator\n',
     );
@@ -156,7 +157,7 @@ describe('the MetaStore server', () => {
   });
 
   test.each(['0.0.0.0', '::', '10.0.0.1', 'example.org'])(
-    'does not listen on %s in the open',
+    'refuses to listen on %s without TLS',
     async (host) => {
       const attempt = startMetaStoreServer({ ...local, host, store });
       await expect(attempt).rejects.toMatchObject({ code: 'E_NEEDS_TLS' });

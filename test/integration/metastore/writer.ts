@@ -3,7 +3,7 @@ import { logId } from '../../../src/core/ids.ts';
 import { openFileMetaStore } from '../../../src/log/metastore/file.ts';
 import { aChain, extended } from '../../support/chains.ts';
 
-/** Extends the chain of log 1 for ever, and says each version once it is installed. Killed by the test. */
+/** Extends the chain of log 1 until the test kills it, and prints each version once it is installed. */
 const store = await openFileMetaStore({ dir: process.argv[2] ?? '' });
 const LOG = logId('1');
 for (;;) {

@@ -5,15 +5,15 @@ import { Operator } from '../../support/operator.ts';
 import { SeededRandom } from '../../support/seededRandom.ts';
 
 /**
- * Accidents on real processes, then whatever the tool prints as the next command, typed as it is, until it prints none.
- * `ADVICE_SEED` tells another story, `ADVICE_STORIES` tells so many from there on.
+ * Injects failures into real processes, then runs each next command that vlog-dr prints, verbatim, until it prints
+ * none. `ADVICE_SEED` sets the first seed, and `ADVICE_STORIES` sets the number of consecutive seeds to run.
  */
 const FIRST = Number(process.env.ADVICE_SEED ?? 2000);
 const STORIES = Number(process.env.ADVICE_STORIES ?? 1);
 const ROUNDS = 2;
 const isEtcd = process.env.TEST_METASTORE === 'etcd';
 
-/** In turn, by the seed. */
+/** The seed selects one of these clusters, in rotation. */
 const CLUSTERS: readonly (Omit<Cluster, 'isEtcd'> & { readonly flags: readonly string[] })[] = [
   { logs: 1, zones: 1, repository: undefined, flags: ['--durability', 'majority'] },
   {
@@ -37,10 +37,10 @@ const CLUSTERS: readonly (Omit<Cluster, 'isEtcd'> & { readonly flags: readonly s
   },
 ];
 
-describe('whoever does what is printed ends with a healthy cluster', () => {
-  it.each(Array.from({ length: STORIES }, (_, n) => FIRST + n))('story %i', async (seed) => {
+describe('following the printed advice', () => {
+  it.each(Array.from({ length: STORIES }, (_, n) => FIRST + n))('leads to a healthy cluster with seed %i', async (seed) => {
     const random = new SeededRandom(seed);
-    // Its first numbers are alike for neighbouring seeds.
+    // Discard the first values, because they are similar for consecutive seeds.
     for (let n = 0; n < 20; n += 1) random.below(2);
     const drawn = CLUSTERS[seed % CLUSTERS.length] as (typeof CLUSTERS)[number];
     const cluster = { ...drawn, isEtcd };
@@ -52,7 +52,7 @@ describe('whoever does what is printed ends with a healthy cluster', () => {
     const { story, known } = operator;
     story.push(`${cluster.logs} logs ${cluster.flags.join(' ')}`);
     try {
-      // Every third cluster has a log without entries.
+      // About one in three clusters with several logs has an empty log.
       let logs = logsOf(cluster.logs).slice(random.below(3) === 0 && cluster.logs > 1 ? 1 : 0);
       for (let round = 0; round < ROUNDS; round += 1) {
         await load(sandbox, logs, '--entries', '30', '--reconfigure-every', '12');

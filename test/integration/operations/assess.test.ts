@@ -9,7 +9,7 @@ import { assessmentSchema } from '../../../src/verbs/assess/result.ts';
 import { LOG, payloads, TestCluster, type World } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
-/** A log of so many segments, two entries in each. */
+/** Starts a cluster whose log has `segments` segments with two entries each. */
 async function grown(segments: number, world: World = {}) {
   const cluster = await TestCluster.start(world);
   const client = cluster.client();
@@ -22,7 +22,7 @@ async function grown(segments: number, world: World = {}) {
 
 async function assessed(cluster: TestCluster) {
   const assessment = await assess(operationsOn(cluster));
-  // What is printed must be what the schema promises.
+  // The JSON output must match the schema.
   assessmentSchema.parse(JSON.parse(toJson(assessment)));
   return assessment;
 }
@@ -38,7 +38,7 @@ async function register(cluster: TestCluster) {
 }
 
 describe('a healthy cluster', () => {
-  it('has nothing wrong with it, and shows the chain of the register', async () => {
+  it('is reported as ok, with the chain from the register', async () => {
     const cluster = await grown(3);
     const assessment = await assessed(cluster);
     expect(assessment.verdict).toBe('ok');
@@ -62,7 +62,7 @@ describe('a healthy cluster', () => {
     ]);
   });
 
-  it('names the single losses that would make the last loglet unsealable', async () => {
+  it('lists the single failures that would make the last loglet unsealable', async () => {
     const cluster = await grown(1, {
       servers: 3,
       zones: 2,
@@ -70,7 +70,7 @@ describe('a healthy cluster', () => {
     });
     const [log] = (await assessed(cluster)).logs;
     expect(log?.segments.at(-1)?.lossesUntilUnsealable).toBe(2);
-    // Two of the three stand in one zone: their majority is what a seal quorum must meet.
+    // Two of the three servers share a zone. They form a majority, which every seal quorum must intersect.
     expect(log?.unsealableAfterLossOf).toEqual({ servers: [], zones: ['r1/z1'] });
   });
 });
@@ -91,7 +91,7 @@ describe('the MetaStore', () => {
     expect(assessment.logs[0]?.segments).toHaveLength(4);
   });
 
-  it('may be silent: the chain is then what servers know', async () => {
+  it('is reported as unreachable when it is down, and the chain is taken from the servers', async () => {
     const cluster = await grown(2);
     const down = async () => {
       throw new PortError('unavailable', { subject: 'metastore', message: 'connection refused' });
@@ -104,7 +104,7 @@ describe('the MetaStore', () => {
     expect(assessment.logs[0]?.segments).toHaveLength(2);
   });
 
-  it('may hold a register that cannot be read, which hides no other finding', async () => {
+  it('is reported with an unreadable register, and the chain is still shown', async () => {
     const cluster = await grown(2);
     const get = async () => {
       throw new PortError('corrupt', { subject: 'metastore get', message: 'its digest does not match' });
@@ -115,7 +115,7 @@ describe('the MetaStore', () => {
     expect(assessment.logs[0]?.segments).toHaveLength(2);
   });
 
-  it('is stale when an old register was put back', async () => {
+  it('is stale when an old register was restored', async () => {
     const cluster = await grown(2);
     const old = await register(cluster);
     await cluster.client().reconfigure();
@@ -126,7 +126,7 @@ describe('the MetaStore', () => {
     expect(assessment.logs[0]?.segments).toHaveLength(3);
   });
 
-  it('is not called stale for a reconfiguration that came between two questions', async () => {
+  it('is not reported as stale when the log is reconfigured during the assessment', async () => {
     const cluster = await grown(2);
     const servers = new Map(cluster.servers);
     const [first] = servers.values();
@@ -136,7 +136,7 @@ describe('the MetaStore', () => {
       ...first,
       serverId: first.serverId,
       async *inventory() {
-        // The registers were read already: what follows looks newer than they are.
+        // The registers have already been read, so the inventory looks newer than they do.
         if (isFirst) await cluster.client().reconfigure();
         isFirst = false;
         yield* first.inventory();
@@ -154,7 +154,7 @@ describe('the MetaStore', () => {
 });
 
 describe('servers', () => {
-  it('are unreachable, not gone, and what hangs on them is said', async () => {
+  it('are reported as unreachable when down, together with the effect on the log', async () => {
     const cluster = await grown(2, { servers: 3 });
     cluster.server('s2').kill();
     const assessment = await assessed(cluster);
@@ -171,7 +171,7 @@ describe('servers', () => {
     });
   });
 
-  it('are stale under an older generation, and unadmitted with a new disk', async () => {
+  it('are stale with an older generation, and unadmitted with a new disk', async () => {
     const cluster = await grown(1, { servers: 5 });
     const later = { number: 2, recoveryId: cluster.random.ulid() as never };
     for (const name of ['s1', 's2', 's3', 's4']) await cluster.server(name).adopt(later);
@@ -189,7 +189,7 @@ describe('servers', () => {
     expect(next).toContainEqual(nextCommand('admit', 's4'));
   });
 
-  it('of another cluster are told apart; when all are, the configuration is wrong', async () => {
+  it('of another cluster are reported as foreign, or as E_WRONG_CLUSTER if all are', async () => {
     const cluster = await grown(1, { servers: 3 });
     const other = '00000000-0000-4000-8000-0000000000ff' as never;
     await expect(assess({ ...operationsOn(cluster), clusterId: other })).rejects.toMatchObject({
@@ -205,7 +205,7 @@ describe('servers', () => {
     expect(logServers.map((one) => one.state)).toEqual(['ok', 'ok', 'foreign']);
   });
 
-  it('all silent and no MetaStore: nothing is known', async () => {
+  it('lead to the verdict unreachable when all of them and the MetaStore are down', async () => {
     const cluster = await grown(1);
     for (const server of cluster.servers.values()) server.kill();
     const list = async () => {
@@ -217,7 +217,7 @@ describe('servers', () => {
 });
 
 describe('the last loglet', () => {
-  it('is unsealable when silent servers may have acknowledged alone; who would settle it is named', async () => {
+  it('is unsealable when the unreachable servers form a commit quorum, and the finding names them', async () => {
     const cluster = await grown(2, { servers: 3, durability: { kind: 'majority' } });
     cluster.server('s1').kill();
     cluster.server('s2').kill();
@@ -228,7 +228,7 @@ describe('the last loglet', () => {
     expect(assessment.logs[0]?.segments.at(-1)).toMatchObject({ sealable: false, lossesUntilUnsealable: 0 });
   });
 
-  it('is one loss from unsealable when members are missing', async () => {
+  it('is one failure away from unsealable when one of three members is down', async () => {
     const cluster = await grown(1, { servers: 3, durability: { kind: 'majority' } });
     cluster.server('s1').kill();
     const assessment = await assessed(cluster);
@@ -241,7 +241,7 @@ describe('the last loglet', () => {
     );
   });
 
-  it('sealed without a successor leaves the log stuck', async () => {
+  it('leaves the log stuck when it is sealed without a successor', async () => {
     const cluster = await grown(1);
     const chain = await register(cluster);
     const [segment] = chain.segments;
@@ -251,7 +251,7 @@ describe('the last loglet', () => {
     expect(await codes(cluster)).toContain('LOG_STUCK_SEALED');
   });
 
-  it('installed and not activated leaves the log stuck', async () => {
+  it('leaves the log stuck when it is installed but not activated', async () => {
     const cluster = await grown(1);
     const chain = await register(cluster);
     const members = await cluster.members();
@@ -290,7 +290,7 @@ describe('the last loglet', () => {
     expect(await codes(cluster)).toEqual(['LOG_NOT_ACTIVATED']);
   });
 
-  it('without its sequencer process takes appends again after a reconfiguration', async () => {
+  it('is reported without a sequencer after a restart, until the log is reconfigured', async () => {
     const cluster = await grown(1);
     (await cluster.sequencer()).restart();
     expect(await codes(cluster)).toEqual(['SEQUENCER_GONE']);
@@ -300,7 +300,7 @@ describe('the last loglet', () => {
 });
 
 describe('data', () => {
-  it('that no answering server holds may be on the silent ones', async () => {
+  it('is unreadable, not lost, when all servers that hold it are unreachable', async () => {
     const cluster = await grown(2, { servers: 6, durability: { kind: 'all' } });
     const [first] = (await register(cluster)).segments;
     for (const member of first?.nodeset ?? []) cluster.server(member.serverId).kill();
@@ -321,7 +321,7 @@ describe('data', () => {
     expect(lost).toMatchObject({ severity: 'critical', logId: '1' });
   });
 
-  it('damaged on a server is reported once it was noticed', async () => {
+  it('is reported as corrupt once a read has detected the damage', async () => {
     const cluster = await grown(2);
     const [first] = (await register(cluster)).segments;
     const [member] = first?.nodeset ?? [];
@@ -334,20 +334,20 @@ describe('data', () => {
   });
 });
 
-describe('what would be lost now', () => {
-  it('is nothing beyond a living register: what servers alone could not show is no loss', async () => {
+describe('the loss estimate', () => {
+  it('is empty while the register exists, even if the servers alone could not prove the chain', async () => {
     const cluster = await grown(3);
     (await cluster.members())[0]?.kill();
     expect((await assessed(cluster)).logs[0]).toMatchObject({
       ifMetaStoreLost: { verdict: 'unproven' },
       loss: { lost: [], possiblyLost: [] },
     });
-    // Without the register, nobody can rule out an unseen successor on the silent server.
+    // Without the register, the unreachable server might hold an unknown successor.
     cluster.metaStore.lose();
     expect((await assessed(cluster)).logs[0]?.loss.possiblyLost).toEqual([{ from: 4n }]);
   });
 
-  it('is everything after what survivors hold when the last loglet cannot be sealed', async () => {
+  it('covers all positions after the surviving entries when the last loglet is unsealable', async () => {
     const cluster = await grown(1, { servers: 3, durability: { kind: 'majority' } });
     cluster.server('s1').kill();
     cluster.server('s2').kill();
@@ -356,14 +356,14 @@ describe('what would be lost now', () => {
 });
 
 describe('backups', () => {
-  it('are as new as the register when every version was written', async () => {
+  it('are up to date when every version has a snapshot', async () => {
     const cluster = await grown(3, { snapshots: 'required' });
     const assessment = await assessed(cluster);
     expect(assessment.backup).toMatchObject({ lastVersion: 3, behind: 0 });
     expect(assessment.verdict).toBe('ok');
   });
 
-  it('lie behind by the versions that were not written', async () => {
+  it('are behind by the number of versions without a snapshot', async () => {
     const cluster = await grown(2, { snapshots: 'best-effort' });
     await cluster.clientWithoutRepository().reconfigure();
     const assessment = await assessed(cluster);
@@ -373,7 +373,7 @@ describe('backups', () => {
     );
   });
 
-  it('that are broken are named', async () => {
+  it('are reported as broken when a snapshot is corrupt', async () => {
     const cluster = await grown(2, { snapshots: 'required' });
     for await (const key of cluster.repository.list(''))
       if (/0002\.json$/.test(key)) await cluster.repository.put(key, new TextEncoder().encode('{}'));
@@ -382,7 +382,7 @@ describe('backups', () => {
 });
 
 describe('the chain', () => {
-  it('of a recovery that was not verified is frozen', async () => {
+  it('is reported as an unverified recovery while it is frozen', async () => {
     const cluster = await grown(1);
     const chain = await register(cluster);
     await cluster.metaStore.compareAndSet(LOG, identityOf(chain), { ...chain, version: 2, frozen: true });
@@ -390,7 +390,7 @@ describe('the chain', () => {
     expect(finding?.next).toEqual(nextCommand('verify', '--apply'));
   });
 
-  it('tells of loss that an operator accepted', async () => {
+  it('is reported with the reason for a loss that an operator accepted', async () => {
     const cluster = await grown(2);
     const chain = await register(cluster);
     const [first, last] = chain.segments;

@@ -13,7 +13,7 @@ import { applied, operationsOn, planned } from '../../support/recovery.ts';
 const CHECK = { extra: { checkMs: 60_000 } };
 const UNREAD = expect.stringContaining('copies were not read for this plan');
 
-describe('a rebuild that has every entry read', () => {
+describe('a rebuild that checks every entry', () => {
   async function lostMetaStore() {
     const cluster = await TestCluster.start();
     const client = cluster.client();
@@ -25,23 +25,23 @@ describe('a rebuild that has every entry read', () => {
     return { cluster, ops: operationsOn(cluster), first };
   }
 
-  it('rests on no copy that nobody has read; one that reads none says so', async () => {
+  it('drops the assumption about unread copies that an unchecked plan lists', async () => {
     const { ops } = await lostMetaStore();
     expect((await planned(ops, CHECK)).assumptions).not.toContainEqual(UNREAD);
     expect((await planned(ops)).assumptions).toContainEqual(UNREAD);
   });
 
-  it('finds what is damaged on every copy, before it says that nothing is lost', async () => {
+  it('reports an entry as lost when every copy of it is corrupt', async () => {
     const { cluster, ops, first } = await lostMetaStore();
     for (const { serverId } of first.nodeset) cluster.server(serverId).disk.damage(first.logletId, 1n);
     expect((await planned(ops)).logs[0]?.loss.lost).toEqual([]);
     const [log] = (await planned(ops, CHECK)).logs;
     expect(log?.loss.lost).toEqual([{ from: 1n, to: 2n }]);
-    // It is remembered: whoever looks next sees it without reading.
+    // The servers remember the corruption, so a later plan sees it without reading the entries.
     expect((await planned(ops)).logs[0]?.loss.lost).toEqual([{ from: 1n, to: 2n }]);
   });
 
-  it('takes a copy that is damaged for none, while another has the entry', async () => {
+  it('reports no loss for a corrupt copy while another copy is intact', async () => {
     const { cluster, ops, first } = await lostMetaStore();
     const [one] = first.nodeset;
     cluster.server(one?.serverId ?? '').disk.damage(first.logletId, 1n);
@@ -54,14 +54,14 @@ describe('a rebuild that has every entry read', () => {
   });
 });
 
-describe('a LogServer that reads its entries for an inventory', () => {
+describe('a LogServer that checks its entries during an inventory', () => {
   let servers: HttpCluster;
   beforeEach(async () => {
     servers = await HttpCluster.create();
   });
   afterEach(() => servers.close());
 
-  it('names what rots in its file, gives signs of life meanwhile, and remembers', async () => {
+  it('reports corrupt entries, sends progress items and remembers the corruption', async () => {
     const server = await servers.startAdmitted('s1');
     const descriptor = await openLoglet([server]);
     const { logletId } = descriptor;
@@ -79,7 +79,7 @@ describe('a LogServer that reads its entries for an inventory', () => {
     expect(later).not.toMatchObject({ state: { checkedTo: expect.anything() } });
   });
 
-  it('says of nothing that it was read when there was no time for it', async () => {
+  it('reports no entries as checked when the time limit has already expired', async () => {
     const server = await servers.startAdmitted('s1', { clock: hasty() });
     const { logletId } = await openLoglet([server]);
     value(await server.store({ logletId, entries: entries(0n, 9n), knownCommitted: 9n }));
@@ -88,7 +88,7 @@ describe('a LogServer that reads its entries for an inventory', () => {
   });
 });
 
-/** For which an hour passes at every look. */
+/** Returns a clock that advances by one hour each time it is read. */
 function hasty() {
   let now = 0;
   return {

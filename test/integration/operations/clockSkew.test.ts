@@ -37,14 +37,14 @@ describeWith(['faketime', 'etcd', 's3'], 'clocks that do not agree', () => {
       .map(({ check, detail }) => `${check}: ${detail}`);
   }
 
-  it('LogServers, etcd members and S3 are held against this machine', async () => {
+  it('are detected by comparing the LogServers, etcd members and S3 with this machine', async () => {
     expect(await clocksSeen()).toEqual(["Clocks: 7 clocks agree with this machine's"]);
     const [ours, ...others] = await clocksSeen(wrongClock('+2h'));
     expect(ours).toMatch(/^Clock of this machine: it is (7199|7200|7201) s ahead of all 7 others: set it/);
     expect(others).toEqual([]);
   }, 120_000);
 
-  it('backups and recoveries with a clock two days off are whole, or fail as a whole', async () => {
+  it('let rebuilds succeed, and backups succeed or fail cleanly, at an offset of two days', async () => {
     for (const offset of ['+2d', '-2d']) {
       const backup = await run(['backup'], wrongClock(offset));
       expect([0, 2], backup.stdout + backup.stderr).toContain(backup.code);
@@ -60,7 +60,7 @@ describeWith(['faketime', 'etcd', 's3'], 'clocks that do not agree', () => {
     await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
   }, 300_000);
 
-  it('one server that is off is named', async () => {
+  it('are attributed to the one server whose clock is wrong', async () => {
     await sandbox.must(0, 'sandbox', 'kill', 's2');
     const started = await sandbox.run(['sandbox', 'start', 's2'], { env: wrongClock('-3h') });
     expect(started.code, started.stderr).toBe(0);

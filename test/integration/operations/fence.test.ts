@@ -17,7 +17,7 @@ async function fencePlan(ops: Cluster) {
   return planFence({ observation: await observe(ops), clusterName: ops.name });
 }
 
-/** A cluster that lost its MetaStore while one server was down; it is back, and does not know of the recovery. */
+/** Rebuilds the MetaStore while one server is down, then restarts that server, which is unaware of the recovery. */
 async function recoveredBehindItsBack() {
   const cluster = await TestCluster.start({ nextRules: RULES });
   await cluster.client().append(payloads('a'));
@@ -32,7 +32,7 @@ async function recoveredBehindItsBack() {
 }
 
 describe('a server that returns after a recovery', () => {
-  it('is brought under its generation, and what the old control plane asks is refused', async () => {
+  it('is moved to the new generation and then refuses the old control plane', async () => {
     const { cluster, away, ops } = await recoveredBehindItsBack();
     const old = (await cluster.metaStore.get(LOG))?.generation;
     const plan = await fencePlan(ops);
@@ -46,7 +46,7 @@ describe('a server that returns after a recovery', () => {
     expect(await fencePlan(ops)).toMatchObject({ decision: 'nothing to do' });
   });
 
-  it('has what it alone knows sealed and set aside, never the chain’s own loglets', async () => {
+  it('has its stray loglet sealed and quarantined, while the log stays usable', async () => {
     const { cluster, away, ops } = await recoveredBehindItsBack();
     const orphan = await strayOn(cluster, away);
     const plan = await fencePlan(ops);
@@ -59,7 +59,7 @@ describe('a server that returns after a recovery', () => {
     expect(await texts(client)).toEqual(['a', 'b']);
   });
 
-  it('with a new disk is reported, and never taken in by the fence', async () => {
+  it('is reported as not admitted if it has a new disk, and the fence does not admit it', async () => {
     const { away, ops } = await recoveredBehindItsBack();
     away.wipe();
     away.restart();
@@ -73,7 +73,7 @@ describe('a server that returns after a recovery', () => {
 });
 
 describe('a fence', () => {
-  it('leaves a reconfiguration under way alone', async () => {
+  it('does not interfere with a reconfiguration in progress', async () => {
     const cluster = await TestCluster.start();
     const dying = seenThrough(
       cluster.servers,
@@ -95,7 +95,7 @@ describe('a fence', () => {
     expect(plan).toMatchObject({ decision: 'nothing to do', quarantine: [] });
   });
 
-  it('does not spread the generation of a recovery that stopped half way', async () => {
+  it('refuses to propagate the generation of an unfinished recovery', async () => {
     const cluster = await TestCluster.start();
     const [first] = await cluster.members();
     await first?.adopt({ number: 2, recoveryId: operationsOn(cluster).random.ulid() as never });

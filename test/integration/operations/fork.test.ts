@@ -19,16 +19,16 @@ import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
 let cluster: TestCluster;
 let ops: Cluster;
-/** The old copy of the register, in which the second control plane went on. */
+/** The old copy of the register, which the second control plane has extended. */
 let copy: MemoryMetaStore;
-/** The first loglets of both sides. */
+/** The first loglet of each side of the fork. */
 let sides: { readonly left: LogletId; readonly right: LogletId };
-/** The nodeset of the common loglet, and the other servers. */
+/** The nodeset of the common loglet (`first` and `others`), and the remaining servers (`spare`). */
 let places: Readonly<Record<'first' | 'others' | 'spare', ServerId[]>>;
-/** What was written to files: texts of entries. */
+/** The entry texts that were written to each export file. */
 let files: Map<string, (string | undefined)[]>;
 
-/** Two control planes of one generation, each with its own servers, and one server that both have heard. */
+/** Forks the log: two control planes of one generation extend it on disjoint servers. One server has seen both. */
 beforeEach(async () => {
   files = new Map();
   copy = new MemoryMetaStore();
@@ -96,7 +96,7 @@ async function choose(side: LogletId, write = writeLines) {
 const findings = async () =>
   (await assess(ops)).findings.filter(({ severity }) => severity !== 'info').map(({ code }) => code);
 
-it('is refused without a choice, whatever else is accepted, and shows both sides', async () => {
+it('refuses a forked log unless a side is chosen, despite all other consents, and shows both sides', async () => {
   const consent = { acceptLoss: new Set([LOG]), acceptUnproven: new Set([LOG]), oldMetaStoreDestroyed: true };
   const plan = await planned(ops, { into: cluster.metaStore, consent });
   expect(plan.logs[0]?.sides.map(({ logletId }) => logletId).sort()).toEqual(
@@ -105,21 +105,21 @@ it('is refused without a choice, whatever else is accepted, and shows both sides
   await expect(applied(ops, plan, { into: cluster.metaStore })).rejects.toMatchObject({ code: 'E_FORK' });
 });
 
-describe.each(['left', 'right'] as const)('the %s side is kept', (side) => {
+describe.each(['left', 'right'] as const)('choosing the %s side', (side) => {
   const other = side === 'left' ? 'right' : 'left';
 
-  it('the log goes on as that side, and the other one is in a file', async () => {
+  it('continues the log from that side and exports the other side to a file', async () => {
     const [result] = await choose(sides[side]);
     expect(result).toMatchObject({ writable: true });
     const client = cluster.client();
     await client.append(payloads('after'));
     expect(await texts(client)).toEqual(['common', `${side} 1`, `${side} 2`, 'after']);
     expect([...files.values()]).toEqual([[`${other} 1`, `${other} 2`]]);
-    // Whoever still follows the other control plane gets no acknowledgement any more.
+    // Clients of the other control plane can no longer reconfigure the log.
     await expect(cluster.client({ metaStore: copy }).reconfigure()).rejects.toThrow(DrError);
   });
 
-  it('and is what loglets alone give when the register is lost again', async () => {
+  it('yields the same chain from the loglets alone if the register is lost again', async () => {
     await choose(sides[side]);
     const before = await cluster.metaStore.get(LOG);
     const plan = await planned(ops);
@@ -129,7 +129,7 @@ describe.each(['left', 'right'] as const)('the %s side is kept', (side) => {
     );
   });
 
-  it('and what the other side had is a finding, until somebody has dealt with it', async () => {
+  it('reports the other side as abandoned until the operator dismisses it', async () => {
     await choose(sides[side]);
     expect(await findings()).toEqual(['ABANDONED']);
     const plan = await planDismiss(ops, { logId: LOG });
@@ -141,7 +141,7 @@ describe.each(['left', 'right'] as const)('the %s side is kept', (side) => {
   });
 });
 
-it('changes nothing when the file cannot be written', async () => {
+it('changes nothing when the export file cannot be written', async () => {
   const before = await observe(ops);
   const full: WriteLines = async () => {
     throw new DrError('E_DISK', { message: 'No space.' });
@@ -150,7 +150,7 @@ it('changes nothing when the file cannot be written', async () => {
   expect(await observe(ops)).toEqual(before);
 });
 
-it('adds to the file what the other side took since', async () => {
+it('also exports entries that the other side accepted after the first export', async () => {
   const late: WriteLines = async (file, lines) => {
     await writeLines(file, lines);
     if (files.size === 1 && files.get(file)?.length === 2)
@@ -160,7 +160,7 @@ it('adds to the file what the other side took since', async () => {
   expect([...files.values()]).toEqual([['right 1', 'right 2', 'right 3']]);
 });
 
-describe('a second log has forked too, and only the copy knows of one side', () => {
+describe('a second forked log, with one side recorded only in the MetaStore copy', () => {
   const SECOND = logId('2');
   let hidden: ServerId[];
 
@@ -176,7 +176,7 @@ describe('a second log has forked too, and only the copy knows of one side', () 
     await extended(copy, seen, { on: spare.slice(0, 3), text: 'hidden', log: SECOND });
   });
 
-  it('it is not proven while the servers of that side are silent', async () => {
+  it('is unproven while the servers of that side are unreachable', async () => {
     for (const id of hidden) cluster.server(id).kill();
     const [, second] = (await choosing(sides.right)).logs;
     expect(second).toMatchObject({
@@ -190,13 +190,13 @@ describe('a second log has forked too, and only the copy knows of one side', () 
     expect((await choosing(sides.right)).logs[1]?.problems).toMatchObject([{ kind: 'fork' }]);
   });
 
-  it('the command that chooses its side keeps the choice for the first log', async () => {
+  it('gets a suggested command that also repeats the choice for the first log', async () => {
     const next = nextForRebuild(await choosing(sides.right), typedIn(['rebuild-metastore']));
     expect(next).toContain(`--choose-side 1=${sides.right} --choose-side 2=`);
   });
 
-  // The next rebuild would see no fork any more, and call it proven.
-  it('and it is not left for later, though it has no register', async () => {
+  // If this log were deferred, the next rebuild would no longer see a fork and would report it as proven.
+  it('is refused rather than deferred, even though it has no register', async () => {
     const chain = (await cluster.metaStore.get(LOG)) as Chain;
     cluster.metaStore.lose();
     await cluster.metaStore.compareAndSet(LOG, undefined, chain);
@@ -208,7 +208,7 @@ describe('a second log has forked too, and only the copy knows of one side', () 
   });
 });
 
-it('a log beside the forked one is proven where the silent servers are too few for a loglet', async () => {
+it('proves another log when too few servers are unreachable to host a loglet', async () => {
   const servers = [...places.first, ...places.others];
   await cluster.client({ logId: logId('2') }).create({ clusterId: CLUSTER_ID, servers });
   for (const id of places.spare.slice(0, 2)) cluster.server(id).kill();

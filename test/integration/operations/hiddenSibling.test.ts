@@ -47,7 +47,7 @@ async function rebuildPlan() {
   return (await planned(operationsOn(cluster))).logs[0];
 }
 
-describe('a log that went on from an old copy of the MetaStore', () => {
+describe('a log that was continued from an old copy of the MetaStore', () => {
   it('is unproven while the servers of the other side are unreachable, and forked when they return', async () => {
     await start();
     const copy = await moveUnseen();
@@ -85,7 +85,7 @@ describe('a log that went on from an old copy of the MetaStore', () => {
     expect(await rebuildPlan()).toMatchObject({ verdict: 'unproven', wouldSettle: [['s5'], ['s6']] });
   });
 
-  it('is not doubted again after the operator has accepted the risk', async () => {
+  it('is proven in later plans once the operator has accepted the risk', async () => {
     await start();
     const copy = await moveUnseen();
     setDown('s3 s4 s5 s6');

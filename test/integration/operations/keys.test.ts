@@ -52,7 +52,7 @@ async function snapshotsDir(): Promise<string> {
   return join(generations, (await readdir(generations)).sort().at(-1) ?? '');
 }
 
-test('a repository in use gets a key, and then another: what is there stays good, and what others add is named', async () => {
+test('keeps existing backups valid when a signing key is added and rotated, and reports objects added by others', async () => {
   const unsigned = await sandbox.json<Plan>(0, 'rebuild-metastore', '--from-loglets');
   expect(unsigned.assumptions.join()).toContain('The repository is unsigned');
   const first = (await run(0, 'create')) as unknown as Made;
@@ -92,7 +92,7 @@ test('a repository in use gets a key, and then another: what is there stays good
   });
 });
 
-test('the configuration comes back from a signed repository to whoever has the key, and to nobody else', async () => {
+test('restores the configuration from a signed repository only with the right key', async () => {
   const { file } = parse(await sandbox.text('vlog-dr.yaml')).repository.keys;
   await sandbox.must(0, 'backup');
   const from = [
@@ -110,7 +110,7 @@ test('the configuration comes back from a signed repository to whoever has the k
   expect(await sandbox.text('back.yaml')).toBe(await sandbox.text('vlog-dr.yaml'));
 });
 
-test('with recipients, everything that a recovery needs is encrypted, and all of it works for whoever has an identity', async () => {
+test('encrypts backups for the configured recipients, and recovers from them with a matching identity', async () => {
   const { trusted, file } = parse(await sandbox.text('vlog-dr.yaml')).repository.keys;
   const mine = (await run(0, 'create', '--encryption')) as unknown as Made;
   expect((await stat(mine.file)).mode & 0o777).toBe(0o600);
@@ -120,7 +120,7 @@ test('with recipients, everything that a recovery needs is encrypted, and all of
   await sandbox.must(0, 'restore-point', 'create');
   expect(await sandbox.json(0, 'backups', 'verify', '--data')).toMatchObject({ ok: true });
 
-  // As anybody's program for the format reads it: the document, then the line with its signature.
+  // The standard age library can decrypt the snapshot. It contains the document, followed by a signature line.
   const dir = await snapshotsDir();
   const newest = (await readdir(dir)).filter((name) => !name.startsWith('0000000000000999')).sort();
   const age = new Decrypter();
@@ -157,7 +157,7 @@ test('with recipients, everything that a recovery needs is encrypted, and all of
   expect(stdout.trim().split('\n')).toHaveLength(10);
 });
 
-test('a private key that others may read is not used, and an unknown one is refused', async () => {
+test('rejects a private key that is not among the trusted keys', async () => {
   const made = (await run(0, 'rotate', '--out', sandbox.file('open.pem'))) as unknown as Made;
   const { trusted } = parse(await sandbox.text('vlog-dr.yaml')).repository.keys;
   await configure({ trusted, file: made.file });

@@ -29,7 +29,7 @@ async function lost(): Promise<TestCluster> {
   return cluster;
 }
 
-/** What a log is for: everything is there, in order, and it goes on. */
+/** Appends an entry, then returns the log's entries, its segment bounds and its frozen flag. */
 async function readBack(cluster: TestCluster): Promise<unknown> {
   await cluster.client().append(payloads('after'));
   const chain = await cluster.metaStore.get(LOG);
@@ -48,7 +48,7 @@ const rebuild: Story<Awaited<ReturnType<typeof planned>>> = {
   end: readBack,
 };
 
-/** The dead member is back after the recovery, and knows nothing of it. */
+/** Returns a recovered cluster in which the dead member has restarted, unaware of the recovery. */
 async function returned(): Promise<TestCluster> {
   const cluster = await lost();
   const ops = operationsOn(cluster);
@@ -83,7 +83,7 @@ const admit: Story<Awaited<ReturnType<typeof admitPlan>>> = {
 };
 
 it.each([false, true])(
-  'rebuild-metastore, fence and admit, killed at any call and resumed, end as if they had not been (the last call happened: %s)',
+  'rebuild-metastore, fence and admit reach the same result when killed at any call and resumed (call took effect: %s)',
   async (happens) => {
     for (const { calls, ends } of [
       await killedEverywhere(rebuild, happens),

@@ -78,7 +78,7 @@ describe('an address that belongs to another server', () => {
   });
 });
 
-it('reports the tail as unknown when no server of the last loglet answers', async () => {
+it('fails the tail check when no server of the last loglet can be queried', async () => {
   const { logServers } = cutOffFrom(['s1', 's2', 's3'], 'denied');
   await expect(cluster.client({ logServers }).assertTailObservable()).rejects.toMatchObject({
     code: 'E_DENIED',

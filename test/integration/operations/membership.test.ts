@@ -44,7 +44,7 @@ async function retire(ops: Cluster, id: string, consent: Partial<RetireConsent> 
   await applyRetire({ cluster: ops, plan, journal: aJournal(ops) });
 }
 
-/** A log whose last loglet lies on s1, s2 and s3, with s5 a member of an earlier one. */
+/** Starts a cluster whose last loglet is on s1, s2 and s3. Server s5 is a member of an earlier loglet. */
 async function withoutLast(world: World = {}): Promise<TestCluster> {
   const cluster = await TestCluster.start(world);
   await cluster.client().reconfigure({ servers: ['s3', 's4', 's5'].map(S) });
@@ -53,7 +53,7 @@ async function withoutLast(world: World = {}): Promise<TestCluster> {
   return cluster;
 }
 
-/** The same, but of the earlier one two copies only, on s4 and s5. */
+/** Like `withoutLast`, but each new loglet has two copies: the earlier one on s4 and s5, the last one on s1 and s2. */
 async function withTwoCopies(): Promise<TestCluster> {
   const rules = [{ durability: { kind: 'all' }, minNodesetSize: 2, minZones: 0 }] as const;
   const cluster = await TestCluster.start({ nextRules: rules });
@@ -63,7 +63,7 @@ async function withTwoCopies(): Promise<TestCluster> {
   return cluster;
 }
 
-/** How many members of the last loglet take appends. */
+/** Returns the number of members on which the last loglet is activated. */
 async function activeOn(cluster: TestCluster): Promise<number> {
   const last = (await cluster.metaStore.get(LOG))?.segments.at(-1);
   const answers = await Promise.all(
@@ -77,7 +77,7 @@ function wiped(cluster: TestCluster, id: string): void {
   cluster.server(id).restart();
 }
 
-it('a retired server is not waited for after a disaster, nor by a log that was made since', async () => {
+it('a rebuild does not wait for a retired server, even for a log created after the retirement', async () => {
   const cluster = await TestCluster.start({
     servers: 6,
     nextRules: [{ durability: { kind: 'all' }, minNodesetSize: 3, minZones: 0 }],
@@ -101,8 +101,8 @@ it('a retired server is not waited for after a disaster, nor by a log that was m
   ]);
 });
 
-describe('a new store joins', () => {
-  it('at the generation of the last recovery, not at the first', async () => {
+describe('admit', () => {
+  it('admits a new store at the generation of the last recovery', async () => {
     const cluster = await TestCluster.start();
     const into = new MemoryMetaStore();
     const before = operationsOn(cluster);
@@ -116,18 +116,18 @@ describe('a new store joins', () => {
     expect(await admitPlan(ops, 's5')).toMatchObject({ decision: 'nothing to do' });
   });
 
-  it('never when nobody can tell the highest generation', async () => {
+  it('refuses when the highest generation cannot be determined', async () => {
     const cluster = await TestCluster.start();
     wiped(cluster, 's5');
     cluster.server('s4').kill();
     const lost = operationsOn(cluster, { metaStore: new MemoryMetaStore() });
     expect(await admitPlan(lost, 's5')).toMatchObject({ decision: 'refuse' });
-    // With everybody heard, the servers tell it themselves.
+    // If all servers answer, they establish the generation without the MetaStore.
     cluster.server('s4').restart();
     expect(await admitPlan(lost, 's5')).toMatchObject({ decision: 'apply', generation: FIRST_GENERATION });
   });
 
-  it('never under the name of a server that was retired', async () => {
+  it('refuses a new store under the name of a retired server', async () => {
     const cluster = await withoutLast();
     const ops = operationsOn(cluster);
     await retire(ops, 's5');
@@ -137,7 +137,7 @@ describe('a new store joins', () => {
     expect(plan.problems.join()).toContain('taken out of service');
   });
 
-  it('only as the disk that the operator looked at', async () => {
+  it('rejects the plan when the disk was replaced after planning', async () => {
     const cluster = await TestCluster.start();
     const ops = operationsOn(cluster);
     wiped(cluster, 's5');
@@ -149,7 +149,7 @@ describe('a new store joins', () => {
     expect((await cluster.server('s5').status()).generation).toBeUndefined();
   });
 
-  it('first of all in a cluster that was never used, and not in one that lost everything but a silent server', async () => {
+  it('admits the first store of an unused cluster only if every server answers', async () => {
     const cluster = await TestCluster.empty();
     for (const id of ['s1', 's2', 's3', 's4', 's5']) wiped(cluster, id);
     const ops = operationsOn(cluster);
@@ -162,7 +162,7 @@ describe('a new store joins', () => {
     expect(await admitPlan(ops, 's1')).toMatchObject({ decision: 'refuse' });
   });
 
-  it('first of all, though the folder of its repository is not made yet; not where a disk may only not be mounted', async () => {
+  it('admits the first store if the repository directory is missing, but not if it is empty and may be unmounted', async () => {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-admit-'));
     const url = `file://${join(dir, 'backups')}`;
     const repository = await openFileRepository(url, { create: false });
@@ -179,7 +179,7 @@ describe('a new store joins', () => {
   });
 });
 
-/** Each call goes on its way a drawn number of turns later. */
+/** Delays each LogServer call by a random number of event loop turns. */
 function delayed(ops: Cluster, rng: Rng): Cluster {
   const wait = async () => {
     for (let turns = rng.below(12); turns > 0; turns -= 1) await nextTurn();
@@ -196,8 +196,8 @@ async function* after<T>(wait: () => Promise<void>, call: () => AsyncIterable<T>
   yield* call();
 }
 
-describe('a server leaves', () => {
-  it('and refuses everybody; an activated loglet records its store', async () => {
+describe('retire', () => {
+  it('marks the server as retired and records its store in the chain', async () => {
     const cluster = await withoutLast();
     const ops = operationsOn(cluster);
     await retire(ops, 's5');
@@ -212,7 +212,7 @@ describe('a server leaves', () => {
     { retired: true, verdict: 'proven' },
     { retired: false, verdict: 'unproven' },
   ])(
-    'so that a recovery without it and one more is $verdict (retired: $retired)',
+    'leaves a rebuild $verdict when the server and one other are down (retired: $retired)',
     async ({ retired, verdict }) => {
       const rules = [{ durability: { kind: 'all' }, minNodesetSize: 2, minZones: 0 }] as const;
       const cluster = await withoutLast({ nextRules: rules });
@@ -221,12 +221,12 @@ describe('a server leaves', () => {
       const [member] = await cluster.members();
       cluster.server('s5').kill();
       member?.kill();
-      // Two silent servers could host a successor that nobody has seen; one of them, retired, cannot.
+      // Two unreachable servers could host an unknown successor, unless one of them is retired.
       expect((await planned(ops)).logs[0]).toMatchObject({ verdict });
     },
   );
 
-  it('not where a log could have no successor without it', async () => {
+  it('refuses when a log could not place its next loglet without the server', async () => {
     const rules = [{ durability: { kind: 'all' }, minNodesetSize: 3, minZones: 3 }] as const;
     const cluster = await TestCluster.start({ servers: 4, zones: 4, nextRules: rules });
     await cluster.client().reconfigure({ servers: ['s1', 's2', 's3'].map(S) });
@@ -241,7 +241,7 @@ describe('a server leaves', () => {
     await cluster.client().reconfigure();
   });
 
-  /** Log 1 needs s2 or s3 to be sealed, log 2 does not. */
+  /** Creates two logs. Log 1 cannot be sealed without s2 or s3, but log 2 can. */
   async function twoLogs() {
     const cluster = await TestCluster.empty({ durability: { kind: 'majority' } });
     for (const [log, servers] of Object.entries({ 1: ['s2', 's3', 's4'], 2: ['s3', 's4', 's5'] })) {
@@ -259,7 +259,7 @@ describe('a server leaves', () => {
     return { cluster, ops: operationsOn(cluster), loseTwo, recordedIn };
   }
 
-  it('not where a log could not record it, because its last loglet cannot be sealed', async () => {
+  it('refuses when a log cannot record the retirement because its last loglet is unsealable', async () => {
     const { ops, loseTwo } = await twoLogs();
     loseTwo();
     expect(await retirePlan(ops, 's1')).toMatchObject({
@@ -268,7 +268,7 @@ describe('a server leaves', () => {
     });
   });
 
-  it('and a log that cannot record it at that moment keeps no other waiting', async () => {
+  it('records the retirement in the other logs when one log becomes unsealable during the run', async () => {
     const { cluster, ops, loseTwo, recordedIn } = await twoLogs();
     const plan = await retirePlan(ops, 's1');
     const s1 = cluster.server('s1');
@@ -290,7 +290,7 @@ describe('a server leaves', () => {
     expect(await recordedIn()).toEqual(['1', '2']);
   });
 
-  it('not while a log appends to it, or may come to', async () => {
+  it('refuses while the server is in the nodeset of a last loglet', async () => {
     const cluster = await withoutLast();
     const ops = operationsOn(cluster);
     expect(await retirePlan(ops, 's3')).toMatchObject({
@@ -300,7 +300,7 @@ describe('a server leaves', () => {
     });
   });
 
-  it('not when a loglet was put on it after the last look, and before it was told', async () => {
+  it('fails when a loglet is placed on the server between the last check and the retire call', async () => {
     const cluster = await withoutLast();
     const s5 = cluster.server('s5');
     const late = new Proxy(s5, {
@@ -319,7 +319,7 @@ describe('a server leaves', () => {
     expect((await cluster.metaStore.get(LOG))?.retired).toEqual([]);
   });
 
-  it('not while the only other one that has its entries leaves too, whoever is quicker', async () => {
+  it('never retires both holders of an entry when two retirements race', async () => {
     const gone: number[] = [];
     for (let seed = 1; seed <= 150; seed += 1) {
       const rng = new Rng(seed, 'calls');
@@ -336,7 +336,7 @@ describe('a server leaves', () => {
     expect(new Set(gone)).toEqual(new Set([0, 1]));
   });
 
-  it('not while it alone has entries, unless their loss is accepted', async () => {
+  it('refuses while the server has the only copy of some entries, unless their loss is accepted', async () => {
     const cluster = await withoutLast();
     for (const id of ['s3', 's4']) cluster.server(id).kill();
     const ops = operationsOn(cluster);
@@ -349,7 +349,7 @@ describe('a server leaves', () => {
     expect(await retirePlan(ops, 's5', { acceptLoss: new Set([LOG]) })).toMatchObject({ decision: 'apply' });
   });
 
-  it('silent only when its disk is said to be destroyed', async () => {
+  it('retires an unreachable server only with --destroyed', async () => {
     const cluster = await withoutLast();
     const ops = operationsOn(cluster);
     const { storeId } = await cluster.server('s5').status();
@@ -357,12 +357,12 @@ describe('a server leaves', () => {
     expect(await retirePlan(ops, 's5')).toMatchObject({ decision: 'refuse', needs: ['--destroyed'] });
     await retire(ops, 's5', { destroyed: true });
     expect((await cluster.metaStore.get(LOG))?.retired).toEqual([storeId]);
-    // No fence waits for it any more.
+    // A fence no longer waits for the server.
     const { servers } = planFence({ observation: await observe(ops), clusterName: ops.name });
     expect(servers.find(({ id }) => id === 's5')).toEqual({ id: 's5', state: 'retired' });
   });
 
-  it('and what was on its disk alone is lost from then on, and no longer only out of reach', async () => {
+  it('makes reads report entries as lost instead of unreachable once all their servers are retired', async () => {
     const cluster = await withoutLast();
     await cluster.client().reconfigure({ servers: ['s1', 's2'].map(S) });
     for (const id of ['s3', 's4', 's5']) cluster.server(id).kill();
@@ -379,7 +379,7 @@ describe('a server leaves', () => {
   });
 
   it.each([false, true])(
-    'and when that is killed at any call and resumed, it is out and recorded (the last one happened: %s)',
+    'reaches the same result when killed at any call and resumed (call took effect: %s)',
     async (happens) => {
       const { ends, calls } = await killedEverywhere(
         {
@@ -389,7 +389,7 @@ describe('a server leaves', () => {
           end: async (cluster) => {
             const { retired, storeId } = await cluster.server('s5').status();
             const chain = await cluster.metaStore.get(LOG);
-            // Before anybody appends: only an activated loglet makes the record count.
+            // Check this before the append: the retirement only counts once the loglet that records it is activated.
             const active = await activeOn(cluster);
             const appended = await cluster.client().append(payloads('c'));
             return [retired, chain?.retired.includes(storeId), chain?.segments.length, active, appended];

@@ -65,7 +65,7 @@ describe('servers that are running and cannot be examined', () => {
   });
 });
 
-it('does not call a MetaStore lost that rejects the credentials', async () => {
+it('does not report a MetaStore as lost when it rejects the credentials', async () => {
   const metaStore = Object.assign(Object.create(cluster.metaStore), {
     list: () => Promise.reject(failure('denied')),
     health: () => Promise.reject(failure('denied')),
@@ -135,7 +135,7 @@ describe('an etcd', () => {
     expect(problems(assessment)).toEqual(['METASTORE_SPLIT']);
   });
 
-  it('is not said to lack a member that was removed from it', async () => {
+  it('is not reported as missing a member that was removed from it', async () => {
     const removed = { id: 'm3', endpoint: 'http://m3', state: 'unreachable', isMember: false } as const;
     const { findings } = await withMembers({ health: 'degraded', members: [member('m1', '7'), removed] });
     expect(findings[0]?.message).toMatch(/^The configuration names m3, but etcd's member list has only m1\./);

@@ -25,8 +25,8 @@ async function grown(segments: number, world: World = {}) {
   return { cluster, client };
 }
 
-describe('a lost MetaStore is rebuilt from the loglets', () => {
-  it('restores an active log without sealing it, and appends go on through the old chain', async () => {
+describe('rebuilding a lost MetaStore from the loglets', () => {
+  it('restores an active log without sealing it, so clients with the old chain can still append', async () => {
     const { cluster, client } = await grown(4);
     const into = new MemoryMetaStore();
     const before = await cluster.metaStore.get(LOG);
@@ -50,7 +50,7 @@ describe('a lost MetaStore is rebuilt from the loglets', () => {
     ]);
   });
 
-  it('writes the register again when the first write never came to it and its answer was lost', async () => {
+  it('retries the register write when the first attempt times out without effect', async () => {
     const { cluster } = await grown(2);
     const into = new MemoryMetaStore();
     const write = into.compareAndSet.bind(into);
@@ -65,7 +65,7 @@ describe('a lost MetaStore is rebuilt from the loglets', () => {
     expect(result).toMatchObject({ writable: true });
   });
 
-  it('seals and extends a log whose last loglet lost a server, and every entry is there', async () => {
+  it('seals and extends a log whose last loglet lost a server, and keeps every entry', async () => {
     const { cluster } = await grown(3);
     const [first] = await cluster.members();
     first?.kill();
@@ -80,7 +80,7 @@ describe('a lost MetaStore is rebuilt from the loglets', () => {
     expect(await texts(client)).toEqual(['0a', '0b', '1a', '1b', '2a', '2b', 'after']);
   });
 
-  it('leaves a log unproven when the silent servers could hold a successor, and names them', async () => {
+  it('leaves a log unproven when the unreachable servers could hold a successor', async () => {
     const { cluster } = await grown(2);
     for (const name of ['s1', 's2', 's3']) cluster.server(name).kill();
     const plan = await planned(operationsOn(cluster));
@@ -88,7 +88,7 @@ describe('a lost MetaStore is rebuilt from the loglets', () => {
     expect(plan.logs[0]?.needs).toContain('--old-metastore-destroyed');
   });
 
-  it('is proven by the repository whoever is silent, as long as the last loglet can be sealed', async () => {
+  it('proves the chain from the repository when only one server of the last loglet is reachable', async () => {
     const { cluster } = await grown(3, { snapshots: 'required' });
     const members = await cluster.members();
     for (const server of cluster.servers.values()) if (server !== members[0]) server.kill();
@@ -102,7 +102,7 @@ describe('a lost MetaStore is rebuilt from the loglets', () => {
     expect(result).toMatchObject({ writable: false });
   });
 
-  it('goes on from the survivors when the operator accepts loss, and records it in the chain', async () => {
+  it('continues from the surviving servers when the operator accepts loss, and records the loss in the chain', async () => {
     const { cluster } = await grown(2, {
       durability: { kind: 'majority' },
       nextRules: [{ durability: { kind: 'majority' }, minNodesetSize: 3, minZones: 0 }],
@@ -127,14 +127,14 @@ describe('a lost MetaStore is rebuilt from the loglets', () => {
     expect((await texts(client)).at(-1)).toBe('after');
   });
 
-  it('finds nothing to do where the register is right', async () => {
+  it('has nothing to do when the register is correct', async () => {
     const { cluster } = await grown(2);
     const plan = await planned(operationsOn(cluster), { into: cluster.metaStore });
     expect(plan.logs[0]?.decision).toBe('nothing to do');
     expect(plan.actions).toEqual([]);
   });
 
-  it('brings every log under the new generation, also one whose register is still right', async () => {
+  it('moves every log to the new generation, including one whose register is correct', async () => {
     const { cluster } = await grown(2);
     const other = logId('2');
     await cluster.client({ logId: other }).create({ clusterId: CLUSTER_ID });
@@ -148,7 +148,7 @@ describe('a lost MetaStore is rebuilt from the loglets', () => {
     expect(await client.reconfigure()).toMatchObject({ outcome: 'installed' });
   });
 
-  it('gives the same plan, byte for byte, for the same evidence', async () => {
+  it('produces the same plan id for the same evidence', async () => {
     const { cluster } = await grown(3);
     const ops = operationsOn(cluster);
     const random = {
@@ -162,14 +162,14 @@ describe('a lost MetaStore is rebuilt from the loglets', () => {
   });
 });
 
-describe('a rebuild that was proposed can be done', () => {
+describe('a planned rebuild', () => {
   const claimed = { number: 2, recoveryId: recoveryId('01HF7YAT00000000000000AAAA') };
 
   it.each([
     ['no repository was made there yet', undefined, {}],
     ['another claim is damaged', 3, {}],
     ['the repository is not to be used', undefined, { extra: { useRepository: false } }],
-  ])('an earlier run was cut off once it had claimed its number; %s', async (_, damaged, request) => {
+  ])('succeeds after an interrupted run claimed a generation number, when %s', async (_, damaged, request) => {
     const { cluster } = await grown(2);
     const { clock, random } = cluster;
     const repository = new MemoryRepository();
@@ -183,7 +183,7 @@ describe('a rebuild that was proposed can be done', () => {
     expect(await applied(ops, plan, { into, ...request })).toMatchObject([{ writable: true }]);
   });
 
-  it('a log of which only a trim point is left keeps no other waiting, and is told of as lost', async () => {
+  it('recovers the other logs when only the trim point of one log survives, and that log is reported as lost', async () => {
     const { cluster } = await grown(2);
     await cluster.server('s1').trim(FIRST_GENERATION, logId('2'), 7n);
     const into = new MemoryMetaStore();
@@ -195,14 +195,14 @@ describe('a rebuild that was proposed can be done', () => {
     expect(findings[0]).toMatchObject({ code: 'SEGMENT_LOST', logId: '2', next: null });
     expect(next).toBeNull();
     expect((await planned(ops, { into })).actions).toEqual([]);
-    // Somebody may return with all of it.
+    // An unreachable server might still hold the whole log.
     cluster.server('s2').kill();
     expect((await assess(ops)).findings).toContainEqual(
       expect.objectContaining({ code: 'SEGMENT_UNREADABLE', logId: '2', servers: ['s2'] }),
     );
   });
 
-  it('a creation that was cut off keeps no other log waiting, and can be begun again', async () => {
+  it('recovers the other logs when the creation of one was interrupted, and the creation can be retried', async () => {
     const { cluster } = await grown(2);
     const other = logId('2');
     const down = new MemoryMetaStore();
@@ -226,8 +226,8 @@ async function mustHave(metaStore: MemoryMetaStore, id: LogId): Promise<Chain> {
   return chain;
 }
 
-describe('two recoveries that did not hear each other’s servers', () => {
-  it('draw the same number, and still only one of them passes every fence', async () => {
+describe('two recoveries that are unaware of each other', () => {
+  it('pick the same generation number, but only one of them passes the fence', async () => {
     const { cluster } = await grown(2);
     const ops = operationsOn(cluster);
     const [one, two] = [await planned(ops), await planned(ops)];
@@ -237,13 +237,13 @@ describe('two recoveries that did not hear each other’s servers', () => {
     await applied(ops, greater, { into });
     await expect(applied(ops, lesser, { into: other })).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
     expect(await other.get(LOG)).toBeUndefined();
-    // Also where it looked before the other one was done.
+    // The fence also rejects the lesser recovery if it checked its plan before the other one finished.
     await expect(raiseFence(ops, lesser)).rejects.toMatchObject({ code: 'E_STALE_GENERATION' });
   });
 });
 
-describe('a server that returns after a recovery', () => {
-  it('cannot be used by the old control plane once it is fenced, and the old MetaStore cannot install', async () => {
+describe('the old control plane', () => {
+  it('cannot reconfigure the log after a recovery has fenced the servers', async () => {
     const { cluster, client } = await grown(2);
     const into = new MemoryMetaStore();
     const ops = operationsOn(cluster);
