@@ -3,7 +3,10 @@ import { delimiter, join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-/** `npm test`: whatever shows most per second, and needs no program but Node. `npm run test:slow` runs the other projects. */
+/**
+ * The tests of `npm test`: those that check the most per second and need no program but Node. `npm run test:slow` runs
+ * the other projects.
+ */
 const QUICK = [
   'test/*.test.ts',
   'test/{unit,property,contract,simulation,cli}/**/*.test.ts',
@@ -11,7 +14,7 @@ const QUICK = [
   'test/integration/{operations,logserver,metastore,virtuallog}/*.test.ts',
   'test/integration/recovery/restore.test.ts',
 ];
-/** Of these: other programs, or too long for what they show. */
+/** Exceptions to `QUICK`: these tests need other programs, or take too long for what they check. */
 const NOT_QUICK = [
   'test/cli/{place,nonsenseStorage,recovery,schemas}.test.ts',
   'test/property/fuzz/{documents,servers}.test.ts',
@@ -20,7 +23,7 @@ const NOT_QUICK = [
   'test/integration/metastore/{http,crash}.test.ts',
 ];
 
-/** Told again with etcd as the MetaStore. */
+/** These tests run a second time with etcd as the MetaStore. */
 const ON_ETCD = [
   'test/integration/recovery/lostMetaStore.test.ts',
   'test/integration/operations/advice.test.ts',
@@ -30,8 +33,8 @@ const ON_ETCD = [
 const ON_RESTATE = ['test/integration/restate/*.test.ts'];
 
 /**
- * Restate takes its settings from the environment, too. By default a node looks for new metadata every ten seconds, and trusts one
- * that was started after five: most of the time of these tests would be such pauses.
+ * Restate also reads its settings from the environment. By default, a node polls for new metadata every ten seconds,
+ * and trusts a newly started node after five. With those defaults, the tests would spend most of their time waiting.
  */
 const IMPATIENT = {
   RESTATE_METADATA_UPDATE_INTERVAL: '500ms',
@@ -44,7 +47,10 @@ const IMPATIENT = {
   RESTATE_ROCKSDB_PERF_LEVEL: 'disable',
 };
 
-/** Vitest begins with the largest files. This small one takes minutes: last, it would run alone. */
+/**
+ * Vitest starts the largest files first. The drills file is small but takes minutes, so it would otherwise run alone at
+ * the end.
+ */
 class DrillsFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const isFirst = ({ moduleId }: TestSpecification) => moduleId.endsWith('restate/drills.test.ts');
@@ -52,24 +58,29 @@ class DrillsFirst extends BaseSequencer {
   }
 }
 
-/** As `test/support/programs.ts`: where everything is required, what is missing fails. */
+/**
+ * As in `test/support/programs.ts`, a missing program fails the tests instead of skipping them if VLOG_DR_REQUIRE_ALL
+ * is 1.
+ */
 const runsEtcd =
   process.env.VLOG_DR_REQUIRE_ALL === '1' || ['etcd', 'etcdctl'].every((program) => isInPath(program));
 if (!runsEtcd) console.warn('tests skipped: recoveries on etcd (apt-get install etcd-server etcd-client)');
 
-// Node 20 reads all these certificates at every start, which triples it. Tests start thousands of processes, and stay on loopback.
+// Node 20 reads all these certificates at every start, which triples its startup time. The tests start thousands of
+// processes and use only loopback.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
 export default defineConfig({
   test: {
     root: new URL('..', import.meta.url).pathname,
-    // Half of a run is waiting for processes: two at a time also on two cores. With three, servers get slow enough to look silent.
+    // Half of a run is spent waiting for processes, so use two workers even on two cores. With three, servers become
+    // slow enough to appear unreachable.
     maxWorkers: 2,
-    // Bounds against a hang, not expectations: machines are shared and slow.
+    // These timeouts only guard against hangs. They are generous because machines are shared and slow.
     testTimeout: 600_000,
     hookTimeout: 600_000,
     expect: { poll: { timeout: 60_000 } },
-    // Files share what a worker has loaded: half of the time of a small one was loading.
+    // Test files share the modules that a worker has loaded. Otherwise, a small file spends half its time on loading.
     isolate: false,
     sequence: { sequencer: DrillsFirst },
     globalSetup: ['test/support/s3/globalSetup.ts'],
@@ -90,7 +101,8 @@ export default defineConfig({
           name: 'restate',
           include: ON_RESTATE,
           env: process.env.npm_lifecycle_event === 'restate:disasters' ? {} : IMPATIENT,
-          // Beside each other only: nodes that get no processor time take each other for dead.
+          // Run these tests separately from the other projects, because nodes that get no CPU time consider each other
+          // dead.
           sequence: { groupOrder: 1 },
         },
       },

@@ -31,7 +31,7 @@ describe('ensureSnapshot', () => {
   const keyOf = (chain: Chain, version = chain.version) =>
     documentKey(CLUSTER, { logId: chain.logId, generation: chain.generation, version });
 
-  test('is idempotent, and gives back the chain that was put in', async () => {
+  test('is idempotent, and stores a chain that reads back unchanged', async () => {
     const chain = aChain();
     expect(await snapshots.ensureSnapshot(chain)).toMatchObject({ outcome: 'written' });
     expect(await snapshots.ensureSnapshot(chain)).toMatchObject({ outcome: 'there' });
@@ -56,7 +56,7 @@ describe('ensureSnapshot', () => {
     expect(await versionsThere()).toEqual([1, 2, 3, 4, 5]);
   });
 
-  test('after the one that was just written nothing is looked for: one write, and its read-back', async () => {
+  test('needs only one write and its read-back when given the preceding snapshot', async () => {
     const [first, second] = chainVersions(aChain(), 2) as [Chain, Chain];
     const { document: after } = await snapshots.ensureSnapshot(first);
     const asked: string[] = [];
@@ -76,7 +76,7 @@ describe('ensureSnapshot', () => {
     expect((await snapshots.read({ ...second, logId: LOG })).previous?.digest).toBe(after?.digest);
   });
 
-  test('and what somebody else put there meanwhile is seen all the same', async () => {
+  test('still detects the snapshot or fence of another writer when given the preceding snapshot', async () => {
     const [first, second, third] = chainVersions(aChain(), 3) as [Chain, Chain, Chain];
     const { document: after } = await snapshots.ensureSnapshot(first);
     await new Snapshots({ repository, ...fixedParts, writtenBy: 'another' }).ensureSnapshot(second);
@@ -92,7 +92,7 @@ describe('ensureSnapshot', () => {
     });
   });
 
-  test('one that is not right before it is no place to go on from', async () => {
+  test('reports a gap when the given snapshot does not directly precede the new version', async () => {
     const chains = chainVersions(aChain(), 3) as [Chain, Chain, Chain];
     const { document: after } = await snapshots.ensureSnapshot(chains[0]);
     await expect(snapshots.ensureSnapshot(chains[2], { after })).rejects.toMatchObject({
@@ -100,7 +100,7 @@ describe('ensureSnapshot', () => {
     });
   });
 
-  test('leaves no hole: a missing lower version that nobody has is an error, and nothing is written', async () => {
+  test('fails and writes nothing when a missing lower version is unavailable', async () => {
     const chains = chainVersions(aChain(), 3);
     await expect(snapshots.ensureSnapshot(chains[2] as Chain)).rejects.toMatchObject({
       code: 'E_SNAPSHOT_GAP',
@@ -108,7 +108,7 @@ describe('ensureSnapshot', () => {
     expect(await versionsThere()).toEqual([]);
   });
 
-  test('marks a gap when told to, and whoever had that version cannot put it there any more', async () => {
+  test('marks a gap with fillGaps, and then rejects a late snapshot of that version', async () => {
     const [first, second, third] = chainVersions(aChain(), 3) as [Chain, Chain, Chain];
     await snapshots.ensureSnapshot(first);
     const ensured = await snapshots.ensureSnapshot(third, { fillGaps: true });
@@ -126,7 +126,7 @@ describe('ensureSnapshot', () => {
     expect([await previous(third), await previous(fourth)]).toEqual([1, 3]);
   });
 
-  test('refuses another chain of the same version, with both digests', async () => {
+  test('rejects a different chain with the same version, and reports both digests', async () => {
     const chain = aChain();
     await snapshots.ensureSnapshot(chain);
     const other = { ...chain, trimPoint: 5n };
@@ -141,7 +141,7 @@ describe('ensureSnapshot', () => {
     await expect(snapshots.ensureSnapshot(stranger)).rejects.toMatchObject({ code: 'E_WRONG_CLUSTER' });
   });
 
-  test('of two writers with different bytes for one chain, both are served by the first', async () => {
+  test('stores one snapshot when two writers concurrently write different bytes for the same chain', async () => {
     const chain = aChain();
     const other = new Snapshots({ repository, ...fixedParts, writtenBy: 'somebody else' });
     await Promise.all([snapshots.ensureSnapshot(chain), other.ensureSnapshot(chain)]);
@@ -159,7 +159,7 @@ describe('ensureSnapshot', () => {
     expect((await snapshots.newest(LOG))?.ref.version).toBe(1002);
   });
 
-  test('does not fill in again what was pruned below', async () => {
+  test('does not write a pruned version again', async () => {
     const chains = chainVersions(aChain(), 3);
     for (const chain of chains) await snapshots.ensureSnapshot(chain);
     await snapshots.remove({ ...(chains[0] as Chain), logId: LOG });
@@ -167,7 +167,7 @@ describe('ensureSnapshot', () => {
     expect(await versionsThere()).toEqual([2, 3]);
   });
 
-  test('a damaged snapshot is a value in the listing, and hides none of the others', async () => {
+  test('lists a damaged snapshot as a problem, and still lists the others', async () => {
     const chains = chainVersions(aChain(), 3);
     for (const chain of chains) await snapshots.ensureSnapshot(chain);
     const bytes = (await repository.get(keyOf(chains[1] as Chain))) as Uint8Array;
@@ -179,21 +179,21 @@ describe('ensureSnapshot', () => {
     });
   });
 
-  test('a sound document under the key of another is found out', async () => {
+  test('detects an intact document that is stored under the wrong key', async () => {
     const [first, second] = chainVersions(aChain(), 2) as [Chain, Chain];
     for (const chain of [first, second]) await snapshots.ensureSnapshot(chain);
     await repository.put(keyOf(second), (await repository.get(keyOf(first))) as Uint8Array);
     expect(await versionsThere()).toEqual([1, expect.stringContaining('another key')]);
   });
 
-  test('a broken newest is not hidden by an older sound one', async () => {
+  test('reports a damaged newest snapshot instead of falling back to an older one', async () => {
     const [first, second] = chainVersions(aChain(), 2) as [Chain, Chain];
     for (const chain of [first, second]) await snapshots.ensureSnapshot(chain);
     await repository.put(keyOf(second), encodeDocument({ kind: 'snapshot' }));
     expect(await snapshots.newest(LOG)).toMatchObject({ ref: { version: 2 }, problem: expect.any(String) });
   });
 
-  test('trimming is a version like any other', async () => {
+  test('stores a trimmed chain as an ordinary new version', async () => {
     const first = aChain();
     await snapshots.ensureSnapshot(first);
     await snapshots.ensureSnapshot(trimChain(first, 3n));

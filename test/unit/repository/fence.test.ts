@@ -24,7 +24,7 @@ describe('the repository fence', () => {
     snapshots = new Snapshots({ repository, ...fixedParts });
   });
 
-  test('stands after the newest, and a slower writer does not get past it with any version', async () => {
+  test('is placed after the newest snapshot, and blocks every later version from a slower writer', async () => {
     const chains = chainVersions(aChain(), 5);
     for (const chain of chains.slice(0, 3)) await snapshots.ensureSnapshot(chain);
     const fence = await snapshots.fence(LOG, recovery(2));
@@ -40,39 +40,39 @@ describe('the repository fence', () => {
     expect((await snapshots.newest(LOG))?.ref.version).toBe(3);
   });
 
-  test('stops the very first snapshot of a log that the repository does not know', async () => {
+  test('blocks the first snapshot of a log that is not yet in the repository', async () => {
     expect(await snapshots.fence(LOG, recovery(2))).toMatchObject({ newest: undefined });
     await expect(snapshots.ensureSnapshot(aChain())).rejects.toMatchObject({ code: 'E_FENCED' });
   });
 
-  test('stands at the first version of a generation that was opened, and has no snapshot yet', async () => {
+  test('is placed at the first version of an opened generation that has no snapshot', async () => {
     await snapshots.ensureSnapshot(aChain());
     await snapshots.remove({ logId: LOG, generation: FIRST_GENERATION, version: 1 });
     expect((await snapshots.fence(LOG, recovery(2))).fences).toMatchObject([{ ref: { version: 1 } }]);
     await expect(snapshots.ensureSnapshot(aChain())).rejects.toMatchObject({ code: 'E_FENCED' });
   });
 
-  test('closes also a generation that a dead recovery claimed and never wrote in', async () => {
+  test('also closes a generation that a failed recovery claimed but never wrote to', async () => {
     await snapshots.claimGeneration(recovery(2, 'B'));
     await snapshots.fence(LOG, recovery(3, 'C'));
     const late = aChain({ generation: recovery(2, 'B'), version: 1001, generationStart: 1001 });
     await expect(snapshots.ensureSnapshot(late)).rejects.toMatchObject({ code: 'E_FENCED' });
   });
 
-  test('a fence put again finds itself there', async () => {
+  test('is idempotent', async () => {
     await snapshots.ensureSnapshot(aChain());
     const first = await snapshots.fence(LOG, recovery(2));
     expect(await snapshots.fence(LOG, recovery(2))).toEqual(first);
   });
 
-  test('an earlier recovery learns that a later one was here', async () => {
+  test('rejects an earlier recovery once a later one has fenced or claimed a generation', async () => {
     await snapshots.fence(LOG, recovery(3));
     await expect(snapshots.fence(LOG, recovery(2))).rejects.toMatchObject({ code: 'E_STALE_GENERATION' });
     await snapshots.claimGeneration(recovery(5));
     await expect(snapshots.fence(LOG, recovery(4))).rejects.toMatchObject({ code: 'E_STALE_GENERATION' });
   });
 
-  test('the new generation goes on behind it', async () => {
+  test('allows the new generation to write snapshots', async () => {
     await snapshots.ensureSnapshot(aChain());
     await snapshots.fence(LOG, recovery(2));
     const rebuilt = aChain({ generation: recovery(2), version: 1001, generationStart: 1001 });
@@ -81,7 +81,7 @@ describe('the repository fence', () => {
     expect((await collect(snapshots.list(LOG))).map(({ ref }) => ref.version)).toEqual([1, 1001, 1002]);
   });
 
-  test('against a writer that runs at the same time, what is listed is all there will ever be', async () => {
+  test('reports the last snapshot that a concurrent writer was able to store', async () => {
     for (let round = 0; round < 30; round += 1) {
       const racing = new Snapshots({ repository: new MemoryRepository(), ...fixedParts });
       const chains = chainVersions(aChain(), 6);
@@ -104,7 +104,7 @@ describe('the repository fence', () => {
 describe('claims and identity', () => {
   const repository = () => new MemoryRepository();
 
-  test('of two recoveries one gets a number, and the other learns who', async () => {
+  test('grants a generation number to one of two recoveries, and tells the other which one holds it', async () => {
     const snapshots = new Snapshots({ repository: repository(), ...fixedParts });
     expect(await snapshots.claimGeneration(recovery(2, 'A'))).toEqual({ outcome: 'claimed' });
     expect(await snapshots.claimGeneration(recovery(2, 'B'))).toEqual({
@@ -116,7 +116,7 @@ describe('claims and identity', () => {
     expect(await snapshots.greatestClaim(await snapshots.claimedNumbers())).toEqual(recovery(11, 'B'));
   });
 
-  test('a damaged claim is never taken for a free number', async () => {
+  test('never treats the number of a damaged claim as free', async () => {
     const place = repository();
     const snapshots = new Snapshots({ repository: place, ...fixedParts });
     await place.put(claimKey(CLUSTER, 2), new TextEncoder().encode('{"kind":"claim"'));
@@ -125,7 +125,7 @@ describe('claims and identity', () => {
     await expect(snapshots.claimGeneration(recovery(2))).rejects.toMatchObject({ code: 'E_BAD_SNAPSHOT' });
   });
 
-  test('a lost answer is settled by what is there', async () => {
+  test('resolves a write with a lost reply by checking the stored object', async () => {
     class LosesAnswers extends MemoryRepository {
       override async putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
         await super.putIfAbsent(key, bytes);
@@ -137,7 +137,7 @@ describe('claims and identity', () => {
     expect(await snapshots.ensureSnapshot(aChain())).toMatchObject({ outcome: 'written' });
   });
 
-  test('the repository has one identity, whoever asks first', async () => {
+  test('gives concurrent callers the same repository id', async () => {
     const snapshots = new Snapshots({ repository: repository(), ...fixedParts });
     expect(await snapshots.repositoryId()).toBeUndefined();
     const all = await Promise.all([
@@ -147,7 +147,7 @@ describe('claims and identity', () => {
     expect(new Set([...all, await snapshots.repositoryId()]).size).toBe(1);
   });
 
-  test('the configuration saved last comes back, also when it is one of before', async () => {
+  test('loads the configuration that was saved last, even if it equals an earlier one', async () => {
     let now = 0;
     const clock = { now: () => ++now, sleep: async () => {} };
     const snapshots = new Snapshots({ repository: repository(), ...fixedParts, clock });

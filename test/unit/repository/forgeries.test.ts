@@ -27,12 +27,12 @@ function trusting(below: Repository): SignedRepository {
   return new SignedRepository(below, { trusted: [publicHalf(NEW)], own: NEW });
 }
 
-/** Who writes with a key of their own sees what the cluster has, and goes on from there. */
+/** Opens the repository as an attacker who trusts the cluster's keys, and signs new objects with the key `own`. */
 function writingWith(below: MemoryRepository, own: PrivateKey): Repository {
   return new SignedRepository(below, { trusted: [publicHalf(NEW), publicHalf(OLD), own], own });
 }
 
-test('what a revoked key signed stays good: the end of the log follows from it', () => {
+test('still trusts retained objects of a revoked key, and proves the end of the log from them', () => {
   expect(JSON.parse(truth)).toMatchObject({
     logs: [{ verdict: 'proven', endProof: 'repository fence', trimPoint: '0' }],
     entries: ['a true', 'b true', 'c true'],
@@ -45,7 +45,7 @@ test.each<[string, (below: MemoryRepository) => Repository]>([
   ['without a key', (below) => below],
   ['with a key that was never trusted', (below) => writingWith(below, STRANGER)],
   ['with a stolen key that was revoked', (below) => writingWith(below, OLD)],
-])('who may add objects, %s, changes nothing, and each object is named', async (_, attacker) => {
+])('ignores and reports the objects that an attacker adds %s', async (_, attacker) => {
   const below = await copyOf(scene.below);
   await writeLies(scene.world, attacker(below));
   const added = (await collect(below.list(''))).filter((name) => !name.startsWith('probe/'));
@@ -64,7 +64,7 @@ test.each<[string, (below: MemoryRepository) => Repository]>([
   );
 });
 
-/** One object of each kind, by where it lies. */
+/** One object of each kind, identified by a pattern for its name. */
 const KINDS: readonly (readonly [kind: string, place: RegExp])[] = [
   ['the identity of the repository', /^repository\.json/],
   ['the newest snapshot', /logs\/1\/.*\/0{15}2\.json/],
@@ -79,7 +79,7 @@ const KINDS: readonly (readonly [kind: string, place: RegExp])[] = [
 ];
 
 test.each(KINDS)(
-  '%s, replaced: it is not used, and what it said is said by nothing else',
+  'never uses forged or truncated content that replaces %s',
   async (_, place) => {
     const names = await collect(scene.below.list(''));
     const name = names.find((one) => place.test(one)) ?? 'none';
@@ -94,7 +94,7 @@ test.each(KINDS)(
       expect(said).not.toMatch(/FAKE/);
       if (said.startsWith('{')) {
         const [now, before] = [JSON.parse(said), JSON.parse(truth)];
-        // Less is known then, and nothing else.
+        // The damage may remove information, but must not change any.
         expect(['proven', 'unproven', 'contradiction']).toContain(now.logs[0].verdict);
         expect([before.config, undefined]).toContainEqual(now.config);
         expect([before.entries, []]).toContainEqual(now.entries);
@@ -104,7 +104,7 @@ test.each(KINDS)(
   },
 );
 
-test('a name that is nearly right hides nothing, and is named', async () => {
+test('reports a forged object with an almost correct name, and still reads the real one', async () => {
   const below = await copyOf(scene.below);
   const writer = trusting(below);
   await writer.putIfAbsent('clusters/c/d/1.json', Buffer.from('true'));

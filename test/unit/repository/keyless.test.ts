@@ -12,7 +12,7 @@ import { collect } from '../../support/snapshots.ts';
 
 const BYTES = Buffer.from('{}');
 
-/** Cluster `a` signs since a while, `b` never did. */
+/** Returns a repository, opened without keys, in which cluster `a` has started to sign its objects and `b` has not. */
 async function upgraded(): Promise<Repository> {
   const below = new MemoryRepository();
   const own = PrivateKey.generate().key;
@@ -23,7 +23,7 @@ async function upgraded(): Promise<Repository> {
   return keyless(below);
 }
 
-test('without a key, a cluster that signs is refused, and does not end where signing began', async () => {
+test('refuses to list a signing cluster without a key, instead of showing only its unsigned objects', async () => {
   const repository = await upgraded();
   const refused = { code: 'E_CONFIG', message: expect.stringContaining('names no key') };
   for (const prefix of ['clusters/a/', 'clusters/a/logs/', 'clusters/'])
@@ -31,7 +31,7 @@ test('without a key, a cluster that signs is refused, and does not end where sig
   expect(await collect(repository.list('clusters/b/'))).toEqual(['clusters/b/logs/1.json']);
 });
 
-test('what a full or read-only repository holds is evidence, and nothing rests on a fence in it', async () => {
+test('uses a full or read-only repository as evidence, but does not rely on fencing it', async () => {
   let isFull = false;
   class Filling extends MemoryRepository {
     override async putIfAbsent(key: string, bytes: Uint8Array) {

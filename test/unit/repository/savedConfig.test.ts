@@ -3,7 +3,7 @@ import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { collect, fixedParts } from '../../support/snapshots.ts';
 
-test('the configuration that was saved last counts, also after a clock that was ahead', async () => {
+test("loads the configuration that was saved last, even if an earlier writer's clock was ahead", async () => {
   const repository = new MemoryRepository();
   const by = (now: number) =>
     new Snapshots({ repository, ...fixedParts, clock: { now: () => now, sleep: async () => {} } });

@@ -32,7 +32,7 @@ repositoryContract('signed and encrypted, in memory', async () => {
 const text = (bytes: Uint8Array | undefined) => bytes && new TextDecoder().decode(bytes);
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-test('whoever has the public key alone reads and lists the same, and writes nothing', async () => {
+test('allows reading and listing, but not writing, with only the public key', async () => {
   const below = new MemoryRepository();
   await new SignedRepository(below, { trusted: [own], own }).putIfAbsent('a/b/c.json', bytes('{}'));
   const reader = new SignedRepository(below, { trusted: [publicHalf(own)] });
@@ -42,7 +42,7 @@ test('whoever has the public key alone reads and lists the same, and writes noth
   expect(await reader.probe()).toMatchObject({ createIfAbsent: false });
 });
 
-test('what was kept of an old key, pruned, and written again is there again', async () => {
+test('allows a retained object of a revoked key to be deleted and written again', async () => {
   const below = new MemoryRepository();
   await new SignedRepository(below, { trusted: [other], own: other }).putIfAbsent('a/b/c.json', bytes('1'));
   const both = new SignedRepository(below, { trusted: [own, publicHalf(other)], own });
@@ -57,7 +57,7 @@ test('what was kept of an old key, pruned, and written again is there again', as
   expect(text(await repository.get('a/b/c.json'))).toBe('2');
 });
 
-test('in a rotation each reads what the other wrote, nobody writes it twice, and no fence rests on it', async () => {
+test('during a key rotation, reads and does not duplicate the objects of either key, but does not support fencing', async () => {
   const below = new MemoryRepository();
   const trusted = [publicHalf(own), publicHalf(other)];
   const [before, after] = [own, other].map((key) => new SignedRepository(below, { trusted, own: key }));
@@ -76,7 +76,7 @@ test('in a rotation each reads what the other wrote, nobody writes it twice, and
   });
 });
 
-test('what is encrypted is read by its recipients alone, and nobody writes in the clear beside it', async () => {
+test('lets only recipients read encrypted objects, and rejects writes from other clients', async () => {
   const below = new MemoryRepository();
   const keys = { trusted: [own], own };
   await new SignedRepository(below, keys).putIfAbsent('a/b/before.json', bytes('a secret'));
@@ -97,7 +97,7 @@ test('what is encrypted is read by its recipients alone, and nobody writes in th
     });
 });
 
-test('whoever has no recipients writes nothing in the clear where others encrypt, also before reading anything', async () => {
+test('rejects a plaintext write to a cluster that others encrypt, even before the client has read anything', async () => {
   const below = new MemoryRepository();
   const keys = { trusted: [own], own };
   const entries = 'clusters/a/data/1/x.entries';
@@ -110,7 +110,7 @@ test('whoever has no recipients writes nothing in the clear where others encrypt
   await expect(unaware.put(entries, bytes('a secret'))).rejects.toMatchObject({ failure: 'denied' });
 });
 
-test('a list of what was kept that this machine cannot decrypt is called that, and not forged', async () => {
+test('reports a list of retained objects that it cannot decrypt as encrypted, not as forged', async () => {
   const below = new MemoryRepository();
   const keys = { trusted: [own], own };
   const signed = new SignedRepository(encryptedFor(below), keys);
@@ -121,7 +121,7 @@ test('a list of what was kept that this machine cannot decrypt is called that, a
   expect(unaware.signed.passedOver).toMatchObject([{ problem: expect.stringMatching(/^It is encrypted/) }]);
 });
 
-test('whoever knows the recipients cannot write what is believed, nor pass one object for another', async () => {
+test('detects an encrypted object that was swapped, or forged by an attacker who knows the recipients', async () => {
   const below = new MemoryRepository();
   const repository = new SignedRepository(encryptedFor(below), { trusted: [own], own });
   for (const key of ['a/1.json', 'a/2.json']) await repository.putIfAbsent(key, bytes(key));

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { TaskPool } from '../../../src/system/concurrency.ts';
 
-test('a failure is told once all that was under way has ended, and nothing more is begun', async () => {
+test('after a failure, TaskPool starts no new task and rejects only when the running tasks have ended', async () => {
   const begun: number[] = [];
   let end = () => {};
   const slow = new Promise<void>((resolve) => {

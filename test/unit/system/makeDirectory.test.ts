@@ -10,14 +10,14 @@ beforeEach(async () => {
 });
 afterEach(() => rm(dir, { recursive: true, force: true }));
 
-test('every directory that is missing is made, by several at once as well', async () => {
+test('creates all missing directories, even when called concurrently', async () => {
   const deep = join(dir, 'a', 'b', 'c');
   await Promise.all([makeDirectory(deep), makeDirectory(deep), makeDirectory(join(dir, 'a', 'b', 'd'))]);
   await makeDirectory(deep);
   expect((await stat(deep)).isDirectory()).toBe(true);
 });
 
-test('a link to a directory is one; a file is in the way', async () => {
+test('accepts a symlink to a directory, and rejects a file in the path', async () => {
   await makeDirectory(join(dir, 'real'));
   await symlink(join(dir, 'real'), join(dir, 'link'));
   await makeDirectory(join(dir, 'link'));
@@ -28,7 +28,7 @@ test('a link to a directory is one; a file is in the way', async () => {
 });
 
 test.skipIf(process.platform !== 'linux')(
-  'where none can be made it fails, and does not try for ever',
+  'fails instead of retrying forever when the directory cannot be created',
   async () => {
     await expect(makeDirectory('/proc/nowhere/below')).rejects.toMatchObject({ code: 'ENOENT' });
   },

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { systemClock } from '../../../src/system/machine.ts';
 import { endProcess, identifyProcess, processState } from '../../../src/system/processes.ts';
 
-test('only the very process is ended: its pid may be another one’s by now', async () => {
+test('endProcess kills a process only if its whole identity matches, because pids are reused', async () => {
   const child = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)']);
   await once(child, 'spawn');
   const identity = await identifyProcess(child.pid ?? 0);

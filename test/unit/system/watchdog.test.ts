@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startWatchdog } from '../../../src/system/machine.ts';
 
-test('who watches over a restore point asks nothing of the cluster until it is left alone', async () => {
+test('the restore point watchdog does not contact the cluster until its parent disconnects', async () => {
   const node = createServer((socket) => socket.destroy());
   node.listen(0, '127.0.0.1');
   await once(node, 'listening');
@@ -36,6 +36,6 @@ test('who watches over a restore point asks nothing of the cluster until it is l
   await rm(dir, { recursive: true });
 });
 
-test('one that cannot start is not waited for', async () => {
+test('startWatchdog returns undefined when the watchdog cannot start', async () => {
   expect(await startWatchdog(['no-such-command'])).toBeUndefined();
 });

@@ -3,7 +3,7 @@ import { sha256 } from '../../../src/core/canonical.ts';
 import { verifyAcked } from '../../../src/verbs/verify/acked.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 
-it('what silent servers have was not lost: nothing is said of it', async () => {
+it('fails with E_UNREACHABLE instead of reporting entries on unreachable servers as lost', async () => {
   const cluster = await TestCluster.start();
   const { positions } = await cluster.client().append(payloads('a', 'b'));
   const acked = ['a', 'b'].map((text, index) => ({

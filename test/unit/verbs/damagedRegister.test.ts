@@ -9,7 +9,7 @@ import { observeRetire } from '../../../src/verbs/retire/observe.ts';
 import { CLUSTER_ID, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
-it('a damaged register is written again by a rebuild, and holds up no other log', async () => {
+it('a rebuild rewrites a damaged register, and leaves every log writable', async () => {
   const cluster = await TestCluster.empty();
   const logs = ['1', '2', '3'].map((id) => cluster.client({ logId: logId(id) }));
   for (const log of logs) {
@@ -27,7 +27,7 @@ it('a damaged register is written again by a rebuild, and holds up no other log'
     next: nextCommand('rebuild-metastore', '--from-loglets'),
   });
 
-  // Nobody can tell what a server has of a log without a register.
+  // Without a readable register, there is no way to tell which parts of the log a server holds.
   const consent = { acceptLoss: new Set<never>(), destroyed: false };
   const retire = planRetire(await observeRetire(ops, holder, consent));
   expect(retire.problems.join()).toContain('log 1, whose register is missing or damaged');

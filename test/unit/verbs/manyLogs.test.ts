@@ -14,7 +14,7 @@ import { MemoryChainCache } from '../../support/chainCache.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
-/** What is said does not grow with them: 1000 say the same. */
+/** The length of the output does not depend on the number of logs, so 60 logs test as much as 1000 would. */
 const LOGS = 60;
 /** Two screens of 80 × 50. */
 const TWO_SCREENS = 100;
@@ -28,7 +28,7 @@ async function clusterOf(logs: number) {
 
 const linesIn = (text: string) => text.split('\n').length;
 
-it('one dead server: what is found, planned and done fits on two screens, and one command helps all logs', async () => {
+it('summarizes the findings, plan and result for a dead server, and reconfigures all affected logs in one run', async () => {
   const { cluster, ops } = await clusterOf(LOGS);
   cluster.server('s1').kill();
   const assessment = await assess(ops);
@@ -78,7 +78,7 @@ it('one dead server: what is found, planned and done fits on two screens, and on
   ).toHaveLength(LOGS);
 });
 
-it('a lost MetaStore: one write proves that it takes others, and each chain is kept on this machine once', async () => {
+it('a rebuild proves the MetaStore writable only once, and caches each chain only once', async () => {
   const { cluster, ops } = await clusterOf(LOGS);
   cluster.metaStore.lose();
   const prove = vi.spyOn(cluster.metaStore, 'proveWritable');
@@ -93,7 +93,7 @@ it('a lost MetaStore: one write proves that it takes others, and each chain is k
     expect(await chainCache.load(id)).toEqual(await cluster.metaStore.get(id));
 });
 
-it('a lost MetaStore: one plan that names its logs', async () => {
+it('fits the assessment and the rebuild plan for a lost MetaStore on two screens each', async () => {
   const { cluster, ops } = await clusterOf(LOGS);
   cluster.metaStore.lose();
   expect(linesIn(printedAssessment(await assess(ops)))).toBeLessThan(TWO_SCREENS);
@@ -105,7 +105,7 @@ it('a lost MetaStore: one plan that names its logs', async () => {
   expect(restoredText(plan, results)).toContain(`Logs 1–${LOGS}: takes appends`);
 });
 
-it('a log that somebody else was quicker with fails alone', async () => {
+it('fails only the log that another client reconfigured after planning', async () => {
   const { cluster, ops } = await clusterOf(3);
   const plan = await planFor(ops, [logId('1'), logId('2'), logId('3')]);
   await cluster.client({ logId: logId('2') }).reconfigure();
@@ -114,14 +114,14 @@ it('a log that somebody else was quicker with fails alone', async () => {
   expect(results.map(({ outcome, code }) => code ?? outcome)).toEqual(['done', 'E_PLAN_OUT_OF_DATE', 'done']);
 });
 
-it('sequencers that found out that their loglets are sealed: `--all` finds the logs that `assess` names', async () => {
+it('`reconfigure --all` selects the logs that `assess` reports when sequencers find their loglets sealed', async () => {
   const rule = { durability: { kind: 'all' as const }, minNodesetSize: 3, minZones: 0 };
   const cluster = await TestCluster.empty({ servers: 3, nextRules: [rule] });
   const ops = operationsOn(cluster);
   const logs = ['1', '2', '3', '4', '5', '6'].map((id) => cluster.client({ logId: logId(id) }));
   for (const log of logs) await log.create({ clusterId: CLUSTER_ID });
   cluster.server('s3').kill();
-  // Whoever appends gives up, and ends the loglet on its sequencer alone.
+  // Each append fails, and the client seals the loglet only on its sequencer.
   await Promise.all(logs.map((log) => log.append(payloads('a')).catch(() => undefined)));
   cluster.server('s3').restart();
   const { next, findings } = await assess(ops);
@@ -130,12 +130,12 @@ it('sequencers that found out that their loglets are sealed: `--all` finds the l
   expect(await logsThatNeed(ops, 'reconfigure')).toEqual([...new Set(named)].sort());
 });
 
-it('a log for which no plan can be made: it is left as it is, and the others are planned', async () => {
+it('skips a log that cannot be planned, and plans the others', async () => {
   const { cluster, ops } = await clusterOf(3);
   const ids = await cluster.metaStore.list();
   const chains = await Promise.all(ids.map((id) => cluster.metaStore.get(id)));
   await cluster.client({ logId: logId('2') }).reconfigure();
-  // An old copy of the MetaStore is put back: of log 2 it lacks a segment.
+  // Restore an old copy of the MetaStore, in which log 2 lacks a segment.
   cluster.metaStore.lose();
   for (const chain of chains)
     if (chain !== undefined) await cluster.metaStore.compareAndSet(chain.logId, undefined, chain);
@@ -144,7 +144,7 @@ it('a log for which no plan can be made: it is left as it is, and the others are
   expect(plan.decision).toBe('apply');
   expect(plan.logs.map((part) => part.logId)).toEqual(['1', '3']);
   expect(severalLogsText(plan, reconfigureKind.summary, false)).toContain('Log 2: LEFT AS IT IS.');
-  // What is said of every log is said as of one.
+  // If no log can be planned, the error is thrown as it is for a single log.
   const alone = planEach([logId('2')], (log) => partFor(ops, log));
   await expect(alone).rejects.toMatchObject({ code: 'E_STALE_REGISTER' });
 });

@@ -9,7 +9,7 @@ import { operationsOn } from '../../support/recovery.ts';
 const next = async (cluster: TestCluster) => (await assess(operationsOn(cluster))).next?.command;
 
 describe('the next command', () => {
-  it('damage in the last loglet: it has to end before copies can be repaired', async () => {
+  it('is reconfigure and then repair when the last loglet is damaged', async () => {
     const cluster = await TestCluster.start();
     const client = cluster.client();
     await client.append(payloads('a', 'b'));
@@ -22,7 +22,7 @@ describe('the next command', () => {
     expect(await next(cluster)).toEqual(nextCommand('repair'));
   });
 
-  it('new disks are admitted before anything else is made of them', async () => {
+  it('is admit when servers have new disks', async () => {
     const cluster = await TestCluster.start({ servers: 3 });
     await cluster.client().append(payloads('a'));
     for (const name of ['s1', 's2']) {
@@ -33,7 +33,7 @@ describe('the next command', () => {
     expect(await next(cluster)).toEqual(nextCommand('admit', 's1'));
   });
 
-  it('is none where only servers that return can help', async () => {
+  it('is absent when only the return of a server can help', async () => {
     const rule = { durability: { kind: 'all' as const }, minNodesetSize: 3, minZones: 0 };
     const cluster = await TestCluster.start({ servers: 3, nextRules: [rule] });
     await cluster.client().append(payloads('a'));
@@ -43,23 +43,23 @@ describe('the next command', () => {
     expect(assessment.next).toBeNull();
   });
 
-  it('a required repository that is gone: the log is released from it before anything that needs it', async () => {
+  it('is rebuild-metastore --repository-destroyed when a required repository is gone', async () => {
     const cluster = await TestCluster.start({ snapshots: 'required' });
     await cluster.client().append(payloads('a'));
     for await (const key of cluster.repository.list('')) await cluster.repository.delete(key);
-    // Also where a reconfiguration is needed: it would fail.
+    // The advice is the same when the log also needs a reconfiguration, which would fail without the repository.
     (await cluster.sequencer()).restart();
     expect(await next(cluster)).toEqual(nextCommand('rebuild-metastore', '--repository-destroyed'));
   });
 
   it.each([0, 1, 2])(
-    'member %i alone is sealed: that ends the sequencer, and the log is not called well',
+    'is reconfigure when only member %i is sealed, because that stops the sequencer',
     async (place) => {
       const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
       await cluster.client().append(payloads('a'));
       const member = (await cluster.members())[place];
       const chain = await cluster.client().chain();
-      // A commit quorum of others would take entries, and nobody gives them positions.
+      // The other members still form a commit quorum, but no sequencer assigns positions.
       await member?.seal(chain.generation, [lastSegment(chain).logletId]);
       const assessment = await assess(operationsOn(cluster));
       expect(assessment.logs[0]?.writable).toBe(false);
@@ -71,8 +71,8 @@ describe('the next command', () => {
   );
 });
 
-describe('what can be read', () => {
-  it('the end of a log is its end only if nobody silent can have more', async () => {
+describe('readable positions', () => {
+  it('reports the end of a log as unread when unreachable servers may hold more entries', async () => {
     const cluster = await TestCluster.start();
     const client = cluster.client();
     await client.append(payloads('a', 'b'));
@@ -87,7 +87,7 @@ describe('what can be read', () => {
     expect(summarize(await assess(operationsOn(cluster))).works).toContain('nothing of it can be read');
   });
 
-  it('an ended segment on silent servers alone: from where to where', async () => {
+  it('reports the range of an ended segment whose servers are all unreachable', async () => {
     const cluster = await TestCluster.start({ servers: 6 });
     const client = cluster.client();
     await client.append(payloads('a', 'b'));

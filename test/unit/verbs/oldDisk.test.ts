@@ -7,7 +7,7 @@ import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
-/** All servers restarted, and one of them has the disk that it had after two of five entries. */
+/** Appends five entries and restarts all servers, with one disk rolled back to its state after the second entry. */
 async function withOldDisk(durability: Durability) {
   const cluster = await TestCluster.start({ durability });
   const client = cluster.client();
@@ -25,10 +25,10 @@ async function withOldDisk(durability: Durability) {
   return { cluster, victim, others: members.filter((id) => id !== victim) };
 }
 
-it('a disk put back from an older copy: the server that lacks entries is named, and without it nothing is missing', async () => {
+it('names the server whose disk was rolled back, and recovers every entry once that server is stopped', async () => {
   const { cluster, victim, others } = await withOldDisk({ kind: 'all' });
   const ops = operationsOn(cluster);
-  // Nobody knows of it before a seal asks for the end.
+  // The rollback goes unnoticed until a seal asks the servers for their tails.
   await expect(cluster.client().reconfigure()).rejects.toMatchObject({
     code: 'E_CONTRADICTION',
     message: expect.stringContaining(`Stop ${victim}, and keep its disk`),

@@ -25,8 +25,8 @@ async function lastNodeset(cluster: TestCluster, log: string): Promise<ServerId[
 
 const logsWith = (all: readonly { readonly logId: string }[]) => all.map((log) => log.logId);
 
-describe('a log that cannot be rebuilt keeps no other without a register', () => {
-  it('because it waits for silent servers', async () => {
+describe('a rebuild restores the registers of the other logs', () => {
+  it('when some logs must wait for unreachable servers', async () => {
     const { cluster } = await withLogs(10, { durability: { kind: 'majority' }, zones: 5 });
     const nodesets = await Promise.all(
       Array.from({ length: 10 }, (_, index) => lastNodeset(cluster, `${index + 1}`)),
@@ -59,7 +59,7 @@ describe('a log that cannot be rebuilt keeps no other without a register', () =>
     const lost = findings.filter(({ code }) => code === 'METASTORE_LOST');
     expect(logsWith(lost as { logId: string }[])).toEqual(waiting);
 
-    // Nothing else can be done for them: what they need is asked for, and the others are left alone.
+    // Only the waiting logs remain, so a second plan refuses them and leaves the rebuilt logs unchanged.
     const again = await planned(ops, { into });
     expect(new Set(again.logs.map(({ decision }) => decision))).toEqual(new Set(['refuse', 'nothing to do']));
     await expect(applied(ops, again, { into })).rejects.toMatchObject({ code: 'E_UNSEALABLE' });
@@ -69,14 +69,14 @@ describe('a log that cannot be rebuilt keeps no other without a register', () =>
     for (const log of waiting) expect(await texts(cluster.client({ logId: logId(log) }))).toEqual(['a', 'b']);
   });
 
-  it('because its seal shows a loss that no plan foresaw', async () => {
+  it('when sealing one log reveals a loss that the plan did not predict', async () => {
     const { cluster, logs } = await withLogs(40, {
       nextRules: [{ durability: { kind: 'all' }, minNodesetSize: 3, minZones: 0 }],
     });
     const chain = (await cluster.metaStore.get(logId('2'))) as Chain;
     const sequencer = chain.segments[0]?.sequencer?.serverId;
     const [victim, silent] = (await lastNodeset(cluster, '2')).filter((id) => id !== sequencer);
-    // A server comes back with an older disk: it lacks what was acknowledged since.
+    // A server comes back with an older disk, which lacks the entries that were acknowledged since.
     const { disk } = cluster.server(victim as string);
     const old = structuredClone({ loglets: disk.loglets, entries: disk.entries });
     await logs[1]?.append(payloads('c', 'd'));

@@ -16,7 +16,7 @@ async function codes(ops: Cluster): Promise<string[]> {
   return (await assess(ops)).findings.filter((one) => one.severity !== 'info').map((one) => one.code);
 }
 
-/** As `rebuild-metastore --from-loglets --apply`, without any consent. */
+/** Does the same as `rebuild-metastore --from-loglets --apply` without consent flags. */
 async function rebuild(ops: Cluster) {
   const into = ops.metaStore;
   return applied(ops, await planned(ops, { into }), { into });
@@ -33,10 +33,10 @@ async function putBack(cluster: TestCluster, chain: Chain): Promise<void> {
   await cluster.metaStore.compareAndSet(LOG, undefined, chain);
 }
 
-describe('a register that a later recovery locked out', () => {
+describe('a register that a later recovery fenced', () => {
   const raised: Generation = { number: 3, recoveryId: recoveryId('01JZZZZZZZZZZZZZZZZZZZZZZZ') };
 
-  test.each(['all servers', 'one server'])('on %s: is found, and a plain rebuild heals it', async (where) => {
+  test.each(['all servers', 'one server'])('is reported as stale and fixed by a rebuild without consent when the fence reached %s', async (where) => {
     const cluster = await TestCluster.start();
     const ops = operationsOn(cluster);
     await cluster.client().append(payloads('a'));
@@ -57,7 +57,7 @@ describe('a register that a later recovery locked out', () => {
     expect(await texts(cluster.client())).toEqual(['a', 'b']);
   });
 
-  test('by another recovery of the same number', async () => {
+  test('is reported as stale and fixed by a rebuild when that recovery has the same generation number', async () => {
     const cluster = await TestCluster.start();
     const ops = operationsOn(cluster);
     cluster.metaStore.lose();
@@ -72,7 +72,7 @@ describe('a register that a later recovery locked out', () => {
 });
 
 describe('two operators who planned at the same time', () => {
-  test('the slower one is refused, and leaves nothing behind', async () => {
+  test('the second plan is rejected and changes nothing', async () => {
     const cluster = await TestCluster.start();
     const ops = operationsOn(cluster);
     await cluster.client().append(payloads('a'));
@@ -91,8 +91,11 @@ describe('two operators who planned at the same time', () => {
   });
 });
 
-describe('an old register, while those who know better are silent', () => {
-  /** Seven servers; the log went on from s1 s2 s3 to others, which are down now, and the register does not know it. */
+describe('an outdated register whose newer loglet is on unreachable servers', () => {
+  /**
+   * Moves the log of a seven-server cluster to a new nodeset, kills the servers of that nodeset, and restores the
+   * register from before the move.
+   */
   async function setBack(chainCache?: MemoryChainCache) {
     const cluster = await TestCluster.start({ servers: 7, snapshots: 'off' });
     const ops = operationsOn(cluster, chainCache && { chainCache });
@@ -108,7 +111,7 @@ describe('an old register, while those who know better are silent', () => {
     return { cluster, ops, newer };
   }
 
-  test('is known by what this machine read last: nothing is sealed, and no fork is made', async () => {
+  test('is detected from the local chain cache, which prevents a seal or a fork', async () => {
     const { cluster, ops, newer } = await setBack(new MemoryChainCache());
     expect(await codes(ops)).toContain('METASTORE_STALE');
     await expect(observeReconfigure(ops, LOG, {})).rejects.toMatchObject({ code: 'E_STALE_REGISTER' });
@@ -120,7 +123,7 @@ describe('an old register, while those who know better are silent', () => {
   });
 });
 
-test('a successor that a recovery left out, with consent, does not make its register outdated', async () => {
+test('does not treat a register as outdated because of a successor that a recovery abandoned with consent', async () => {
   const cluster = await TestCluster.start({ servers: 7 });
   const chainCache = new MemoryChainCache();
   const ops = operationsOn(cluster, { chainCache });
@@ -142,7 +145,7 @@ test('a successor that a recovery left out, with consent, does not make its regi
   await cluster.client().append(payloads('b'));
 });
 
-test('what a recovery wrote is remembered by the machine that it ran on', async () => {
+test('a rebuild saves the new chain in the local chain cache', async () => {
   const cluster = await TestCluster.start();
   const ops = operationsOn(cluster, { chainCache: new MemoryChainCache() });
   cluster.metaStore.lose();
@@ -150,11 +153,11 @@ test('what a recovery wrote is remembered by the machine that it ran on', async 
   expect(await ops.chainCache?.load(LOG)).toEqual(await registerIn(cluster));
 });
 
-describe('what this machine read last makes no healthy cluster look ill', () => {
+describe('the local chain cache causes no false alarm on a healthy cluster', () => {
   test.each<[string, (chain: Chain) => Chain]>([
     ['behind the register', (chain) => chain],
     ['of another cluster', (chain) => ({ ...chain, version: 9, clusterId: 'other' as Chain['clusterId'] })],
-  ])('where it is %s', async (_, change) => {
+  ])('when the cached chain is %s', async (_, change) => {
     const cluster = await TestCluster.start();
     const chainCache = new MemoryChainCache();
     await chainCache.save(change(await registerIn(cluster)));
@@ -165,7 +168,7 @@ describe('what this machine read last makes no healthy cluster look ill', () => 
     expect(await currentRegister(ops, LOG)).toMatchObject({ version: 2, generation: FIRST_GENERATION });
   });
 
-  test('where it is damaged', async () => {
+  test('when the cached chain is damaged', async () => {
     const cluster = await TestCluster.start();
     const { PortError } = await import('../../../src/core/errors.ts');
     const load = async () => {
@@ -177,13 +180,13 @@ describe('what this machine read last makes no healthy cluster look ill', () => 
   });
 });
 
-test('the beginning of a log comes back with its servers: a rebuild is proposed, and puts it into the chain', async () => {
+test('recommends a rebuild that restores the first segment of a log when its servers come back', async () => {
   const cluster = await TestCluster.start();
   const ops = operationsOn(cluster);
   await cluster.client().append(payloads('a'));
   await cluster.client().reconfigure();
   await cluster.client().append(payloads('b'));
-  // As a recovery leaves it that heard nothing of the first segment.
+  // This is the chain that a recovery writes if it finds no evidence of the first segment.
   const chain = await registerIn(cluster);
   await putBack(cluster, { ...chain, segments: chain.segments.slice(1) });
   expect((await assess(ops)).next?.command).toEqual(nextCommand('rebuild-metastore', '--from-loglets'));

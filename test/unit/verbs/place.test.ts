@@ -10,7 +10,7 @@ import { operationsOn } from '../../support/recovery.ts';
 const fatal = { losses: [{ level: 'server', names: ['s1', 's2'] }], complete: true } as const;
 const losses = [{ level: 'zone', names: ['eu/a'] }] as const;
 
-/** Every log on one of three nodesets, each of which a tolerated loss takes. */
+/** Builds a report in which each log is on one of three nodesets, and a tolerated failure would destroy any of them. */
 function report(count: number): PlaceReport {
   const logs = Array.from({ length: count }, (_, index) => ({
     logId: logId(String(index + 1)),
@@ -43,7 +43,7 @@ function report(count: number): PlaceReport {
   };
 }
 
-it('what holds of many logs is said once', () => {
+it('groups logs that have the same placement or risk in the report', () => {
   expect(placeText(report(1))).toContain('\nLog 1: all on s1 in eu/a\n  acknowledged entries may be lost');
   const text = placeText(report(999));
   expect(text).toContain('333 logs (1, 4, 7, 10, 13, 16, 19, 22, …): all on s1 in eu/a\n');
@@ -52,7 +52,7 @@ it('what holds of many logs is said once', () => {
   expect(placeText(report(999), true).split('\n').length).toBeGreaterThan(999);
 });
 
-it('a MetaStore that lost its registers is no cluster without logs', async () => {
+it('distinguishes a MetaStore that lost its registers from a cluster without logs', async () => {
   const cluster = await TestCluster.start({ snapshots: 'best-effort' });
   const lost = operationsOn(cluster, { metaStore: new MemoryMetaStore() });
   expect(await readChains(lost)).toMatchObject({
@@ -62,7 +62,7 @@ it('a MetaStore that lost its registers is no cluster without logs', async () =>
   expect(await readChains(operationsOn(await TestCluster.empty()))).toEqual({ chains: [], problems: [] });
 });
 
-it('a member without a location may stand in any zone that is lost', () => {
+it('assumes that a member without a location may be in any failed zone', () => {
   const members = [{ id: 'm1', location: 'eu/a' }, { id: 'm2', location: 'eu/b' }, { id: 'm3' }];
   const { fatal } = assessPlacement(members.map((member) => ({ ...member, exists: true })));
   const zones = fatal.losses.filter(({ level }) => level === 'zone');

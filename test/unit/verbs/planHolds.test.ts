@@ -7,12 +7,12 @@ import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
 const OTHER = logId('2');
 
-/** The register of log 1 is gone; log 2 goes on as ever. */
+/** The register of log 1 is lost, while log 2 operates normally. */
 test.each<[string, (other: VirtualLog, own: VirtualLog) => unknown]>([
   ['entries are appended', (other, own) => Promise.all([own, other].map((log) => log.append(payloads('c'))))],
   ['another log is trimmed', (other) => other.trim(1n)],
   ['another log gets a new loglet', (other) => other.reconfigure()],
-])('between a plan and its apply %s: the plan holds', async (_, change) => {
+])('a rebuild plan stays valid when %s before it is applied', async (_, change) => {
   const cluster = await TestCluster.start();
   const ops = operationsOn(cluster);
   const [own, other] = [cluster.client(), cluster.client({ logId: OTHER })];
@@ -30,7 +30,7 @@ test.each<[string, (other: VirtualLog, own: VirtualLog) => unknown]>([
   for (const log of [LOG, OTHER]) expect(await texts(cluster.client({ logId: log }))).toContain('b');
 });
 
-test('another log is trimmed behind the fence, right before its register is written: the trim holds', async () => {
+test('a rebuild keeps a trim of another log that happens between the fence and the register write', async () => {
   const cluster = await TestCluster.start();
   const ops = operationsOn(cluster);
   const other = cluster.client({ logId: OTHER });
@@ -40,7 +40,7 @@ test('another log is trimmed behind the fence, right before its register is writ
   const { metaStore } = cluster;
   let trimmed: Promise<unknown> | undefined;
   const into = around(metaStore, async (name, call) => {
-    // The servers refuse it by then; the register has it.
+    // By now the fenced servers reject the trim, but the register records it.
     if (name === 'compareAndSet') trimmed ??= other.trim(1n).catch(() => undefined);
     await trimmed;
     return call();
@@ -50,7 +50,7 @@ test('another log is trimmed behind the fence, right before its register is writ
   expect(await metaStore.get(OTHER)).toMatchObject({ trimPoint: 1n, generation: { number: 2 } });
 });
 
-test('a rebuild with `--reconfigure` leaves a log in a new loglet, though the last one takes appends', async () => {
+test('a rebuild with `--reconfigure` starts a new loglet even if the last one accepts appends', async () => {
   const cluster = await TestCluster.start();
   const ops = operationsOn(cluster);
   const log = cluster.client();

@@ -6,7 +6,7 @@ import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
-/** What the repository says is believed only as far as it follows. */
+/** These tests check that a rebuild trusts the repository only as far as the other evidence allows. */
 async function copyOf(repository: Repository): Promise<MemoryRepository> {
   const copy = new MemoryRepository('copy');
   for await (const key of repository.list(''))
@@ -21,7 +21,7 @@ function snapshotsIn(world: TestCluster, repository: Repository): Snapshots {
 
 const ids = (names: readonly string[]) => names as never;
 
-test('an older copy of the repository: proven only under an assumption that can be checked, and not against a cache', async () => {
+test('a proof from an older copy of the repository states its assumption, and fails if a cached chain is newer', async () => {
   const world = await TestCluster.start({ snapshots: 'required', durability: { kind: 'all' } });
   const log = world.client();
   await log.reconfigure({ servers: ids(['s1', 's2', 's3']) });
@@ -49,7 +49,7 @@ test('an older copy of the repository: proven only under an assumption that can 
   expect(again.rejectedEvidence.join('\n')).toContain('may be a copy restored from earlier');
 });
 
-test('one added snapshot with a raised trim point hides no entry that servers hold', async () => {
+test('a forged snapshot with a higher trim point does not hide entries that the servers hold', async () => {
   const world = await TestCluster.start({ snapshots: 'best-effort' });
   await world.client().append(payloads('a', 'b', 'c'));
   const chain = await world.metaStore.get(LOG);

@@ -11,7 +11,9 @@ import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
-/** A log requires a repository that is gone for good; a new, empty one, or none, is at the configured address. */
+/**
+ * The log requires a repository that is permanently lost. The configured address has a new, empty repository or none.
+ */
 let world: TestCluster;
 let cluster: Cluster;
 
@@ -43,7 +45,7 @@ const client = async () => {
   });
 };
 
-test('a backup makes no new repository in its place, and names what leads on', async () => {
+test('backup refuses to initialize a replacement repository, and names the next command', async () => {
   await expect(backup()).rejects.toMatchObject({
     code: 'E_WRONG_REPOSITORY',
     hint: expect.stringContaining('rebuild-metastore --repository-destroyed --apply'),
@@ -51,7 +53,7 @@ test('a backup makes no new repository in its place, and names what leads on', a
   expect(await cluster.snapshots?.repositoryId()).toBeUndefined();
 });
 
-test('it is a finding, whose command releases the log', async () => {
+test('assess reports the lost repository, and recommends the command that releases the log from it', async () => {
   const { findings } = await assess(cluster);
   expect(findings[0]).toMatchObject({
     code: 'WRONG_REPOSITORY',
@@ -60,16 +62,16 @@ test('it is a finding, whose command releases the log', async () => {
   });
 });
 
-test('nothing is changed without consent, and the plan says what would be', async () => {
+test('a rebuild without consent reports the missing repository and plans no change', async () => {
   const plan = await planned(cluster, into());
   expect(plan.logs).toMatchObject([{ decision: 'nothing to do', repositoryMissing: expect.any(String) }]);
 });
 
-describe('and the MetaStore is lost, too', () => {
+describe('when the MetaStore is also lost', () => {
   const fresh = () => ({ into: new MemoryMetaStore() });
 
   test.each(['does not answer', 'is another one'])(
-    'the chain is rebuilt; the repository %s',
+    'rebuilds the chain if the repository %s',
     async (what) => {
       if (what === 'does not answer') {
         const failing = around(new MemoryRepository('away'), () => {
@@ -85,14 +87,14 @@ describe('and the MetaStore is lost, too', () => {
   );
 });
 
-describe('released with consent', () => {
+describe('after the log is released from the lost repository with consent', () => {
   beforeEach(async () => {
     const plan = await planned(cluster, { ...into(), consent: gone });
     expect(plan.logs).toMatchObject([{ decision: 'install', verdict: 'proven' }]);
     expect(await applied(cluster, plan, into())).toMatchObject([{ writable: true }]);
   });
 
-  test('the log takes appends, is backed up, and is bound to the new repository by a reconfiguration', async () => {
+  test('the log accepts appends and backups, and a reconfiguration binds it to the new repository', async () => {
     await (await client()).append(payloads('c'));
     await expect(backup()).resolves.toMatchObject({ ok: true });
     const log = await client();
@@ -106,7 +108,7 @@ describe('released with consent', () => {
     expect((await assess(cluster)).findings.map(({ code }) => code)).toEqual([]);
   });
 
-  test('a second consent finds nothing more to do', async () => {
+  test('a second rebuild with consent has nothing to do', async () => {
     const plan = await planned(cluster, { ...into(), consent: gone });
     expect(plan.logs).toMatchObject([{ decision: 'nothing to do', changes: [] }]);
   });

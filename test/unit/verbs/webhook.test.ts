@@ -13,7 +13,10 @@ afterEach(() => {
   for (const cleanUp of cleanUps.splice(0)) cleanUp();
 });
 
-/** A real receiver that answers as it is told, and alarms for it. Pauses pass at once, and so does the last one where it `isLate`. */
+/**
+ * Starts a real HTTP receiver that replies through `answer`, and opens a webhook to it. Retry delays pass immediately.
+ * The final wait at shutdown does so only if `isLate` is true.
+ */
 async function receiver(answer: (response: ServerResponse, count: number) => void, isLate = false) {
   const [told, said, ends]: [{ code: string }[], string[], (() => Promise<void>)[]] = [[], [], []];
   let count = 0;
@@ -47,7 +50,7 @@ async function receiver(answer: (response: ServerResponse, count: number) => voi
   return { alarm, tell, told, said, close, end: () => Promise.all(ends.map((one) => one())) };
 }
 
-test('an address that fails gets each alarm in order, and nobody waits for it', async () => {
+test('retries a failing webhook and delivers the alarms in order, without blocking the caller', async () => {
   const tried: (() => void)[] = [];
   const allTaken = new Promise<void>((resolve) => tried.push(resolve));
   const { alarm, tell, told, said, end } = await receiver((response, count) => {
@@ -72,7 +75,7 @@ test('an address that fails gets each alarm in order, and nobody waits for it', 
   expect(said).toEqual([]);
 });
 
-test('one that is not taken is given up after five tries, said without the address, and the next one goes out', async () => {
+test('drops an alarm after five attempts, warns without revealing the URL, and sends the next one', async () => {
   const taken: (() => void)[] = [];
   const isTaken = new Promise<void>((resolve) => taken.push(resolve));
   const { alarm, told, said, end } = await receiver((response, count) => {
@@ -86,7 +89,7 @@ test('one that is not taken is given up after five tries, said without the addre
   expect(said).toEqual(['The webhook did not take the alarm A: it answered 500']);
 });
 
-test('one that is down is said without the address', async () => {
+test('warns without revealing the URL when the receiver is down', async () => {
   const { alarm, said, close, end } = await receiver(() => {});
   close();
   alarm('A');
@@ -97,7 +100,7 @@ test('one that is down is said without the address', async () => {
   expect(said.join()).not.toContain('S3CRET');
 });
 
-test('one that is silent keeps the newest hundred waiting, and does not hold up the end', async () => {
+test('queues only the newest 100 alarms for a receiver that never replies, and does not delay shutdown', async () => {
   const { alarm, said, end } = await receiver(() => {}, true);
   for (let count = 0; count < 200; count += 1) alarm(String(count));
   await end();

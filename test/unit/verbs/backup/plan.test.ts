@@ -5,7 +5,7 @@ import { diffChains } from '../../../../src/verbs/backups/list.ts';
 import { planPrune } from '../../../../src/verbs/backups/prune.ts';
 import { aChain, chainVersions } from '../../../support/chains.ts';
 
-describe('what a prune deletes', () => {
+describe('planPrune', () => {
   const versions = (taken: readonly number[], kind: 'snapshot' | 'gap' = 'snapshot') =>
     taken.map((takenAt, index) => ({ version: index + 1, kind, takenAt }));
   const deleted = (taken: readonly number[], retention: { keep: number; keepFrom?: number }) =>
@@ -17,14 +17,14 @@ describe('what a prune deletes', () => {
     [[10, 20, 30, 40], { keep: 1, keepFrom: 20 }, [1]],
     [[10, 20, 30, 40], { keep: 1, keepFrom: 99 }, [1, 2, 3]],
     [[10, 20, 30, 40], { keep: 0 }, [1, 2, 3]],
-    // A clock that was wrong once keeps more, never less.
+    // A wrong timestamp can cause more snapshots to be kept, but never fewer.
     [[90, 20, 30, 40], { keep: 1, keepFrom: 80 }, []],
     [[], { keep: 1 }, []],
-  ])('%o with %o: %o', (taken, retention, expected) => {
+  ])('given timestamps %o and retention %o, deletes versions %o', (taken, retention, expected) => {
     expect(deleted(taken, retention)).toEqual(expected);
   });
 
-  test('whatever is there: only an oldest part goes, and the newest snapshots stay', () => {
+  test('deletes only the oldest versions and keeps the newest snapshots, for any input', () => {
     const place = fc.record({
       kind: fc.constantFrom('snapshot' as const, 'gap' as const),
       takenAt: fc.nat(100),
@@ -49,7 +49,7 @@ describe('what a prune deletes', () => {
   });
 });
 
-describe('what changed between two chains', () => {
+describe('diffChains', () => {
   const changes = (from: Chain, to: Chain) =>
     diffChains(from, to).map(({ change, index }) => [change, index]);
   const [first, second, third] = chainVersions(aChain(), 3) as [Chain, Chain, Chain];
@@ -85,11 +85,11 @@ describe('what changed between two chains', () => {
       ],
     ],
     ['a freeze', first, { ...first, frozen: true }, [['frozen', undefined]]],
-  ] as const)('%s', (_, from, to, expected) => {
+  ] as const)('lists the changes for: %s', (_, from, to, expected) => {
     expect(changes(from, to)).toEqual(expected);
   });
 
-  test('a segment that vanished, or became another, is said as such', () => {
+  test('reports a segment that vanished or was modified', () => {
     const vanished = { ...third, segments: third.segments.slice(1) };
     expect(diffChains(third, vanished)[0]?.message).toContain('gone though nothing trimmed it');
     const moved = {

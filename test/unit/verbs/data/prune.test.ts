@@ -9,7 +9,7 @@ import { LOG, payloads, TestCluster } from '../../../support/cluster.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 import { collect } from '../../../support/snapshots.ts';
 
-test('what was pruned is no damage, and what is missing above it is', async () => {
+test('backup verification accepts pruned objects, but fails when an object above the trim point is missing', async () => {
   const world = await TestCluster.start();
   const { clusterId, clock, random, repository } = world;
   const archive = new LogArchive({ repository, clusterId, objectBytes: 20 });

@@ -19,7 +19,7 @@ import { verify } from '../../../../src/verbs/verify/command.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, texts } from '../../../support/cluster.ts';
 import { around, Killed, Life } from '../../../support/faults.ts';
 
-/** So small that every two entries are an object. */
+/** An object size so small that each object holds two entries. */
 const OBJECT = 20;
 
 const HOLDERS = ['s1', 's2', 's3', 's4', 's5', 's6'];
@@ -29,7 +29,7 @@ interface Scene {
   readonly deps: { readonly cluster: Cluster; readonly archive: LogArchive };
 }
 
-/** The cluster as an operation sees it, with every port through `change`. */
+/** Builds the dependencies of an operation, with every port wrapped by `change`. */
 function seen(world: TestCluster, change: <T extends object>(port: T) => T = (port) => port): Scene['deps'] {
   const repository: Repository = change(world.repository);
   const archive = new LogArchive({ repository, clusterId: CLUSTER_ID, objectBytes: OBJECT });
@@ -48,7 +48,7 @@ function seen(world: TestCluster, change: <T extends object>(port: T) => T = (po
   return { cluster, archive };
 }
 
-/** One on s1 to s3 with e0 to e5, the last on s4 to s6 with e6 to e11; s7 to s9 hold neither. */
+/** Writes e0 to e5 to a segment on s1 to s3, and e6 to e11 to the last segment on s4 to s6. s7 to s9 hold neither. */
 async function twoSegments(): Promise<Scene & { readonly all: readonly string[] }> {
   const world = await TestCluster.start({ servers: 9 });
   const log = world.client();
@@ -85,7 +85,7 @@ const objectAt = async ({ world }: Scene, from: number) => {
   return key;
 };
 
-test('a segment without servers is read from the repository, and nothing of it is lost', async () => {
+test('reads a whole segment from the repository after all its servers are lost', async () => {
   const scene = await twoSegments();
   const [result] = await backupData(scene.deps, [LOG]);
   expect(result).toMatchObject({ outcome: 'done', from: 0n, upTo: 12n, missing: [] });
@@ -94,16 +94,16 @@ test('a segment without servers is read from the repository, and nothing of it i
   const { plan } = await restored(scene);
   expect(plan).toMatchObject({ verdict: 'whole', decision: 'apply', needs: [] });
   expect(await read(scene, { to: 6n })).toEqual(scene.all.slice(0, 6));
-  // What the chain says of the loglet is what it was: copies that return are used again.
+  // The restore leaves the loglet in the chain, so replicas that come back are used again.
   kill(scene, 's4', 's5', 's6');
   for (const name of HOLDERS) scene.world.server(name).restart();
   expect(await read(scene, { to: 6n })).toEqual(scene.all.slice(0, 6));
   expect((await restored(scene)).plan).toMatchObject({ decision: 'nothing to do' });
 });
 
-test('what is not known to be committed is never backed up', async () => {
+test('does not back up entries that are not known to be committed', async () => {
   const scene = await twoSegments();
-  // Stored by its sequencer's own server alone: nobody acknowledged it.
+  // Only the sequencer's own server stores this entry, so it is never acknowledged.
   const sequencer = await scene.world.sequencer();
   const others = (await scene.world.members()).filter((one) => one !== sequencer);
   for (const one of others) one.kill();
@@ -121,7 +121,7 @@ async function lastLoglet({ world }: Scene) {
   return last.logletId;
 }
 
-test('a backup killed at any call goes on, and sends nothing twice', async () => {
+test('a backup that is killed at any call resumes without uploading a stored object again', async () => {
   for (let calls = 1; ; calls += 1) {
     const scene = await twoSegments();
     const sent: string[] = [];
@@ -142,7 +142,7 @@ test('a backup killed at any call goes on, and sends nothing twice', async () =>
       () => undefined,
       (failed: unknown) => failed,
     );
-    // Uploads that were in flight when it died may still arrive.
+    // Uploads that were in flight when the backup was killed may still arrive.
     await scene.world.clock.sleep(1);
     if (error === undefined) {
       expect(calls).toBeGreaterThan(10);
@@ -160,14 +160,14 @@ test('a backup killed at any call goes on, and sends nothing twice', async () =>
   }
 }, 600_000);
 
-test('two backups at once do no harm', async () => {
+test('two concurrent backups both complete and leave valid data', async () => {
   const scene = await twoSegments();
   const both = await Promise.all([backupData(scene.deps, [LOG]), backupData(seen(scene.world), [LOG])]);
   for (const [one] of both) expect(one).toMatchObject({ outcome: 'done', upTo: 12n });
   expect((await verifyData(scene.deps.archive, LOG)).problems).toEqual([]);
 });
 
-test('a restore killed at any call ends, when it is run again, as one that was not', async () => {
+test('a restore that is killed at any call and run again ends like an uninterrupted one', async () => {
   const chains: string[] = [];
   for (let calls = 0; ; calls += 1) {
     const scene = await twoSegments();
@@ -198,7 +198,7 @@ test('a restore killed at any call ends, when it is run again, as one that was n
   }
 }, 600_000);
 
-/** Names of loglets and versions are drawn, or depend on how often it was tried. */
+/** Omits loglet names and chain versions, which are random or depend on the number of attempts. */
 function shapeOf(chain: Chain | undefined): unknown {
   return chain?.segments.map(({ kind, start, end, loss, archive }) => ({
     kind,
@@ -209,7 +209,7 @@ function shapeOf(chain: Chain | undefined): unknown {
   }));
 }
 
-test('a last loglet without servers is ended where the backup ends, and only when loss is accepted', async () => {
+test('ends a lost last loglet at the end of the backup, and only with --accept-loss', async () => {
   const scene = await twoSegments();
   await backupData(scene.deps, [LOG]);
   await scene.world.client().append(payloads('acknowledged after the backup'));
@@ -229,7 +229,7 @@ test('a last loglet without servers is ended where the backup ends, and only whe
   expect(chain?.segments.find(({ loss }) => loss)?.loss).toMatchObject({ from: 12n });
 });
 
-test('what servers acknowledged after the plan, which did not reach them, is not given up', async () => {
+test('rejects the plan if servers that it could not reach have since acknowledged entries', async () => {
   const scene = await twoSegments();
   await backupData(scene.deps, [LOG]);
   const logServers = seenThrough(scene.world.servers, (server) =>
@@ -249,7 +249,7 @@ test('what servers acknowledged after the plan, which did not reach them, is not
   expect(await read(scene)).toEqual([...scene.all, 'acknowledged since']);
 });
 
-test('what was not backed up is named to the position, and needs consent', async () => {
+test('reports the exact positions that are missing from the backup, and requires consent', async () => {
   const scene = await twoSegments();
   await backupData(scene.deps, [LOG]);
   for (const key of await keys(scene.world.repository, '.json'))
@@ -265,12 +265,12 @@ test('what was not backed up is named to the position, and needs consent', async
   expect(await read(scene, { to: 2n })).toEqual(['e0', 'e1']);
   expect(await read(scene, { from: 4n, to: 6n })).toEqual(['e4', 'e5']);
   await expect(read(scene, { from: 2n, to: 3n })).rejects.toMatchObject({ code: 'E_POSITIONS_LOST' });
-  // An old disk that is found all the same still counts.
+  // If an old disk is found later, its entries can still be read.
   scene.world.server('s1').restart();
   expect(await read(scene, { to: 6n })).toEqual(scene.all.slice(0, 6));
 });
 
-test('lost positions that the repository has are restored before anybody is asked to go on without them', async () => {
+test('assess recommends a restore first when the repository has some of the lost positions', async () => {
   const scene = await twoSegments();
   const { cluster } = scene.deps;
   await backupData(scene.deps, [LOG]);
@@ -281,7 +281,7 @@ test('lost positions that the repository has are restored before anybody is aske
   if (logletId === undefined) throw new Error('no segment');
   for (const name of ['s1', 's2', 's3'])
     for (const position of [0n, 2n]) scene.world.server(name).disk.damage(logletId, position);
-  // Reading notices it.
+  // The servers detect the damage only when the entries are read.
   await verify(cluster);
   expect((await assess(cluster)).next).toMatchObject({
     because: 'SEGMENT_LOST',
@@ -294,7 +294,7 @@ test('lost positions that the repository has are restored before anybody is aske
   expect(findings.map(({ message }) => message).join(' ')).toContain('Positions 2 to 3 (exclusive) of log 1');
 });
 
-test('a damaged object is never used: before the restore it is a loss, after it an error', async () => {
+test('treats a damaged object as a loss before the restore, and as a read error after it', async () => {
   const scene = await twoSegments();
   await backupData(scene.deps, [LOG]);
   kill(scene, 's1', 's2', 's3');
@@ -310,7 +310,7 @@ test('a damaged object is never used: before the restore it is a loss, after it 
   await repository.put(key, sound);
   await restored(scene);
   await repository.put(key, damaged);
-  // Another reader: this one may have it in memory.
+  // Use a new reader, because the current one may have cached the object.
   const later = { ...scene, deps: seen(scene.world) };
   await expect(read(later, { to: 6n })).rejects.toMatchObject({ code: 'E_BAD_DATA' });
   const found = await verify(later.deps.cluster);
@@ -319,7 +319,7 @@ test('a damaged object is never used: before the restore it is a loss, after it 
   ]);
 });
 
-test('a second object that holds other entries for the same positions is not chosen: the restore is refused', async () => {
+test('refuses to restore when two objects hold different entries for the same position', async () => {
   for (const [from, to] of [
     [0n, 2n],
     [0n, 5n],
@@ -343,12 +343,12 @@ test('a second object that holds other entries for the same positions is not cho
   }
 });
 
-test('an object that came after the plan is read before it is named', async () => {
+test('verifies an object that was added after planning before the restore refers to it', async () => {
   const scene = await twoSegments();
   await backupData(scene.deps, [LOG]);
   kill(scene, 's1', 's2', 's3');
   const plan = await observeAndPlan(scene.deps, LOG, none);
-  // Another backer cuts larger objects, and one of them is damaged on its way.
+  // Another backup process writes larger objects, and one of them is damaged in transit.
   const [{ logletId = undefined } = {}] = plan.segments;
   if (logletId === undefined) throw new Error('no segment');
   const entries = await Promise.all(
@@ -366,7 +366,7 @@ test('an object that came after the plan is read before it is named', async () =
   );
   const apply = async () => {
     const { journal } = memoryJournal({ runId: 'run', clock: scene.world.clock });
-    // Its archive has read nothing yet.
+    // `seen` creates a new archive, which has not cached anything.
     await applyRestore({ ...seen(scene.world), plan, journal });
   };
   await expect(apply()).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
@@ -375,14 +375,15 @@ test('an object that came after the plan is read before it is named', async () =
   expect(await read(scene, { to: 6n })).toEqual(scene.all.slice(0, 6));
 });
 
-test('the next object is fetched while one is read', async () => {
+test('prefetches the next object while one is being read', async () => {
   const scene = await twoSegments();
   await backupData(scene.deps, [LOG]);
   kill(scene, 's1', 's2', 's3');
   await restored(scene);
   let gets = 0;
   let besideTheFirst = 0;
-  // The manifest, then the first object: it is given after everything that is asked for without it.
+  // The first get fetches the manifest and the second fetches the first object. Delay the second, and count the gets
+  // that start in the meantime.
   const counted = around(scene.world.repository, async (name, call) => {
     if (name !== 'get') return await call();
     gets += 1;
@@ -397,7 +398,7 @@ test('the next object is fetched while one is read', async () => {
   expect({ gets, besideTheFirst }).toEqual({ gets: 4, besideTheFirst: 1 });
 });
 
-test('a repository that does not answer is no loss', async () => {
+test('reports an unreachable repository as unavailable, not as data loss', async () => {
   const scene = await twoSegments();
   await backupData(scene.deps, [LOG]);
   kill(scene, 's1', 's2', 's3');

@@ -23,7 +23,7 @@ import { fixedParts } from '../../../support/snapshots.ts';
 
 const chains = chainVersions(aChain(), 6);
 
-/** A follower whose repository has nothing yet. */
+/** Creates a follower with an empty repository. */
 async function following() {
   const metaStore = new MemoryMetaStore();
   const chainCache = new MemoryChainCache();
@@ -45,7 +45,7 @@ async function following() {
   return { check, chainCache };
 }
 
-test('a follower remembers the register on this machine, and notices by it that the MetaStore went back', async () => {
+test('a follower caches the chain locally, and uses it to detect a MetaStore rollback', async () => {
   const { check, chainCache } = await following();
   expect(await check(3)).toEqual([]);
   expect(await check(5)).toEqual([]);
@@ -55,7 +55,7 @@ test('a follower remembers the register on this machine, and notices by it that 
   expect(await check(6)).toEqual([]);
 });
 
-test('a restore point that fails is in the status and the metrics of the follower beside it', async () => {
+test("a failed restore point appears as an alarm in the follower's metrics", async () => {
   const cluster = operationsOn(await TestCluster.empty(), { metaStore: new MemoryMetaStore() });
   const { clock, reporter } = cluster;
   const repository = new MemoryRepository();
@@ -77,7 +77,7 @@ test('a restore point that fails is in the status and the metrics of the followe
   expect(alarms?.samples).toContainEqual({ labels: { kind: 'restorePointFailing' }, value: 1 });
 });
 
-test('what moves is backed up before all registers are looked at again, and so is a new log', async () => {
+test('a follower backs up a new log and a changed register without waiting for the next full check', async () => {
   const metaStore = new MemoryMetaStore();
   const cluster = operationsOn(await TestCluster.empty(), { metaStore });
   const repository = new MemoryRepository();
@@ -88,7 +88,7 @@ test('what moves is backed up before all registers are looked at again, and so i
   const deps: FollowDeps = {
     cluster,
     snapshots: new Snapshots({ repository, ...fixedParts }),
-    // Longer than a test may take.
+    // The check interval is longer than the test timeout.
     options: { ...FOLLOW_DEFAULTS, checkMs: 3_600_000, assessMs: 0 },
     emit: (event) => event.event === 'snapshot' && seen.get(`snapshot ${event.version}`)?.(),
   };

@@ -19,7 +19,7 @@ async function* newestOf(metaStore: MetaStore): AsyncIterable<Chain> {
   if (chain !== undefined) yield chain;
 }
 
-/** A cluster through a few reconfigurations and a trim; every chain it had, as it was. */
+/** Runs a cluster through several reconfigurations and a trim, and returns it with every version of its chain. */
 async function lived(): Promise<{ cluster: TestCluster; chains: Chain[] }> {
   const cluster = await TestCluster.start();
   const log = cluster.client();
@@ -46,7 +46,7 @@ async function backedUp(cluster: TestCluster, withServers: boolean, before: read
   return { result, items: await collect(snapshots.list(LOG)) };
 }
 
-test('versions that the MetaStore forgot are made again from the loglets, to the byte', async () => {
+test('reconstructs compacted chain versions from the loglets, byte for byte', async () => {
   const { cluster, chains } = await lived();
   const [first, ...rest] = chains;
   const { result, items } = await backedUp(cluster, true, first === undefined ? [] : [first]);
@@ -56,15 +56,16 @@ test('versions that the MetaStore forgot are made again from the loglets, to the
   expect(result.logs).toMatchObject([{ added: rest.slice(0, -1).map(({ version }) => version), gaps: [] }]);
 });
 
-test('without the loglets they are gaps', async () => {
+test('records compacted versions as gaps when no LogServers are available', async () => {
   const { cluster, chains } = await lived();
   const { result } = await backedUp(cluster, false);
   expect(result.logs).toMatchObject([{ gaps: chains.slice(0, -1).map(({ version }) => version) }]);
 });
 
-test('a version whose loglets are all gone is a gap, and the others are still made again', async () => {
+test('skips a version whose loglets are all gone, and still reconstructs the others', async () => {
   const { cluster, chains } = await lived();
-  // Nothing is known below, and what was trimmed has left its servers: only what a later loglet names can be told.
+  // There is no earlier snapshot, and the servers have deleted the trimmed loglets. Only versions that a later loglet
+  // describes can be reconstructed.
   const { items } = await backedUp(cluster, true);
   const digests = new Set(chains.map(chainDigest));
   for (const item of items)

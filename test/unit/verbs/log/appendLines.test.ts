@@ -3,7 +3,7 @@ import { LIMITS } from '../../../../src/core/limits.ts';
 import { appendAll, splitLines, untilInterrupted } from '../../../../src/verbs/log/appendLines.ts';
 import { TestCluster } from '../../../support/cluster.ts';
 
-test('a stream without line ends is refused before it fills the memory', async () => {
+test('rejects a stream without newlines before it exhausts memory', async () => {
   let taken = 0;
   const endless = async function* () {
     for (;;) {
@@ -15,7 +15,7 @@ test('a stream without line ends is refused before it fills the memory', async (
   expect(taken).toBe(9);
 });
 
-test('a line that is no entry ends it: all before it are in the log, and that is said', async () => {
+test('stops at an oversized line, and reports that all earlier lines were appended', async () => {
   const cluster = await TestCluster.start();
   const lines = async function* () {
     for (let line = 1; line <= 1_500; line += 1) yield new Uint8Array(1);
@@ -31,13 +31,13 @@ test('a line that is no entry ends it: all before it are in the log, and that is
   expect(await cluster.client().checkTail()).toMatchObject({ tail: 1_500n });
 });
 
-test('an interrupt ends it between two lines, and says from which line on to append again', async () => {
+test('stops between two lines on an interrupt, and reports the line to resume from', async () => {
   const cluster = await TestCluster.start();
   const stop = new AbortController();
   const lines = async function* () {
     for (let line = 1; line <= 1_500; line += 1) yield new Uint8Array(1);
     stop.abort();
-    // Whoever writes them goes on, or does not end.
+    // The producer never closes the stream.
     await new Promise(() => {});
   };
   await expect(appendAll(cluster.client(), untilInterrupted(lines(), stop.signal))).rejects.toMatchObject({

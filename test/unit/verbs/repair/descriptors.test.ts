@@ -20,7 +20,7 @@ async function repair(ops: Cluster) {
   return { plan, result: await applyRepair({ cluster: ops, plan, journal }) };
 }
 
-test('a copy whose descriptor is damaged gets it back from another one, and is what it was', async () => {
+test('restores a damaged descriptor from another replica', async () => {
   const cluster = await TestCluster.start({ servers: 3 });
   const client = cluster.client();
   await client.append(payloads('a', 'b'));
@@ -35,7 +35,7 @@ test('a copy whose descriptor is damaged gets it back from another one, and is w
   expect(sick.findings.map(({ code }) => code)).toContain('RECORDS_DAMAGED');
   expect(sick.next?.command).toEqual(nextCommand('repair'));
   const { plan, result } = await repair(ops);
-  // Nothing is copied for a copy that is only waiting for its descriptor.
+  // No entries are copied for a replica that lacks only its descriptor.
   expect(plan).toMatchObject({ logs: [], descriptors: [{ server: 's2', logletId, sources: ['s1', 's3'] }] });
   expect(result).toMatchObject({ failed: [], again: false });
   expect(disk.descriptors.get(logletId)).toEqual(before.descriptor);
@@ -44,7 +44,7 @@ test('a copy whose descriptor is damaged gets it back from another one, and is w
   expect(await texts(cluster.client())).toEqual(['a', 'b']);
 });
 
-test('the last loglet too, also where the register is lost: the copy tells again what it knows', async () => {
+test('repairs a descriptor of the last loglet even when the register is lost, and then recommends a rebuild', async () => {
   const cluster = await TestCluster.start({ servers: 3 });
   const client = cluster.client();
   await client.append(payloads('a'));
@@ -56,7 +56,7 @@ test('the last loglet too, also where the register is lost: the copy tells again
   expect((await assess(ops)).next?.command).toEqual(nextCommand('rebuild-metastore', '--from-loglets'));
 });
 
-test('a copy whose descriptor is damaged is sealed with the others, though it cannot say so', async () => {
+test('seals a replica with a damaged descriptor together with the others', async () => {
   const cluster = await TestCluster.start({ servers: 3 });
   const client = cluster.client();
   await client.append(payloads('a'));
@@ -67,7 +67,7 @@ test('a copy whose descriptor is damaged is sealed with the others, though it ca
   expect(disk.loglets.get(logletId)).toMatchObject({ sealed: true, tailAtSeal: 1n });
 });
 
-test('where nobody has the descriptor any more, no command is proposed for it', async () => {
+test('recommends no command when no server has the descriptor', async () => {
   const cluster = await TestCluster.start({ servers: 3 });
   const client = cluster.client();
   await client.append(payloads('a'));

@@ -22,7 +22,7 @@ import { Killed, Life } from '../../../support/faults.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { applied, operationsOn, planned as rebuildPlanned } from '../../../support/recovery.ts';
 
-/** So many segments of two entries, and an open one with one. */
+/** Creates a log with `segments` ended segments of two entries each, and an open segment with one entry. */
 async function logOf(segments: number, world: World = {}) {
   const cluster = await TestCluster.start({ snapshots: 'best-effort', ...world });
   const client = cluster.client();
@@ -56,7 +56,7 @@ async function repair(ops: Cluster, ...replace: string[]) {
   return applyRepair({ cluster: ops, plan, journal: newJournal(ops).journal });
 }
 
-/** A new, empty disk in a server that goes on. */
+/** Gives a server a new, empty disk and admits it. */
 async function replaceDisk(cluster: TestCluster, ops: Cluster, id: ServerId | string): Promise<void> {
   wipe(cluster, id);
   await admit(ops, id);
@@ -72,7 +72,7 @@ async function admit(ops: Cluster, id: string): Promise<void> {
   await applyAdmit({ cluster: ops, plan, journal: newJournal(ops).journal });
 }
 
-/** Does what `assess` proposes until it proposes nothing, and says what that was. */
+/** Runs the commands that `assess` recommends until it recommends none, and returns their verbs. */
 async function followAdvice(cluster: TestCluster, ops: Cluster): Promise<string[]> {
   const done: string[] = [];
   for (let next = (await assess(ops)).next; next !== null; next = (await assess(ops)).next) {
@@ -95,7 +95,7 @@ async function codes(ops: Cluster): Promise<string[]> {
   return (await assess(ops)).findings.map(({ code }) => code);
 }
 
-test('the disks of all servers but one are replaced, one after the other: nothing is lost, all copies are back', async () => {
+test('keeps all entries and restores all copies when all disks but one are replaced in turn', async () => {
   const { cluster, ops, all } = await logOf(6, { servers: 4, zones: 3 });
   for (const id of ['s1', 's2', 's3']) {
     wipe(cluster, id);
@@ -105,9 +105,9 @@ test('the disks of all servers but one are replaced, one after the other: nothin
   }
   expect(await read(cluster)).toEqual(all);
   expect((await verify(ops)).problems).toEqual([]);
-  // Each segment is in three zones again, as it was.
+  // Each segment is in three zones again.
   for (const { nodeset, copies = [], start, end } of (await chainOf(cluster)).segments) {
-    // An empty one lacks nothing.
+    // An empty segment needs no copies.
     if (end === undefined || end === start) continue;
     const stores = new Map(ops.logServers);
     const live = [];
@@ -117,7 +117,7 @@ test('the disks of all servers but one are replaced, one after the other: nothin
   }
 });
 
-test('a new disk takes over what the old one held: no server fills up by what others lost', async () => {
+test('keeps segments evenly spread over the servers as disks are replaced', async () => {
   const { cluster, ops } = await logOf(10, { servers: 6 });
   for (const id of ['s1', 's2', 's3', 's4']) {
     await replaceDisk(cluster, ops, id);
@@ -136,7 +136,7 @@ test('a new disk takes over what the old one held: no server fills up by what ot
   expect(held.toSorted()).toEqual([5, 5, 5, 6, 6, 6]);
 });
 
-test('a server that is only silent is waited for, and replaced when it is named', async () => {
+test('replaces an unreachable server only when it is named with --replace', async () => {
   const { cluster, ops, all } = await logOf(1);
   const [segment] = (await chainOf(cluster)).segments;
   const [gone, ...others] = segment?.nodeset ?? [];
@@ -155,7 +155,7 @@ test('a server that is only silent is waited for, and replaced when it is named'
   expect((await read(cluster)).slice(0, 2)).toEqual(all.slice(0, 2));
 });
 
-test('later copies stay in the chain though an entry of them is lost: they give the others', async () => {
+test('keeps later copies in the chain when one entry is lost, so that they still serve the other entries', async () => {
   const { cluster, ops, all } = await logOf(1, { servers: 3 });
   for (const id of ['s1', 's2']) {
     await replaceDisk(cluster, ops, id);
@@ -173,7 +173,7 @@ test('later copies stay in the chain though an entry of them is lost: they give 
   expect(await texts(cluster.client(), { from: 1n, to: 2n })).toEqual(all.slice(1, 2));
 });
 
-test('what is lost and given up keeps nobody from copying the rest', async () => {
+test('copies the remaining entries of a segment that has an accepted loss', async () => {
   const { cluster, ops, all } = await logOf(1, { servers: 3 });
   const [segment] = (await chainOf(cluster)).segments;
   if (segment === undefined) throw new Error('no segment');
@@ -187,7 +187,7 @@ test('what is lost and given up keeps nobody from copying the rest', async () =>
   expect(await texts(cluster.client(), { from: 1n })).toEqual(all.slice(1));
 });
 
-test('a later copy counts for no quorum, also on a replaced disk of a member', async () => {
+test('does not count a later copy toward a quorum, even on the replaced disk of a member', async () => {
   const { cluster, ops } = await logOf(1, { servers: 3 });
   for (const id of ['s1', 's2']) {
     await replaceDisk(cluster, ops, id);
@@ -201,7 +201,7 @@ test('a later copy counts for no quorum, also on a replaced disk of a member', a
   });
 });
 
-test('without a register, the chain is rebuilt with the later copies, which give the entries', async () => {
+test('a rebuild puts later copies into the chain, and the entries are read from them', async () => {
   const { cluster, ops, all } = await logOf(3, { servers: 4 });
   for (const id of ['s1', 's2', 's3']) {
     await replaceDisk(cluster, ops, id);
@@ -222,7 +222,7 @@ test('without a register, the chain is rebuilt with the later copies, which give
   expect(await texts(cluster.client({ metaStore: into }))).toEqual(all);
 });
 
-test('killed at any call and resumed, the copies are all there and named once', async () => {
+test('a repair that is killed and resumed restores all copies', async () => {
   for (let calls = 0; ; calls += 3) {
     const { cluster, ops } = await logOf(2, { servers: 4 });
     await replaceDisk(cluster, ops, 's1');
@@ -264,7 +264,7 @@ test('a trim drops later copies with their segment', async () => {
   for (const id of cluster.servers.keys()) expect(await cluster.loglets(id)).not.toContain(first?.logletId);
 });
 
-test('a server may be retired once others have copies of what it alone held', async () => {
+test('retire no longer reports entries as held by only one server once repair has copied them', async () => {
   const { cluster, ops } = await logOf(1, { servers: 4, nodesetSize: 1 });
   const [segment] = (await chainOf(cluster)).segments;
   const [holder] = segment?.nodeset ?? [];
@@ -277,7 +277,7 @@ test('a server may be retired once others have copies of what it alone held', as
   expect((await retiring()).logs[0]?.onlyHere).toEqual([]);
 });
 
-test('what was given up already is not asked for again when a server is retired', async () => {
+test('retire does not ask for consent again for a loss that was already accepted', async () => {
   const { cluster, ops } = await logOf(1, { servers: 3 });
   const [segment] = (await chainOf(cluster)).segments;
   if (segment === undefined) throw new Error('no segment');
@@ -290,7 +290,7 @@ test('what was given up already is not asked for again when a server is retired'
   expect((await retiring()).needs).toEqual([]);
 });
 
-test('what was given up and came back is read by `verify` again', async () => {
+test('`verify` checks entries again that were accepted as lost and then came back', async () => {
   const { cluster, ops, all } = await logOf(1);
   const [gone, ...others] = (await chainOf(cluster)).segments[0]?.nodeset ?? [];
   if (gone === undefined) throw new Error('no member');
@@ -309,7 +309,7 @@ test('what was given up and came back is read by `verify` again', async () => {
   expect(await verify(ops)).toMatchObject({ problems: [], checked: { positions: all.length } });
 });
 
-test('what only a silent server has can be mended by its return alone, or be given up with it', async () => {
+test('offers no repair for entries that only an unreachable server holds, and requires consent to retire it', async () => {
   const { cluster, ops } = await logOf(1);
   const [gone, ...others] = (await chainOf(cluster)).segments[0]?.nodeset ?? [];
   if (gone === undefined) throw new Error('no member');

@@ -3,7 +3,7 @@ import { Pace } from '../../../../src/verbs/repair/native/copies.ts';
 
 const MIB = 1024 * 1024;
 
-test('copying waits as long as its limit asks, and says its rate', async () => {
+test('Pace waits long enough to keep to its limit, and reports the rate', async () => {
   let now = 1_000;
   const sleep = async (ms: number) => {
     now += ms;
@@ -12,7 +12,7 @@ test('copying waits as long as its limit asks, and says its rate', async () => {
   for (let chunk = 0; chunk < 6; chunk += 1) await pace.spend(MIB);
   expect(now).toBe(4_000);
   expect(pace.rate).toBe('2.0 MiB/s');
-  // Time that was spent otherwise is not waited for again.
+  // Time that was spent on other work counts toward the wait.
   now += 5_000;
   await pace.spend(MIB);
   expect(now).toBe(9_000);

@@ -10,7 +10,7 @@ import { CLUSTER_ID, payloads, TestCluster } from '../../../support/cluster.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 
 it.each([2n, 3n, 4n])(
-  'a log that is trimmed to %s while others are repaired: all get their copies',
+  'repairs all logs when one is trimmed to %s after planning',
   async (to) => {
     const cluster = await TestCluster.empty({ servers: 3 });
     const ops = operationsOn(cluster);

@@ -23,7 +23,7 @@ const idIn = (partition: number, unique: number) =>
 const PLANNED_AT = 1;
 
 interface Application {
-  /** How many more sequence numbers of partition 0 the other partition has seen. */
+  /** How far the other partition is ahead of partition 0 in the sequence numbers that it has seen from partition 0. */
   readonly behind?: number;
   /** The callee that each open invocation waits for. */
   readonly waiting?: Map<string, string>;
@@ -62,7 +62,7 @@ async function check({
     replicas: async () => partitions.map(({ id }) => ({ partitionId: id, leads: true, node: { id: 1 } })),
     records: {
       append: async (_: string, id: number, records: NewRecord[]) => {
-        // The fillers of a batch are all alike.
+        // A large batch consists of identical fillers, so only its length matters.
         if (records.length > 1_000) deficit -= records.length;
         else for (const record of records) apply(id, record);
       },
@@ -116,7 +116,7 @@ describe('messages of a partition that was rolled back', () => {
     expect(probes.size).toBe(0);
   });
 
-  test('get more fillers when the estimate was too low, with a warning', async () => {
+  test('get more fillers and a warning when the estimate was too low', async () => {
     const { result, text } = await check({ behind: 9_000 });
     expect(result.messages).toEqual([{ logId: '0', state: 'accepted late' }]);
     expect(text).toContain('may have dropped');
@@ -145,7 +145,7 @@ describe('a waiting call', () => {
     expect(waiting.size).toBe(0);
   });
 
-  test('is listed with a command that can be pasted when its callee is gone', async () => {
+  test('is listed with a ready-to-run kill command when its callee is gone', async () => {
     const { result, text } = await check({ waiting: new Map([[caller, callee]]) });
     expect(result.stuckInvocations).toMatchObject([
       { id: caller, command: `restate invocations kill ${caller}` },

@@ -28,20 +28,20 @@ async function assess(standing: Partial<Standing>, backups?: SetBackups) {
     { name: 'lab', cluster, processControl, ...(backups && { backups }) },
     new VirtualClock(),
   );
-  // What `vlog-dr schema assess` promises.
+  // The output must match the schema that `vlog-dr schema assess` publishes.
   assessmentSchema.parse(JSON.parse(toJson(assessment)));
   return { ...assessment, assessment, codes: assessment.findings.map(({ code }) => code) };
 }
 
-describe('assess, of a Restate cluster', () => {
-  test('all is well but that there is no backup, and no service', async () => {
+describe('assess on a Restate cluster', () => {
+  test('reports only the missing backup, services and snapshot repository of a healthy cluster', async () => {
     const { verdict, codes, logServers } = await assess({});
     expect(logServers.map(({ state }) => state)).toEqual(['ok', 'ok', 'ok']);
     expect(codes).toEqual(['BACKUP_MISSING', 'SERVICES_NONE', 'SNAPSHOT_REPOSITORY_NONE']);
     expect(verdict).toBe('attention');
   });
 
-  test('nodes that are too slow to tell of their loglets raise no alarm', async () => {
+  test('reports nothing critical when nodes time out on loglet queries', async () => {
     const slow = async () => {
       throw new PortError('unavailable', { subject: 'GetLogletInfo', message: 'too late' });
     };
@@ -56,7 +56,7 @@ describe('assess, of a Restate cluster', () => {
     ['stays before records of a lost node: a finding', { lost: 3 }, Infinity, [nextCommand('repair')]],
     ['gets past them in a moment: none', { lost: 3 }, 1_000, []],
     ['is slow where no node was lost: none', {}, Infinity, []],
-  ])('a copy of a partition that %s', async (_, standing, caughtUpAfter, advice) => {
+  ])('handles a partition replica that %s', async (_, standing, caughtUpAfter, advice) => {
     const clock = new VirtualClock();
     const caughtUpAt = clock.now() + caughtUpAfter;
     const copy = { partitionId: 0, node: { id: 2, generation: 1 }, leads: false, appliedLsn: 4n };
@@ -67,7 +67,7 @@ describe('assess, of a Restate cluster', () => {
     expect(short.map(({ next }) => next)).toEqual(advice);
   });
 
-  test('the store is lost: that comes first, and who remembers what it held', async () => {
+  test('reports a lost metadata store first, and lists the registers that each node has cached', async () => {
     const { codes, logServers } = await assess({ store: 'lost' });
     expect(codes[0]).toBe('METASTORE_LOST');
     expect(logServers.every(({ node }) => Object.keys(node?.remembers ?? {}).length > 0)).toBe(true);
@@ -76,9 +76,9 @@ describe('assess, of a Restate cluster', () => {
   test.each([
     ['little', 'has little room left'],
     ['none', 'is full'],
-  ] as const)('an etcd with %s room %s: `assess` and `doctor` say so', async (room, says) => {
+  ] as const)('reports in `assess` and `doctor` that an etcd with free space "%s" %s', async (room, says) => {
     const { findings, next } = await assess({ room, state: 'sealed' });
-    // What is stuck cannot be helped before there is room.
+    // A stuck log cannot be fixed until etcd has free space.
     expect(next === null).toBe(room === 'none');
     const filling = { code: 'METASTORE_FILLING', message: expect.stringContaining(says) };
     expect(findings).toContainEqual(expect.objectContaining(filling));
@@ -89,20 +89,20 @@ describe('assess, of a Restate cluster', () => {
     );
   });
 
-  test('two of three log-servers are silent: the log cannot be ended', async () => {
+  test('reports an unsealable loglet when two of three log-servers are unreachable', async () => {
     const { codes, verdict } = await assess({ held: { 1: [exists(1n, 9n)] } });
     expect(codes).toContain('LOGLET_UNSEALABLE');
     expect(verdict).toBe('attention');
   });
 
-  test('the page for others shows every finding, node, log and partition', async () => {
+  test('shows the findings, nodes, logs and partitions on the report page', async () => {
     const { assessment, codes } = await assess({ store: 'lost' });
     const page = assessmentPage(assessment);
     for (const word of [...codes, 'N1', 'n1', 'Log 0', 'nodes_config@7', 'Led by'])
       expect(page).toContain(word);
   });
 
-  test('a log that was sealed and has no successor is stuck, and the next command finishes it', async () => {
+  test('reports a sealed log without a successor as stuck, and recommends reconfigure', async () => {
     const { assessment } = await assess({ state: 'sealed' });
     const stuck = {
       code: 'LOG_STUCK_SEALED',
@@ -113,7 +113,7 @@ describe('assess, of a Restate cluster', () => {
     expect(assessment.next?.command).toEqual(nextCommand('reconfigure', '0'));
   });
 
-  test('a log that its new leader has sealed and not yet extended is well', async () => {
+  test('reports a log as writable when its new leader extends it shortly after sealing it', async () => {
     const parts = {
       name: 'lab',
       cluster: standingCluster({ held: HELD, tail: 10n, state: 'sealed' }),
@@ -127,7 +127,7 @@ describe('assess, of a Restate cluster', () => {
     expect(logs).toMatchObject([{ writable: true }]);
   });
 
-  test('slow looks find one thing under way, and then another: neither is an alarm', async () => {
+  test('reports a log as writable when slow observations catch two different transient states in a row', async () => {
     const clock = new VirtualClock();
     const well = standingCluster({ held: HELD, tail: 10n });
     const sealed = standingCluster({ held: HELD, tail: 10n, state: 'sealed' });
@@ -149,7 +149,7 @@ describe('assess, of a Restate cluster', () => {
   test.each([
     ['join in a moment: no alarm', 1_000, 'appends'],
     ['never join: their log takes nothing', Infinity, 'nothing: members missing'],
-  ])('new nodes are in the chain, and %s', async (_, joinedAfter, taking) => {
+  ])('handles new nodes in the chain that %s', async (_, joinedAfter, taking) => {
     const clock = new VirtualClock();
     const joinedAt = clock.now() + joinedAfter;
     const well = standingCluster({ held: HELD, tail: 10n });
@@ -162,7 +162,7 @@ describe('assess, of a Restate cluster', () => {
     expect(logs).toMatchObject([{ taking }]);
   });
 
-  test('a damaged newest backup is a finding, and ends no look', async () => {
+  test('reports a damaged newest backup as a finding instead of failing', async () => {
     const repository = new MemoryRepository();
     const backups = new SetBackups({ repository, clock: new VirtualClock(), writtenBy: 'a test' });
     const owner = { name: 'lab', fingerprint: FINGERPRINT };
@@ -172,7 +172,7 @@ describe('assess, of a Restate cluster', () => {
     expect((await assess({}, backups)).codes[0]).toBe('SNAPSHOT_BROKEN');
   });
 
-  test('a restore point was broken off: that is said, and what puts the settings back', async () => {
+  test('reports an interrupted restore point, and recommends the command that restores the settings', async () => {
     const { findings } = await assess({ replication: withheld(REPLICATION) });
     expect(findings[0]).toMatchObject({
       code: 'SEGMENTS_WITHHELD',
@@ -180,7 +180,7 @@ describe('assess, of a Restate cluster', () => {
     });
   });
 
-  test('nobody answers', async () => {
+  test('returns the verdict unreachable when no node responds', async () => {
     expect((await assess({ held: {} })).verdict).toBe('unreachable');
   });
 });

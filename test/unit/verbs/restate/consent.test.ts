@@ -9,13 +9,13 @@ const given = (flag: string, ...words: readonly string[]) => {
   return isGiven(flag, { ...consent, oldMetaStoreDestroyed: false }, nodes);
 };
 
-test('`all` accepts a risk for every log, and not for what is guessed of the cluster', () => {
+test('`all` accepts a risk for every log, but not unproven cluster metadata', () => {
   expect(['--accept-loss 7', '--accept-unproven 7'].map((flag) => given(flag, 'all'))).toEqual([true, true]);
   expect(given('--accept-unproven cluster', 'all')).toBe(false);
   expect(given('--accept-unproven cluster', 'cluster')).toBe(true);
 });
 
-test('a lost node goes by its name, and by the id that Restate prints', () => {
+test('`--lost` accepts the name of a node or the id that Restate prints', () => {
   expect([given('--lost n2', 'n2'), given('--lost n2', 'N2'), given('--lost n2', 'N3')]).toEqual([
     ...[true, true, false],
   ]);

@@ -8,7 +8,7 @@ import { node, segment } from '../../../support/restate/evidence.ts';
 const ONE = { node: 1 };
 const TWO = { node: 2 };
 
-/** Of three nodes two were given up: the log was ended, and goes on with a copy on the one that is left. */
+/** Two of three nodes were declared lost. The log was sealed, and continues with one copy on the remaining node. */
 function afterLostMajority(joined: readonly number[], last: Partial<Segment> = {}): CopiesState {
   const lost = [2, 3].map((id) => ({ ...node(id), storageState: 'disabled' as const }));
   const chain = [segment(0, 0, 1n), { ...segment(0, 1, 40n), replication: ONE, nodeset: [1], ...last }];
@@ -29,8 +29,8 @@ function replica(id: number) {
   return { partitionId: 0, node: at, leads: id === 1, replay: 'active', appliedLsn: 40n };
 }
 
-describe('a Restate cluster that lost copies', () => {
-  it('gets as many as it had, beginning with snapshots, once there are nodes for them', () => {
+describe('repair of a Restate cluster that lost copies', () => {
+  it('takes snapshots and then restores the original replication once there are enough nodes', () => {
     const plan = planCopies(afterLostMajority([4]), { replace: [] });
     expect(plan).toMatchObject({ decision: 'apply', replication: TWO, changesSettings: true });
     expect(plan.actions.map(({ step }) => step)).toEqual([
@@ -38,13 +38,13 @@ describe('a Restate cluster that lost copies', () => {
     ]);
   });
 
-  it('is told to start nodes while there are too few', () => {
+  it('tells the operator to start more nodes when there are too few', () => {
     const plan = planCopies(afterLostMajority([]), { replace: [] });
     expect(plan.decision).toBe('refuse');
     expect(plan.problems.join()).toContain('Start more nodes');
   });
 
-  it('needs snapshots where a new node cannot read the whole log', () => {
+  it('requires snapshots when a new node cannot read the whole log', () => {
     const without = { ...afterLostMajority([4]), snapshots: 'none' as const };
     expect(planCopies(without, { replace: [] }).problems.join()).toContain('worker.snapshots.destination');
     const [first, ...rest] = without.chains.logs.get(0) ?? [];
@@ -53,7 +53,7 @@ describe('a Restate cluster that lost copies', () => {
     expect(planCopies(read, { replace: [], replication: TWO }).decision).toBe('apply');
   });
 
-  it('gives up no node that answers, and none that may have records alone', () => {
+  it('refuses to replace a node that is reachable, is unknown, or may hold the only copy of records', () => {
     const nodes = [1, 2, 3].map((id) => node(id));
     const sound = { ...afterLostMajority([]), nodes, answering: new Set([1, 2]) };
     const planned = (replace: string[], state: CopiesState = sound) => planCopies(state, { replace });
@@ -69,7 +69,7 @@ describe('a Restate cluster that lost copies', () => {
     ).toContain('may be on silent nodes alone');
   });
 
-  it('gives up one node after the other: what is in a snapshot has to be on no log-server', () => {
+  it('replaces a second node only if a snapshot can cover the records that no reachable log-server has', () => {
     const chain = [segment(0, 0, 1n), { ...segment(0, 1, 40n), nodeset: [2, 3, 4] }];
     const lost = { ...node(1), storageState: 'disabled' as const };
     const next: CopiesState = {
@@ -86,13 +86,13 @@ describe('a Restate cluster that lost copies', () => {
     expect(planCopies(unkept, { replace: ['n2'] }).problems.join()).toContain('on silent nodes alone');
   });
 
-  it('moves a log off nodes that were given up, to as many others as it had, if they suffice', () => {
+  it('moves a log off lost nodes to a nodeset of at most the same size, if enough nodes are available', () => {
     const moved = (...joined: number[]) =>
       newSegments(afterLostMajority(joined, { nodeset: [1, 2, 3] }), TWO).map(({ nodeset }) => nodeset);
     expect([moved(), moved(4), moved(4, 5, 6)]).toEqual([[], [[1, 4]], [[1, 4, 5]]]);
   });
 
-  it('moves a log that has too few copies, and leaves one that is whole or sealed for good', () => {
+  it('moves an under-replicated log, but not one that is fully replicated or permanently sealed', () => {
     const short = afterLostMajority([4]);
     expect(newSegments(short, TWO)).toMatchObject([{ replication: TWO, nodeset: [1, 4] }]);
     expect(newSegments(short, ONE)).toEqual([]);
@@ -101,7 +101,7 @@ describe('a Restate cluster that lost copies', () => {
     expect(newSegments(sealed(true), TWO)).toEqual([]);
   });
 
-  it('says what a partition lacks', () => {
+  it('reports why a partition is under-replicated', () => {
     expect(copiesOf(afterLostMajority([4], { nodeset: [1, 2, 4] }), 0, TWO).problems).toEqual([
       'Its log still counts on N2.',
       'Too few working nodes have its state: N1.',
@@ -109,7 +109,7 @@ describe('a Restate cluster that lost copies', () => {
     expect(copiesOf(afterLostMajority([4]), 0, TWO).problems).toContain('Its log still has {node: 1}.');
   });
 
-  it('trims what a node that was given up had a copy of, up to the end of its last such segment', () => {
+  it('trims a log up to the end of the last segment that had a copy on a lost node', () => {
     const replicas = [{ ...replica(1), archivedLsn: 41n }];
     expect(thinLogs({ ...afterLostMajority([4]), replicas })).toEqual([
       { logId: 0, end: 40n, archived: 41n },
@@ -122,7 +122,7 @@ describe('a Restate cluster that lost copies', () => {
     expect(thinLogs(state, new Map([[0, 39n]]))).toEqual([{ logId: 0, end: 40n, archived: 39n }]);
   });
 
-  it('drops segments from a chain only if the snapshot has all their records, and a loglet is left', () => {
+  it('drops segments from a chain only if the snapshot has all their records and a loglet remains', () => {
     const left = (archived: bigint, last?: Partial<Segment>) =>
       withoutThin(afterLostMajority([4], last).chains, [{ logId: 0, end: 40n, archived }]).get(0);
     expect(left(39n)).toMatchObject([{ base: 40n }]);
@@ -130,7 +130,7 @@ describe('a Restate cluster that lost copies', () => {
     expect(left(39n, { kind: 'sealed' })).toBeUndefined();
   });
 
-  it('has nothing to do once every copy is there', () => {
+  it('has nothing to do once all copies exist', () => {
     const now = afterLostMajority([4], { replication: TWO, nodeset: [1, 4] } as Partial<Segment>);
     const done = {
       ...now,

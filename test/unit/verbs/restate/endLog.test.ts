@@ -39,8 +39,8 @@ function plan(
 
 const stepsOf = (of: ReturnType<typeof plan>) => of.actions.map(({ step }) => step);
 
-describe('the store must take writes before anything is sealed', () => {
-  test.each(['lost', 'empty'] as const)('a store that is %s: refused, with what would happen', (state) => {
+describe('the metadata store must accept writes before a log is sealed', () => {
+  test.each(['lost', 'empty'] as const)('refuses and explains the risk when the store is %s', (state) => {
     for (const command of ['seal', 'reconfigure'] as const) {
       const refused = plan(clusterState([1, 2, 3], { store: { state } }), {}, command);
       expect(refused.decision).toBe('refuse');
@@ -48,33 +48,33 @@ describe('the store must take writes before anything is sealed', () => {
     }
   });
 
-  test('it is proven again as the first step', () => {
+  test('proves the store writable again as the first step', () => {
     expect(stepsOf(plan(clusterState([1, 2, 3])))).toEqual(['prove the store', 'extend', 'verify']);
     expect(stepsOf(plan(clusterState([1, 2, 3]), {}, 'seal'))).toEqual(['prove the store', 'seal']);
   });
 });
 
-describe('without an f-majority', () => {
-  test('nothing is sealed, and the one plan for all logs is named', () => {
+describe('when too few log-servers are available', () => {
+  test('seals nothing without an f-majority, and recommends one rebuild for all logs', () => {
     const refused = plan(clusterState([1]));
     expect([refused.decision, refused.actions]).toEqual(['refuse', []]);
     expect(refused.problems.join()).toContain('vlog-dr rebuild-metastore --without-silent');
   });
 
-  test('more copies than nodes that are left: refused, and told what to lower', () => {
+  test('refuses when the replication needs more nodes than remain', () => {
     const left = nodes.map((one) => (one.id === 1 ? one : { ...one, storageState: 'disabled' as const }));
     const refused = plan(clusterState([1], { nodes: left, end: clusterState([1, 2, 3]).end }));
     expect(refused.decision).toBe('refuse');
     expect(refused.problems.join()).toContain('N1 cannot hold {node: 2}');
   });
 
-  test('no log-server for a new segment: refused, and told why', () => {
+  test('refuses when no log-server can hold the new segment', () => {
     const refused = plan(clusterState([1, 2, 3]), { servers: ['n9'] });
     expect(refused).toMatchObject({ decision: 'refuse', actions: [] });
     expect(refused.problems).toEqual([expect.stringContaining('No log-server')]);
   });
 
-  test('one of the servers that were named cannot have it: none of the others has it alone', () => {
+  test('refuses when one of the named servers cannot hold the segment, instead of using only the others', () => {
     const refused = plan(clusterState([1, 2, 3]), { servers: ['n1', 'N2', 'n9'] });
     expect(refused.problems).toEqual([expect.stringContaining('n9 cannot have the new segment')]);
     expect(plan(clusterState([1, 2, 3]), { servers: ['n1', 'N2'] }).extension?.nodeset).toEqual(['N1', 'N2']);

@@ -6,7 +6,7 @@ import { extendBehind, extendHalfSealed } from '../../../../src/engines/restate/
 import { encodeChains, encodeNodes } from '../../../../src/engines/restate/format/encode.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 
-/** What is asked of a cluster of three, of which the third is silent, whose log 0 has this chain. */
+/** Returns the extend requests for log 0 with this chain, on a three-node cluster whose third node is unreachable. */
 async function extensionsOf(chain: readonly Segment[]): Promise<ExtendRequest[]> {
   const nodes = [1, 2, 3].map((id) => node(id));
   const about = { version: 7, clusterName: 'lab', fingerprint: FINGERPRINT, features: [] };
@@ -39,19 +39,22 @@ const last = segment(0, 3, 100n);
 const mark = { kind: 'sealed', index: 3, base: 140n } as const;
 const likeTheLast = { logId: 0, replication: REPLICATION, nodeset: [1, 2], sequencer: 1 };
 
-test('a log whose chain does not say that it is sealed is extended on the nodes that answer', async () => {
+test('extends a log on the reachable nodes when its chain has no seal marker', async () => {
   expect(await extensionsOf([last])).toEqual([likeTheLast]);
 });
 
-test('so is one that Restate itself marked on its way to a new segment', async () => {
+test('extends a log that has a temporary seal marker from Restate', async () => {
   expect(await extensionsOf([last, { ...mark, permanent: false }])).toEqual([likeTheLast]);
 });
 
-test('one that is sealed for good stays so', async () => {
+test('does not extend a permanently sealed log', async () => {
   expect(await extensionsOf([last, { ...mark, permanent: true }])).toEqual([]);
 });
 
-/** A cluster that seals the log as it is asked to, and then extends it by itself before it is told how. */
+/**
+ * A cluster that seals the log on request, but then extends it by itself onto the nodeset `itsOwn` before the requested
+ * segment is added. It does so for the first `turns` requests.
+ */
 function quickCluster(itsOwn: readonly number[], turns: number) {
   let chain: readonly Segment[] = [last];
   let asked = 0;
@@ -72,19 +75,19 @@ function quickCluster(itsOwn: readonly number[], turns: number) {
 
 const onAll = { logId: 0, replication: REPLICATION, nodeset: [3, 1, 2], sequencer: 1 };
 
-test('where Restate was quicker, its segment does if it is as it was asked for', async () => {
+test('keeps a segment that Restate added first if it matches the request', async () => {
   const { cluster, asked } = quickCluster([1, 2, 3], 1);
   await extendBehind(cluster, 3, onAll);
   expect(asked()).toBe(1);
 });
 
-test('and is ended again where it is on other nodes', async () => {
+test('seals and extends again if Restate added a segment on other nodes', async () => {
   const { cluster, asked } = quickCluster([1, 2], 2);
   await extendBehind(cluster, 3, onAll);
   expect(asked()).toBe(3);
 });
 
-test('a log that did not move was not extended by anybody', async () => {
+test('rethrows the error when the chain did not advance', async () => {
   const { cluster } = quickCluster([1, 2, 3], 1);
   await expect(extendBehind(cluster, 4, onAll)).rejects.toThrow('does not match');
 });

@@ -88,7 +88,7 @@ describe('nodes that this machine cannot use', () => {
   test.each([
     ['credentials', 'CREDENTIALS_REFUSED'],
     ['tls', 'TLS_FAILED'],
-  ] as const)('a %s failure is a finding of its own, and no sign of a loss', async (accessFailure, code) => {
+  ] as const)('reports a %s failure as its own finding, not as a loss', async (accessFailure, code) => {
     const refuse = () => ({ kind: 'silent' as const, reason: 'refused', accessFailure });
     const signsOfLife = [2, 3].map((nodeId) => ({ nodeId, sign: accessFailure }));
     const some = await assess({ held: { 1: RECORDS }, signsOfLife, override: answering([2, 3], refuse) });
@@ -103,7 +103,7 @@ describe('a log-server that has stopped storing', () => {
     answer.kind === 'answered' ? { ...answer, ident: { ...answer.ident, isStorageFailed: true } } : answer,
   );
 
-  test('is reported while the log still takes records', async () => {
+  test('is reported while the log still accepts records', async () => {
     const { warnings, finding, doctor } = await assess({ override });
     expect(warnings).toEqual(['STORAGE_FAILED']);
     expect(finding('STORAGE_FAILED')?.next).toBe('vlog-dr repair --restart n3');
@@ -198,7 +198,7 @@ describe('partition snapshots', () => {
 test.each([
   [2, 'warning'],
   [1, 'info'],
-])('a single copy on three nodes that are configured for %i is a %s', async (copies, severity) => {
+])('a single copy on three nodes that are configured for %i is reported with severity %s', async (copies, severity) => {
   const settings = async () =>
     [1, 2, 3].map((nodeId) => ({ nodeId, etcd: [], defaultReplication: { node: copies } }));
   const { finding } = await assess({ replication: { node: 1 }, override: () => ({ settings }) });
@@ -208,7 +208,7 @@ test.each([
   });
 });
 
-test('a log on the local loglet is healthy if its partition answers, and is reported as not examined', async () => {
+test('a log on the local loglet is healthy if its partition responds, and is reported as not examined', async () => {
   const chain = [[1n, { index: 0n, kind: 'local', params: '7' }]];
   const registers = withChains(encodeValue({ version: 7n, logs: [[0n, { chain }]] }));
   const { assessment, warnings, finding } = await assess({ registers, held: { 1: [], 2: [], 3: [] } });
@@ -246,7 +246,7 @@ describe('the identity behind an address', () => {
   const caches = new Map([[NODES, { version: 1, bytes: encodeNodes(nodes, 1n) }]]);
   const foreign = answering([1], (answer) => (answer.kind === 'answered' ? { ...answer, caches } : answer));
 
-  test('a renamed node is pointed to its old directory', async () => {
+  test('the finding for a renamed node names its old directory', async () => {
     const locations = [{ name: 'n1', address: 'http://n1', dataDir: '/data/n1' }];
     const { finding } = await assess({ locations, override: foreign });
     expect(finding('WRONG_CLUSTER')?.message).toMatch(/`node-name` f00d.*\/data\/n1/);
@@ -267,7 +267,7 @@ describe('the identity behind an address', () => {
     expect(split).toMatchObject([{ severity: 'critical', servers: ['http://n9'] }]);
   });
 
-  test('commands that write refuse addresses that lead to two clusters', async () => {
+  test('commands that write refuse addresses that belong to two different clusters', async () => {
     const looks = (await foreign(standingCluster({ held: HELD, tail: 100n })).observe?.()) ?? [];
     expect(() => assertOneRestateCluster(looks)).toThrow('2 different clusters');
     expect(() => assertOneRestateCluster(looks.slice(1))).not.toThrow();

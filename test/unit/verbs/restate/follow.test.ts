@@ -10,7 +10,10 @@ import { VirtualClock } from '../../../support/virtualClock.ts';
 
 const standing = { held: { 1: [exists(1n, 9n)] }, tail: 10n };
 
-/** Rounds of `backup --follow`, each with the store as it is said; what was told, by round. */
+/**
+ * Runs one round of `backup --follow` for each given state of the metadata store, and collects the events of each
+ * round.
+ */
 async function followed(...rounds: readonly ('serves' | 'lost')[]) {
   const clock = new VirtualClock();
   const backups = new SetBackups({ repository: new MemoryRepository(), clock, writtenBy: 'a test' });
@@ -37,7 +40,7 @@ async function followed(...rounds: readonly ('serves' | 'lost')[]) {
   return { told, isBackedUp, metrics: listMetrics(follower.status(), clock.now()) };
 }
 
-test('registers are backed up once, and again when the store is lost: then nodes tell what they remember', async () => {
+test('backs up unchanged registers once, and again when the metadata store is lost or comes back', async () => {
   const { told, isBackedUp } = await followed('serves', 'serves', 'lost', 'lost', 'serves');
   expect(told).toEqual([
     ['registers'],
@@ -49,7 +52,7 @@ test('registers are backed up once, and again when the store is lost: then nodes
   expect(isBackedUp).toEqual([true, true, false, false, true]);
 });
 
-test('the metrics have the names that alert rules know from native clusters', async () => {
+test('uses the same metric names as on native clusters, so that the same alert rules apply', async () => {
   const { metrics } = await followed('serves', 'lost');
   const sampleOf = (name: string, label = '') =>
     metrics

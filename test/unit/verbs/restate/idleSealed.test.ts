@@ -4,7 +4,7 @@ import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
-test('a sealed log to which nobody writes goes on with a call that has no effect, and is not stuck', async () => {
+test('assess wakes an idle sealed log with a no-op call, and does not report it as stuck', async () => {
   const standing = { held: { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [exists(1n, 9n)] }, tail: 10n };
   const open = standingCluster(standing);
   const cluster = { ...standingCluster({ ...standing, state: 'sealed' }) };

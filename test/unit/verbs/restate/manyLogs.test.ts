@@ -13,7 +13,7 @@ const consent = {
   oldMetaStoreDestroyed: false,
 };
 
-test('of 24 logs, those with nothing to say yes to share a line; the one that loses records is told in full', async () => {
+test('a plan for 24 logs groups the unremarkable ones on one line, and details the one that loses records', async () => {
   const held = { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [exists(1n, 9n)] };
   const cluster = standingCluster({ held, tail: 10n, store: 'lost' });
   const parts = {

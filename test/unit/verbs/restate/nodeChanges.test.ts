@@ -9,7 +9,10 @@ import type { RepairRequest } from '../../../../src/verbs/repair/restate/plan.ts
 import { node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 import { registersOfThree } from '../../../support/restate/standingCluster.ts';
 
-/** Plans a repair of three nodes with two copies, of which these run. The partition is on n1 and n2. */
+/**
+ * Plans a repair of a cluster with three nodes and two copies, in which the nodes in `running` are up. The partition is
+ * on n1 and n2.
+ */
 function plan(
   running: readonly number[],
   request: Partial<RepairRequest>,
@@ -57,7 +60,7 @@ describe('the life cycle of a node', () => {
       expect(plan([1, 2], { replace: [name] }, { ...WITHOUT_N3, chains }).decision).toBe('nothing to do');
   });
 
-  test('a node that only other nodes can reach is not given up', () => {
+  test('a node that only other nodes can reach is not replaced, removed or rejoined', () => {
     const hidden = { answering: new Set(ALL), signsOfLife: [{ nodeId: 3, sign: 'relayed' as const }] };
     for (const request of [{ replace: ['n3'] }, { remove: ['n3'] }, { rejoin: ['n3'] }])
       expect(plan([1, 2], request, hidden)).toMatchObject({
@@ -77,7 +80,7 @@ describe('the life cycle of a node', () => {
     expect(plan(ALL, { remove: ['n2', 'n3'] }).problems).toContain('n1 cannot hold {node: 2}');
   });
 
-  test('a node rejoins under its name even if the copies need it', () => {
+  test('a node can rejoin under its name even if the replication requires all nodes', () => {
     const request = { replication: { node: 3 } };
     expect(plan([1, 2], { ...request, replace: ['n3'] }).decision).toBe('refuse');
     expect(plan([1, 2], { ...request, remove: ['n3'] }).steps).toBe(
@@ -88,13 +91,13 @@ describe('the life cycle of a node', () => {
     );
   });
 
-  test('a removed node is taken back with its old data set aside', () => {
+  test('a removed node rejoins with its old data set aside', () => {
     expect(plan([1, 2], { rejoin: ['n3'] }, WITHOUT_N3).steps).toContain(
       'stop n3, set aside the data of n3, start n3',
     );
   });
 
-  test('removing a node frees its name and keeps its id taken', () => {
+  test('removing a node frees its name and keeps its id reserved', () => {
     const bytes = removeNodes(registersOfThree().get(NODES)?.bytes ?? new Uint8Array(), 8, [3]);
     expect(decodeNodes(bytes)).toMatchObject({
       value: { version: 8, nodes: [{ id: 1 }, { id: 2 }], removedIds: [3] },
@@ -131,7 +134,7 @@ describe('copies that exist but do not work', () => {
     expect(plan(ALL, request, { trimmed, replicas: [] }).problems).toContain('may hold its only state');
   });
 
-  test('the replication is raised to what the nodes are configured for', () => {
+  test('the replication is raised to the configured value if enough nodes are running', () => {
     const settings = ALL.map((nodeId) => ({ nodeId, etcd: [], defaultReplication: { node: 3 } }));
     expect(plan(ALL, {}, { settings }).replication).toEqual({ node: 3 });
     expect(plan([1, 2], {}, { settings }).replication).toEqual(REPLICATION);

@@ -24,10 +24,10 @@ const EPOCH = `${EPOCH_PREFIX}0`;
 const STATED = { nodes: [], plannedAt: 1_800_000_000, lost: ['n2', 'n3'] };
 const EXTRA = { useRepository: false, backups: [], dataDirs: [], stated: STATED };
 
-/** n2 and n3 are gone for good; n1 goes on, and does what Restate does then. */
+/** n2 and n3 are permanently lost. n1 keeps running, so its state can change. */
 let now: { held: Record<number, readonly DigestRange[]>; tail: bigint };
 let store: Map<string, RegisterValue>;
-/** What others do, each right before a write of ours. */
+/** Concurrent changes by other writers. One runs just before each of our writes. */
 let meanwhile: (() => unknown)[];
 beforeEach(() => {
   meanwhile = [];
@@ -61,7 +61,7 @@ function parts(): { name: string; cluster: RestateCluster; processControl: NodeC
   };
 }
 
-/** Plans, lets the cluster change, and looks again as the same command does before it changes anything. */
+/** Makes a plan, applies `change` to the cluster, and then replans, as the command does before its first write. */
 async function planThen(change: () => unknown) {
   const consent = {
     acceptLoss: new Set(['0']),
@@ -90,13 +90,13 @@ function chains(version: number): RegisterValue {
   return { version, bytes: encodeChains({ version, logs, defaultReplication: REPLICATION }) };
 }
 
-describe('a cluster does not stand still between a plan and its apply', () => {
+describe('when the cluster changes between plan and apply', () => {
   test.each<[string, () => unknown, bigint]>([
     ['nothing happens', () => undefined, 7n],
     ['leaders are elected', () => store.set(EPOCH, epoch(9)), 7n],
     ['the chains are written again', () => store.set(CHAINS, chains(8)), 7n],
     ['it learns of more that was acknowledged', () => Object.assign(now, { tail: 9n }), 9n],
-  ])('%s: the plan is carried out, as things are now', async (_, change, lostFrom) => {
+  ])('updates the plan to the current state if %s', async (_, change, lostFrom) => {
     const { found, saved } = await planThen(change);
     expect(found.plan.registers.map(({ before }) => before)).toEqual(
       found.plan.registers.map(({ key }) => store.get(key)?.version ?? null),
@@ -113,7 +113,7 @@ describe('a cluster does not stand still between a plan and its apply', () => {
       'n2 answers: it is not lost.',
     ],
     ['the store is emptied', () => store.clear(), 'the metadata store is lost now'],
-  ])('%s: nothing is changed, and it says why', async (_, change, why) => {
+  ])('rejects the plan and gives the reason if %s', async (_, change, why) => {
     await expect(planThen(change)).rejects.toMatchObject({
       code: 'E_PLAN_OUT_OF_DATE',
       message: expect.stringContaining(why),
@@ -130,15 +130,15 @@ async function fill(input: SavedInput) {
   );
 }
 
-describe('between the last look and the write', () => {
-  test('a leader is elected: the later epoch stands', async () => {
+describe('when the cluster changes between the last observation and the write', () => {
+  test('writes the later epoch without replanning if a leader is elected', async () => {
     const { input } = await planThen(() => undefined);
     meanwhile = [() => store.set(EPOCH, epoch(6))];
     const { keptAs } = await fill(input);
     expect([keptAs, store.get(EPOCH)]).toEqual(['0', (await input.keep.load('0')).get(EPOCH)]);
   });
 
-  test('the chains are written: everything is looked at again, and nothing of theirs is written over unseen', async () => {
+  test('replans before overwriting the chains if another writer changed them', async () => {
     const { input } = await planThen(() => undefined);
     meanwhile = [() => store.set(CHAINS, chains(2_000))];
     const { keptAs, plan } = await fill(input);

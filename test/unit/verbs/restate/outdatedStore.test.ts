@@ -20,7 +20,10 @@ import { VirtualClock } from '../../../support/virtualClock.ts';
 const processControl = { controlledBy: 'operator', locations: [] } as unknown as NodeControl;
 const HELD = { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [exists(1n, 9n)] };
 
-/** Its nodes remember version 7 of everything, and its etcd takes writes. */
+/**
+ * Builds a cluster whose nodes have cached version 7 of every register, and whose etcd holds `store` and accepts
+ * writes.
+ */
 function clusterOn(store: RegisterSet): { readonly cluster: RestateCluster; readonly sealed: number[] } {
   const standing = standingCluster({ held: HELD, tail: 10n });
   const sealed: number[] = [];
@@ -51,8 +54,8 @@ describe.each<[string, RegisterSet, string]>([
     new Map([...now].filter(([key]) => key === NODES)),
     'no bifrost_config, and nodes remember version 7',
   ],
-])('a store that takes writes, and no change of the chains: %s', (_, store, says) => {
-  test('is critical, and no log is to be reconfigured on it', async () => {
+])('a writable metadata store that is behind the nodes because %s', (_, store, says) => {
+  test('is reported as stale, and blocks a reconfiguration', async () => {
     const { cluster } = clusterOn(store);
     const { findings, next } = await assessRestate(
       { name: 'lab', cluster, processControl },
@@ -73,7 +76,7 @@ describe.each<[string, RegisterSet, string]>([
     expect(sealed).toEqual([]);
   });
 
-  test('is not what is backed up, and `doctor` does not call it well', async () => {
+  test('is not used as the source of a backup, and fails `doctor`', async () => {
     const { cluster } = clusterOn(store);
     const { set, source } = await readRegisters(cluster);
     expect([source, set.get(CHAINS)?.version]).toEqual(['caches', 7]);
@@ -84,21 +87,21 @@ describe.each<[string, RegisterSet, string]>([
   });
 });
 
-/** With a partition table; `epoch` is of its one partition. */
+/** Returns the registers with a table of one partition. `epoch` is the epoch register of that partition, if any. */
 function withTable(...epoch: readonly [string, RegisterValue][]): RegisterSet {
   const partitions = [{ id: 0, logId: 0, from: 0n, to: (1n << 64n) - 1n }];
   const table = encodePartitionTable({ version: 1, partitions, replication: REPLICATION });
   return new Map([...now, [PARTITIONS, { version: 1, bytes: table }], ...epoch]);
 }
 
-test('a store without the epochs, which no node remembers, is not well', async () => {
+test('reports a store without the epoch registers as stale, although no node caches them', async () => {
   const { cluster } = clusterOn(withTable());
   const { findings } = await assessRestate({ name: 'lab', cluster, processControl }, new VirtualClock());
   const stale = { code: 'METASTORE_STALE', message: expect.stringContaining('it has no pp_epoch_0') };
   expect(findings[0]).toMatchObject(stale);
 });
 
-test('a partition that has no leader is not sent to a rebuild, which has nothing to do', async () => {
+test('does not recommend a rebuild for a leaderless partition, because it would not help', async () => {
   const epoch = { version: 4, partitionId: 0, epoch: 4n, replicaSet: [1, 2], currentVersion: 2 };
   const bytes = encodeEpoch({ ...epoch, replication: REPLICATION }, 1n);
   const { cluster } = clusterOn(withTable([`${EPOCH_PREFIX}0`, { version: 4, bytes }]));
@@ -112,7 +115,7 @@ test('a partition that has no leader is not sent to a rebuild, which has nothing
   expect(findings[0]).toMatchObject(unusable);
 });
 
-test('a store that nodes learn from while it is read is not out of date', async () => {
+test('does not report a store as stale when it is updated while being read', async () => {
   const { cluster, sealed } = clusterOn(now);
   const readAll = async () => new Map([...now, [CHAINS, { version: 5, bytes: encodeChains(old) }]]);
   const moving = { ...cluster, registers: { ...cluster.registers, readAll } };

@@ -24,7 +24,9 @@ interface Written {
   readonly version: number;
 }
 
-/** Settles a cluster whose partition has just been given epoch 4. `behave`: how its nodes differ from healthy ones. */
+/**
+ * Settles a cluster whose partition has just been given epoch 4. `behave` overrides the behaviour of a healthy cluster.
+ */
 async function settled(
   behave: (standing: RestateCluster, written: () => Written, clock: VirtualClock) => Partial<RestateCluster>,
   stated: { readonly lost?: string[] } = {},
@@ -90,26 +92,26 @@ async function settled(
   return { ...written(), now: clock.now() / 1_000 };
 }
 
-test('a partition that keeps to a later leader than was written gets an epoch above that one', async () => {
+test('raises the epoch of a partition above a later leader epoch that its replicas have applied', async () => {
   const { epoch, version, now } = await settled((standing, written) => ({
     partitions: async () =>
       (await standing.partitions())?.map((one) => ({ ...one, leaderEpoch: written().epoch })),
-    // What the nodes that were started have applied: the seventh leader's records.
+    // The started nodes have already applied records from leader epoch 7.
     replicas: async () =>
       (await standing.replicas())?.map((one) => ({ ...one, leads: written().epoch > 7n, leaderEpoch: 7n })),
   }));
   expect(epoch).toBeGreaterThan(7n);
-  // The next recovery may have nothing but the clock to rise above it.
+  // The version must not be ahead of the clock, which may be all that the next recovery has to choose a higher one.
   expect(version).toBeGreaterThan(STATED.plannedAt);
   expect(version).toBeLessThanOrEqual(now);
 });
 
-// Seen: calls reach the leader by luck, until a node comes back that stands before it in the replica set.
+// In these states, calls reach the leader only by luck, until a node that precedes it in the replica set comes back.
 test.for([
   ['no leader', { leaderEpoch: 4n }],
   ['a dead leader', { leaderEpoch: 3n, leader: { id: 3, generation: 42 } }],
   ['an earlier term of the leader', { leaderEpoch: 3n, leader: { id: 1, generation: 1 } }],
-] as const)('one that answers while its nodes know of %s gets a later version', async ([, known]) => {
+] as const)('raises the version of a responding partition whose nodes know of %s', async ([, known]) => {
   const heardOf = STATED.plannedAt + 3;
   const { version } = await settled((standing, written) => {
     const look = { partitionId: 0, currentVersion: 1, currentReplicaSet: [1, 2] };
@@ -122,7 +124,7 @@ test.for([
   expect(version).toBeGreaterThan(heardOf);
 });
 
-test('so does one of a cluster that has given up a node', async () => {
+test('raises the version when the nodes still name a lost node as the leader', async () => {
   const heardOf = STATED.plannedAt + 3;
   const { version } = await settled(
     (standing, written) => ({
@@ -136,7 +138,7 @@ test('so does one of a cluster that has given up a node', async () => {
   expect(version).toBeGreaterThan(heardOf);
 });
 
-test('a leader that nodes hear of a moment later is left alone', async () => {
+test('keeps the version when the nodes learn of the leader a moment later', async () => {
   const { version } = await settled((standing, _, clock) => {
     const spreadAt = clock.now() + 2_000;
     return {

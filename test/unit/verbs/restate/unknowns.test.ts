@@ -12,14 +12,14 @@ const planWith = (unknown: Unknown): RegistersPlan =>
 const changes = (reviewed: Unknown, now: Unknown): string[] =>
   unknownsBeyond(planWith(reviewed), planWith(now));
 
-describe('an unknown at the time of the apply', () => {
-  test('is accepted if it was reviewed in other words', () => {
+describe('an unknown found when a plan is applied', () => {
+  test('is accepted if it was reviewed with different wording', () => {
     expect(
       changes({ code: 'RULES', what: 'old words', consequence: 'Old words.' }, { code: 'RULES' }),
     ).toEqual([]);
   });
 
-  test('is rejected if another unknown was reviewed in the same words', () => {
+  test('is rejected if a different unknown was reviewed with the same wording', () => {
     expect(changes({ code: 'RULES' }, { code: 'PARTITION_TABLE' })).toEqual([
       'nobody tells the table any more',
     ]);
@@ -38,7 +38,7 @@ describe('an unknown at the time of the apply', () => {
     ['services and deployments that were registered after backup 7', 'SERVICES_SINCE_BACKUP'],
     ['limits and concurrency rules', 'RULES'],
     ['which nodes hold the state of a partition', 'PARTITION_HOLDERS'],
-  ] as const)('is recognised in the plan of a release as "%s"', (what, code) => {
+  ] as const)('is matched to the wording "%s" in a plan from an earlier release', (what, code) => {
     const released = { what, consequence: 'Old words.' };
     expect(changes(released, { code, guess: '4' })).toEqual([]);
     expect(changes(released, { code: 'RECORD_FORMAT' })).toHaveLength(1);

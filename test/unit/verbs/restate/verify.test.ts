@@ -19,15 +19,15 @@ async function verify(standing: Standing, changed: Partial<RestateCluster> = {})
   return { verdict, missing: positionsOf('lost', 'unreachable'), thin: positionsOf('too few copies') };
 }
 
-describe('records 1 to 9, {node: 2} of three', () => {
+describe('verify of records 1 to 9 with {node: 2} on three nodes', () => {
   const tail = 10n;
 
-  test('each on two of them: whole', async () => {
+  test('reports ok when every record is on two nodes', async () => {
     const held = { 1: [exists(1n, 9n)], 2: [exists(1n, 4n)], 3: [exists(5n, 9n)] };
     expect(await verify({ held, tail })).toEqual({ verdict: 'ok', missing: [], thin: [] });
   });
 
-  test('some on one only: thin, which is a risk and no loss', async () => {
+  test('reports a risk, not a loss, when some records are on only one node', async () => {
     const held = { 1: [exists(1n, 9n)], 2: [exists(1n, 3n)], 3: [exists(7n, 9n)] };
     expect(await verify({ held, tail })).toEqual({
       verdict: 'risk',
@@ -36,7 +36,7 @@ describe('records 1 to 9, {node: 2} of three', () => {
     });
   });
 
-  test('some on nobody: missing, which is a loss', async () => {
+  test('reports a loss when some records are on no node', async () => {
     const held = { 1: [exists(1n, 5n)], 2: [exists(1n, 5n), exists(8n, 9n)], 3: [exists(8n, 9n)] };
     expect(await verify({ held, tail })).toEqual({
       verdict: 'loss',
@@ -45,21 +45,21 @@ describe('records 1 to 9, {node: 2} of three', () => {
     });
   });
 
-  test('what a silent node held alone with one that answers is thin', async () => {
+  test('reports too few copies when the second copy can only be on an unreachable node', async () => {
     expect(await verify({ held: { 1: [exists(1n, 9n)], 2: [exists(1n, 5n)] }, tail })).toMatchObject({
       verdict: 'risk',
       thin: [{ from: 6n, to: 10n }],
     });
   });
 
-  test('nodes that take too long to say what they hold have lost nothing', async () => {
+  test('reports a risk, not a loss, when the digest requests time out', async () => {
     const held = { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [exists(1n, 9n)] };
     const digest = () =>
       Promise.reject(new PortError('unavailable', { subject: 'digest', message: 'too late' }));
     expect(await verify({ held, tail }, { digest })).toMatchObject({ verdict: 'risk' });
   });
 
-  test('trimmed on purpose is not missed', async () => {
+  test('does not report trimmed records as missing', async () => {
     const trimmed = { from: 1n, to: 5n, state: 'trimmed' as const };
     const held = { 1: [trimmed, exists(6n, 9n)], 2: [trimmed, exists(6n, 9n)], 3: [trimmed] };
     expect(await verify({ held, tail })).toEqual({ verdict: 'ok', missing: [], thin: [] });

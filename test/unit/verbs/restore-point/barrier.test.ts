@@ -27,7 +27,7 @@ function operatorOf(world: TestCluster, logServers: Cluster['logServers'] = worl
   };
 }
 
-/** Every call takes its time, on its way there and on its way back: all orders of events come up. */
+/** Delays every request and every reply by a random time, so that events interleave in many orders. */
 class Scene {
   readonly world: TestCluster;
   isOver = false;
@@ -39,7 +39,8 @@ class Scene {
   #slow<T extends object>(port: T, most: number): T {
     const delayed = async (name: string, call: () => unknown): Promise<unknown> => {
       await this.#wait(most);
-      // A sequencer that was not told of its loglet's end answers as if nothing had happened.
+      // Drop half of these calls. A sequencer that missed the seal of its loglet keeps replying as if the loglet were
+      // open.
       if ((name === 'seal' || name === 'close') && this.world.random.below(2) === 0)
         throw new PortError('unavailable', { subject: name, message: 'lost on the way' });
       const result = await call();
@@ -67,7 +68,10 @@ class Scene {
     return { ...operatorOf(this.world, slow), metaStore: this.#slow(metaStore, 3) };
   }
 
-  /** Appends what it saw last anywhere, to any log: an effect names its cause, `log@position`. */
+  /**
+   * Repeatedly appends to a random log an entry that names this client's last acknowledged append as `log@position`.
+   * Each entry (the effect) thus names its cause.
+   */
   async gossip(): Promise<void> {
     const logs = LOGS.map((id) => this.client(id));
     let seen = '';
@@ -79,7 +83,7 @@ class Scene {
     }
   }
 
-  /** Reconfigures for no reason, as a client that suspects a server does. */
+  /** Reconfigures random logs at random times, like a client that suspects a server failure. */
   async meddle(): Promise<void> {
     while (!this.isOver) {
       await this.world.clock.sleep(this.world.random.below(200));
@@ -100,7 +104,7 @@ function onlySaid(error: unknown): undefined {
 
 type Ends = ReadonlyMap<LogId, Position>;
 
-/** Effects without their cause, in what lies before each point. */
+/** Returns the effects that a restore point includes without their cause. */
 async function wrongIn(scene: Scene, points: readonly Ends[]): Promise<string[]> {
   const logs = new Map<LogId, string[]>();
   for (const log of LOGS) logs.set(log, await texts(scene.world.client({ logId: log })));
@@ -111,7 +115,7 @@ async function wrongIn(scene: Scene, points: readonly Ends[]): Promise<string[]>
   });
 }
 
-/** Points made under way, and what is wrong with them. */
+/** Creates restore points under load, and returns their number and their causality violations. */
 async function play(seed: number): Promise<{ readonly shown: number; readonly wrong: readonly string[] }> {
   const durability = POLICIES[seed % POLICIES.length] ?? { kind: 'all' };
   const world = await TestCluster.empty({ seed, durability });
@@ -132,18 +136,18 @@ async function play(seed: number): Promise<{ readonly shown: number; readonly wr
   return { shown: points.length, wrong: await wrongIn(scene, points) };
 }
 
-test('no effect lies before a point without its cause, whatever clients do meanwhile', async () => {
+test('a restore point never includes an effect without its cause, despite concurrent appends and reconfigurations', async () => {
   let shown = 0;
   for (let seed = 1; seed <= 3; seed += 1) {
     const played = await play(seed);
     expect(played.wrong, `seed ${seed}`).toEqual([]);
     shown += played.shown;
   }
-  // Clients spoil some of these barriers. Where they spoil all, nothing was looked at.
+  // Clients make some of the barriers fail. If all of them failed, the test would check nothing.
   expect(shown).toBeGreaterThan(2);
 });
 
-test('a log that went on elsewhere before the others stood still leaves no moment, though its sequencer knows nothing of it', async () => {
+test('finds no consistent cut when a log is reconfigured before the others pause, even if its sequencer missed the seal', async () => {
   const world = await TestCluster.empty({ durability: { kind: 'majority' } });
   const [cause, effect] = await Promise.all(
     LOGS.slice(0, 2).map(async (log, index) => {
@@ -179,23 +183,23 @@ test('a log that went on elsewhere before the others stood still leaves no momen
   expect(cut).toEqual({ shown: false, because: `log ${cause.log} was reconfigured at the same time` });
 });
 
-test('no log gets a new loglet for a point, but one without a sequencer', async () => {
+test('reconfigures only a log that has no sequencer', async () => {
   const world = await TestCluster.empty();
   for (const log of LOGS) await world.client({ logId: log }).create({ clusterId: CLUSTER_ID });
   const versions = () => Promise.all(LOGS.map(async (log) => (await world.metaStore.get(log))?.version));
   const operator = operatorOf(world);
-  // Two at once hinder each other, and no client.
+  // Two concurrent barriers interfere with each other, but must not cause a reconfiguration.
   const both = await Promise.all([pauseLogs(operator), pauseLogs(operator)]);
   for (const { refused } of both) await pauseLogs(operator, refused);
   expect(await versions()).toEqual([1, 1, 1, 1]);
-  // Each log has its sequencer on a server of its own.
+  // Each log has its sequencer on a different server.
   const first = (await world.metaStore.get(LOGS[0] as LogId))?.segments[0]?.sequencer?.serverId ?? '';
   world.server(first).restart();
   expect((await pauseLogs(operator)).cut).toMatchObject({ shown: true });
   expect(await versions()).toEqual([2, 1, 1, 1]);
 });
 
-test('a log ends in a point where a loss was accepted, though its sequencer is back and knows more', async () => {
+test('ends a log at its accepted loss, even if the sequencer is back and knows a later tail', async () => {
   const world = await TestCluster.start();
   await world.client().append(payloads('a', 'b'));
   await world.acceptLoss(1n);

@@ -16,14 +16,14 @@ async function threeEntries() {
   return { world, deps: { ...deps, cluster: operationsOn(world), points: new RestorePoints(repository) } };
 }
 
-test('no point is made while the MetaStore lacks a log: it would be the newest, and hold nothing', async () => {
+test('refuses to create a point while the MetaStore lacks a log, because the newest point would then be empty', async () => {
   const { deps } = await threeEntries();
   const cluster = { ...deps.cluster, metaStore: new MemoryMetaStore() };
   await expect(createNativePoint({ ...deps, cluster })).rejects.toMatchObject({ code: 'E_METASTORE_LOST' });
   expect(await deps.points.list()).toEqual([]);
 });
 
-test('all that was acknowledged is kept while one server is down, by a point and by a backup', async () => {
+test('a point and a backup include all acknowledged entries while one server is down', async () => {
   const { world, deps } = await threeEntries();
   const sequencer = await world.sequencer();
   (await world.members()).find((one) => one !== sequencer)?.kill();
@@ -32,7 +32,7 @@ test('all that was acknowledged is kept while one server is down, by a point and
   expect(point.logs).toMatchObject([{ logId: LOG, from: 0n, end: 3n }]);
 });
 
-test('`latest` is the last one made, also after a clock that was ahead; of several clusters none is guessed', async () => {
+test('`latest` is the last point created despite clock skew, and is rejected as ambiguous with several clusters', async () => {
   const { world, deps } = await threeEntries();
   const { clock } = deps.cluster;
   const ahead = { now: () => clock.now() + 3 * 3_600_000, sleep: (ms: number) => clock.sleep(ms) };

@@ -11,7 +11,7 @@ import { VirtualClock } from '../../../support/virtualClock.ts';
 
 const MINUTE = 60_000;
 
-test('a prune leaves the newest, the young and those with a name', () => {
+test('pruning keeps the newest points, recent points and named points', () => {
   const ref = (at: number, name?: string) => {
     const id = `p${at}`;
     return { key: id, cluster: 'c', id, at, ...(name !== undefined && { name }) };
@@ -24,7 +24,7 @@ test('a prune leaves the newest, the young and those with a name', () => {
   expect(gone(9, 0)).toEqual([]);
 });
 
-/** A keeper in a world that tells it to stop at the call of this number; the calls in `failing` make no point. */
+/** Sets up a keeper that is stopped at call number `stopAt`. The calls listed in `failing` fail to create a point. */
 function keeperIn(
   repository: MemoryRepository,
   { stopAt, failing = [] }: { readonly stopAt: number; readonly failing?: readonly number[] },
@@ -65,7 +65,7 @@ function keeperIn(
   return { keeper, clock, points, events, warnings, calls, write, stop: stop.signal };
 }
 
-test('points are made at intervals, old ones go, and a failure is said until one is made again', async () => {
+test('creates points at intervals, prunes old ones, and raises an alarm from a failure until the next success', async () => {
   const { keeper, clock, points, events, calls, stop } = keeperIn(new MemoryRepository(), {
     stopAt: 6,
     failing: [3],
@@ -74,7 +74,7 @@ test('points are made at intervals, old ones go, and a failure is said until one
   expect(calls).toEqual([0, 15, 30, 31, 46, 61]);
   expect(events.map(({ event }) => event).slice(2, 5)).toEqual(['alarm', 'cleared', 'restorePoint']);
   expect(await points.list()).toHaveLength(2);
-  // Who is started again does not begin with another point.
+  // A restarted keeper does not create a new point immediately.
   const soon = new AbortController();
   const running = keeper().run(soon.signal);
   await clock.sleep(MINUTE);
@@ -83,7 +83,7 @@ test('points are made at intervals, old ones go, and a failure is said until one
   expect(calls).toHaveLength(6);
 });
 
-test('an account that may not delete gets its points at the same intervals', async () => {
+test('keeps creating points on schedule when the account may not delete old ones', async () => {
   const repository = new MemoryRepository();
   repository.delete = async (key) => {
     throw new PortError('denied', { subject: `delete ${key}`, message: 'AccessDenied (403)' });
@@ -96,7 +96,7 @@ test('an account that may not delete gets its points at the same intervals', asy
   expect(warnings).toEqual([expect.stringMatching(/^Old restore points stay: delete .*AccessDenied/)]);
 });
 
-test('a point of a clock that was ahead does not put off the next one', async () => {
+test('does not postpone the next point because of a point with a future timestamp', async () => {
   const { keeper, clock, calls, write, stop } = keeperIn(new MemoryRepository(), { stopAt: 2 });
   await write(clock.now() + 10 * 24 * 60 * MINUTE);
   await keeper().run(stop);

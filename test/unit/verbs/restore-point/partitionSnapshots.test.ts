@@ -9,7 +9,7 @@ const listed = (index: number) => ({
 });
 const snapshot = (index: number) => ({ id: `s${index}`, lsn: BigInt(index * 10), path: `at-${index}` });
 
-test('a restore to a later point finds the snapshots that one to an earlier point had passed over', async () => {
+test('a restore to a later point finds the snapshots that a restore to an earlier point skipped', async () => {
   const repository = new MemoryRepository();
   const retained_snapshots = [3, 2, 1].map(listed);
   const latest = { version: 'V2', ...listed(3), retained_snapshots };

@@ -24,16 +24,19 @@ import { copy, REPLICATION, segment } from '../../../support/restate/evidence.ts
 import { registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
-/** Three logs under load: whoever leads one extends it as soon as it is sealed, if the settings let a new segment be had. */
+/**
+ * Models three logs under load. Each leader extends its log as soon as it is sealed, if the settings allow a new
+ * segment.
+ */
 class BusyCluster {
   chains: Chains = {
     version: 1,
     logs: new Map([0, 1, 2].map((id) => [id, [segment(id, 0, 1n)]])),
     defaultReplication: REPLICATION,
   };
-  /** Leads log 0, and never hears of new settings. */
+  /** If true, the leader of log 0 never learns of new settings. */
   hasDeafLeader = false;
-  /** The next change of settings does not come to pass: its maker was killed. */
+  /** The number of the settings change that fails as if its caller had been killed, or 0 for none. */
   isKilledAt = 0;
   #settingsSet = 0;
 
@@ -93,7 +96,7 @@ function attempt(cluster: BusyCluster, clock = new VirtualClock()) {
   });
 }
 
-test('all logs stand still at once although each would go on at once; then they go on, with the settings that they had', async () => {
+test('pauses all busy logs at the same time, and then resumes them with their original settings', async () => {
   const cluster = new BusyCluster();
   const { ends, registers, tries } = await attempt(cluster);
   expect(ends).toEqual(new Map([0, 1, 2].map((id) => [id, 11n])));
@@ -104,14 +107,14 @@ test('all logs stand still at once although each would go on at once; then they 
   for (const segments of cluster.chains.logs.values()) expect(segments.at(-1)?.kind).toBe('replicated');
 });
 
-test('a log that goes on too early leaves no moment, and nothing is called one', async () => {
+test('fails with E_NO_INSTANT and restores the settings when a log resumes too early', async () => {
   const cluster = new BusyCluster();
   cluster.hasDeafLeader = true;
   await expect(attempt(cluster)).rejects.toMatchObject({ code: 'E_NO_INSTANT' });
   expect(cluster.chains.defaultReplication).toEqual(REPLICATION);
 });
 
-test('whoever was killed while all logs stood still leaves what the next one needs to let them go on', async () => {
+test('restores the original settings after an earlier attempt was killed while the logs were paused', async () => {
   const cluster = new BusyCluster();
   cluster.isKilledAt = 2;
   await expect(attempt(cluster)).rejects.toThrow('killed');
@@ -120,7 +123,7 @@ test('whoever was killed while all logs stood still leaves what the next one nee
   expect(cluster.chains.defaultReplication).toEqual(REPLICATION);
 });
 
-test('what was withheld when everybody died can be put back without another point', async () => {
+test('resumeLogs restores the settings after a killed attempt, without creating a point', async () => {
   const cluster = new BusyCluster();
   cluster.isKilledAt = 2;
   await expect(attempt(cluster)).rejects.toThrow('killed');
@@ -131,7 +134,7 @@ test('what was withheld when everybody died can be put back without another poin
   expect(await resumeLogs(parts)).toBe(false);
 });
 
-test('a point has the snapshots of all partitions, though no node has time to tell of these', async () => {
+test('records the snapshots of all partitions even if no node reports on them in time', async () => {
   const busy = new BusyCluster();
   const { registers, ...port } = busy.port();
   const partitions = [0, 1, 2].map((id) => ({ id, logId: id, from: BigInt(id), to: BigInt(id) }));
@@ -176,7 +179,7 @@ test('a point has the snapshots of all partitions, though no node has time to te
   });
 });
 
-test('chains that were backed up at that moment are rebuilt with the settings that people gave', () => {
+test("rebuilds chains that were backed up during a pause with the operator's original settings", () => {
   const logs = new Map([[0, [segment(0, 0, 1n)]]]);
   const bytes = encodeChains({ version: 7, logs, defaultReplication: withheld(REPLICATION) });
   const found = decodeChains(bytes);

@@ -5,12 +5,12 @@ import { observeForRestore } from '../../../../src/verbs/restore/restate/observe
 import { FINGERPRINT } from '../../../support/restate/evidence.ts';
 import { registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
 
-/** Before volumes are put back: no node answers. */
+/** Observes the cluster before its volumes are restored, when no node is reachable. */
 async function look(...lost: readonly string[]) {
   const cluster = standingCluster({ held: {}, tail: 10n });
   const dataDir = '/var/lib/restate';
   const locations = [1, 2, 3].map((id) => ({ name: `n${id}`, address: `http://n${id}`, dataDir }));
-  // On the host of n1.
+  // The command runs on the host of n1.
   const marker = async () => ({ nodeId: 1, nodeName: 'n1' });
   const processControl = { controlledBy: 'operator', locations, marker } as unknown as NodeControl;
   const registers = Object.fromEntries(
@@ -24,7 +24,7 @@ async function look(...lost: readonly string[]) {
   return await observeForRestore({ name: 'lab', cluster, processControl }, found, lost);
 }
 
-test('a node that never was is not taken for one that is lost', async () => {
+test('`--lost` marks a known node as missing, and rejects an unknown node', async () => {
   const { nodes } = await look('N3');
   expect(nodes.map(({ copy }) => copy)).toEqual(['found', 'told', 'missing']);
   await expect(look('n9')).rejects.toMatchObject({ message: expect.stringContaining('--lost n9') });

@@ -20,13 +20,13 @@ import { Killed, Life } from '../../../support/faults.ts';
 
 const LOGS = ['1', '2'].map(logId);
 const OTHER = clusterId('00000000-0000-4000-8000-0000000000c2');
-/** So small that every two entries are an object. */
+/** An object size so small that each object holds two entries. */
 const OBJECT = 20;
 
 type Change = <T extends object>(port: T) => T;
 const same: Change = (port) => port;
 
-/** The cluster as an operation sees it, with every port through `change`. */
+/** Builds the dependencies of an operation, with every port wrapped by `change`. */
 function seen(world: TestCluster, change: Change = same) {
   const repository: Repository = change(world.repository);
   const { clock, random, reporter, policy, clusterId } = world;
@@ -55,7 +55,7 @@ async function append(world: TestCluster, log: LogId, ...all: string[]): Promise
   for (const text of all) await client.append(payloads(text));
 }
 
-/** Two logs with a history each: one was reconfigured, one was trimmed. */
+/** Creates a cluster with two logs: one was reconfigured, and the other was trimmed. */
 async function cluster(): Promise<TestCluster> {
   const world = await TestCluster.empty();
   for (const log of LOGS) await world.client({ logId: log }).create({ clusterId: world.clusterId });
@@ -85,7 +85,7 @@ async function pointOf({ repository }: TestCluster): Promise<NativePoint> {
   return point;
 }
 
-test('an empty cluster gets every log as it stood at the point, and the logs go on there', async () => {
+test('restores every log into an empty cluster as of the point, and accepts appends afterwards', async () => {
   const lost = await cluster();
   const { point: made } = await created(lost);
   await append(lost, LOGS[0] as LogId, 'later');
@@ -111,7 +111,7 @@ test('an empty cluster gets every log as it stood at the point, and the logs go 
   ]);
 });
 
-test('a restore killed at any call and run again ends the same, and shows no half log meanwhile', async () => {
+test('a killed restore never exposes a partial log, and completes when run again', async () => {
   const lost = await cluster();
   await created(lost);
   const point = await pointOf(lost);
@@ -129,7 +129,7 @@ test('a restore killed at any call and run again ends the same, and shows no hal
     }
     expect(error).toBeInstanceOf(Killed);
     const { findings, logs, next } = await assess(seen(world).cluster);
-    // Half a log is none: a rebuild would have made it one, and called it proven.
+    // A partly restored log must not appear as a log, because a rebuild would install it and call it proven.
     for (const { chainFrom, tailIfSealed } of logs)
       expect(chainFrom === 'evidence' ? [null, 5n] : [tailIfSealed], `${calls} calls`).toContain(
         tailIfSealed,
@@ -141,7 +141,7 @@ test('a restore killed at any call and run again ends the same, and shows no hal
     );
     if (there === 1) expect(next?.command.toString()).toBe(goesOn);
     else expect(next?.command.toString() ?? goesOn).toContain(there === 0 ? goesOn : 'vlog-dr re');
-    // Whatever can be seen is whole, and any client lets it go on.
+    // Every visible log is complete, and any client can append to it.
     for (const log of await world.metaStore.list()) {
       await append(world, log, 'early');
       expect((await read(world, log)).slice(0, -1), `log ${log}, ${calls} calls`).toEqual(
@@ -154,7 +154,7 @@ test('a restore killed at any call and run again ends the same, and shows no hal
   }
 });
 
-test('a create killed at any call leaves logs that go on, and no point that cannot be restored', async () => {
+test('a killed create leaves the logs writable, and leaves no point that cannot be restored', async () => {
   for (let calls = 1; ; calls += 5) {
     const world = await cluster();
     const life = new Life(calls, calls % 2 === 0);
@@ -176,12 +176,12 @@ test('a create killed at any call leaves logs that go on, and no point that cann
       expect(calls).toBeGreaterThan(40);
       return;
     }
-    // The next one works in the same place.
+    // The next create succeeds on the same cluster and repository.
     expect((await created(world)).point.logs).toHaveLength(2);
   }
 });
 
-test('a test restore reads back every entry of a point, and says which ones are gone', async () => {
+test('a test restore reads back every entry of a point, and reports the missing ones', async () => {
   const lost = await cluster();
   await created(lost);
   const point = await pointOf(lost);
@@ -200,7 +200,7 @@ test('a test restore reads back every entry of a point, and says which ones are 
   });
 });
 
-test('a cluster that has these logs, or traces of them, is left alone', async () => {
+test('refuses to restore into the original cluster, or into one that has logs with the same names', async () => {
   const lost = await cluster();
   await created(lost);
   const point = await pointOf(lost);
