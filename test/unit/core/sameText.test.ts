@@ -13,20 +13,20 @@ function counted() {
   return { take, decoded: () => decoded };
 }
 
-test('the same text is decoded once, and is the same value', () => {
+test('decodes the same text once, and returns the same value', () => {
   const { take, decoded } = counted();
   expect(take('a')).toBe(take('a'));
   expect(take('b').value).toBe('b');
   expect(decoded()).toBe(2);
 });
 
-test('what was damaged is decoded again', () => {
+test('does not cache a failure to decode', () => {
   const { take, decoded } = counted();
   for (let times = 0; times < 2; times += 1) expect(() => take('damaged')).toThrow('damaged');
   expect(decoded()).toBe(2);
 });
 
-test('only the last ones are kept, and none that is large', () => {
+test('caches only recent texts, and no large ones', () => {
   const { take, decoded } = counted();
   for (let text = 0; text <= 32; text += 1) take(String(text));
   expect(decoded()).toBe(33);
@@ -40,7 +40,7 @@ test('only the last ones are kept, and none that is large', () => {
   expect(decoded()).toBe(36);
 });
 
-test('a text that is asked for again and again stays, however many others pass', () => {
+test('keeps a frequently used text, however many others are decoded', () => {
   const { take } = counted();
   const first = take('often');
   for (let text = 0; text < 100; text += 1) {

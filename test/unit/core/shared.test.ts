@@ -11,7 +11,9 @@ const plain = z.strictObject({
   on: z.array(z.strictObject({ id: z.string() })).max(2),
 });
 
-/** Few values of each member, so that the same id comes with other states, with none, and with what is refused. */
+/**
+ * Each field has few values, so that the same id recurs with different states, with no state, and with invalid ones.
+ */
 const json = fc.oneof(
   fc.record(
     {
@@ -30,7 +32,7 @@ for (const [name, share] of [
   ['by its text', shared],
   ['by its id', <T extends object>(schema: z.ZodType<T>) => sharedById(schema, 2)],
 ] as const) {
-  test(`a value known ${name} is decoded as without, whatever came before it`, () => {
+  test(`a value shared ${name} decodes as with the plain schema, whatever was decoded before`, () => {
     fc.assert(
       fc.property(fc.array(json, { maxLength: 30 }), (all) => {
         const schema = share(plain);
@@ -45,12 +47,12 @@ for (const [name, share] of [
     );
   });
 
-  test(`known ${name}, what is nested without end is refused`, () => {
+  test(`a value shared ${name} is rejected when it is very deeply nested`, () => {
     const deep: unknown = JSON.parse('['.repeat(100_000) + ']'.repeat(100_000));
     expect(share(plain).safeParse({ logletId: 'a', tail: '1', on: deep }).success).toBe(false);
   });
 
-  test(`known ${name}, nothing that only resembles it passes for it`, () => {
+  test(`a value shared ${name} is not returned for an input that only resembles it`, () => {
     const strict = z.strictObject({
       logletId: z.string(),
       on: z.array(z.string()),
@@ -68,11 +70,11 @@ for (const [name, share] of [
     }
   });
 
-  test(`known ${name}, what is absent is refused`, () => {
+  test(`a value shared ${name} is rejected when it is undefined`, () => {
     expect(share(plain).safeParse(undefined).success).toBe(false);
   });
 
-  test(`known ${name}, it is one value`, () => {
+  test(`a value shared ${name} is the same object for equal inputs`, () => {
     const schema = share(plain);
     const one = { logletId: 'a', tail: '1', on: [{ id: 'x' }] };
     const first = schema.parse(one);
@@ -83,7 +85,7 @@ for (const [name, share] of [
   });
 }
 
-test('a schema that is used often is compiled, and takes and refuses the same', () => {
+test('a frequently used schema is compiled, and accepts and rejects the same values', () => {
   const schema = z.array(shared(plain));
   expect(compiled(schema)).toBe(schema);
   fc.assert(

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { positionsIn } from '../../../src/core/archive.ts';
 
-test('the positions of spans are counted without their ends, and without what lies between them', () => {
+test('positionsIn excludes the end of each span and the gaps between spans', () => {
   const spans = [
     { from: 2n, to: 5n },
     { from: 10n, to: 11n },

@@ -15,21 +15,21 @@ const sealed = (name: string, localTail: bigint, tailAtSeal = localTail) => ({
   knownCommitted: 0n,
 });
 
-describe('two reconfigurers hear different survivors of one loglet', () => {
-  // a stored up to 5, b and c up to 3; two copies make an entry durable.
-  it('may infer different tails, and both are right: nothing above 3 was acknowledged', () => {
+describe('two reconfigurers that reach different survivors of one loglet', () => {
+  // a stored entries up to 5, and b and c up to 3. Two copies make an entry durable.
+  it('may infer different tails, both valid because nothing above 3 was acknowledged', () => {
     expect(inferTail(loglet, [sealed('b', 3n), sealed('c', 3n)])).toMatchObject({ tail: 3n });
     expect(inferTail(loglet, [sealed('a', 5n), sealed('b', 3n)])).toMatchObject({ tail: 5n });
   });
 
-  it('what the one repaired is not determined: the other may install the smaller boundary', () => {
+  it('do not count repaired entries as committed, because the other may still install the lower boundary', () => {
     const repaired = [sealed('a', 5n), sealed('b', 5n, 3n)];
     expect(committedLowerBound(loglet, repaired)).toBe(3n);
     expect(committedLowerBound(loglet, [sealed('a', 5n), sealed('b', 5n)])).toBe(5n);
   });
 });
 
-describe('open copies, asked one after the other while entries are appended', () => {
+describe('open copies that are queried one after another during appends', () => {
   const open = (name: string, localTail: bigint, knownCommitted: bigint) => ({
     serverId: serverId(name),
     localTail,
@@ -38,7 +38,7 @@ describe('open copies, asked one after the other while entries are appended', ()
   const tailOf = (...answers: Parameters<typeof foreseenAtSeal>[0]) =>
     inferTail(loglet, foreseenAtSeal(answers));
 
-  it('contradict nobody: what the last one knows has reached the others since', () => {
+  it('are no contradiction, because the entries that the last one reports have since reached the others', () => {
     expect(tailOf(open('a', 97n, 95n), open('b', 98n, 96n), open('c', 100n, 100n))).toEqual({
       kind: 'tail',
       tail: 100n,
@@ -47,17 +47,17 @@ describe('open copies, asked one after the other while entries are appended', ()
     });
   });
 
-  it('a sealed copy has its tail: one that is short of what was acknowledged is a loss', () => {
+  it('reveal a loss when a sealed copy, whose tail is final, ends below an acknowledged entry', () => {
     const answers = [sealed('a', 97n), sealed('b', 98n), open('c', 100n, 100n)];
     expect(tailOf(...answers)).toMatchObject({
       tail: 98n,
-      // Without one of them, the others may have acknowledged all of it: then c's word is taken.
+      // If one of them is stopped, the others may have acknowledged every entry, so c's report is then accepted.
       contradiction: { from: 98n, to: 100n, said: 'c', heldBy: ['c'], lackedBy: ['a'] },
     });
   });
 });
 
-describe('a close record, whose successor was left out since', () => {
+describe('a close record whose successor was later abandoned', () => {
   const all = { ...loglet, durability: { kind: 'all' } } as const;
   const closed = (name: string, localTail: bigint, closedAt: bigint) => ({
     ...sealed(name, localTail),
@@ -65,19 +65,19 @@ describe('a close record, whose successor was left out since', () => {
     closedAt,
   });
 
-  it('tells a final end, which a copy that was not repaired yet does not lower', () => {
+  it('gives the final tail, even if a copy has not been repaired up to it', () => {
     const inferred = inferTail(all, [closed('a', 6n, 6n), closed('b', 3n, 6n), sealed('c', 6n)]);
     expect(inferred).toMatchObject({ tail: 6n });
     expect(inferred).not.toHaveProperty('contradiction');
   });
 
-  it('and where nobody holds what it ended, that is lost', () => {
+  it('reveals a loss when no server holds the entries up to its end', () => {
     const inferred = inferTail(all, [closed('a', 5n, 6n), closed('b', 3n, 6n), sealed('c', 6n - 1n)]);
     expect(inferred).toMatchObject({ tail: 3n, contradiction: { from: 3n, to: 6n } });
   });
 });
 
-describe('a contradiction, in words', () => {
+describe('the message for a contradiction', () => {
   const told = (heldBy: string[], lackedBy: string[]) =>
     contradictionText(
       {
@@ -90,7 +90,7 @@ describe('a contradiction, in words', () => {
       'segment 0',
     );
 
-  it('says which servers to stop, so that nothing is lost', () => {
+  it('names the servers to stop so that nothing is lost', () => {
     expect(told(['b', 'c'], ['a'])).toBe(
       'a lacks entries 2 to 4 of segment 0. They were acknowledged, and b and c have them: perhaps an older copy of a disk was put back. Stop a, and keep its disk: without it the log can go on, and lacks nothing.',
     );
@@ -99,7 +99,7 @@ describe('a contradiction, in words', () => {
     );
   });
 
-  it('says only what is missing, where stopping a server would not help', () => {
+  it('only describes the missing entries when stopping a server would not help', () => {
     expect(told([], [])).toBe(
       'c knows of acknowledged entries up to 4 in segment 0, and those who answer hold them up to 2 only.',
     );

@@ -6,7 +6,7 @@ import { answering } from '../../../src/engines/restate/nodes.ts';
 
 const IDENT = { status: 'ALIVE', cluster_name: 'c', roles: [], metadata_server_status: 'MEMBER' };
 
-/** Nodes by address: one that answers, one that refuses, one that is frozen until it is thawed. */
+/** A client for the nodes, by address. Each node answers, refuses, or hangs until its promise resolves. */
 function clientOf(nodes: Readonly<Record<string, 'answers' | 'refuses' | Promise<void>>>): RestateClient {
   const ask = async (address: string) => {
     const node = nodes[address];
@@ -28,17 +28,17 @@ async function first(client: RestateClient, addresses: readonly string[]): Promi
   return undefined;
 }
 
-test('those that answer are given in the order of the configuration', async () => {
+test('yields the reachable nodes in the configured order', async () => {
   const client = clientOf({ a: 'answers', b: 'refuses', c: 'answers' });
   expect(await all(client, ['c', 'b', 'a'])).toEqual(['c', 'a']);
 });
 
-test('one that is frozen is waited for by nobody whom another serves', async () => {
+test('does not wait for a frozen node when another one answers', async () => {
   const client = clientOf({ a: new Promise(() => undefined), b: 'answers' });
   expect(await first(client, ['a', 'b'])).toBe('b');
 });
 
-test('one that thaws comes last', async () => {
+test('yields a frozen node last once it answers', async () => {
   let thaw = () => {};
   const thawed = new Promise<void>((resolve) => {
     thaw = resolve;
@@ -51,13 +51,13 @@ test('one that thaws comes last', async () => {
   expect(found).toEqual(['b', 'a']);
 });
 
-test('where none answers the first failure says why', async () => {
+test('throws the first failure when no node answers', async () => {
   const client = clientOf({ a: 'refuses', b: 'refuses' });
   await expect(first(client, ['a', 'b'])).rejects.toMatchObject({ failure: 'unavailable', subject: 'a' });
   await expect(first(client, [])).rejects.toMatchObject({ failure: 'unavailable' });
 });
 
-test('hundreds who look for one that answers at the same time ask each node once', async () => {
+test('queries each node once for hundreds of concurrent callers', async () => {
   let asked = 0;
   const { ask } = clientOf({ a: 'answers', b: 'answers' });
   const client = { ask: async (...call: Parameters<typeof ask>) => ask(...call).finally(() => (asked += 1)) };
@@ -68,7 +68,7 @@ test('hundreds who look for one that answers at the same time ask each node once
   expect(asked).toBe(2);
 });
 
-test('where no node shows its partitions, nobody can say that one does not answer', async () => {
+test('the state of a partition is unknown when no node reports its partitions', async () => {
   const view = { partitions: undefined, admins: ['http://a:9070'] };
   expect(await askAsClient(view, { partitionId: 0, timeoutMs: 1 })).toMatchObject({ state: 'unknown' });
 });

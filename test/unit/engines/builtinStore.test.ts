@@ -7,7 +7,7 @@ import { registersOfThree } from '../../support/restate/standingCluster.ts';
 const ADDRESSES = ['n1', 'n2', 'n3'];
 const IDENT = { status: 'ALIVE', cluster_name: 'c', roles: [], metadata_server_status: 'MEMBER' };
 
-/** Nodes whose store serves once they were asked for their status so many times; each has the status that is given for it. */
+/** A store whose nodes report the given statuses. It elects a leader after `electedAfter` status requests to n1. */
 function storeOf(statuses: readonly string[], electedAfter: number) {
   let looks = 0;
   const ask = async (address: string, { method }: Call) => {
@@ -29,12 +29,12 @@ function storeOf(statuses: readonly string[], electedAfter: number) {
   return new BuiltinStore({ ask } as unknown as RestateClient, () => ADDRESSES);
 }
 
-test('a majority that has no leader yet is waited for: a restart loses nothing', async () => {
+test('waits for a majority to elect a leader, so that a restart is not reported as a loss', async () => {
   const store = storeOf(['MEMBER', 'STARTING_UP', 'AWAITING_PROVISIONING'], 3);
   expect(await store.health()).toMatchObject({ health: 'degraded' });
 });
 
-test('one survivor of three elects nobody: the store is lost at once', async () => {
+test('reports the store as lost at once when only one member of three survives', async () => {
   const store = storeOf(['MEMBER', 'AWAITING_PROVISIONING', 'AWAITING_PROVISIONING'], 3);
   expect(await store.health()).toMatchObject({ health: 'lost' });
 });
@@ -57,7 +57,7 @@ test.each([
   expect(await store.health()).toMatchObject({ health });
 });
 
-test('the node that has been in the cluster longest is provisioned: it may know no other, and all others know it', async () => {
+test('provisions the oldest node, because all others know it even if it knows none of them', async () => {
   const provisioned: string[] = [];
   const ask = async (address: string, { method }: Call) => {
     if (method.endsWith('/Provision')) return provisioned.push(address);

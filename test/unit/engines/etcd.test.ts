@@ -31,7 +31,7 @@ function problems(metaStore: string, overrides?: ConfigOverrides): string[] {
   return [];
 }
 
-test('an etcd needs its endpoints only: the cluster has a prefix of its own', () => {
+test('an etcd MetaStore needs only endpoints, and its prefix defaults to one for the cluster', () => {
   expect(read(`{kind: etcd, endpoints: ['http://a:2379/', 'http://b:2379']}`)).toEqual({
     kind: 'etcd',
     endpoints: ['http://a:2379', 'http://b:2379'],
@@ -39,7 +39,7 @@ test('an etcd needs its endpoints only: the cluster has a prefix of its own', ()
   });
 });
 
-test('certificates and the password are files, named relative to the configuration', () => {
+test('certificate and password files are resolved relative to the configuration file', () => {
   const files = 'caFile: ca.pem, certFile: c.pem, keyFile: k.pem, username: dr, passwordFile: /run/pw';
   expect(read(`{kind: etcd, endpoints: ['https://a:2379'], prefix: /x/y, ${files}}`)).toMatchObject({
     prefix: '/x/y',
@@ -51,7 +51,7 @@ test('certificates and the password are files, named relative to the configurati
   });
 });
 
-test('half a certificate, half a user, a secret in an address, a prefix that is none', () => {
+test('rejects incomplete credentials, a password in a URL, an invalid prefix, and unknown keys and kinds', () => {
   const endpoints = `endpoints: ['http://u:p@a:2379']`;
   expect(problems(`{kind: etcd, ${endpoints}, certFile: c, username: u}`)).toEqual([
     'metaStore.endpoints[0]: a URL without user and password',
@@ -67,7 +67,7 @@ test('half a certificate, half a user, a secret in an address, a prefix that is 
   expect(problems('{kind: zookeeper}')).toEqual(['metaStore.kind: file or etcd']);
 });
 
-test('an address can name another etcd, and keeps the certificates and the user of the configured one', () => {
+test('--metastore can name another etcd, and keeps the configured certificates and user', () => {
   const metaStore = 'etcd+https://x:1,y:2/other/';
   const files = 'caFile: ca.pem, username: dr, passwordFile: pw';
   expect(read(`{kind: etcd, endpoints: ['https://a:2379'], prefix: /p, ${files}}`, { metaStore })).toEqual({
@@ -87,6 +87,6 @@ test('an address can name another etcd, and keeps the certificates and the user 
   expect(problems('{kind: file, dir: d}', { metaStore: 'etcd+http://u@x:1' })).toEqual([forms]);
   const wrong = () => read('{kind: file, dir: d}', { metaStore: 'etcd+http://u:SECRET@x:1' });
   expect(wrong).toThrow(/…@x:1/);
-  // As a directory it would be an empty MetaStore beside the one that lives.
+  // If this were read as a directory, it would be an empty MetaStore next to the live one.
   expect(problems('{kind: file, dir: d}', { metaStore: '10.0.0.5:7000' })).toEqual([forms]);
 });

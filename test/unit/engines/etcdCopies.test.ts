@@ -14,7 +14,7 @@ afterAll(() => rm(dir, { recursive: true, force: true }));
 
 const open = async (place: string) => ({ place, close: async () => {} });
 
-/** What a file MetaStore holds is the text of one file here. */
+/** An `EtcdAdmin` for a fake file MetaStore whose content is the text of one file. */
 function adminOf(openFile: (place: string) => Promise<Closable & { readonly place: string }>) {
   const engine = {
     openFile,
@@ -34,7 +34,7 @@ function adminOf(openFile: (place: string) => Promise<Closable & { readonly plac
 
 const survivor = () => ({ origin: 'data directory', name: join(dir, 'old') }) as const;
 
-test('a copy that a killed tool left is not taken for what the survivor holds now', async () => {
+test('reads the current data of the survivor, not a stale copy that a killed run left', async () => {
   await writeFile(join(dir, 'old', 'metastore.json'), 'before');
   await new Promise<void>((copied) => {
     const killed = adminOf(() => {
@@ -47,7 +47,7 @@ test('a copy that a killed tool left is not taken for what the survivor holds no
   expect(await adminOf(open).read(survivor())).toMatchObject({ text: 'now' });
 });
 
-test('a record that a killed tool did not write to its end stands in nobody’s way', async () => {
+test('tolerates a truncated record that a killed run left', async () => {
   await mkdir(join(dir, 'work', 'run'), { recursive: true });
   await writeFile(join(dir, 'work', 'run', 'isolated.running.json'), '{"etcd":');
   expect(await adminOf(open).read(survivor())).toMatchObject({ text: 'now' });

@@ -11,7 +11,7 @@ const MEMBERS = [1, 2, 3].map((place) => ({
 const header = { cluster_id: '1', member_id: '1', revision: '5' };
 const members = MEMBERS.map(({ name, peerUrl }) => ({ ID: name, name, peerURLs: [peerUrl] }));
 
-/** Members of one etcd: those that answer have a leader once `clock` has been slept on so many times. */
+/** An etcd cluster whose reachable members have a leader after `leaderAfter` sleeps on the clock. */
 function etcdOf(answering: readonly string[], leaderAfter: number) {
   let time = 0;
   let naps = 0;
@@ -34,13 +34,13 @@ function etcdOf(answering: readonly string[], leaderAfter: number) {
 }
 
 describe('members that answer without a leader', () => {
-  test('are waited for while they are a majority: an election is no disaster', async () => {
+  test('are given time to hold an election while they are a majority', async () => {
     const etcd = etcdOf(['m1', 'm2'], 3);
     expect(await etcd.states()).toEqual(['serves', 'serves', 'silent']);
     expect(etcd.naps()).toBe(3);
   });
 
-  test('are not waited for in a minority, and not for ever', async () => {
+  test('are given no time in a minority, and only limited time in a majority', async () => {
     const alone = etcdOf(['m1'], 1);
     expect(await alone.states()).toEqual(['alone', 'silent', 'silent']);
     expect(alone.naps()).toBe(0);
@@ -48,7 +48,7 @@ describe('members that answer without a leader', () => {
     expect(await split.states()).toEqual(['alone', 'alone', 'alone']);
   });
 
-  test('may serve again when they are a majority, as silent ones may', () => {
+  test('may serve again if they are a majority, and so may unreachable members', () => {
     const looks = (...states: readonly ('alone' | 'silent')[]) =>
       states.map((state, index) => ({ name: `m${index + 1}`, state, old: false }) as never);
     const names = (...states: readonly ('alone' | 'silent')[]) =>
@@ -62,7 +62,7 @@ describe('members that answer without a leader', () => {
 describe("a majority is counted from etcd's own member list", () => {
   const peerUrl = (number: number): string => `http://m${number}:2380`;
 
-  /** m1 answers without a leader and lists `voters` members. The other configured members are silent. */
+  /** m1 answers without a leader and lists `voters` members. The other configured members are unreachable. */
   function mayServe(configured: number, voters: number, ended: readonly number[] = []): string[] {
     const peers = Array.from({ length: voters }, (_, index) => peerUrl(index + 1));
     const planned = Array.from({ length: configured }, (_, index) => ({

@@ -4,7 +4,7 @@ import { observe } from '../../../src/engines/native/observe.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
-test('a surviving MetaStore that was named and does not answer is told of', async () => {
+test('reports a named surviving MetaStore that is unreachable', async () => {
   const list = () => Promise.reject(new PortError('unavailable', { subject: 'list', message: 'no answer' }));
   const metaStores = [{ name: 'old', metaStore: { list } as never }];
   const { rejected } = await observe(operationsOn(await TestCluster.start()), { metaStores });

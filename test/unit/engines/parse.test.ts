@@ -36,7 +36,7 @@ function problems(text: string, options: { cluster?: string } = {}): Record<stri
   return {};
 }
 
-test('defaults: every server, all copies, a majority for the successor, state beside the user', () => {
+test('defaults to all servers, durability all, a majority as the smallest nodeset, and the default state directory', () => {
   expect(read(healthy)).toMatchObject({
     cluster: { name: 'prod' },
     durability: { kind: 'all' },
@@ -46,7 +46,7 @@ test('defaults: every server, all copies, a majority for the successor, state be
   });
 });
 
-test('paths in the file are relative to the file, those of flags to where the user stands', () => {
+test('resolves paths in the file relative to the file, and paths in flags relative to the working directory', () => {
   const text = `${healthy}stateDir: state\ntokenFile: token\n`;
   expect(read(text)).toMatchObject({
     stateDir: '/etc/vlog/state',
@@ -56,7 +56,7 @@ test('paths in the file are relative to the file, those of flags to where the us
   expect(read(text, { overrides: { chainCacheDir: 'seen' } })).toMatchObject({ chainCacheDir: '/here/seen' });
 });
 
-test('overrides win over the file', () => {
+test('overrides take precedence over the file', () => {
   const config = read(healthy, {
     overrides: {
       repository: 'file:///backups',
@@ -73,7 +73,7 @@ test('overrides win over the file', () => {
   });
 });
 
-test('all problems are told at once, each with its path', () => {
+test('reports all problems at once, each with its path', () => {
   const text = healthy
     .replace('id: s2', 'id: s1')
     .replace('4002', '4001')
@@ -124,7 +124,7 @@ const SHAPES: [what: string, change: (text: string) => string, path: string, sai
   ],
 ];
 
-test.each(SHAPES)('refused: %s', (_, change, path, said) => {
+test.each(SHAPES)('rejects %s', (_, change, path, said) => {
   const found = problems(change(healthy));
   expect(found[path]).toContain(said);
 });
@@ -137,7 +137,7 @@ test.each([
   ['count:2', 'server: 1', true],
   ['majority', 'zone: 2', false],
   ['spread:zone=2,copies=2', 'zone: 1', true],
-])('%s survives {%s} of three zones: %s', (durability, tolerate, isHeld) => {
+])('checks whether %s tolerates the loss of {%s} with three zones: %s', (durability, tolerate, isHeld) => {
   const text = `${healthy}durability: ${durability}\ntolerate: {${tolerate}}\n`;
   if (isHeld) expect(read(text)).toMatchObject({ tolerate: { region: 0 } });
   else
@@ -146,20 +146,20 @@ test.each([
     );
 });
 
-test('what a policy would not survive, it may be made to survive: larger nodesets', () => {
+test('a larger minNodesetSize can make a policy satisfy `tolerate`', () => {
   const text = `${healthy}tolerate: {zone: 1, server: 1}\n`;
   expect(problems(text).durability).toContain('a loglet on s1, s2');
   expect(problems(`${text}minNodesetSize: 3\n`)).toEqual({});
 });
 
 test.each([['a: ['], ['- x'], [''], ['just text']])(
-  'text that is no configuration is refused: %j',
+  'rejects text that is not a configuration: %j',
   (text) => {
     expect(() => read(text)).toThrow(DrError);
   },
 );
 
-test('a cluster is chosen by name, and never another one than asked for', () => {
+test('selects a cluster by name, and rejects an unknown name', () => {
   const named = `default: prod\nclusters:\n  prod:${indent(healthy)}\n  test:${indent(healthy.replace('name: prod', 'name: test'))}\n`;
   expect(read(named).cluster.name).toBe('prod');
   expect(read(named, { cluster: 'test' }).cluster.name).toBe('test');
@@ -171,7 +171,7 @@ test.each([
   [{ repository: 'ftp://backups' }, '--repository or VLOG_DR_REPOSITORY'],
   [{ requestTimeoutMs: 'soon' }, '--request-timeout or VLOG_DR_REQUEST_TIMEOUT'],
   [{ durability: 'some' }, 'VLOG_DR_DURABILITY'],
-])('the file is not blamed for what was typed: %j', (overrides, name) => {
+])('attributes an invalid override to the command line or environment, not to the file: %j', (overrides, name) => {
   const failure = expect.objectContaining({
     message: expect.stringMatching(new RegExp(`^The command line or the environment .*\n  ${name}: `, 's')),
     hint: expect.not.stringContaining(context.file),
@@ -183,7 +183,7 @@ function indent(text: string): string {
   return text.replaceAll('\n', '\n    ');
 }
 
-test('a token is sent where nobody overhears it, or not at all', () => {
+test('requires https for a remote server when a token is configured', () => {
   const remote = healthy.replace('http://127.0.0.1:4002', 'http://s2.example:4002');
   expect(problems(remote)).toEqual({});
   expect(problems(`${remote}tokenFile: token\n`)).toEqual({
@@ -193,7 +193,7 @@ test('a token is sent where nobody overhears it, or not at all', () => {
   expect(problems(`${secured}tokenFile: token\n`)).toEqual({});
 });
 
-test('servers may be behind unix sockets of this machine', () => {
+test('accepts a unix socket with an absolute path as a server URL', () => {
   const local = healthy.replace('http://127.0.0.1:4002', 'unix:/run/s2.sock');
   expect(problems(local)).toEqual({});
   expect(problems(healthy.replace('http://127.0.0.1:4002', 'unix:s2.sock'))).toEqual({
@@ -201,19 +201,19 @@ test('servers may be behind unix sockets of this machine', () => {
   });
 });
 
-test('a key counts once, also among very many', () => {
+test('rejects a duplicate key, even among 20,000 keys', () => {
   const many = Array.from({ length: 20_000 }, (_, at) => `k${at}: 1`);
   expect(Object.keys(parseYaml(many.join('\n')) as object)).toHaveLength(20_000);
   expect(() => parseYaml([...many, 'k7: 2'].join('\n'))).toThrow('"k7" is there twice');
   expect(() => parseYaml('a: {b: 1, c: 2, b: 3}')).toThrow('"b" is there twice');
 });
 
-test('a password that somebody wrote into an address is not told', () => {
+test('hides a password in a URL from the error message', () => {
   const found = problems(`${healthy}repository: {url: 'https://key:secret@minio:9000/b'}\n`);
   expect(found['repository.url']).toBe('s3://bucket/prefix or file:///dir | "https://…@minio:9000/b"');
 });
 
-test('what is common to all engines is checked of each', () => {
+test('applies the checks that all drivers share to a Restate configuration', () => {
   const restate = "driver: restate\ncluster: {name: r}\naddresses: ['http://n1:5122']\n";
   expect(problems(restate)).toEqual({});
   const half = `${restate}keyFile: k\nrepository: {url: 'ftp://x/y'}\nmetaStore: {kind: etcd, endpoints: ['http://a:1/x'], username: u}\n`;

@@ -11,13 +11,13 @@ const looks = async (...ids: readonly number[]) => {
 };
 const addresses = (all: readonly NodeEvidence[]) => onceEach(all).map(({ address }) => address);
 
-test('a node that is reached at two addresses is one node, at the one that is configured', async () => {
+test('a node that is reachable at two addresses is listed once, at the configured address', async () => {
   const all = await looks(1, 2, 3);
   const typed = { ...all[0], address: 'http://localhost:5122' } as NodeEvidence;
   expect(addresses([typed, ...all])).toEqual(['http://localhost:5122', 'http://n2', 'http://n3']);
 });
 
-test('one that answers at a published port is not silent', async () => {
+test('a node that answers at a published port is not also listed at its unreachable internal address', async () => {
   const [first, second, third] = await looks(1, 2, 3);
   const published = { ...first, address: 'http://localhost:15122' } as NodeEvidence;
   const inside = { address: 'http://n1', answer: { kind: 'silent', reason: 'ENOTFOUND' } } as const;
@@ -25,6 +25,6 @@ test('one that answers at a published port is not silent', async () => {
   expect(addresses([...all, inside])).toEqual(['http://localhost:15122', 'http://n2', 'http://n3']);
 });
 
-test('one that answers nowhere is', async () => {
+test('a node that answers at no address is still listed', async () => {
   expect(addresses(await looks(1, 3))).toEqual(['http://n1', 'http://n2', 'http://n3']);
 });

@@ -30,13 +30,13 @@ async function observed(damaged: 'none' | 'newest') {
   return { sets: evidence.sets.filter(({ source }) => source === 'backup'), problems };
 }
 
-test('a damaged newest backup costs what it would have told, not the recovery', async () => {
+test('a damaged newest backup is reported and skipped, and an older one is used', async () => {
   const { sets, problems } = await observed('newest');
   expect(sets.map(({ registers }) => registers.has(CHAINS))).toEqual([true]);
   expect(problems).toEqual([expect.stringContaining('is not used')]);
 });
 
-test('what no node caches comes from the newest backup of the store, though later ones are of caches', async () => {
+test('a register that no node caches comes from the newest backup of the store, even if a backup of caches is newer', async () => {
   const { sets } = await observed('none');
   expect(sets.map(({ registers }) => registers.get(RULES)?.version)).toEqual([undefined, 2]);
 });

@@ -6,7 +6,7 @@ import { askedAgain, classifyAccessFailure, translate } from '../../../src/engin
 const failure = (code: number) =>
   translate({ subject: 'GetIdent', changes: false }, Object.assign(new Error('no'), { code, details: 'no' }));
 
-/** A node that fails so often, and then answers. */
+/** A node that fails `failures` times and then answers. */
 function node(code: number, failures: number) {
   let calls = 0;
   return async () => {
@@ -16,12 +16,12 @@ function node(code: number, failures: number) {
   };
 }
 
-test('a slow node is asked again before it counts as silent', async () => {
+test('a request that times out is retried once', async () => {
   expect(await askedAgain(node(status.DEADLINE_EXCEEDED, 1))).toBe(2);
   await expect(askedAgain(node(status.DEADLINE_EXCEEDED, 2))).rejects.toThrow('GetIdent');
 });
 
-test('one that refuses is not', async () => {
+test('a request to an unavailable node is not retried', async () => {
   await expect(askedAgain(node(status.UNAVAILABLE, 1))).rejects.toThrow('GetIdent');
 });
 

@@ -3,7 +3,7 @@ import type { NodeControl } from '../../../src/engines/restate/Cluster.ts';
 import { observeRestate } from '../../../src/engines/restate/observe.ts';
 import { exists, standingCluster } from '../../support/restate/standingCluster.ts';
 
-test('run on the host of one node, where all have the same `base-dir`: that directory is of no other node', async () => {
+test('when all nodes have the same `base-dir`, the local directory is attributed only to the node that owns it', async () => {
   const locations = ['n1', 'n2', 'n3'].map((name) => ({
     name,
     address: `http://${name}/`,

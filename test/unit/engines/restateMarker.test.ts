@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { readMarker } from '../../../src/engines/restate/marker.ts';
 
-/** The beginning of the table in which a log-server of Restate 1.6.2 has its mark, after its second start. */
+/** The start of the SST file that holds the storage marker of a Restate 1.6.2 log-server after its second start. */
 const TABLE =
   'wQEotS/9IMEtBADiRxseUG11kOofcDQ1nNpkpptfao+y6KUFkiYc41HDrEwB//X/Jws1Xr3Yw61x1L6dUBHFCaNcLKLfRo2V/CqjQ8JHigwoIZMVFKBfCAHlv16gjyzMmR/zwTHHbjmNNU+/pd5SiaZSq8Sa+wM9ZGAeCAAgzByTEsBOcSssgucAnAbCZeANB2l9XWhMEgCAgAEggICAQACCAYAAMADCDAEAAEFES0XgAJSSAABEhCAQAAAYCAkJAOAABGBAoACgCBAECABAVZkAAwCB/wAYAAAAExkEhQAOc3RvcmFnZS1tYXJrZXIA';
 
@@ -25,7 +25,7 @@ test.each<[string, string, string | Buffer, number]>([
   ['compressed in a log', '000004.log', Buffer.from(LOG, 'base64'), 3],
   ['compressed in a table', '000009.sst', Buffer.from(TABLE, 'base64'), 2],
   ['beside records that look like it', '000004.log', `${MARK} {"id":5,"created_at":"2026-12-17"}`, 3],
-])('the id of a node stands in its log-store %s', async (_, file, content, nodeId) => {
+])('finds the node id in the log-store when it is stored %s', async (_, file, content, nodeId) => {
   await writeFile(join(dir, 'n1', 'log-store', file), content);
   expect(await readMarker(dir)).toMatchObject({ nodeId, nodeName: 'n1' });
 });

@@ -14,12 +14,12 @@ import { VirtualClock } from '../../support/virtualClock.ts';
 const PLACE: NodeLocation = { name: 'restate-1', address: 'http://restate-1.restate-cluster:5122' };
 const RUN = '01RUN';
 
-/** What an operator is told from a running node to a running one, who does all of it at once. */
+/** Returns the instructions to stop a node, set its metadata aside and start it. The operator follows each at once. */
 async function told(processControl: ProcessControl, place: NodeLocation = PLACE): Promise<string[]> {
   const said: string[] = [];
   let isUp = true;
   const reporter = { ...silentReporter, note: (text: string) => void said.push(text) };
-  // Whoever is asked to stop or to start it has done so by the next look.
+  // The operator has stopped or started the node by the next probe.
   const probe = async () => {
     if (said.length > 0) isUp = !isUp;
     return isUp;
@@ -32,7 +32,7 @@ async function told(processControl: ProcessControl, place: NodeLocation = PLACE)
   return said;
 }
 
-test('with systemd', async () => {
+test('prints the commands for systemd', async () => {
   expect(await told({ kind: 'systemd', unit: 'restate-server' })).toEqual([
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
     # stop the node, so that it is not started again:
@@ -46,7 +46,7 @@ test('with systemd', async () => {
   ]);
 });
 
-test('with Docker, in the image that the node has, under the name of its container', async () => {
+test('prints the commands for Docker, with the image and the container name of the node', async () => {
   const place = { ...PLACE, container: 'shop-restate-1', dataDir: '/restate data' };
   expect(await told({ kind: 'docker' }, place)).toEqual([
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
@@ -61,7 +61,7 @@ test('with Docker, in the image that the node has, under the name of its contain
   ]);
 });
 
-test("with Restate's operator on Kubernetes: nothing starts the pod again, and another one mounts its volume", async () => {
+test("prints Kubernetes commands that keep Restate's operator from restarting the pod, and mount its volume in another pod", async () => {
   const control = {
     kind: 'kubernetes',
     namespace: 'restate',
@@ -83,7 +83,7 @@ test("with Restate's operator on Kubernetes: nothing starts the pod again, and a
   ]);
 });
 
-test('what is typed takes the directory out of its place, twice as once, and fails where the node has none', async () => {
+test("the printed command moves the metadata aside, is idempotent, and fails when the node's directory is missing", async () => {
   const dataDir = await mkdtemp(join(tmpdir(), "vlog-dr a 'node' "));
   const metadata = join(dataDir, PLACE.name, 'replicated-metadata-server');
   const place = { ...PLACE, dataDir };
@@ -91,7 +91,7 @@ test('what is typed takes the directory out of its place, twice as once, and fai
   const type = () => execFileSync('sh', ['-c', aside.split('\n').slice(1).join('\n')], { stdio: 'pipe' });
   expect(type).toThrow(PLACE.name);
   await mkdir(dirname(metadata));
-  // Beside an etcd no node holds a part of the store.
+  // If the metadata store is etcd, the node has no metadata directory.
   type();
   await mkdir(metadata);
   type();
@@ -100,7 +100,7 @@ test('what is typed takes the directory out of its place, twice as once, and fai
   await rm(dataDir, { recursive: true });
 });
 
-test('a node that nobody has stopped is not taken for one that is', async () => {
+test('stop fails when the operator has not stopped the node', async () => {
   const processControl = new OperatorNodeControl([PLACE], {
     processControl: { kind: 'docker' },
     reporter: silentReporter,

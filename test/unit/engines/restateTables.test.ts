@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import type { RestateClient } from '../../../src/engines/restate/client.ts';
 import { askTables, readReplicas } from '../../../src/engines/restate/sql.ts';
 
-/** What a node of Restate 1.7 answered to `SELECT * FROM partition_state`: two partitions on three nodes. */
+/** The reply of a Restate 1.7 node to `SELECT * FROM partition_state`, for two partitions on three nodes. */
 const RECORDED = readFileSync(new URL('../../support/restate/partitionState.arrow', import.meta.url));
 
-test('tables are read as a node sent them: numbers of 64 bits whole, what is missing left out', async () => {
+test('decodes a recorded table, with 64-bit numbers as bigints and missing values omitted', async () => {
   const client = {
     ask: async () => ({ status: 'ALIVE', cluster_name: 'c', roles: [], metadata_server_status: 'MEMBER' }),
-    // One stream, cut where no message ends.
+    // A single stream, split in the middle of a message.
     askAll: async () => [{ encoded: RECORDED.subarray(0, 1_000) }, { encoded: RECORDED.subarray(1_000) }],
   } as unknown as RestateClient;
   const looks = await readReplicas((text) => askTables(client, ['http://n1'], text));

@@ -5,7 +5,7 @@ import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 
 test.each(['file', 'identity'])(
-  'a lost %s is not the end: the way on is named, and it is there',
+  'the error for a missing key (%s) points to a section of the docs that exists',
   async (lost) => {
     const trusted = [PrivateKey.generate().key.text];
     const opening = signedRepository(new MemoryRepository(), { trusted, [lost]: '/nowhere/key' });

@@ -8,7 +8,7 @@ import { outOfDate, ScriptedHands, seen, walked } from '../../support/scriptedRu
 const shipped = [...shippedPlaybooks().values()];
 const lost = shipped.find(({ id }) => id === 'metastore-stale') as Playbook;
 
-it('an interrupted step is planned again: nobody rests on the old plan', async () => {
+it('plans an interrupted step again instead of applying the old plan', async () => {
   const cluster = new ScriptedHands(seen(['METASTORE_STALE']));
   const run = { playbook: lost, runner: cluster.runner(), events: [] as PlaybookEvent[] };
   await expect(walked(run, { yes: false })).rejects.toMatchObject({ code: 'E_NO_INPUT' });
@@ -19,7 +19,7 @@ it('an interrupted step is planned again: nobody rests on the old plan', async (
   expect(cluster.applied[0]).toBe('plan 2');
 });
 
-it('a plan that no longer holds is made anew', async () => {
+it('plans again when the plan is out of date', async () => {
   const cluster = new ScriptedHands(seen(['METASTORE_STALE']));
   const run = { playbook: lost, runner: cluster.runner(), events: [] as PlaybookEvent[] };
   cluster.onApply = () => {
@@ -31,7 +31,7 @@ it('a plan that no longer holds is made anew', async () => {
   expect(cluster.said).toContain('It is planned again.');
 });
 
-it('logs that can be rebuilt are, before anybody is asked to give something up for the others', async () => {
+it('rebuilds the logs that need no consent before it asks to accept a loss for the others', async () => {
   const cluster = new ScriptedHands(seen(['METASTORE_LOST']));
   const consent = { acceptLoss: [], acceptUnproven: [], oldMetaStoreDestroyed: false };
   const rebuild = (decision: string) => ({
@@ -47,7 +47,7 @@ it('logs that can be rebuilt are, before anybody is asked to give something up f
   expect(cluster.planned).toHaveLength(2);
 });
 
-it('a step whose plan had nothing to do is not told as done', async () => {
+it('does not report a step as done when its plan had nothing to do', async () => {
   const cluster = new ScriptedHands(seen(['METASTORE_LOST', 'SEGMENT_UNDER_REPLICATED']));
   cluster.idle.push('repair');
   cluster.onApply = () => {
@@ -66,7 +66,7 @@ it('a step whose plan had nothing to do is not told as done', async () => {
   });
 });
 
-it('an empty MetaStore is started where it is looked for', async () => {
+it('proposes to start the empty MetaStore at the configured address', async () => {
   const unreachable = seen(['METASTORE_UNREACHABLE']);
   const endpoint = 'https://[fd00::7]:4100';
   const members = [{ id: 'file', endpoint, state: 'unreachable' as const }];
@@ -78,7 +78,7 @@ it('an empty MetaStore is started where it is looked for', async () => {
   expect(cluster.said).toContain('`vlog-dr serve metastore --dir new-metastore --host fd00::7 --port 4100`');
 });
 
-it('a file that is waited for is named with its directory, also in the line that makes it', async () => {
+it('shows the full path of an awaited file, both in the status and in the command that creates it', async () => {
   const cluster = new ScriptedHands(seen(['FORK']));
   const playbook = shipped.find(({ id }) => id === 'split-brain') as Playbook;
   await expect(walked({ playbook, runner: cluster.runner(), events: [] })).rejects.toThrow();
@@ -87,7 +87,7 @@ it('a file that is waited for is named with its directory, also in the line that
   expect(cluster.said.replace(/\s+/g, ' ')).toContain(`Not yet: ${path} does not exist.`);
 });
 
-it('in the end nobody is sent after what was never lost', () => {
+it('the closing advice mentions unreachable servers only if there are any', () => {
   const playbook = shipped.find(({ id }) => id === 'metastore-lost') as Playbook;
   const told = (codes: readonly string[]) => afterwardsNow(playbook, seen(codes)).join(' ');
   expect(told([])).not.toContain('unreachable');
@@ -103,14 +103,14 @@ describe('the backup after a recovery', () => {
   const backup = { lastVersion: 1, behind: 1, ageSeconds: 0 };
   const changing = () => new ScriptedHands({ ...seen(['BACKUP_BEHIND']), backup });
 
-  it.each(backups)('$id: is done, though the cluster has changed a chain since', async (playbook) => {
+  it.each(backups)('$id: succeeds even if a chain has changed since', async (playbook) => {
     const cluster = changing();
     const { outcome } = await walked({ playbook, runner: cluster.runner(), events: [] });
     expect([outcome, cluster.ran]).toEqual(['done', ['backup']]);
   });
 
   const native = backups.filter(({ drivers }) => drivers.includes('native'));
-  it.each(native)('$id: fails if it refused a log, and a resume makes it again', async (playbook) => {
+  it.each(native)('$id: fails if a log was not backed up, and runs again on resume', async (playbook) => {
     const cluster = changing();
     const events: PlaybookEvent[] = [];
     const refusing = { ...cluster.runner(), run: async () => ({ exit: 3, text: 'Log 1: NOT BACKED UP.' }) };
@@ -122,9 +122,9 @@ describe('the backup after a recovery', () => {
   });
 });
 
-describe('a walk with plans only', () => {
+describe('a dry run', () => {
   it.each(shipped.map((playbook) => [playbook.id, playbook] as const))(
-    '%s: comes to its end, asks nobody, and changes nothing',
+    '%s: reaches the end without prompts or changes',
     async (_, playbook) => {
       const [engine = 'native'] = playbook.drivers;
       const cluster = new ScriptedHands(seen(findingsOf(playbook), { engine, kind: kindOf(playbook) }));
@@ -137,7 +137,7 @@ describe('a walk with plans only', () => {
     },
   );
 
-  it('tells of a manual step what would be done, and what it waits for', async () => {
+  it('describes a manual step and the condition that it waits for', async () => {
     const repository = shipped.find(({ id }) => id === 'repository-lost') as Playbook;
     const cluster = new ScriptedHands(seen(['REPOSITORY_UNREACHABLE']));
     await walked({ playbook: repository, runner: cluster.runner(), events: [] }, { dryRun: true });
@@ -146,7 +146,7 @@ describe('a walk with plans only', () => {
     expect(cluster.said).toContain('backups verify');
   });
 
-  it('tells which answers it lacks, and where the playbook would end', async () => {
+  it('reports the answers that it lacks, and where the playbook would end', async () => {
     const moved = shipped.find(({ id }) => id === 'move-log') as Playbook;
     const cluster = new ScriptedHands(seen([]));
     await walked({ playbook: moved, runner: cluster.runner(), events: [] }, { dryRun: true });

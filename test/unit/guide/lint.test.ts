@@ -7,7 +7,7 @@ import { shippedText } from '../../support/playbooks.ts';
 
 type Draft = Record<string, unknown> & { steps: Record<string, unknown>[] };
 
-/** What is wrong with a sound playbook after one change. */
+/** Applies one change to a valid playbook and returns the resulting problems. */
 function problemsAfter(change: (playbook: Draft) => void) {
   const playbook = parse(shippedText('server-returned.yaml')) as Draft;
   change(playbook);
@@ -137,14 +137,14 @@ it.each<[string, (playbook: Draft) => void, string, RegExp, RegExp]>([
   ['no kind of step', (p) => (step(p, 0).do = 'jump'), 'steps[0].do', /./, /jump/],
   ['minutes in disorder', (p) => (p.minutes = { least: 9, most: 2 }), 'minutes.least', /at most 2/, /9/],
 ])(
-  '%s is told with its place, what was expected and what was there',
+  'reports %s with its path, the expected value and the actual one',
   (_, change, path, expected, received) => {
     const found = problemsAfter(change);
     expect(found).toContainEqual([path, expect.stringMatching(expected), expect.stringMatching(received)]);
   },
 );
 
-it('everything that is wrong is told at once', () => {
+it('reports all problems at once', () => {
   const found = problemsAfter((playbook) => {
     playbook.minutes = { least: 9, most: 2 };
     step(playbook, 0).command = 'fence --hard';
@@ -153,11 +153,11 @@ it('everything that is wrong is told at once', () => {
   expect(found.map(([path]) => path)).toEqual(['minutes.least', 'steps[0].command', 'steps[1].recommended']);
 });
 
-it('text that is no YAML is told as such', () => {
+it('reports text that is not valid YAML', () => {
   expect(parsePlaybook('a: [', playbookCommands(COMMAND_TABLE)).problems[0]?.expected).toBe('YAML');
 });
 
-it('a text that would steer the terminal, or take minutes to read, is no playbook', () => {
+it('rejects text that contains control characters or is longer than 256 KB', () => {
   const problem = (text: string) =>
     parsePlaybook(text, playbookCommands(COMMAND_TABLE)).problems[0]?.received;
   for (const steering of ['\\e[2J', '\\x9b2J', 'harmless\\rlooks', '\\u202egnidnes'])

@@ -6,7 +6,7 @@ import type { App } from '../../../src/verbs/app.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
-test('the guide looks once until something may have been done, or a minute has passed', async () => {
+test('the guide reuses an observation until the cluster may have been changed or a minute has passed', async () => {
   const cluster = await TestCluster.start();
   let looks = 0;
   const app = {
@@ -32,7 +32,7 @@ test('the guide looks once until something may have been done, or a minute has p
   const question = { kind: 'choose', message: 'Begin?', choices: [], flag: '' } as never;
   expect(await looksAfter(async () => {})).toBe(1);
   expect(await looksAfter(() => runner.ask(question))).toBe(0);
-  // "Is it done?" A person may have done it.
+  // During a prompt such as "Is it done?", the operator may have changed the cluster.
   expect(await looksAfter(() => runner.prompter.guided(question))).toBe(1);
   expect(await looksAfter(() => runner.pause())).toBe(1);
   expect(await looksAfter(() => cluster.clock.sleep(61_000))).toBe(1);

@@ -5,7 +5,7 @@ import type { Prompter, Reporter } from '../../../src/system/ports.ts';
 
 const ROWS = 24;
 
-/** A terminal that keeps what was written up to each key. */
+/** A fake terminal that records the lines written between key presses. */
 function terminal(isKnown = true) {
   const screens: string[][] = [[]];
   const write = (text: string) => screens.at(-1)?.push(...text.split('\n'));
@@ -38,7 +38,7 @@ function terminal(isKnown = true) {
 const lines = (name: string, count: number) =>
   Array.from({ length: count }, (_, line) => `${name} ${line}`).join('\n');
 
-test('everything is shown once and in order, and no screen holds more than was read', async () => {
+test('shows all text once and in order, and never more than fits on the screen', async () => {
   const { pages, screens } = terminal();
   for (const count of [1, 30, 5, 22, 23, 70]) {
     pages.say(lines(`text of ${count}`, count));
@@ -54,21 +54,21 @@ test('everything is shown once and in order, and no screen holds more than was r
   );
 });
 
-test('what fits is not interrupted', async () => {
+test('does not pause for text that fits on the screen', async () => {
   const { pages, screens } = terminal();
   pages.say(lines('text', 10));
   await pages.ask({ message: 'Begin?', flag: '' } as never);
   expect(screens).toHaveLength(2);
 });
 
-test('where nobody sees a screen, all of it is written at once', async () => {
+test('writes everything at once when the screen size is unknown', async () => {
   const { pages, screens } = terminal(false);
   pages.say(lines('text', 500));
   await pages.read();
   expect(screens).toEqual([lines('text', 500).split('\n')]);
 });
 
-test('Ctrl-C while something is read says that what was done stays done', async () => {
+test('Ctrl-C during paging reports that completed steps stay done', async () => {
   const { pages, prompter } = terminal();
   prompter.text = async () => {
     throw new DrError('E_INTERRUPTED', { message: 'Interrupted.' });

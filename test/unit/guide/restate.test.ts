@@ -14,7 +14,7 @@ interface Given {
   readonly kind?: 'restate' | 'etcd';
   readonly health?: 'ok' | 'lost';
   readonly findings?: readonly FindingCode[];
-  /** How many of the three nodes have joined and remember; the others wait. */
+  /** The number of nodes, out of three, that have joined and cache the registers. The others are waiting. */
   readonly joined?: number;
   readonly writable?: boolean;
 }
@@ -46,7 +46,7 @@ function assessment({
 
 const fits = (given: Given) => fitting(playbooks, assessment(given)).map(({ id }) => id);
 
-describe('the playbook for what a Restate cluster shows', () => {
+describe('the playbook chosen for a Restate cluster', () => {
   it.each<[string, Given, string[]]>([
     ['nothing wrong', {}, []],
     [
@@ -100,7 +100,7 @@ describe('the playbook for what a Restate cluster shows', () => {
     expect(fits(given)).toEqual(ids);
   });
 
-  it('is never one for native clusters, and says whose it is', () => {
+  it('is never one for native clusters, and the refusal names the Restate playbook', () => {
     const lost = playbooks.find(({ id }) => id === 'metastore-lost');
     const assessed = assessment({ health: 'lost', findings: ['METASTORE_LOST'], joined: 1 });
     let refusal: unknown;
@@ -118,7 +118,7 @@ describe('the playbook for what a Restate cluster shows', () => {
   });
 });
 
-it('there is a backup also where no log-server answers at the moment: nobody is led to a recovery without it', () => {
+it('the backup condition finds a backup even when no log-server is reachable', () => {
   const lost = assessment({ health: 'lost', findings: ['METASTORE_LOST'], joined: 0 });
   const backup = { ...lost.backup, lastVersion: 7 };
   const facts = { assessment: { ...lost, backup, logs: [] }, answers: new Map(), files: new Map() };
@@ -126,8 +126,8 @@ it('there is a backup also where no log-server answers at the moment: nobody is 
   expect(unmet({ backup: 'none' }, facts)).not.toEqual([]);
 });
 
-describe('the situation in a sentence', () => {
-  it('names the tempting command, and says what still works', () => {
+describe('the summary of the situation', () => {
+  it('warns against `restatectl provision`, and says whether the log takes appends', () => {
     const told = summarize(
       assessment({ health: 'lost', findings: ['METASTORE_LOST'], joined: 1, writable: false }),
     );

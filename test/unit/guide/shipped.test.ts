@@ -9,7 +9,7 @@ const shipped = [...shippedPlaybooks()];
 const byId = new Map(shipped.map(([, playbook]) => [playbook.id, playbook]));
 
 it.each(Object.entries(EXPLAINED).filter(([, { playbook }]) => playbook !== undefined))(
-  '%s names a playbook that is there, and that applies to it',
+  '%s names a playbook that exists and applies to it',
   (code, { playbook }) => {
     const found = byId.get(playbook ?? '');
     expect([...byId.keys()]).toContain(playbook);
@@ -18,11 +18,11 @@ it.each(Object.entries(EXPLAINED).filter(([, { playbook }]) => playbook !== unde
 );
 
 describe.each(shipped)('%s', (file, playbook) => {
-  it('is named like its file', () => {
+  it('has an id that matches its file name', () => {
     expect(file).toBe(`${playbook.id}.yaml`);
   });
 
-  it('is ASCII only, and no line of it is too wide for any terminal', () => {
+  it('is ASCII only, and prints no line longer than 100 characters', () => {
     expect(shippedText(file)).not.toMatch(/[^\n\x20-\x7e]/);
     const wide = playbookText(playbook)
       .split('\n')
@@ -30,7 +30,7 @@ describe.each(shipped)('%s', (file, playbook) => {
     expect(wide).toEqual([]);
   });
 
-  it('applies nothing without a precondition, and looks afterwards whether it came to what it was for', () => {
+  it('verifies the result of every rebuild, force, fence, admit and reconfigure step that it applies', () => {
     const applied = playbook.steps.filter((step) => step.do === 'run' && step.review === undefined);
     const unchecked = applied.filter(
       (step) =>
@@ -39,7 +39,7 @@ describe.each(shipped)('%s', (file, playbook) => {
     expect(unchecked).toEqual([]);
   });
 
-  it('refuses to begin while there are two control planes, unless it is the playbook for that', () => {
+  it('does not apply while there are two control planes, unless it is the playbook for that case', () => {
     const touches = playbook.steps.some((step) => step.do === 'run' && step.needs !== undefined);
     if (!touches || playbook.id === 'split-brain') return;
     const twoPlanes = playbook.drivers.includes('restate') ? ['WRONG_CLUSTER'] : ['FORK', 'CONTRADICTION'];
@@ -47,7 +47,7 @@ describe.each(shipped)('%s', (file, playbook) => {
   });
 });
 
-/** What has to be so, without what must not be. */
+/** Returns the playbook's `appliesWhen` condition without its `not` clause. */
 function positive(playbook: Playbook | undefined): Playbook['appliesWhen'] {
   const { not: _, ...rest } = playbook?.appliesWhen ?? {};
   return rest as Playbook['appliesWhen'];

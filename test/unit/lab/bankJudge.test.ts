@@ -15,7 +15,7 @@ function emptyLedger(count = 3): Ledger {
   return { partitions, version: 2, session: 1, payments: [] };
 }
 
-/** A payment, and how often it is in the payer's and the payee's book. */
+/** A payment, and the number of times that it appears in the payer's and the payee's book. */
 type Case = readonly [Partial<Payment>, paid: number, received: number];
 
 /** Unless a case says otherwise, its payment is a call from partition 0 to partition 1, begun at 10 and acknowledged at 11. */
@@ -147,7 +147,7 @@ describe('after a restore to a point, the judge', () => {
   const LATER = { begunAt: 30, acknowledgedAt: 31 };
   const ACROSS = { begunAt: 19, acknowledgedAt: 21 };
 
-  it('accepts that later payments are gone, and either outcome for those under way at the point', () => {
+  it('accepts that later payments are gone, and either outcome for those in flight at the point', () => {
     const found = judge(
       [
         [{}, 1, 1],

@@ -8,7 +8,7 @@ import { systemClock } from '../../../src/system/machine.ts';
 
 const IDS = ['s1', 's2', 'm1'];
 
-test('members are paused, resumed, killed and stopped, each one that very process', async () => {
+test('pause, resume, kill and stop affect only the named members', async () => {
   const dir = await mkdtemp(`${tmpdir()}/vlog-dr-members-`);
   const place = { port: 1, location: 'a/b/c' };
   const sandbox: Sandbox = {

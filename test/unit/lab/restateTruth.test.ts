@@ -79,7 +79,7 @@ describe('the allowance of a recovery', () => {
     ]);
   });
 
-  it('is only the restore point when the cluster went back to one', () => {
+  it('is only the restore point when the cluster was restored to one', () => {
     const plan = { kind: 'restore-registers', point: { at: 150 }, logs: [{ logId: '0', end: 15n }] };
     expect(find(plan)).toEqual({ restorePoint: { at: 150, until: 300 } });
   });

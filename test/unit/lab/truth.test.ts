@@ -27,12 +27,12 @@ function judged(change: {
   return judge({ ...words, disasterAt: 5_000 }, { lost, acked });
 }
 
-describe('a drill holds', () => {
+describe('a drill passes', () => {
   it('when nothing is lost and the verdict is right', () => {
     expect(judged({})).toMatchObject({ ok: true, problems: [], rpoSeconds: 0 });
   });
 
-  it('when what is lost was stated and accepted', () => {
+  it('when the loss was stated and accepted', () => {
     const stated = {
       verdict: 'unproven',
       expected: 'unproven',
@@ -47,7 +47,7 @@ describe('a drill holds', () => {
   });
 });
 
-describe('a drill does not hold', () => {
+describe('a drill fails', () => {
   it.each([
     ['an entry is gone that no plan had spoken of', { lost: [0n] }, 'no plan had spoken of, the first at 0'],
     [
@@ -84,7 +84,7 @@ describe('the longest time without an acknowledgement', () => {
   });
 });
 
-it('positions that are neighbours are told together, whatever their order', () => {
+it('toRanges merges adjacent positions, whatever their order', () => {
   expect(toRanges([7n, 3n, 4n, 5n, 9n])).toEqual([
     { from: 3n, to: 6n },
     { from: 7n, to: 8n },

@@ -11,7 +11,10 @@ import { laterGeneration } from '../../contract/logServerWorld.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
-/** `a b c` were acknowledged. An operator gave up what lies behind `a`; then everybody who had it came back. */
+/**
+ * `a b c` were acknowledged, and an operator accepted the loss of everything after `a`. The servers that hold those
+ * entries are back.
+ */
 async function returned(): Promise<TestCluster> {
   const cluster = await TestCluster.start();
   await cluster.client().append(payloads('a', 'b', 'c'));
@@ -19,20 +22,20 @@ async function returned(): Promise<TestCluster> {
   return cluster;
 }
 
-test('a log ends where a loss was accepted, whatever comes back', async () => {
+test('a log ends at the accepted loss, even if servers return with later entries', async () => {
   const cluster = await returned();
   expect(await texts(cluster.client())).toEqual(['a']);
   expect(await cluster.client().checkTail()).toEqual({ kind: 'lowerBound', tail: 1n });
 });
 
-test('an append after an accepted loss goes into a new loglet, though the old sequencer lives', async () => {
+test('an append after an accepted loss goes into a new loglet, even if the old sequencer is alive', async () => {
   const cluster = await returned();
   expect(await cluster.client().append(payloads('d'))).toMatchObject({ positions: [1n] });
   await cluster.client().reconfigure();
   expect(await texts(cluster.client())).toEqual(['a', 'd']);
 });
 
-test('what was given up is served to nobody once the log has gone on, not even by an old chain', async () => {
+test('entries accepted as lost are not served once the log has continued, even to a client with an old chain', async () => {
   const cluster = await TestCluster.start();
   await cluster.client().append(payloads('a', 'b', 'c'));
   const late = cluster.client();
@@ -44,7 +47,7 @@ test('what was given up is served to nobody once the log has gone on, not even b
 });
 
 test.each([1n, 0n])(
-  'a server that slept through a loss from %s on learns the end from `repair`, though it knows of more',
+  '`repair` closes the loglet on a server that missed an accepted loss from %s on, even though it holds more entries',
   async (from) => {
     const cluster = await TestCluster.start();
     await cluster.client().append(payloads('a', 'b', 'c'));
@@ -69,7 +72,7 @@ test.each([1n, 0n])(
     expect(record).toMatchObject({ close: { end: from }, knownCommitted: from });
     const { next, findings } = await assess(ops);
     expect(next).toBeNull();
-    // It came back with what was given up: that can still be saved.
+    // The server came back with the entries that were accepted as lost, so they can still be exported.
     const loglet = record?.logletId;
     expect(findings.find(({ code }) => code === 'LOSS_RECORDED')?.message).toContain(
       `${sleeper?.serverId}, s2 and s3 came back with ${from} to 4 of them: \`vlog-dr log export 1 --loglet ${loglet} `,
@@ -81,12 +84,12 @@ test.each([1n, 0n])(
   },
 );
 
-test('what servers were trimmed to before a recovery takes nothing that was appended after it', async () => {
+test('a trim point from before a recovery does not remove entries that were appended after it', async () => {
   const cluster = await TestCluster.start();
   await cluster.client().append(payloads('a', 'b', 'c', 'd', 'e'));
   const before = await cluster.client().chain();
   for (const server of cluster.servers.values()) await server.trim(before.generation, LOG, 5n);
-  // A recovery that heard none of them goes on at 1. Then they come back.
+  // A recovery that reached none of the servers continues the log at position 1. Then the servers come back.
   const recovered = { ...before, generation: laterGeneration(2), version: 1_001, generationStart: 1_001 };
   await cluster.metaStore.compareAndSet(LOG, identityOf(before), recovered);
   await cluster.acceptLoss(1n);
@@ -94,7 +97,7 @@ test('what servers were trimmed to before a recovery takes nothing that was appe
   await cluster.client().reconfigure();
   await cluster.client().trim(2n);
   expect(await texts(cluster.client())).toEqual(['y', 'z']);
-  // Loglets alone tell of the new trim, too: `x` is not lost.
+  // The new trim point can be rebuilt from the loglets alone, so `x` counts as trimmed, not lost.
   cluster.metaStore.lose();
   expect(deriveState(await observeCluster(operationsOn(cluster))).logs[0]?.rebuilt.trimPoint).toBe(2n);
 });

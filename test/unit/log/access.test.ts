@@ -12,7 +12,7 @@ operate certificate:Bob Smith
 monitor certificate:probe`,
 );
 
-describe('who may do what', () => {
+describe('access control', () => {
   test.each([
     [undefined, 'monitor', 'unknown'],
     ['', 'monitor', 'unknown'],
@@ -34,7 +34,7 @@ describe('who may do what', () => {
     expect(said(access.check({ authorization }, role))).toBe(expected);
   });
 
-  test('a certificate is known by its whole common name', () => {
+  test('matches a certificate by its full common name', () => {
     const check = (certificate: string, role: 'monitor' | 'operate') =>
       said(access.check({ certificate }, role));
     expect(check('Bob Smith', 'operate')).toBe('granted certificate:Bob Smith');
@@ -58,7 +58,7 @@ test.each([
   'read,root reader-0123456789',
   'root reader-0123456789',
   'read a-token-0123456789 and more',
-])('the file "%s" is refused, and what it holds is not repeated', (text) => {
+])('rejects the access file "%s" without revealing its tokens', (text) => {
   expect(() => parseAccess(text)).toThrow(expect.objectContaining({ code: 'E_CONFIG' }));
   expect(() => parseAccess(text)).not.toThrow(/0123456789/);
 });

@@ -13,7 +13,7 @@ import { operationsOn } from '../../support/recovery.ts';
 const failsWith = (code: string) => expect.objectContaining({ code });
 
 describe('appends of one client', () => {
-  test('stand in the log in the order of the calls, exactly once, also across reconfigurations', async () => {
+  test('appear in the log exactly once and in call order, even across reconfigurations', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
     const expected = Array.from({ length: 200 }, (_, index) => `e${index}`);
@@ -28,36 +28,36 @@ describe('appends of one client', () => {
     expect(await texts(log)).toEqual([...expected, 'r0', 'r1', 'r2']);
   });
 
-  test('of an empty batch need nobody', async () => {
+  test('succeed for an empty batch, even if the log does not exist', async () => {
     const cluster = await TestCluster.empty();
     expect(await cluster.client().append([])).toEqual({ outcome: 'acknowledged', positions: [] });
   });
 
-  test('of more than fits into a batch say so, however many there are', async () => {
+  test('fail with E_USAGE when they far exceed the batch limit', async () => {
     const cluster = await TestCluster.empty();
     const many = new Array<Uint8Array>(200_000).fill(new Uint8Array(1));
     await expect(cluster.client().append(many)).rejects.toEqual(failsWith('E_USAGE'));
   });
 
-  test('to a log that does not exist say so', async () => {
+  test('fail with E_UNKNOWN_LOG when the log does not exist', async () => {
     const cluster = await TestCluster.empty();
     await expect(cluster.client().append(payloads('a'))).rejects.toEqual(failsWith('E_UNKNOWN_LOG'));
   });
 
-  test('to a log whose register is lost do not call it unknown: servers have it', async () => {
+  test('fail with E_METASTORE_LOST when the register is missing but servers hold the log', async () => {
     const cluster = await TestCluster.start();
     await cluster.client().append(payloads('a'));
     const elsewhere = cluster.client({ metaStore: new MemoryMetaStore() });
     await expect(elsewhere.append(payloads('b'))).rejects.toEqual(failsWith('E_METASTORE_LOST'));
     await expect(elsewhere.refresh()).rejects.toEqual(failsWith('E_METASTORE_LOST'));
-    // Where clusters share a MetaStore, a wrong id finds no register either.
+    // If clusters share a MetaStore, a client with the wrong cluster id finds no register either.
     const stranger = cluster.client({ metaStore: new MemoryMetaStore(), clusterId: clusterId('another') });
     await expect(stranger.append(payloads('b'))).rejects.toEqual(failsWith('E_WRONG_CLUSTER'));
     for (const server of cluster.servers.values()) server.kill();
     await expect(elsewhere.append(payloads('b'))).rejects.toEqual(failsWith('E_UNKNOWN_LOG'));
   });
 
-  test('go on when the sequencer died: the log is reconfigured', async () => {
+  test('continue after a reconfiguration when the sequencer has died', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
     await log.append(payloads('a'));
@@ -67,7 +67,7 @@ describe('appends of one client', () => {
   });
 
   test.each([3, 4])(
-    'go on at once when one of %i disks is full, and its server gets no new loglets until it has room',
+    'continue at once when one of %i disks is full, and its server gets no new loglets until it has room',
     async (servers) => {
       const cluster = await TestCluster.start({ servers });
       const asked: string[] = [];
@@ -83,7 +83,7 @@ describe('appends of one client', () => {
       asked.length = 0;
       const before = cluster.clock.now();
       expect(await log.append(payloads('b'))).toEqual({ outcome: 'acknowledged', positions: [1n] });
-      // In virtual time only timers take time: none had to expire, and one reconfiguration was all.
+      // Only timers advance virtual time, so no timeout expired. A single reconfiguration was enough.
       expect(cluster.clock.now() - before).toBe(0);
       expect(asked).toEqual(['get', 'proveWritable', 'compareAndSet']);
       const nodesetNow = async () => lastSegment(await log.chain()).nodeset.map(({ serverId }) => serverId);
@@ -103,7 +103,7 @@ describe('appends of one client', () => {
     },
   );
 
-  test('go on when the sequencer came back as another process', async () => {
+  test('continue when the sequencer has restarted', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
     await log.append(payloads('a'));
@@ -111,7 +111,7 @@ describe('appends of one client', () => {
     expect(await log.append(payloads('b'))).toEqual({ outcome: 'acknowledged', positions: [1n] });
   });
 
-  test('with neither sequencer nor MetaStore are refused, and said to be certainly not stored', async () => {
+  test('fail as certainly not stored when both the sequencer and the MetaStore are down', async () => {
     const cluster = await TestCluster.start();
     let isDown = false;
     const metaStore = around(cluster.metaStore, (name, call) =>
@@ -132,7 +132,7 @@ describe('appends of one client', () => {
     expect(await texts(log)).toEqual(['a', 'c']);
   });
 
-  test('go on with the cached chain in a client that starts while the MetaStore is down', async () => {
+  test('use the cached chain when the client starts while the MetaStore is down', async () => {
     const cluster = await TestCluster.start();
     const cache = new MemoryChainCache();
     await cluster.client({ chainCache: cache }).append(payloads('a'));
@@ -144,7 +144,7 @@ describe('appends of one client', () => {
     expect(await texts(fresh)).toEqual(['a', 'b']);
   });
 
-  test('are not followed into a register that lost what the cache remembers', async () => {
+  test('use the cached chain when the register is older than the cache', async () => {
     const cluster = await TestCluster.start();
     const cache = new MemoryChainCache();
     const old = await cluster.metaStore.get(LOG);
@@ -158,18 +158,18 @@ describe('appends of one client', () => {
   });
 });
 
-describe('an append whose outcome is not known', () => {
-  test('turns out acknowledged when the loglet ends above it', async () => {
+describe('an append whose outcome is unknown', () => {
+  test('is acknowledged when the loglet ends above it', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
     await log.append(payloads('a'));
     await killOther(cluster);
-    // The sequencer waits in vain, stops, and the survivors have the entry: it is kept.
+    // The sequencer times out and stops. The surviving servers hold the entry, so it is kept.
     expect(await log.append(payloads('b'))).toEqual({ outcome: 'acknowledged', positions: [1n] });
     expect(await texts(log)).toEqual(['a', 'b']);
   });
 
-  test('turns out not to be in the log when the loglet ends below it, and is appended again', async () => {
+  test('is retried when the loglet ends below it', async () => {
     const cluster = await TestCluster.start();
     const logServers = await returningAtSeal(cluster);
     const log = cluster.client({ logServers });
@@ -181,7 +181,7 @@ describe('an append whose outcome is not known', () => {
     expect(await texts(log)).toEqual(['b', 'c']);
   });
 
-  test('turns out not to be in the log, and is only said to be certainly not there if that was asked', async () => {
+  test('fails with E_APPEND_FAILED when the loglet ends below it and retries are disabled', async () => {
     const cluster = await TestCluster.start();
     const logServers = await returningAtSeal(cluster);
     const log = cluster.client({ logServers, append: { retryUnknown: false } });
@@ -189,7 +189,7 @@ describe('an append whose outcome is not known', () => {
     expect(await texts(log)).toEqual([]);
   });
 
-  test('stays unknown, with its positions, for a client that may only wait', async () => {
+  test('stays unknown, with its positions, for a client that may not reconfigure', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client({ append: { mayReconfigure: false } });
     await killOther(cluster);
@@ -201,7 +201,7 @@ describe('an append whose outcome is not known', () => {
     expect(await log.finalEnd(result.logletId)).toEqual({ end: 1n });
   });
 
-  test('is not settled by a successor that is installed and not active yet', async () => {
+  test('is not settled by a successor that is installed but not yet active', async () => {
     const cluster = await TestCluster.start();
     await killOther(cluster);
     const told = await cluster.client({ append: { mayReconfigure: false } }).append(payloads('a'));
@@ -223,7 +223,7 @@ describe('an append whose outcome is not known', () => {
     expect(await cluster.client().finalEnd(told.logletId)).toEqual({ end: 1n });
   });
 
-  test('without an answer from the sequencer stays unknown, and is never sent twice', async () => {
+  test('stays unknown and is not sent again when the reply of the sequencer is lost', async () => {
     const cluster = await TestCluster.start();
     let sent = 0;
     const logServers = seenThrough(cluster.servers, (server) =>
@@ -242,7 +242,7 @@ describe('an append whose outcome is not known', () => {
   });
 });
 
-/** Kills a member that is not the sequencer: under `all`, appends wait for it. */
+/** Kills a member other than the sequencer. Under the policy `all`, appends then wait for that member. */
 async function killOther(cluster: TestCluster) {
   const sequencer = await cluster.sequencer();
   const other = (await cluster.members()).find((member) => member !== sequencer);
@@ -250,7 +250,7 @@ async function killOther(cluster: TestCluster) {
   return other;
 }
 
-/** A member is gone while the entry is stored elsewhere, and back, without it, when the loglet is sealed. */
+/** Kills a member so that it misses the next entry, and restarts it when the loglet is about to be sealed. */
 async function returningAtSeal(cluster: TestCluster): Promise<Map<LogServer['serverId'], LogServer>> {
   const other = await killOther(cluster);
   return seenThrough(cluster.servers, (server) =>

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Batcher } from '../../../src/log/http/batches.ts';
 
-/** Requests that end when they are told to. */
+/** Fake requests that stay pending until the test answers or fails them. */
 function requests() {
   const sent: { items: readonly number[]; answer: () => void; fail: (error: Error) => void }[] = [];
   const send = (items: readonly number[]) =>
@@ -16,7 +16,7 @@ afterEach(() => vi.useRealTimers());
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
-test('calls that are made together share one request, and each gets its own answer', async () => {
+test('concurrent calls share one request, and each gets its own answer', async () => {
   const { sent, send } = requests();
   const batcher = new Batcher({ send, weigh: () => 0 });
   const answers = Promise.all([1, 2, 3].map((item) => batcher.ask(item)));
@@ -26,7 +26,7 @@ test('calls that are made together share one request, and each gets its own answ
   expect(await answers).toEqual([10, 20, 30]);
 });
 
-test('while two requests are under way the others wait for the next one', async () => {
+test('while two requests are in flight, further calls wait and share the next one', async () => {
   const { sent, send } = requests();
   const batcher = new Batcher({ send, weigh: () => 0 });
   const asked: Promise<number>[] = [];
@@ -43,7 +43,7 @@ test('while two requests are under way the others wait for the next one', async 
   expect(sent.map(({ items }) => items)).toEqual([[1], [2], [3, 4]]);
 });
 
-test('a request that is not answered does not hold up the next one', async () => {
+test('unanswered requests do not block the next one', async () => {
   const { sent, send } = requests();
   const batcher = new Batcher({ send, weigh: () => 0 });
   const silent = [batcher.ask(1)];
@@ -59,7 +59,7 @@ test('a request that is not answered does not hold up the next one', async () =>
   expect(silent).toHaveLength(2);
 });
 
-test('nor does it hold up what was too much for one request', async () => {
+test('unanswered requests do not block calls that did not fit into them', async () => {
   const { sent, send } = requests();
   const batcher = new Batcher({ send, weigh: () => 1 });
   const asked = [1, 2, 3].map((item) => batcher.ask(item));
@@ -69,7 +69,7 @@ test('nor does it hold up what was too much for one request', async () => {
   expect(await asked[2]).toBe(30);
 });
 
-test('a failure is that of every caller of that request, and of no other', async () => {
+test('a failed request fails its own callers and no others', async () => {
   const { sent, send } = requests();
   const batcher = new Batcher({ send, weigh: () => 0.5 });
   const asked = [1, 2, 3].map((item) => batcher.ask(item));
@@ -81,7 +81,7 @@ test('a failure is that of every caller of that request, and of no other', async
   expect(await asked[2]).toBe(30);
 });
 
-test('what is not alike, or too much for one request, goes out in the order of the calls', async () => {
+test('calls that are incompatible or too large for one request are sent in call order', async () => {
   const { sent, send } = requests();
   const batcher = new Batcher({
     send,

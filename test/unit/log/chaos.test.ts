@@ -7,7 +7,7 @@ import type { VirtualLog } from '../../../src/log/client/VirtualLog.ts';
 import { LOG, payloads, seenThrough, TestCluster } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
 
-/** Each entry of a client, and what the client was told. */
+/** An entry that a client appended, and the result that the client received. */
 type Told = { text: string; told: AppendResult | 'refused' };
 
 const POLICIES: readonly Durability[] = [
@@ -26,7 +26,7 @@ class Chaos {
     this.cluster = cluster;
   }
 
-  /** A client whose calls get lost, before or after they had their effect. */
+  /** A client whose calls are sometimes lost, either before or after they take effect. */
   client(): VirtualLog {
     const lossy = <T extends object>(port: T): T => around(port, (name, call) => this.#lose(name, call));
     return this.cluster.client({
@@ -96,7 +96,10 @@ async function served(log: VirtualLog): Promise<string[]> {
   return read;
 }
 
-/** What every client was told holds: acknowledged is there, in its place, once; refused is not there. */
+/**
+ * Checks the result of every append. An acknowledged entry appears once, at its position, and a refused entry does not
+ * appear.
+ */
 function mustHold(told: readonly Told[], log: readonly string[]): void {
   const places = new Map<string, number[]>();
   log.forEach((text, index) => {
@@ -112,7 +115,7 @@ function mustHold(told: readonly Told[], log: readonly string[]): void {
 }
 
 test.each(Array.from({ length: 12 }, (_, seed) => ({ seed: seed + 1 })))(
-  'racing clients, lost answers and dying servers lose nothing acknowledged (seed $seed)',
+  'concurrent clients, lost replies and server crashes lose no acknowledged entry (seed $seed)',
   async ({ seed }) => {
     const durability = POLICIES[seed % POLICIES.length] ?? { kind: 'all' };
     const snapshots = seed % 3 === 0 ? 'required' : 'off';
@@ -135,7 +138,7 @@ test.each(Array.from({ length: 12 }, (_, seed) => ({ seed: seed + 1 })))(
     expect(log.at(-1)).toBe('end.0');
     const chain = await cluster.metaStore.get(LOG);
     expect(chain && chainProblems(chain)).toEqual([]);
-    // Most of it went through: the test would prove nothing otherwise.
+    // Most appends must have gone through, or the test would prove nothing.
     expect(chaos.told.filter((one) => one.told !== 'refused').length).toBeGreaterThan(30);
   },
 );

@@ -12,7 +12,7 @@ describe('a log is not created', () => {
     await expect(cluster.client().create(request)).rejects.toEqual(failsWith('E_EXISTS'));
   });
 
-  test('when a server has a loglet of it: the MetaStore was lost', async () => {
+  test('when a server holds one of its loglets, which means that the MetaStore was lost', async () => {
     const cluster = await TestCluster.start();
     await cluster.client().append(payloads('a'));
     cluster.metaStore.lose();
@@ -26,7 +26,7 @@ describe('a log is not created', () => {
     await expect(cluster.client().create(request)).rejects.toEqual(failsWith('E_METASTORE_LOST'));
   });
 
-  test('while a server that could have it does not answer, unless that one is named', async () => {
+  test('while a server that could hold it is unreachable, unless that server is excluded by name', async () => {
     const cluster = await TestCluster.empty();
     const silent = cluster.server('s5');
     silent.kill();
@@ -39,7 +39,7 @@ describe('a log is not created', () => {
   });
 });
 
-test('where servers run and are not admitted, that is what is proposed', async () => {
+test('suggests `admit` when the servers are running but not admitted', async () => {
   const cluster = await TestCluster.empty();
   for (const server of cluster.servers.values()) {
     server.wipe();
@@ -51,7 +51,7 @@ test('where servers run and are not admitted, that is what is proposed', async (
   });
 });
 
-test('of two who create a log, one does, and what the other made never takes an entry', async () => {
+test('only one of two concurrent creations succeeds, and the loglet of the other becomes an orphan', async () => {
   const cluster = await TestCluster.empty();
   const results = await Promise.allSettled([
     cluster.client().create(request),
@@ -63,7 +63,7 @@ test('of two who create a log, one does, and what the other made never takes an 
   expect(await texts(cluster.client())).toEqual(['a']);
 });
 
-test('what an interrupted creation left is sealed before another first loglet is made', async () => {
+test('the loglet of an interrupted creation is sealed, and the next creation uses a new one', async () => {
   const cluster = await TestCluster.empty();
   const unheard = cluster.client({
     metaStore: around(cluster.metaStore, (name, call) =>
@@ -78,7 +78,7 @@ test('what an interrupted creation left is sealed before another first loglet is
   expect((await cluster.metaStore.get(LOG))?.segments[0]?.logletId).not.toBe(left);
 });
 
-test('a creation killed at any call is done again, or finished, by the next', async () => {
+test('a creation that is killed at any call is repeated or finished by the next one', async () => {
   let calls = 0;
   for (; calls < 200; calls += 1) {
     const cluster = await TestCluster.empty({ snapshots: 'required' });

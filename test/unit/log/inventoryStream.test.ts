@@ -39,7 +39,7 @@ const encoded = (items: readonly InventoryItem[]) =>
     ),
   );
 
-/** In pieces of so many bytes, as a network would cut them. */
+/** Decodes the bytes in chunks of `size`, as a network might deliver them. */
 async function decoded(
   bytes: Buffer,
   size: number,
@@ -53,14 +53,14 @@ async function decoded(
   return items;
 }
 
-test('an inventory comes back as it was sent, wherever it is cut on the way', async () => {
+test('an inventory survives a round trip, whatever the chunk size', async () => {
   const items = await itemsOf(cluster.server('s1'));
   expect(items.filter(({ item }) => item === 'loglet').length).toBeGreaterThan(1);
   const bytes = encoded(items);
   for (const size of [1, 7, 1_000, bytes.length]) expect(await decoded(bytes, size)).toEqual(items);
 });
 
-test('several servers’ copies of a loglet share one descriptor, whose digest is known', async () => {
+test('copies of a loglet from several servers share one descriptor object with the correct digest', async () => {
   const descriptors = new Descriptors();
   const found: Descriptor[] = [];
   for (const name of ['s1', 's2', 's3']) {
@@ -74,7 +74,7 @@ test('several servers’ copies of a loglet share one descriptor, whose digest i
     expect(descriptorDigest(descriptor)).toBe(descriptorDigest(structuredClone(descriptor)));
 });
 
-test('a descriptor that is not what its digest says keeps the digest that was claimed', async () => {
+test('a descriptor that does not match its digest keeps the claimed digest', async () => {
   const [, item] = (await itemsOf(cluster.server('s1'))).filter((one) => one.item === 'loglet');
   if (item?.item !== 'loglet') throw new Error('no loglet');
   const other = { ...item.state.descriptor, createdAt: item.state.descriptor.createdAt + 1 };
@@ -85,7 +85,7 @@ test('a descriptor that is not what its digest says keeps the digest that was cl
   expect(descriptorDigest(back.state.descriptor)).not.toBe(back.state.descriptorDigest);
 });
 
-test('a descriptor that cannot be read is a damaged loglet, not the end of the inventory', async () => {
+test('an unreadable descriptor is reported as a damaged loglet, and the inventory continues', async () => {
   const items = await itemsOf(cluster.server('s1'));
   const [item] = items.filter((one) => one.item === 'loglet');
   if (item?.item !== 'loglet') throw new Error('no loglet');
@@ -96,7 +96,7 @@ test('a descriptor that cannot be read is a damaged loglet, not the end of the i
   expect(second).toEqual(item);
 });
 
-test('any flipped bit is noticed, or the inventory is as it was', async () => {
+test('any flipped bit is detected as corruption or as a truncated inventory', async () => {
   const items = await itemsOf(cluster.server('s1'));
   const bytes = encoded(items);
   await fc.assert(
@@ -104,7 +104,7 @@ test('any flipped bit is noticed, or the inventory is as it was', async () => {
       const flipped = Buffer.from(bytes);
       flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
       const found = await decoded(flipped, 10_000).catch((error: unknown) => error);
-      // A wrong length may leave the rest waiting for bytes that never come: then the end is missing.
+      // A corrupt length can make the decoder wait for bytes that never arrive, so the `end` item is missing.
       const isCut = Array.isArray(found) && found.at(-1)?.item !== 'end';
       expect(isCut || isPortError(found, 'corrupt')).toBe(true);
     }),

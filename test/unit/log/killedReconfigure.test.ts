@@ -6,7 +6,7 @@ import { Killed, Life } from '../../support/faults.ts';
 
 const WRITTEN = ['a', 'b', 'c'];
 
-/** The worlds in which a client is killed at each of its calls. */
+/** The scenarios in which a client is killed at each of its calls. */
 const WORLDS: readonly { name: string; world: World; hurt: (cluster: TestCluster) => Promise<void> }[] = [
   { name: 'healthy, all', world: {}, hurt: async () => {} },
   {
@@ -21,7 +21,7 @@ const WORLDS: readonly { name: string; world: World; hurt: (cluster: TestCluster
   },
 ];
 
-/** One member misses the last entry, and another is gone for good. */
+/** One member misses the last entry, and then the sequencer dies permanently. */
 async function letOneLag(cluster: TestCluster): Promise<void> {
   const sequencer = await cluster.sequencer();
   const [lagging] = (await cluster.members()).filter((member) => member !== sequencer);
@@ -77,7 +77,7 @@ describe.each(WORLDS)('a reconfiguration that is killed ($name)', (world) => {
   test.each([
     { lastHappens: false, when: 'before a call reached anybody' },
     { lastHappens: true, when: 'when a call was done and not answered' },
-  ])('is completed by the next client, at every instant: $when', async ({ lastHappens }) => {
+  ])('is completed by the next client, whichever call was the last: $when', async ({ lastHappens }) => {
     const written = world.hurt === letOneLag ? [...WRITTEN, 'late'] : WRITTEN;
     let calls = 0;
     for (; calls < 500; calls += 1) {
@@ -89,7 +89,7 @@ describe.each(WORLDS)('a reconfiguration that is killed ($name)', (world) => {
       await mustBeClosed(cluster);
       if (!life.ended) break;
     }
-    // The last run was not killed at all: every instant before it was tried.
+    // The last run was not killed, so every earlier call has been tried as the point of failure.
     expect(calls).toBeGreaterThan(20);
     expect(calls).toBeLessThan(500);
   });

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { splitLines } from '../../../src/log/http/connection.ts';
 import { collect } from '../../support/snapshots.ts';
 
-describe('lines of a stream', () => {
-  test('are the same however the bytes were cut, and a cut last one is none', async () => {
+describe('splitLines', () => {
+  test('yields the same lines for any chunk size, and drops an unterminated last line', async () => {
     const bytes = new TextEncoder().encode('{"a":"é€𝄞"}\n\n{"b":2}\n{"cut":');
     for (let size = 1; size <= bytes.length; size += 1) {
       const parts: Uint8Array[] = [];

@@ -26,7 +26,7 @@ const rule = (durability: Durability, minNodesetSize = 1, minZones = 0): Success
 const request = { durability: all, firm: false, size: 3, turn: 0 };
 
 describe('a nodeset', () => {
-  test('is spread over zones and moves with every turn', () => {
+  test('is spread over zones and rotates with every turn', () => {
     const chosen = [0, 1, 2].map((turn) => {
       const choice = chooseNodeset({ ...request, candidates: candidates(6, 3), turn });
       return choice.choice === 'nodeset'
@@ -36,7 +36,7 @@ describe('a nodeset', () => {
     expect(chosen).toEqual(['s1+s2+s3 by s1', 's5+s6+s4 by s5', 's3+s1+s2 by s3']);
   });
 
-  test('differs from log to log: all servers lead, and serve, as many logs', () => {
+  test('differs between logs, so that all servers sequence and store the same number of logs', () => {
     const led = new Map<string, number>();
     const served = new Map<string, number>();
     const add = (to: Map<string, number>, id: string) => to.set(id, (to.get(id) ?? 0) + 1);
@@ -55,20 +55,20 @@ describe('a nodeset', () => {
     expect(rotationOffset(logId('orders'), 0)).not.toBe(rotationOffset(logId('payments'), 0));
   });
 
-  test('is smaller than asked for when no more are live and the rules allow it', () => {
+  test('is smaller than requested when too few servers are live and the rules allow it', () => {
     const choice = chooseNodeset({ ...request, candidates: candidates(2, 2), rules: [rule(all, 2)] });
     expect(choice.choice === 'nodeset' && choice.nodeset.length).toBe(2);
     const none = chooseNodeset({ ...request, candidates: candidates(2, 2), rules: [rule(all, 3)] });
     expect(none).toMatchObject({ choice: 'none', problems: [expect.stringContaining('at least 3 servers')] });
   });
 
-  test('is large enough for its policy and rules, whatever size was asked for', () => {
+  test('is large enough for its policy, whatever size was requested', () => {
     const count: Durability = { kind: 'count', copies: 4 };
     const choice = chooseNodeset({ ...request, size: 1, durability: count, candidates: candidates(5, 1) });
     expect(choice.choice === 'nodeset' && choice.nodeset.length).toBe(4);
   });
 
-  test('takes another policy that the rules allow, unless one was asked for firmly', () => {
+  test('falls back to another policy that the rules allow, unless the request is firm', () => {
     const rules = [rule({ kind: 'majority' })];
     const choice = chooseNodeset({ ...request, candidates: candidates(3, 1), rules });
     expect(choice.choice === 'nodeset' && choice.durability.kind).toBe('majority');
@@ -77,7 +77,7 @@ describe('a nodeset', () => {
     );
   });
 
-  test('leaves out a full disk where the rules allow it, and one with little room where that costs no copy', () => {
+  test('excludes a full disk if the rules allow it, and a nearly full one if another server can replace it', () => {
     const chosen = (rooms: readonly Candidate['room'][], rules: SuccessorRule[]) => {
       const some = candidates(rooms.length, 1).map((one, index) => {
         const room = rooms[index];
@@ -99,7 +99,7 @@ describe('a nodeset', () => {
     expect(chosen([full, enough, enough], [rule(all, 3)])).toBe('s1+s2+s3');
   });
 
-  test('holds every server that an any-of policy names', () => {
+  test('includes every server that an any-of policy names', () => {
     const [s4, s5] = [serverId('s4'), serverId('s5')];
     const durability: Durability = { kind: 'any-of', quorums: [[s4], [s5]] };
     const choice = chooseNodeset({ ...request, durability, candidates: candidates(5, 1) });
@@ -137,7 +137,7 @@ const rules = fc.array(
   { maxLength: 3 },
 );
 
-test('whatever is chosen is admissible, and something is chosen whenever the rules can be met', () => {
+test('every chosen nodeset is admissible, and one is chosen whenever the rules can be met', () => {
   fc.assert(
     fc.property(
       fc.record({
@@ -151,7 +151,7 @@ test('whatever is chosen is admissible, and something is chosen whenever the rul
       ({ count, zones, ...rest }) => {
         const live = candidates(count, zones);
         const choice = chooseNodeset({ ...rest, firm: false, candidates: live });
-        // A spread over more zones than copies can never be met, whatever the servers.
+        // A spread policy with more zones than copies cannot be met by any set of servers.
         const sane = rest.rules.filter(
           ({ durability }) => durability.kind !== 'spread' || durability.zones <= durability.copies,
         );

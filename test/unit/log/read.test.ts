@@ -8,7 +8,7 @@ import { around } from '../../support/faults.ts';
 
 const failsWith = (code: string) => expect.objectContaining({ code });
 
-/** A client that gives up an append soon, and never reconfigures. */
+/** Options for a client whose appends time out quickly and that never reconfigures. */
 const hasty = { append: { mayReconfigure: false }, patience: { appendTimeoutMs: 100 } } as const;
 
 async function membersAt(cluster: TestCluster, position: bigint) {
@@ -22,7 +22,7 @@ async function membersAt(cluster: TestCluster, position: bigint) {
 }
 
 describe('reading', () => {
-  test('takes ranges across loglets, and ends where nothing more is determined', async () => {
+  test('returns ranges across loglets, and stops after the last determined entry', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
     for (const text of ['a', 'b', 'c', 'd']) {
@@ -34,7 +34,7 @@ describe('reading', () => {
     expect(await texts(log, { from: 4n })).toEqual([]);
   });
 
-  test('of what lies before the first segment is refused: the log does not end there', async () => {
+  test('fails with E_POSITIONS_LOST before the first segment, instead of ending there', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
     await log.append(payloads('a', 'b'));
@@ -42,14 +42,14 @@ describe('reading', () => {
     await log.append(payloads('c'));
     const chain = await cluster.metaStore.get(LOG);
     if (chain === undefined) throw new Error('no chain');
-    // What a recovery leaves where nobody has the head any more.
+    // A recovery leaves such a chain if no server holds the start of the log any more.
     const headless = { ...chain, version: chain.version + 1, segments: chain.segments.slice(1) };
     await cluster.metaStore.compareAndSet(LOG, identityOf(chain), headless);
     await expect(texts(cluster.client())).rejects.toEqual(failsWith('E_POSITIONS_LOST'));
     expect(await texts(cluster.client(), { from: 2n })).toEqual(['c']);
   });
 
-  test('of a large log holds a chunk at a time', async () => {
+  test('fetches a large log in chunks', async () => {
     const cluster = await TestCluster.start({ nodesetSize: 1 });
     const log = cluster.client();
     const block = new Uint8Array(400_000);
@@ -66,7 +66,7 @@ describe('reading', () => {
     expect([1, 2, 3]).toContain(largest);
   });
 
-  test('takes another copy when one is damaged, gone or wiped', async () => {
+  test('uses another copy when one is damaged, unreachable or wiped', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
     await log.append(payloads('a', 'b', 'c'));
@@ -80,7 +80,7 @@ describe('reading', () => {
     expect(await texts(cluster.client())).toEqual(['a', 'b', 'c']);
   });
 
-  test('never hands out bytes that fail their checksum, whatever a server says', async () => {
+  test('never returns bytes that fail their checksum, even if a server reports success', async () => {
     const cluster = await TestCluster.start();
     await cluster.client().append(payloads('a'));
     const logServers = seenThrough(cluster.servers, (server) => around(server, tampering));
@@ -91,7 +91,7 @@ describe('reading', () => {
     { name: 'damaged everywhere', code: 'E_CORRUPT', hurt: 'damage' },
     { name: 'on servers that do not answer', code: 'E_UNREACHABLE', hurt: 'kill' },
     { name: 'on wiped disks', code: 'E_POSITIONS_LOST', hurt: 'wipe' },
-  ] as const)('of a position $name says $code', async ({ code, hurt }) => {
+  ] as const)('a position $name fails with $code', async ({ code, hurt }) => {
     const cluster = await TestCluster.start({ servers: 6 });
     const log = cluster.client();
     await log.append(payloads('a'));
@@ -107,10 +107,10 @@ describe('reading', () => {
     await expect(texts(cluster.client())).rejects.toEqual(failsWith(code));
   });
 
-  test('serves what this client sees on a commit quorum, though no store knows it committed', async () => {
+  test('returns an entry that the client finds on a commit quorum, even if no store knows that it is committed', async () => {
     const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
     const [, , last] = await cluster.members();
-    // Nobody hears of the acknowledgement: the sequencer dies with it.
+    // No store records the acknowledgement, so that knowledge dies with the sequencer.
     for (const server of cluster.servers.values())
       server.disk.beforeCommit = async (writes) => {
         for (const write of writes)
@@ -119,12 +119,12 @@ describe('reading', () => {
     await cluster.client().append(payloads('a'));
     (await cluster.sequencer()).kill();
     expect(await texts(cluster.client())).toEqual(['a']);
-    // Below a commit quorum of answers it could still turn out otherwise.
+    // If fewer servers than a commit quorum answer, the entry is not yet determined.
     last?.kill();
     expect(await texts(cluster.client())).toEqual([]);
   });
 
-  test('does not serve an entry that only some stores have', async () => {
+  test('does not return an entry that only some stores have', async () => {
     const cluster = await TestCluster.start();
     const [, second] = await cluster.members();
     second?.kill();
@@ -134,7 +134,7 @@ describe('reading', () => {
     expect(await cluster.client().checkTail()).toEqual({ kind: 'lowerBound', tail: 0n });
   });
 
-  test('never serves an entry at or above the end: quarantine', async () => {
+  test('never returns a quarantined entry at or above the end of its loglet', async () => {
     const cluster = await TestCluster.start();
     const [, second] = await cluster.members();
     second?.kill();
@@ -145,14 +145,15 @@ describe('reading', () => {
     expect(await texts(cluster.client())).toEqual(['a']);
   });
 
-  test('below the end of a loglet whose successor is not active serves only what is determined', async () => {
+  test('returns only determined entries from an ended loglet whose successor is not active', async () => {
     const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
     const [first, second, third] = await cluster.members();
     second?.kill();
     third?.kill();
     await cluster.client(hasty).append(payloads('a'));
     second?.restart();
-    // Sealed with `third` silent: `a` may have been acknowledged there. Neither repaired nor activated.
+    // The loglet is sealed while `third` is unreachable, so `a` may have been acknowledged there. The repair and the
+    // activation both fail.
     const logServers = seenThrough(cluster.servers, (server) => without(server, 'repair', 'activate'));
     await expect(cluster.client({ logServers }).reconfigure()).rejects.toEqual(failsWith('E_UNREACHABLE'));
     expect((await cluster.metaStore.get(LOG))?.segments[0]?.end).toBe(1n);
@@ -162,7 +163,7 @@ describe('reading', () => {
     expect(await texts(cluster.client())).toEqual(['a']);
   });
 
-  test('below the trim point says so', async () => {
+  test('below the trim point fails with E_TRIMMED', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
     await log.append(payloads('a', 'b'));
@@ -175,7 +176,7 @@ describe('reading', () => {
     expect(await texts(late)).toEqual(['b']);
   });
 
-  test('from its beginning begins where it was trimmed to since, also while the MetaStore is down', async () => {
+  test('from the beginning starts at the current trim point, even while the MetaStore is down', async () => {
     const cluster = await TestCluster.start();
     let isDown = false;
     const metaStore = around(cluster.metaStore, (name, call) =>
@@ -194,7 +195,7 @@ describe('reading', () => {
     await expect(texts(cutOff, { from: 0n })).rejects.toEqual(failsWith('E_TRIMMED'));
   });
 
-  test('a log whose segments were trimmed away meanwhile goes on behind them', async () => {
+  test('continues after segments that were trimmed in the meantime', async () => {
     const cluster = await TestCluster.start();
     const reader = cluster.client();
     await reader.append(payloads('a'));
@@ -206,7 +207,7 @@ describe('reading', () => {
 });
 
 describe('reading to the end', () => {
-  test('is not done while servers are silent that may have more', async () => {
+  test('reports an unread range while unreachable servers may hold more entries', async () => {
     const cluster = await TestCluster.start();
     await cluster.client().append(payloads('a', 'b'));
     const members = await cluster.members();
@@ -215,12 +216,12 @@ describe('reading to the end', () => {
     expect(await readToEnd(cluster.client())).toEqual({ read: [], unread });
   });
 
-  test('is done when all is read that was there, whatever comes in meanwhile', async () => {
+  test('finishes after the entries that existed at the start, even if appends continue', async () => {
     const cluster = await TestCluster.start();
     let written = 0;
     const logServers = seenThrough(cluster.servers, (server) =>
       around(server, async (name, call) => {
-        // Between a look at the entries and the question how far the log goes.
+        // Append an entry between the client's read and its request for the tail.
         if (name === 'acknowledgedTail' && written < 5)
           await cluster.client().append(payloads(`${written++}`));
         return await call();

@@ -15,8 +15,8 @@ async function chainOf(cluster: TestCluster): Promise<Chain> {
 
 const failsWith = (code: string) => expect.objectContaining({ code });
 
-describe('the order of the steps', () => {
-  test('prove, seal, provision everywhere, install, snapshot, activate, close', async () => {
+describe('a reconfiguration', () => {
+  test('runs its steps in order: prove, seal, provision everywhere, install, snapshot, activate, close', async () => {
     const cluster = await TestCluster.start({ snapshots: 'required' });
     const calls: string[] = [];
     const traced = <T extends object>(port: T): T =>
@@ -39,7 +39,7 @@ describe('the order of the steps', () => {
     );
   });
 
-  test('with the MetaStore down nothing is sealed, and appends go on', async () => {
+  test('seals nothing when the MetaStore is not writable, so appends continue', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client({ metaStore: readOnly(cluster.metaStore) });
     await log.append(payloads('a'));
@@ -47,7 +47,7 @@ describe('the order of the steps', () => {
     expect(await log.append(payloads('b'))).toEqual({ outcome: 'acknowledged', positions: [1n] });
   });
 
-  test('with no place for a successor nothing is sealed', async () => {
+  test('seals nothing when no nodeset is admissible for a successor', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
     await expect(log.reconfigure({ servers: [serverId('s9')] })).rejects.toEqual(
@@ -57,7 +57,7 @@ describe('the order of the steps', () => {
     expect((await chainOf(cluster)).version).toBe(1);
   });
 
-  test('with a required repository down nothing is sealed', async () => {
+  test('seals nothing when a required repository is down', async () => {
     const cluster = await TestCluster.start({ snapshots: 'required' });
     const log = cluster.client({ snapshots: failing(cluster) });
     await expect(log.reconfigure()).rejects.toEqual(failsWith('E_REPOSITORY_UNAVAILABLE'));
@@ -66,7 +66,7 @@ describe('the order of the steps', () => {
 });
 
 describe('the snapshot of a new version', () => {
-  test('when it is required and fails, the loglet is not activated until it succeeds', async () => {
+  test('must succeed before the loglet is activated, if it is required', async () => {
     const cluster = await TestCluster.start({ snapshots: 'required' });
     const log = cluster.client({ snapshots: failing(cluster, { after: 1 }) });
     await expect(log.reconfigure()).rejects.toEqual(failsWith('E_REPOSITORY_UNAVAILABLE'));
@@ -81,19 +81,19 @@ describe('the snapshot of a new version', () => {
     });
   });
 
-  test('the rule of the predecessor binds, not the looser one of the loglet itself', async () => {
+  test('is required if the predecessor requires it, even if the new loglet does not', async () => {
     const cluster = await TestCluster.start({ snapshots: 'required' });
     const loose = { ...cluster.policy, snapshots: { mode: 'off' } as const };
     const log = cluster.client({ policy: loose, snapshots: failing(cluster, { after: 1 }) });
     await expect(log.reconfigure()).rejects.toEqual(failsWith('E_REPOSITORY_UNAVAILABLE'));
-    // A client without a repository may not finish it either.
+    // A client without a repository may not complete the reconfiguration either.
     await expect(cluster.clientWithoutRepository().complete()).rejects.toEqual(
       failsWith('E_REPOSITORY_UNAVAILABLE'),
     );
     expect(await activeOn(cluster, await chainOf(cluster))).toBe(0);
   });
 
-  test('binds the next loglet also where the repository was away when the client connected', async () => {
+  test('stays required for the next loglet, even if the repository was unavailable when the client connected', async () => {
     const cluster = await TestCluster.start({ snapshots: 'required' });
     const policy = { ...cluster.policy, snapshots: { mode: 'off' } as SnapshotPolicy };
     const renew = async () => {
@@ -103,7 +103,7 @@ describe('the snapshot of a new version', () => {
     expect(chain.snapshots).toEqual(cluster.policy.snapshots);
   });
 
-  test('in another repository than the log names it does not count', async () => {
+  test('is refused in a repository other than the one that the log names', async () => {
     const cluster = await TestCluster.start({ snapshots: 'required' });
     const elsewhere = { ...cluster.snapshots, repositoryId: async () => 'another' };
     const log = cluster.client({ snapshots: elsewhere });
@@ -111,7 +111,7 @@ describe('the snapshot of a new version', () => {
     expect((await chainOf(cluster)).version).toBe(1);
   });
 
-  test('when it is best-effort and fails, the log goes on and somebody is told', async () => {
+  test('only causes a warning when it fails, if it is best-effort', async () => {
     const cluster = await TestCluster.start({ snapshots: 'best-effort' });
     const log = cluster.client({ snapshots: failing(cluster) });
     expect(await log.reconfigure()).toMatchObject({ outcome: 'installed' });
@@ -120,7 +120,7 @@ describe('the snapshot of a new version', () => {
 });
 
 describe('two reconfigurers', () => {
-  test('one wins; the other adopts the winner and deletes its own loglet', async () => {
+  test("one wins, and the other adopts the winner's loglet and deletes its own", async () => {
     const cluster = await TestCluster.start();
     const [a, b] = [cluster.client(), cluster.client()];
     await a.append(payloads('x'));
@@ -135,9 +135,9 @@ describe('two reconfigurers', () => {
     expect(await texts(a)).toEqual(['x', 'y']);
   });
 
-  test('a loglet installed by a write that was late is no orphan', async () => {
+  test('a loglet that was installed by a write with a lost reply is not an orphan', async () => {
     const cluster = await TestCluster.start();
-    // The answer is lost and the write arrives; the client must find out, not give up its loglet.
+    // The write succeeds but its reply is lost. The client must discover that, and not discard its loglet.
     const log = cluster.client({ metaStore: losingAnswers(cluster.metaStore, 1) });
     expect(await log.reconfigure()).toMatchObject({ outcome: 'installed' });
     expect((await chainOf(cluster)).version).toBe(2);
@@ -145,7 +145,7 @@ describe('two reconfigurers', () => {
     expect(await log.append(payloads('a'))).toEqual({ outcome: 'acknowledged', positions: [0n] });
   });
 
-  test('a write that arrives after its time-out is still the one write: no second loglet is installed', async () => {
+  test('a write that arrives after its timeout does not lead to a second loglet', async () => {
     const cluster = await TestCluster.start();
     let delayed: (() => unknown) | undefined;
     const metaStore = around(cluster.metaStore, async (name, call) => {
@@ -163,7 +163,7 @@ describe('two reconfigurers', () => {
     expect(await cluster.client().collectOrphans()).toEqual([]);
   });
 
-  test('a loglet whose write may still arrive is no orphan, before another has its index', async () => {
+  test('a loglet whose write may still arrive is not an orphan until another loglet takes its index', async () => {
     const cluster = await TestCluster.start();
     const metaStore = around(cluster.metaStore, (name, call) =>
       name === 'compareAndSet'
@@ -177,7 +177,7 @@ describe('two reconfigurers', () => {
     expect(await cluster.client().collectOrphans()).toHaveLength(1);
   });
 
-  test('a loglet that lost its index is no orphan before the winner is active', async () => {
+  test('a loglet that lost its index is not an orphan until the winner is active', async () => {
     const cluster = await TestCluster.start();
     const metaStore = around(cluster.metaStore, (name, call) =>
       name === 'compareAndSet'
@@ -194,7 +194,7 @@ describe('two reconfigurers', () => {
     expect(await cluster.client().collectOrphans()).toHaveLength(1);
   });
 
-  test('a write without an answer, extended by another client before it is read back, has won', async () => {
+  test('a write with a lost reply counts as installed, even if another client extends the chain before it is read back', async () => {
     const cluster = await TestCluster.start();
     const other = cluster.client();
     const metaStore = losingAnswers(cluster.metaStore, 1, async () => {
@@ -205,7 +205,7 @@ describe('two reconfigurers', () => {
     expect(await other.append(payloads('a'))).toEqual({ outcome: 'acknowledged', positions: [0n] });
   });
 
-  test('a trim that takes the version only costs another round', async () => {
+  test('a concurrent trim that takes the next version only causes a retry', async () => {
     const cluster = await TestCluster.start();
     const other = cluster.client();
     await other.append(payloads('a', 'b'));
@@ -216,12 +216,12 @@ describe('two reconfigurers', () => {
     const chain = await chainOf(cluster);
     expect([chain.trimPoint, chain.segments.length]).toEqual([1n, 2]);
     expect(await texts(other, { from: 1n })).toEqual(['b']);
-    // The loglet of the first round lost its version to the trim, and its index to the second round.
+    // The loglet of the first attempt lost its version to the trim, and its index to the second attempt.
     expect((await other.collectOrphans()).length).toBe(1);
   });
 });
 
-/** A log of two loglets with an entry in each, and what its register held before the second. */
+/** Returns a log of two loglets with one entry each, and its chain from before the second loglet. */
 async function extended() {
   const cluster = await TestCluster.start();
   const log = cluster.client();
@@ -232,15 +232,15 @@ async function extended() {
   return { cluster, log, before };
 }
 
-describe('a register that is not the newest', () => {
-  test('an old register is noticed by the close record of a loglet that it calls the last', async () => {
+describe('an out-of-date register', () => {
+  test('is detected by the close record of the loglet that it lists as the last', async () => {
     const { cluster, log, before } = await extended();
     const fresh = cluster.client({ metaStore: holding(cluster.metaStore, before) });
     await expect(fresh.reconfigure()).rejects.toEqual(failsWith('E_STALE_REGISTER'));
     expect(await texts(log)).toEqual(['a', 'b']);
   });
 
-  test('a register that a recovery wrote without that successor is not old: the log goes on at the recorded end', async () => {
+  test('is accepted if a recovery wrote it without the successor, and the log continues at the recorded end', async () => {
     const { cluster, before } = await extended();
     const generation = { number: 2, recoveryId: recoveryId('0000000000000000000000000A') };
     for (const server of cluster.servers.values()) await server.adopt(generation);
@@ -253,7 +253,7 @@ describe('a register that is not the newest', () => {
     expect(await texts(fresh)).toEqual(['a', 'c']);
   });
 
-  test('a client refuses a register older than what it has read, and goes on appending', async () => {
+  test('is refused by a client that has read a newer one, and appends continue', async () => {
     const cluster = await TestCluster.start();
     const old = await chainOf(cluster);
     let isOld = false;
@@ -267,7 +267,7 @@ describe('a register that is not the newest', () => {
     expect(await log.append(payloads('a'))).toEqual({ outcome: 'acknowledged', positions: [0n] });
   });
 
-  test('an empty register where there was a chain is a lost MetaStore: appends go on, nothing is created', async () => {
+  test('is reported as a lost MetaStore when it has become empty, and appends continue', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
     await log.append(payloads('a'));
@@ -277,7 +277,7 @@ describe('a register that is not the newest', () => {
     expect(await texts(log)).toEqual(['a', 'b']);
   });
 
-  test('a server under a later generation stops the client before anything is sealed', async () => {
+  test('is detected before anything is sealed when a server has a later generation', async () => {
     const cluster = await TestCluster.start();
     const later = { number: 2, recoveryId: recoveryId('0000000000000000000000000A') };
     await cluster.server('s5').adopt(later);
@@ -290,7 +290,7 @@ describe('a register that is not the newest', () => {
 });
 
 describe('the last loglet', () => {
-  test('without a seal quorum is not ended, and the sets that would settle it are named', async () => {
+  test('cannot be ended without a seal quorum, and the error names the servers that would complete one', async () => {
     const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
     const [first, second] = await cluster.members();
     first?.kill();
@@ -326,7 +326,7 @@ describe('the last loglet', () => {
     expect((await chainOf(cluster)).version).toBe(1);
   });
 
-  test('is not sealed by a server that returns with a new disk', async () => {
+  test('cannot be sealed by a server that returns with a new disk', async () => {
     const cluster = await TestCluster.start({ nodesetSize: 2, servers: 4 });
     await cluster.client().append(payloads('a'));
     const [first, second] = await cluster.members();
@@ -339,7 +339,7 @@ describe('the last loglet', () => {
     await expect(cluster.client().reconfigure()).rejects.toEqual(failsWith('E_UNSEALABLE'));
   });
 
-  test('is left for one that its rules allow; another policy takes two reconfigurations', async () => {
+  test('gets only a successor that its rules allow, so a new policy takes two reconfigurations', async () => {
     const cluster = await TestCluster.start();
     const majority = { kind: 'majority' } as const;
     const rules = [...cluster.policy.nextRules, { durability: majority, minNodesetSize: 3, minZones: 0 }];
@@ -352,7 +352,7 @@ describe('the last loglet', () => {
     expect(lastSegment(await chainOf(cluster)).durability).toEqual(majority);
   });
 
-  test('a suspicion of a loglet that is not the last any more ends nothing', async () => {
+  test('is not ended when the suspected loglet has already been replaced', async () => {
     const cluster = await TestCluster.start();
     const suspect = lastSegment(await chainOf(cluster)).logletId;
     await cluster.client().reconfigure();
@@ -360,7 +360,7 @@ describe('the last loglet', () => {
     expect((await chainOf(cluster)).version).toBe(2);
   });
 
-  test('is provisioned anew when a store of the nodeset fails in between', async () => {
+  test('is provisioned again when a store of its nodeset fails during provisioning', async () => {
     const cluster = await TestCluster.start();
     let failed: string | undefined;
     const logServers = seenThrough(cluster.servers, (server) =>
@@ -378,7 +378,7 @@ describe('the last loglet', () => {
       expect(await cluster.loglets(member.serverId)).toContain(last.logletId);
   });
 
-  test('is repaired to its end on every store that answers', async () => {
+  test('is repaired to its end on every reachable store', async () => {
     const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
     const sequencer = await cluster.sequencer();
     const members = await cluster.members();
@@ -406,7 +406,10 @@ function readOnly(metaStore: MetaStore): MetaStore {
   );
 }
 
-/** Writes that happen, and whose answers are lost; `then` runs before the client can read back. */
+/**
+ * The first `count` writes succeed, but their replies are lost. `then` runs before the client can read the register
+ * back.
+ */
 function losingAnswers(metaStore: MetaStore, count: number, then: () => Promise<void> = async () => {}) {
   let left = count;
   return around(metaStore, (name, call) => {

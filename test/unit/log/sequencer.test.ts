@@ -15,7 +15,7 @@ import {
 import { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { VirtualClock } from '../../support/virtualClock.ts';
 
-/** Three servers in virtual time; the first one's process is the sequencer. */
+/** Starts three servers in virtual time. The first one runs the sequencer. */
 async function start(durability: Durability, changes: { readonly queueBytes?: number } = {}) {
   const servers = new Map<ServerId, MemoryLogServer>();
   const clock = new VirtualClock();
@@ -40,14 +40,14 @@ async function start(durability: Durability, changes: { readonly queueBytes?: nu
   return { s1, s2, s3, id: descriptor.logletId, clock, stateOn };
 }
 
-test('a commit quorum is enough: a dead server holds up nobody', async () => {
+test('a dead server does not block appends while a commit quorum is alive', async () => {
   const { s1, s3, id } = await start({ kind: 'majority' });
   s3.kill();
   expect(await s1.append(id, payloads('a', 'b'))).toEqual({ outcome: 'acknowledged', from: 0n });
   expect(await s1.append(id, payloads('c'))).toEqual({ outcome: 'acknowledged', from: 2n });
 });
 
-test('a server that comes back is given what it missed, also what the sequencer forgot', async () => {
+test("a server that comes back receives the entries that it missed, even those no longer in the sequencer's queue", async () => {
   const { s1, s3, id, clock, stateOn } = await start({ kind: 'majority' }, { queueBytes: 2_000 });
   s3.kill();
   const sent = Array.from({ length: 50 }, (_, at) => `${at} ${'x'.repeat(200)}`);
@@ -58,7 +58,7 @@ test('a server that comes back is given what it missed, also what the sequencer 
   expect(texts(read.entries)).toEqual(sent);
 });
 
-test('without a commit quorum the outcome is unknown after the time-out, and the sequencer is over', async () => {
+test('without a commit quorum, appends time out with an unknown outcome and the sequencer stops', async () => {
   const { s1, s2, id } = await start({ kind: 'all' });
   expect((await s1.append(id, payloads('a'))).outcome).toBe('acknowledged');
   s2.kill();
@@ -74,7 +74,7 @@ test('without a commit quorum the outcome is unknown after the time-out, and the
   });
 });
 
-test('a server that is told to stop does stop, though no commit quorum answers', async () => {
+test('a server stops on request, even while an append waits for a commit quorum', async () => {
   const { s1, s2, id } = await start({ kind: 'all' });
   s2.kill();
   const waiting = s1.append(id, payloads('a'));
@@ -82,13 +82,13 @@ test('a server that is told to stop does stop, though no commit quorum answers',
   expect(await waiting).toMatchObject({ outcome: 'unknown', from: 0n });
 });
 
-test('a sequencer dies with its process, also when it had assigned nothing', async () => {
+test('a sequencer dies with its process, even if it had assigned no position', async () => {
   const { s1, id } = await start({ kind: 'all' });
   s1.restart();
   expect(await s1.append(id, payloads('a'))).toMatchObject({ refusal: { code: 'sequencerGone' } });
 });
 
-test('an ended sequencer is never started again in the same process, though nothing was stored', async () => {
+test('a stopped sequencer never restarts in the same process, even if nothing was stored', async () => {
   const { s1, s2, s3, id, stateOn } = await start({ kind: 'all' });
   for (const server of [s1, s2, s3])
     server.disk.beforeCommit = async () => {
@@ -101,7 +101,7 @@ test('an ended sequencer is never started again in the same process, though noth
   expect(await stateOn(s1)).toMatchObject({ localTail: 0n, sealed: false });
 });
 
-test('a queue that is full refuses what comes, and takes more once stores have caught up', async () => {
+test('a full queue rejects appends, and accepts them again once the stores have caught up', async () => {
   const { s1, s2, id, clock } = await start({ kind: 'all' }, { queueBytes: 1_000 });
   let letThrough = () => {};
   const held = new Promise<void>((resolve) => {
@@ -119,7 +119,7 @@ test('a queue that is full refuses what comes, and takes more once stores have c
   expect(await s1.append(id, payloads('b'))).toEqual({ outcome: 'acknowledged', from: 1n });
 });
 
-test('a store that was sealed while it lagged ends the sequencer, and takes nothing', async () => {
+test('a sealed store accepts no entries and stops the sequencer', async () => {
   const { s1, s3, id, clock, stateOn } = await start({ kind: 'majority' });
   await s3.seal(GENERATION, [id]);
   const outcome = await s1.append(id, payloads('a'));
@@ -129,7 +129,7 @@ test('a store that was sealed while it lagged ends the sequencer, and takes noth
   expect((await stateOn(s3)).localTail).toBe(0n);
 });
 
-test('a batch that was not on the disk when the process died never is, and was not answered', async () => {
+test('a batch is neither stored nor acknowledged when the process dies before the disk commit', async () => {
   const { s1, s2, id, stateOn } = await start({ kind: 'all' });
   s2.disk.beforeCommit = async () => s2.kill();
   expect(await s1.append(id, payloads('a'))).toMatchObject({ outcome: 'unknown' });
@@ -138,7 +138,7 @@ test('a batch that was not on the disk when the process died never is, and was n
   expect((await stateOn(s2)).localTail).toBe(0n);
 });
 
-test('a batch that reached the disk before the process died is there, though nobody was told', async () => {
+test('a batch is stored but not acknowledged when the process dies after the disk commit', async () => {
   const { s1, s2, id, stateOn } = await start({ kind: 'all' });
   s2.disk.afterCommit = async () => s2.kill();
   expect(await s1.append(id, payloads('a'))).toMatchObject({ outcome: 'unknown' });

@@ -4,7 +4,7 @@ import type { ServerId } from '../../../src/core/ids.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
 
-test('the tail of an ended loglet is not answered: a client with an old chain follows the log', async () => {
+test('a client with an old chain follows the log instead of returning the tail of an ended loglet', async () => {
   const cluster = await TestCluster.start();
   const late = cluster.client();
   await late.chain();
@@ -14,7 +14,7 @@ test('the tail of an ended loglet is not answered: a client with an old chain fo
   expect(await late.checkTail()).toEqual({ kind: 'acknowledged', tail: 2n });
 });
 
-test('a loglet sealed by others, unknown to its sequencer, has no linearizable tail', async () => {
+test("a loglet that was sealed without its sequencer's knowledge has no linearizable tail", async () => {
   const cluster = await TestCluster.start();
   await cluster.client().append(payloads('a'));
   const chain = await cluster.metaStore.get(LOG);
@@ -31,14 +31,14 @@ test('without the sequencer the tail is a lower bound, or the start of the succe
   const log = cluster.client();
   await log.append(payloads('a', 'b'));
   (await cluster.sequencer()).kill();
-  // Under `all`, with one server silent, nothing is seen on a commit quorum.
+  // Under `all`, no entry can be seen on a commit quorum while one server is unreachable.
   expect(await log.checkTail()).toEqual({ kind: 'lowerBound', tail: 0n });
   expect(await log.checkTail({ finish: true })).toEqual({ kind: 'boundary', tail: 2n });
   expect(await log.checkTail()).toEqual({ kind: 'acknowledged', tail: 2n });
 });
 
 test.each(['all', 'majority'] as const)(
-  'under %s, whoever dies, the tail is not below what can be read',
+  'under %s, the tail is never below the readable entries, whichever servers die',
   async (kind) => {
     for (const reconfigurations of [0, 1, 2]) {
       for (const dead of [[0], [1], [2], [0, 1], [1, 2]]) {
@@ -49,7 +49,7 @@ test.each(['all', 'majority'] as const)(
           await log.reconfigure();
           if (round === 0) await log.append(payloads('c'));
         }
-        // Stores are told a moment later what was acknowledged.
+        // Stores learn of acknowledgements after a short delay.
         await cluster.clock.sleep(1_000);
         const members = await cluster.members();
         for (const place of dead) members[place]?.kill();
@@ -61,7 +61,7 @@ test.each(['all', 'majority'] as const)(
   },
 );
 
-test('a loglet that waits for its activation is completed, not ended, for a tail', async () => {
+test('checkTail with `finish` activates a loglet that awaits activation, instead of ending it', async () => {
   const cluster = await TestCluster.start();
   await cluster.client().append(payloads('a'));
   const logServers = seenThrough(cluster.servers, (server) => without(server, 'activate'));
@@ -74,21 +74,21 @@ test('a loglet that waits for its activation is completed, not ended, for a tail
   expect((await cluster.metaStore.get(LOG))?.version).toBe(2);
 });
 
-test('a client that lost its race answers with the boundary of the winner, never with the tail it inferred', async () => {
+test("a client that lost the race returns the winner's boundary, not the tail that it inferred", async () => {
   const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
   const first = await cluster.sequencer();
   const [second, third] = (await cluster.members()).filter((member) => member !== first);
   await cluster.client().append(payloads('a'));
   second?.kill();
   third?.kill();
-  // Stored on one of three, and not acknowledged.
+  // `b` is stored on one of the three servers, and is not acknowledged.
   const hasty = { append: { mayReconfigure: false }, patience: { appendTimeoutMs: 100 } } as const;
   await cluster.client(hasty).append(payloads('b'));
   second?.restart();
   third?.restart();
 
-  // The winner hears second and third, and infers 1. Before it installs that, the loser hears first and second: there
-  // `b` may have been acknowledged, and its tail is 2.
+  // The winner reaches `second` and `third`, and infers tail 1. Before it installs that tail, the loser reaches `first`
+  // and `second`. To the loser, `b` may have been acknowledged, so it infers tail 2.
   const meeting = new Meeting();
   const winner = cluster.client({
     logServers: deafTo(cluster, first.serverId),
@@ -106,7 +106,7 @@ test('a client that lost its race answers with the boundary of the winner, never
   expect(await texts(loser)).toEqual(['a', 'c']);
 });
 
-/** The winner waits before its install until the loser stands before its own, and goes first. */
+/** Holds back the winner's install until the loser is about to install too, and then lets the winner go first. */
 class Meeting {
   #tellWinner: () => void = () => {};
   #tellLoser: () => void = () => {};

@@ -20,7 +20,7 @@ async function logletsLeft(cluster: TestCluster): Promise<number> {
   return new Set((await Promise.all(names.map((name) => cluster.loglets(name)))).flat()).size;
 }
 
-test('a trim takes the register first, then the data, and drops loglets that lie wholly below', async () => {
+test('a trim updates the register first, then trims the data, and drops loglets entirely below the trim point', async () => {
   const cluster = await withThreeLoglets();
   const order: string[] = [];
   const note = <T extends object>(port: T): T =>
@@ -40,17 +40,17 @@ test('a trim takes the register first, then the data, and drops loglets that lie
   expect(await cluster.client().append(payloads('d'))).toEqual({ outcome: 'acknowledged', positions: [3n] });
 });
 
-test('nothing is trimmed that is not determined', async () => {
+test('rejects a trim beyond the determined entries', async () => {
   const cluster = await withThreeLoglets();
   await expect(cluster.client().trim(4n)).rejects.toEqual(failsWith('E_USAGE'));
   (await cluster.sequencer()).kill();
-  // Under `all`, with one server silent, the last loglet determines nothing above its start.
+  // Under `all`, no entry of the last loglet is determined while one server is unreachable.
   await expect(cluster.client().trim(3n)).rejects.toEqual(failsWith('E_USAGE'));
   expect(await texts(cluster.client(), { to: 2n })).toEqual(['a', 'b']);
   expect((await cluster.client().trim(2n)).behind).toContain('does not answer');
 });
 
-test('nothing is trimmed or collected while a recovery is not verified', async () => {
+test('refuses to trim or collect orphans while a recovery is unverified', async () => {
   const cluster = await withThreeLoglets();
   const chain = await cluster.metaStore.get(LOG);
   if (chain === undefined) throw new Error('no chain');
@@ -60,7 +60,7 @@ test('nothing is trimmed or collected while a recovery is not verified', async (
   await expect(cluster.client().collectOrphans()).rejects.toEqual(failsWith('E_FROZEN'));
 });
 
-test('a trim killed at any call leaves a log that reads from its trim point on, and is finished by the next', async () => {
+test('a trim that is killed at any call leaves the log readable from its trim point, and the next trim finishes it', async () => {
   let calls = 0;
   for (; calls < 200; calls += 1) {
     const cluster = await withThreeLoglets();
@@ -84,7 +84,7 @@ test('a trim killed at any call leaves a log that reads from its trim point on, 
   expect(calls).toBeLessThan(200);
 });
 
-test('a loss that was accepted bounds a trim: what returned servers hold beyond it is not in the log', async () => {
+test('rejects a trim beyond an accepted loss, even if servers hold entries there', async () => {
   const cluster = await TestCluster.start();
   await cluster.client().append(payloads('a', 'b', 'c'));
   await cluster.client().reconfigure();

@@ -12,7 +12,7 @@ import type {
   sealedLogletSchema,
 } from '../../../src/log/wire/logServer.ts';
 
-test('the wire knows everything that the port can say', () => {
+test('the wire schemas cover every variant of the port types', () => {
   expectTypeOf<Refusal['code']>().toEqualTypeOf<z.infer<typeof refusalSchema>['code']>();
   expectTypeOf<AppendOutcome['outcome']>().toEqualTypeOf<z.infer<typeof appendOutcomeSchema>['outcome']>();
   expectTypeOf<InventoryItem['item']>().toEqualTypeOf<z.infer<typeof inventoryItemSchema>['item']>();
@@ -36,7 +36,7 @@ const frames = fc
     })),
   }));
 
-test('a frame comes back as it was sent', () => {
+test('a frame survives a round trip', () => {
   fc.assert(
     fc.property(frames, (frame) => {
       const decoded = decodeFrame(encodeFrame(frame));
@@ -48,7 +48,7 @@ test('a frame comes back as it was sent', () => {
   );
 });
 
-test('a frame with any bit flipped, cut anywhere or lengthened is corrupt', () => {
+test('a frame that has a flipped bit, is truncated or has an extra byte is rejected as corrupt', () => {
   fc.assert(
     fc.property(frames, fc.nat(), fc.integer({ min: 0, max: 7 }), (frame, at, bit) => {
       const sound = encodeFrame(frame);
@@ -63,7 +63,7 @@ test('a frame with any bit flipped, cut anywhere or lengthened is corrupt', () =
   );
 });
 
-test('bytes that are no frame are corrupt, never a crash', () => {
+test('random bytes are rejected as a frame', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       expect(() => decodeFrame(Buffer.from(bytes))).toThrow();

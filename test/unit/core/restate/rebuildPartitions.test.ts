@@ -5,7 +5,7 @@ import { PARTITIONS } from '../../../../src/core/restate/values.ts';
 import { everywhere, found } from '../../../support/restate/evidence.ts';
 import { rebuilt } from './rebuilt.ts';
 
-test('without a copy of the table, each log gets a partition with an equal range of keys', () => {
+test('gives each log a partition with an equal key range when no copy of the partition table survives', () => {
   const stored = everywhere({ 0: ['open 5/5'], 1: ['open 5/5'] });
   const replication = { zone: 2 };
   const partitions = [
@@ -18,10 +18,10 @@ test('without a copy of the table, each log gets a partition with an equal range
   });
 });
 
-describe('the leadership of a partition', () => {
+describe('the leadership register of a partition', () => {
   const [cache, store] = [found('cache', 'the cache of n1'), found('store', 'the store')];
   const leader = { id: 2, generation: 1 };
-  /** Nodes do what the store says. */
+  /** The live nodes agree with the register in the store. */
   const partitions = [
     { partitionId: 0, leader, leaderEpoch: 3n, currentVersion: 2, currentReplicaSet: [1, 2] },
   ];
@@ -35,14 +35,14 @@ describe('the leadership of a partition', () => {
   });
   const leadership = (given: Partial<SetEvidence>) => rebuilt(given).register('pp_epoch_0');
 
-  test('stays byte for byte where the store has it', () => {
+  test('is copied byte for byte when the store has it', () => {
     expect(leadership({ sets: [store], partitions })?.content).toEqual({
       kind: 'copy',
       value: store.registers.get('pp_epoch_0'),
     });
   });
 
-  test('is raised where nodes do not know who leads, but only after a recovery has waited for that', () => {
+  test('gets a higher epoch when nodes disagree with the store about the leader, but only after a recovery has waited for them', () => {
     const from = (leading: Partial<ReplicaStatus>, unverified: number[]) =>
       leadership({ sets: [store], partitions, replicas: [replica(2, leading)], unverified })?.content.kind;
     for (const node of [
@@ -56,26 +56,26 @@ describe('the leadership of a partition', () => {
     expect(from({ leads: true, leaderEpoch: 3n }, [0])).toBe('copy');
   });
 
-  test('is made anew where the store holds nothing but epochs: nodes began them at 1 again', () => {
+  test('is recreated in a high epoch when the store holds only epochs, because nodes restarted them at 1', () => {
     const emptied = found('store', 'the store', { only: ['pp_epoch_0'] });
     expect(leadership({ sets: [emptied, cache], partitions })).toMatchObject({
       content: { epoch: { epoch: 1_000_000n } },
     });
   });
 
-  test('goes to the nodes that a backup names, in a high epoch', () => {
+  test('gets the replica set from a backup, and a high epoch', () => {
     expect(leadership({ sets: [found('backup', 'backup B')] })).toMatchObject({
       from: 'a backup, raised',
       content: { epoch: { replicaSet: [1, 2], epoch: 1_000_000n } },
     });
   });
 
-  test('has the copies of the table; where that names none, one on each of its nodes', () => {
+  test('takes its replication from the partition table, or one replica per node if the table specifies none', () => {
     expect(leadership({ sets: [cache] })?.content).toMatchObject({ epoch: { replication: { node: 2 } } });
     expect(leadership({})?.content).toMatchObject({ epoch: { replication: { node: 3 } } });
   });
 
-  test('is with the node that says itself that it leads', () => {
+  test('names the node that reports itself as the leader', () => {
     const replicas = [
       replica(3, { partitionId: 1, leads: true }),
       replica(2, {}),
@@ -90,7 +90,7 @@ describe('the leadership of a partition', () => {
     ['a later epoch is raised', { leaderEpoch: 4n }, 'what partition stores have applied, raised'],
     ['the epoch of now is not', { leaderEpoch: 3n }, 'what live nodes do'],
     ['a later epoch of another partition is not', { partitionId: 1, leaderEpoch: 4n }, 'what live nodes do'],
-  ])('whose stores have applied %s', (_, shows, from) => {
+  ])('is checked against the epoch that partition stores have applied: %s', (_, shows, from) => {
     expect(leadership({ sets: [cache], partitions, replicas: [replica(1, shows)] })?.from).toBe(from);
   });
 

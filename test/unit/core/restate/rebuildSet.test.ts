@@ -14,7 +14,7 @@ import {
 import { CACHED, rebuilt } from './rebuilt.ts';
 
 const LIVE = [live(1, CACHED), live(2, CACHED), live(3, CACHED)];
-/** n3 is gone for good, and the operator tells its id. */
+/** n3 is permanently lost, and the operator supplies its id. */
 const THIRD_GONE = [waiting(1), waiting(2), { address: 'http://n3/', name: 'n3', givenId: 3 }];
 const look = {
   partitionId: 0,
@@ -24,8 +24,8 @@ const look = {
   currentReplicaSet: [2, 3],
 };
 
-describe('from the caches of live nodes', () => {
-  test('every register is written back exactly as the nodes have it, and the epochs are those of now', () => {
+describe('a rebuild from the caches of live nodes', () => {
+  test('copies every cached register unchanged, and uses the current epochs', () => {
     const set = rebuilt({ observed: LIVE, sets: [found('cache', 'the cache of n1')], partitions: [look] });
     expect(set.verdict).toBe('proven');
     for (const key of [NODES, CHAINS, PARTITIONS, SCHEMA])
@@ -37,7 +37,7 @@ describe('from the caches of live nodes', () => {
     });
   });
 
-  test('the epochs are made also when nothing tells them: without, nodes stop themselves at the next leader change', () => {
+  test('guesses the epochs when no source has them, because nodes would otherwise stop at the next leader change', () => {
     const set = rebuilt({ observed: LIVE, sets: [found('cache', 'the cache of n1')] });
     expect(set.register('pp_epoch_0')).toMatchObject({
       from: 'a guess, high',
@@ -46,7 +46,7 @@ describe('from the caches of live nodes', () => {
     expect(set.unknowns.map(({ what }) => what)).toContain('which nodes hold the state of a partition');
   });
 
-  test('an epoch in the store that is older than what nodes do now is replaced', () => {
+  test('replaces an epoch in the store that is older than the one live nodes use', () => {
     const sets = [found('store', 'the store'), found('cache', 'the cache of n1')];
     const set = rebuilt({ observed: LIVE, sets, partitions: [look] });
     expect(set.register('pp_epoch_0')).toMatchObject({
@@ -56,21 +56,21 @@ describe('from the caches of live nodes', () => {
   });
 });
 
-describe('an older copy is not written over what live nodes know', () => {
-  test('a store that was rolled back below the caches gets what they have', () => {
+describe('an older copy does not overwrite the caches of live nodes', () => {
+  test('a store that was rolled back behind the caches gets the cached version', () => {
     const sets = [found('store', 'the store', { version: 6 }), found('cache', 'the cache of n1')];
     const set = rebuilt({ observed: LIVE, sets, partitions: [look] });
     expect(set.register(CHAINS)).toMatchObject({ version: 7, from: 'the cache of n1' });
   });
 
-  test('a backup below a live cache that cannot be read is refused', () => {
+  test('a backup is refused when a live node caches a newer version that cannot be read', () => {
     const set = rebuilt({ observed: LIVE, sets: [found('backup', 'backup B', { version: 6 })] });
     expect(set.verdict).toBe('contradiction');
     expect(set.says).toContain('n1 caches version 7 of bifrost_config');
     expect(set.says).toContain('version 6 (backup B)');
   });
 
-  test('a backup that is newer than any cache is used, and goes above them all', () => {
+  test('a backup that is newer than every cache is used, and written with a higher version', () => {
     const observed = [1, 2, 3].map((id) => live(id, { ...CACHED, [CHAINS]: 5, [NODES]: 5 }));
     const sets = [
       found('cache', 'the cache of n1', { version: 5 }),
@@ -83,17 +83,17 @@ describe('an older copy is not written over what live nodes know', () => {
   });
 });
 
-describe('a stale chain is completed before its version is lifted', () => {
+describe('a stale chain is completed before its version is raised', () => {
   const stored = everywhere({ 0: ['sealed 11/11', 'sealed 6/6', 'open 4/3'] });
 
-  test('segments that the store does not have are found behind its tail', () => {
+  test('with the later segments that the log-servers hold', () => {
     const set = rebuilt({ sets: [found('backup', 'backup B')], stored });
     expect(set.logs[0]).toMatchObject({ completed: 2, last: 'active' });
     expect(set.logs[0]?.segments.map(({ segment: { base } }) => base)).toEqual([1n, 11n, 16n]);
     expect(set.register(CHAINS)?.from).toContain('completed from the log-servers');
   });
 
-  test('also where all nodes accepted it already, at whatever version', () => {
+  test('even when all nodes have already accepted it at a high version', () => {
     const observed = [1, 2, 3].map((id) => live(id, { ...CACHED, [CHAINS]: 6000, [NODES]: 6000 }));
     const sets = ['store', 'cache'].map((source) =>
       found(source as 'store' | 'cache', `the ${source}`, { version: 6000 }),
@@ -104,7 +104,7 @@ describe('a stale chain is completed before its version is lifted', () => {
   });
 });
 
-describe('whose registers they are', () => {
+describe('the cluster identity of the registers', () => {
   test.each([
     [
       'a backup of another cluster',
@@ -126,21 +126,21 @@ describe('whose registers they are', () => {
     expect(set.says).toContain(words);
   });
 
-  test('a naive provision shows itself by the directories alone', () => {
+  test('a store that was provisioned again is detected from the data directories alone', () => {
     const set = rebuilt({ sets: [found('store', 'the store', { fingerprint: 5n })] });
     expect(set.says).toContain('nodes that join it write over the old log-stores');
   });
 
-  test('another name is another cluster', () => {
+  test('a backup with a different cluster name is reported', () => {
     const set = rebuilt({ configured: { name: 'other' }, sets: [found('backup', 'backup B')] });
     expect(set.says).toContain('name lab, not other');
   });
 });
 
-describe('from the log-servers alone', () => {
+describe('a rebuild from the log-servers alone', () => {
   const stated = { replication: REPLICATION };
 
-  test('the measured run: tails by the highest global tail, trimmed heads gone, the open end kept', () => {
+  test('ends each segment at its global tail, drops the fully trimmed segment, and keeps the open one', () => {
     const stored = everywhere({
       0: [
         'sealed 5219/5219 trim 5218',
@@ -162,7 +162,7 @@ describe('from the log-servers alone', () => {
     });
   });
 
-  test('a local tail above the truth on a server that the seal did not reach is not believed', () => {
+  test('ignores a higher local tail on a server that the seal did not reach', () => {
     const stored = new Map([
       ['http://n1/', [copy(0, 0, 'open 736/700'), copy(0, 1, 'open 3/3')]],
       ['http://n2/', [copy(0, 0, 'sealed 735/735'), copy(0, 1, 'open 3/3')]],
@@ -171,7 +171,7 @@ describe('from the log-servers alone', () => {
     expect(rebuilt({ stored, stated }).logs[0]?.segments[1]?.segment.base).toBe(735n);
   });
 
-  test('a tail that nobody was told is not proven: of two seals at once, the one that lost may have completed more', () => {
+  test('is unproven when no server learned the final tail, because the loser of two concurrent seals may have repaired more', () => {
     const stored = everywhere({ 0: ['sealed 1239/1237', 'open 5/5'] });
     const set = rebuilt({ stored, stated });
     expect(set.verdict).toBe('unproven');
@@ -184,7 +184,7 @@ describe('from the log-servers alone', () => {
     expect(rebuilt({ stored: told, ...known }).verdict).toBe('proven');
   });
 
-  test('what one survivor holds may have been acknowledged by it and the lost node: it is not given up', () => {
+  test('keeps records that only one survivor holds, because it and the lost node may have acknowledged them', () => {
     const alone = [
       { ...copy(0, 0, 'sealed 364/1'), records: [{ from: 1n, to: 364n }] },
       copy(0, 1, 'open 5/5'),
@@ -199,7 +199,7 @@ describe('from the log-servers alone', () => {
     expect(set.logs[0]?.segments[1]?.segment.base).toBe(364n);
   });
 
-  test('behind a record that nobody holds nothing was acknowledged: what lies there is left out', () => {
+  test('leaves out records after one that no server holds, because they cannot have been acknowledged', () => {
     const gap = [
       { from: 1n, to: 190n },
       { from: 191n, to: 200n },
@@ -217,7 +217,7 @@ describe('from the log-servers alone', () => {
     expect(set.logs[0]?.segments[1]?.segment.base).toBe(190n);
   });
 
-  test('of what lies on a write quorum nothing is given up: what restarted nodes were told lags', () => {
+  test('keeps all records that a write quorum holds, because the global tail on restarted nodes lags', () => {
     const records = [{ from: 1n, to: 1239n }];
     const held = [{ ...copy(0, 0, 'sealed 1239/1192'), records }, copy(0, 1, 'open 5/5')];
     const set = rebuilt({ stored: new Map([1, 2, 3].map((id) => [`http://n${id}/`, held])), stated });
@@ -226,7 +226,7 @@ describe('from the log-servers alone', () => {
     expect(set.logs[0]?.segments[1]?.segment.base).toBe(1239n);
   });
 
-  test('a partition is led where its data lies, as the directories say', () => {
+  test('places a partition on the nodes whose data directories hold its state', () => {
     const holding = (id: number, partitions: number[]) => {
       const { marker, ...rest } = waiting(id);
       return { ...rest, marker: { ...marker, partitions } };
@@ -236,11 +236,11 @@ describe('from the log-servers alone', () => {
     expect(set.unknowns.map(({ what }) => what)).not.toContain('which nodes hold the state of a partition');
   });
 
-  test('without a stated replication nothing is written', () => {
+  test('asks for --replication when the replication is unknown', () => {
     expect(rebuilt({}).says).toContain('Give `--replication`');
   });
 
-  test('one log-server gone for good: its id must be known, and two of three are enough for {node: 2}', () => {
+  test('is proven with two of three log-servers for {node: 2}, once the id of the lost one is given', () => {
     const stored = everywhere({ 0: ['sealed 11/11', 'sealed 6/6', 'open 4/3'] }, [1, 3]);
     const gone = { address: 'http://n2/', name: 'n2' };
     const observed = [waiting(1), gone, waiting(3)];
@@ -250,7 +250,7 @@ describe('from the log-servers alone', () => {
     expect(set.logs[0]?.segments.map(({ segment: { base } }) => base)).toEqual([1n, 11n, 16n]);
   });
 
-  test('empty segments share their base with the next and vanish; a minority left open does not matter', () => {
+  test('drops an empty segment, and is proven even if a minority was left unsealed', () => {
     const stored = new Map([
       ['http://n1/', [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'sealed 1/1'), copy(0, 2, 'open 5/5')]],
       ['http://n2/', [copy(0, 0, 'open 1/9'), copy(0, 1, 'open 1/1'), copy(0, 2, 'open 5/5')]],
@@ -265,7 +265,7 @@ describe('from the log-servers alone', () => {
     expect(set.logs[0]?.dropped).toMatchObject([{ because: 'empty' }]);
   });
 
-  test('two of three silent: a later loglet could be on them alone, and that is said', () => {
+  test('is unproven when two of three servers are unreachable, because they could hold a later loglet', () => {
     const observed = [
       waiting(1),
       { ...waiting(2), ident: undefined },
@@ -276,14 +276,14 @@ describe('from the log-servers alone', () => {
     expect(set.says).toContain('n2, n3 are enough to have acknowledged records of a later loglet');
   });
 
-  test('two nodes that claim one id are shown, and nothing is written', () => {
+  test('is a contradiction when two nodes claim the same id', () => {
     const twin = { ...waiting(2), marker: { nodeId: 1, nodeName: 'n2' } };
     expect(rebuilt({ observed: [waiting(1), twin, waiting(3)], stated }).verdict).toBe('contradiction');
   });
 });
 
 describe('a half-restored store', () => {
-  test('keeps what is right, and gets what is missing', () => {
+  test('keeps its current registers, and gets the missing ones from a cache', () => {
     const store = found('store', 'the store', { only: [NODES, PARTITIONS] });
     const set = rebuilt({
       observed: LIVE,
@@ -296,7 +296,7 @@ describe('a half-restored store', () => {
   });
 });
 
-test('a backup alone is put above what silent nodes may cache, and generations above every earlier self', () => {
+test('a rebuild from a backup alone raises versions above any cache, and node generations above any earlier one', () => {
   const backup = found('backup', 'backup B');
   const rules = { version: 2, bytes: Buffer.from('rules') };
   const set = rebuilt({ sets: [{ ...backup, registers: new Map([...backup.registers, [RULES, rules]]) }] });
@@ -305,12 +305,12 @@ test('a backup alone is put above what silent nodes may cache, and generations a
   expect(nodes?.kind === 'nodes' && nodes.nodes.nodes.map(({ generation }) => generation)).toEqual([
     1001, 1001, 1001,
   ]);
-  // Partitions keep to the newest services that they worked with: what is registered again must be newer.
+  // Partitions keep the newest schema that they have used, so services that are registered again need a higher version.
   expect(set.register(SCHEMA)).toMatchObject({ version: 1_000_000, content: { kind: 'lifted' } });
   expect(set.register(RULES)).toMatchObject({ version: 2, content: { kind: 'copy', value: rules } });
 });
 
-test('where nobody tells of any log, none is begun anew over what there is', () => {
+test('a rebuild is a contradiction when no source reports any log', () => {
   const set = rebuildSet(evidence({ stored: new Map(), stated: { replication: { node: 2 } } }));
   expect(verdictOfSet(set)).toBe('contradiction');
   expect(set.problems.map(({ message }) => message).join()).toContain('tells of any log');

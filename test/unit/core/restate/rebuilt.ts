@@ -3,15 +3,15 @@ import type { SetEvidence } from '../../../../src/core/restate/setEvidence.ts';
 import { CHAINS, NODES, PARTITIONS, SCHEMA, type Segment } from '../../../../src/core/restate/values.ts';
 import { evidence } from '../../../support/restate/evidence.ts';
 
-/** The versions of a set that was `found`, as a live node caches them. */
+/** The register versions that a live node caches for a set made by `found`. */
 export const CACHED = { [NODES]: 7, [CHAINS]: 7, [PARTITIONS]: 1, [SCHEMA]: 3 };
 
-/** The mark in a chain that the log ends here. */
+/** The marker in a chain that ends the log at `base`. */
 export function seal(index: number, base: bigint): Segment {
   return { kind: 'sealed', index, base, permanent: false };
 }
 
-/** A set with its verdict, and with all that it says of itself and of its logs. */
+/** Adds the set's verdict, a register lookup, and the problem messages of the set and its logs. */
 export function judged(set: RebuiltSet) {
   const problems = [...set.problems, ...set.logs.flatMap((log) => log.problems)];
   return {
@@ -26,7 +26,7 @@ export function rebuilt(given: Partial<SetEvidence>) {
   return judged(rebuildSet(evidence(given)));
 }
 
-/** `2@11..16`: segment 2, from LSN 11 to before 16. */
+/** Formats the segments of the first log. `2@11..16` is segment 2, from LSN 11 up to but excluding 16. */
 export function boundsIn({ logs: [log] }: RebuiltSet): string[] {
   return (log?.segments ?? []).map(({ segment, end }) => `${segment.index}@${segment.base}..${end ?? ''}`);
 }

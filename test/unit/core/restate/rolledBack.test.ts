@@ -135,7 +135,7 @@ test('a survivor whose state is before the hole does not get the partition', () 
   expect(contentOf(planned.registers, 'pp_epoch_0')).toMatchObject({ epoch: { replicaSet: [4] } });
 });
 
-test('the plan warns of a snapshot that contains work which is given up', () => {
+test('the plan warns about a snapshot that contains discarded work', () => {
   expect(recover({ replicas: [{ ...replica(19n), archivedLsn: 25n }] }).planned.says).toContain(
     'snapshots aside',
   );

@@ -37,8 +37,8 @@ const says = (nodeId: number, logletId: bigint, sequencer?: NodeIncarnation): Se
 const WRITER = { id: 3, generation: 2 };
 const GUESS = { id: 1, generation: 1 };
 
-describe('who wrote a loglet', () => {
-  test('is asked again where the cluster must complete it and nobody told', () => {
+describe('the sequencer of a loglet', () => {
+  test('is listed as guessed when the cluster must repair the loglet and no log-server named its sequencer', () => {
     const whole = [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'open 6/6')];
     const short = [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'open 4/4')];
     const guessedWith = (last: typeof whole, sequencers?: SequencerStatus[]) =>
@@ -56,19 +56,19 @@ describe('who wrote a loglet', () => {
           }),
         ).logs,
       );
-    // n2 was told that all is acknowledged: nothing is left to complete.
+    // n2 knows that every record is acknowledged, so there is nothing to repair.
     expect(guessedWith(whole)).toEqual([]);
     expect(guessedWith(short)).toEqual([makeLogletId(0, 1)]);
     expect(guessedWith(short, [says(1, makeLogletId(0, 1), WRITER)])).toEqual([]);
   });
 
-  test('is taken for one that runs no longer: a living one would write on, and be refused', () => {
+  test('is guessed to be a node that is not live, because a live one would keep appending and be refused', () => {
     const stored = new Map(
       [1, 2, 3].map(
         (id) => [`http://n${id}/`, [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'open 6/6')]] as const,
       ),
     );
-    // n1 slept while the others went on in a second loglet.
+    // n1 was suspended while the other nodes moved on to a second loglet.
     const cache = found('cache', 'the cache of n1');
     const observed = [live(1, {}), waiting(2), waiting(3)];
     const [log] = rebuildSet(evidence({ sets: [cache], observed, stored })).logs;
@@ -77,7 +77,7 @@ describe('who wrote a loglet', () => {
 
   const last = makeLogletId(0, 1);
 
-  test('is corrected to what several log-servers know', () => {
+  test('is corrected to the one that several log-servers report', () => {
     const looks = [says(1, last, WRITER), says(2, last, WRITER), says(3, last)];
     expect(sequencersToCorrect(chains, looks, all)).toEqual(new Map([[last, WRITER]]));
     expect(sequencersToCorrect(chains, looks, new Set([makeLogletId(1, 0)]))).toEqual(new Map());
@@ -86,16 +86,16 @@ describe('who wrote a loglet', () => {
     expect(sequencersToCorrect(chains, ofFirst, all)).toEqual(new Map([[first, WRITER]]));
   });
 
-  test('stays as guessed where one alone knows it: it holds all there is, and the others take the guess', () => {
+  test('stays as guessed when only one log-server reports another: that server holds every record, and the rest accept the guess', () => {
     expect(sequencersToCorrect(chains, [says(1, last, WRITER), says(2, last)], all)).toEqual(new Map());
   });
 
-  test('stays as guessed where a log-server took the guess: that one accepts no other', () => {
+  test('stays as guessed when a log-server has accepted the guess, because that server accepts no other', () => {
     const looks = [says(1, last, WRITER), says(2, last, WRITER), says(3, last, GUESS)];
     expect(sequencersToCorrect(chains, looks, all)).toEqual(new Map());
   });
 
-  test('changes in the register, and nothing else does', () => {
+  test('is the only field that a correction changes in the register', () => {
     const corrections = new Map([[makeLogletId(0, 1), WRITER]]);
     const changed = withSequencers(chains, corrections);
     expect([...changed.keys()]).toEqual([0]);
@@ -110,13 +110,13 @@ describe('who wrote a loglet', () => {
     expect(sameSequencers(chains, chains, all)).toBe(true);
   });
 
-  test('is another one after a restart of its node', () => {
+  test('is corrected when only the generation of its node differs', () => {
     const restarted = { ...GUESS, generation: 2 };
     const looks = [says(1, last, restarted), says(2, last, restarted)];
     expect(sequencersToCorrect(chains, looks, all)).toEqual(new Map([[last, restarted]]));
   });
 
-  test('is compared only for the loglets in question that both chains list', () => {
+  test('is compared only for the given loglets that both chains list', () => {
     const corrected = { version: 8, logs: withSequencers(chains, new Map([[last, WRITER]])) };
     expect(sameSequencers(chains, corrected, new Set([makeLogletId(0, 0)]))).toBe(true);
     expect(sameSequencers({ version: 6, logs: new Map() }, corrected, all)).toBe(true);

@@ -10,7 +10,7 @@ import { CHAINS, NODES, PARTITIONS, RULES, SCHEMA } from '../../../../src/core/r
 import { found, segment } from '../../../support/restate/evidence.ts';
 import { seal } from './rebuilt.ts';
 
-test('a version of the chains is a moment only if every log ends with a seal', () => {
+test('a version of the chains is a consistent point only if every log ends with a seal', () => {
   const sealed = [segment(0, 0, 1n), seal(0, 40n)];
   const other = [segment(1, 0, 1n), seal(0, 7n)];
   const wentOn = [segment(1, 0, 1n), segment(1, 1, 7n)];
@@ -31,7 +31,7 @@ test('a version of the chains is a moment only if every log ends with a seal', (
   expect(standstill({ version: 5, logs: new Map() })).toBeUndefined();
 });
 
-test('settings that keep logs from going on tell what they were', () => {
+test('the original replication can be recovered from the setting that pauses the logs', () => {
   for (const usual of [{ node: 2 }, { zone: 2, node: 3 }, { region: 1, zone: 2, node: 3 }]) {
     expect(isWithheld(usual)).toBe(false);
     expect(isWithheld(withheld(usual))).toBe(true);
@@ -40,7 +40,7 @@ test('settings that keep logs from going on tell what they were', () => {
   }
 });
 
-test('registers that were written, made or deleted meanwhile are named, but for chains and leaderships', () => {
+test('changedSince lists the registers that were written, created or deleted, except chains and epochs', () => {
   const before = found('store', 'the store').registers;
   const now = { [NODES]: 8, [PARTITIONS]: 1, [RULES]: 1, [CHAINS]: 9, pp_epoch_0: 5 };
   expect(changedSince(before, new Map(Object.entries(now)))).toEqual([NODES, SCHEMA, RULES]);

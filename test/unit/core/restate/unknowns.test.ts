@@ -24,14 +24,14 @@ test.each<[string, FoundSet[], object[]]>([
   ],
   ['a cache, which shows that there are no services', [found('cache', 'n1', { only })], [LIMITS, HOLDERS]],
   ['the store, which shows that there are no rules', [found('store', 'the store')], []],
-])('what is guessed, and what may be missing, where this is left: %s', (_, sets, expected) => {
+])('lists the guessed and possibly missing settings, given %s', (_, sets, expected) => {
   const { unknowns } = rebuilt({ sets });
   expect(unknowns.map(({ what, guessed, mayBeMissing }) => ({ what, guessed, mayBeMissing }))).toEqual(
     expected,
   );
 });
 
-test('one partition of which nobody tells the nodes makes it a guess', () => {
+test('the replica sets count as guessed when a single partition has no source for its own', () => {
   const stored = everywhere({ 0: ['open 5/5'], 1: ['open 5/5'] });
   const partitions = [{ partitionId: 0, leaderEpoch: 9n, currentVersion: 5, currentReplicaSet: [2, 3] }];
   expect(rebuilt({ stored, partitions }).unknowns).toContainEqual(expect.objectContaining(HOLDERS));

@@ -24,7 +24,7 @@ import {
 } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { segment } from '../../../support/restate/evidence.ts';
 
-/** Bytes of the format's own description, each with the value that it says they are. */
+/** Byte sequences from the FlexBuffers specification, each with the value that it encodes. */
 const FLEXBUFFERS: readonly (readonly [what: string, bytes: readonly number[], value: Value])[] = [
   ['null', [0, 0, 1], null],
   ['a number', [13, 4, 1], 13n],
@@ -44,7 +44,7 @@ describe('FlexBuffers', () => {
     expect(readFlexbuffer(Uint8Array.from(bytes))).toEqual(value);
   });
 
-  it('never does worse with damaged bytes than to refuse them', () => {
+  it('never throws on damaged bytes', () => {
     const bytes = fc.uint8Array({ maxLength: 64 });
     fc.assert(
       fc.property(bytes, (damaged) => {
@@ -56,11 +56,11 @@ describe('FlexBuffers', () => {
   });
 });
 
-describe('a register under another version', () => {
-  /** As a node of Restate 1.8.1 keeps it when no service was ever registered. */
+describe('changing the version of a register', () => {
+  /** The schema register as a Restate 1.8.1 node stores it when no service has ever been registered. */
   const NO_SERVICES = 'AjcAAABkZXBsb3ltZW50c192MgAAdmVyc2lvbgBzdWJzY3JpcHRpb25zAAADKBEaAwEDHggAKCgIBiQB';
 
-  it('keeps the encoding that it had, and everything else', () => {
+  it('preserves its encoding and all other fields', () => {
     const bytes = new Uint8Array(Buffer.from(NO_SERVICES, 'base64'));
     const lifted = withVersion(bytes, 1_797_513_718);
     expect(lifted[0]).toBe(bytes[0]);
@@ -72,7 +72,7 @@ describe('a register under another version', () => {
     expect(withVersion(encodeValue({ version: 1n }), 2)).toEqual(encodeValue({ version: 2n }));
   });
 
-  it('copies members of every kind', () => {
+  it('preserves the other members, whatever their type', () => {
     const letters = [0x61, 0, 0x62, 0, 0x63, 0];
     const keys = [3, 7, 6, 5];
     const map = Uint8Array.of(...letters, ...keys, 3, 1, 3, 0xff, 6, 1, 4, 8, 104, 6, 36, 1);
@@ -98,7 +98,7 @@ describe('JSON values', () => {
     ),
   })).value as fc.Arbitrary<Value>;
 
-  it('come back as they were, numbers beyond 2^53 and strings that look like numbers included', () => {
+  it('survive a round trip, including numbers beyond 2^53 and strings that look like numbers', () => {
     fc.assert(
       fc.property(value, (before) => {
         expect(decodeValue(encodeValue(before))).toEqual({ ok: true, value: before });
@@ -107,7 +107,7 @@ describe('JSON values', () => {
   });
 });
 
-describe('registers that are made', () => {
+describe('encoded registers', () => {
   const nodes: NodesConfiguration = {
     version: 12,
     clusterName: 'lab',
@@ -148,7 +148,7 @@ describe('registers that are made', () => {
     ]),
   };
 
-  it('read back as what they were made from', () => {
+  it('decode to the original values', () => {
     expect(decodeNodes(encodeNodes(nodes, 1n))).toEqual({ ok: true, value: nodes });
     expect(decodeChains(encodeChains(chains))).toEqual({ ok: true, value: chains });
     const table = {
@@ -169,14 +169,14 @@ describe('registers that are made', () => {
     expect(decodeEpoch(0, encodeEpoch(epoch, 1n))).toEqual({ ok: true, value: epoch });
   });
 
-  it('of 1,000 logs are as long as they have to be', () => {
+  it('can hold the chains of 1,000 logs', () => {
     const segments = [0, 1, 2, 3, 4].map((index) => segment(0, index, 1n + 10n * BigInt(index)));
     const logs = new Map(Array.from({ length: 1_000 }, (_, logId) => [logId, segments]));
     const decoded = decodeChains(encodeChains({ version: 7, logs }));
     expect(decoded.ok && decoded.value.logs.size).toBe(1_000);
   });
 
-  it('are refused in one line when they are none', () => {
+  it('are rejected with a one-line problem when they are malformed', () => {
     const wrong = encodeValue({ version: 1n, nodes: 'none' });
     expect(decodeNodes(wrong)).toMatchObject({ ok: false });
     expect(decodeChains(new Uint8Array())).toMatchObject({ ok: false });
@@ -187,7 +187,7 @@ describe('registers that are made', () => {
   });
 
   it.each(['{node: 2}', '{zone: 2}', '{node: 3, zone: 2}'])(
-    'copies %s are written as they are read',
+    'preserve the replication %s through parsing and formatting',
     (text) => {
       expect(formatReplication(parseReplication(text) ?? {})).toBe(text);
     },

@@ -70,7 +70,7 @@ test.each([
   ['drops it', 5, 'outcomeUnknown'],
   ['fails with a status that we do not know', 0, 'outcomeUnknown'],
   ['does not know its type', 7, 'notFound'],
-])('reports a write as such when the node %s', async (_, replyStatus, failure) => {
+])('classifies a failed write when the node %s', async (_, replyStatus, failure) => {
   const connection = await replying(() => ({ status: replyStatus }));
   await expect(connection.call(CALL)).rejects.toMatchObject({ failure });
 });

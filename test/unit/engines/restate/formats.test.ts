@@ -36,12 +36,12 @@ describe('bilrost', () => {
     expect(hex(encodeMessage([[1, 2738935995649813835n]]))).toBe('04cbd9f2d8ebf7a88025');
   });
 
-  test('rejects a message that is cut short', () => {
+  test('rejects a truncated message', () => {
     expect(() => new Message(encodeMessage([[1, Buffer.from('abc')]]).subarray(0, -1))).toThrow(RangeError);
   });
 });
 
-test('FlexBuffers that are written read back as the same value', () => {
+test('FlexBuffers values survive a round trip', () => {
   const scalar = fc.oneof(
     fc.constant(null),
     fc.boolean(),
@@ -95,7 +95,7 @@ describe.each(Object.entries(RECORDED))('a record of Restate %s', (_, { call, tr
     expect(decodeRecord(Buffer.from(truncation, 'base64'))).toEqual({ sentUpTo: 3n, invocations: [] });
   });
 
-  test('never throws when it is damaged', () => {
+  test('is decoded without throwing when it is damaged', () => {
     const bytes = Buffer.from(call, 'base64');
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (position, byte) => {

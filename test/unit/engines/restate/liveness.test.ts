@@ -5,7 +5,7 @@ import { copy } from '../../../support/restate/evidence.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
-/** Only n1 of three nodes answers this machine. `makeDeps` gets the time since the search began. */
+/** Only n1 of the three nodes is reachable from this machine. `makeDeps` gets the time since the search began. */
 async function findSigns(
   makeDeps: (elapsed: () => number) => Partial<LivenessDeps>,
   change: (look: NodeEvidence) => NodeEvidence = (look) => look,
@@ -32,7 +32,7 @@ test('a node that answers through another node is alive, whatever the failure de
   expect(await findSigns(() => ({ settings }))).toEqual(['N3 relayed']);
 });
 
-test('believes the failure detector only after it has had time to notice a crash', async () => {
+test('trusts the failure detector only after it has had time to notice a crash', async () => {
   const signs = await findSigns((elapsed) => ({
     aliveAccordingTo: async () => (elapsed() < 2_000 ? [1, 2, 3] : [1, 2]),
   }));

@@ -19,7 +19,7 @@ async function survey(holds: (address: string, logletId: bigint, offset: bigint)
   const stored = everywhere({ 0: ['open 10/10'], 1: ['open 10/10'] }, [1, 2]);
   const chains = new Map([0, 1].map((id) => [id, [segment(id, 0, 1n)]]));
   const { logs } = rebuildSet(evidence({ stored, sets: [found('store', 'the store', { chains })] }));
-  // One record for each request, as from a log-server whose size limit is reached.
+  // Each request returns one record, as if the log-server had reached its size limit.
   const read: RecordAccess['read'] = async (address, { logletId, from: offset }) => {
     const body = encodeFlexbuffers(logletId === 0n ? truncation(offset - 1n) : message(offset * 10n));
     return {
@@ -50,7 +50,7 @@ test('falls back to an estimate when no survivor holds the newest record of a re
   expect(fillers).toBe(81n - 5n + 1_000n);
 });
 
-test('says so when records cannot be read, and still gives an estimate', async () => {
+test('reports records that cannot be read, and still gives an estimate', async () => {
   const { fillers, application, failures } = await survey((address) => {
     throw new PortError('notFound', { subject: address, message: 'unsupported protocol' });
   });

@@ -100,7 +100,7 @@ function flatten(value: Value, path: string): [string, Value][] {
   return Object.entries(value).flatMap(([key, member]) => flatten(member, `${path}.${key}`));
 }
 
-/** The paths of the values that are different or gone afterwards, apart from the register's version. */
+/** Returns the paths of the values that were changed or removed, apart from the register's version. */
 function findChanges(key: string, before: Uint8Array, after: Uint8Array) {
   const [old, now] = [before, after].map((bytes) => {
     const decoded = decodeValue(bytes);
@@ -126,7 +126,7 @@ const generations = (...indices: number[]) =>
 const LEADERSHIP = [`${EPOCH}.current.version`, `${EPOCH}.epoch`];
 const FREEZE = `${EPOCH}.leadership_policy.freeze.reason`;
 
-describe('a recovery changes only the fields that it means to', () => {
+describe('a recovery changes only the intended fields', () => {
   const set = backup([loglet]);
 
   test('in a rebuild from a backup that lacks a segment', () => {
