@@ -5,14 +5,20 @@ import { interleaved, type Measured, statisticsOf } from './harness/measure.ts';
 
 const GOAL = 3;
 
-/** A closed loop of clients: each sends one entry, waits until it is durable, sends the next. */
+/**
+ * A system under test. Its clients run in a closed loop: each sends one entry and waits until it is durable before it
+ * sends the next.
+ */
 interface Contender {
   readonly name: string;
-  /** One call of client `number`. */
+  /** Sends one entry as client `number`. */
   readonly send: (number: number, payload: Uint8Array) => Promise<unknown>;
 }
 
-/** Durable appends against durable puts: three servers each, `all` against a majority, fsync on both sides. */
+/**
+ * Compares durable appends with durable etcd puts. Both sides have three servers and use fsync; vlog-dr waits for
+ * `all`, and etcd for a majority.
+ */
 export const append: Benchmark = {
   name: 'append',
   async run(setting) {
@@ -76,7 +82,7 @@ async function both(
   return { ours: thinned(ours), ...(peer && { peer: thinned(peer) }) };
 }
 
-/** Latencies are many: percentiles are kept whole, samples one in so many. */
+/** Reduces the samples to at most 500. The percentiles still reflect all samples. */
 function thinned(measured: Measured): Measured {
   const every = Math.ceil(measured.samples.length / 500);
   return { ...measured, samples: measured.samples.filter((_, index) => index % every === 0) };
@@ -94,7 +100,7 @@ function line(what: string, { ours, peer }: { ours: Measured; peer?: Measured },
   };
 }
 
-/** Shown as median, 99th percentile in the place of the largest. */
+/** Builds a line that shows the 99th percentile in place of the median. */
 function p99Line(what: string, { ours, peer }: { ours: Measured; peer?: Measured }, isGoal: boolean): Line {
   const p99 = (one: Measured): Measured => ({ ...one, median: one.p99 });
   if (peer === undefined) return { what: `${what} p99`, ours: p99(ours) };
@@ -130,7 +136,7 @@ async function closedLoop(
 async function ours(setting: Setting, clients: number): Promise<Contender> {
   const cluster = await BenchCluster.up(setting, 'append', '--servers', '3', '--nodeset-size', '3');
   const logs = Array.from({ length: clients }, () => cluster.log());
-  // Before the clock runs: who knows a log's chain does not ask the MetaStore again.
+  // Load the chains before timing starts. A client that knows the chain does not ask the MetaStore again.
   for (const log of logs) await log.chain();
   return {
     name: 'vlog-dr',
@@ -143,7 +149,7 @@ async function ours(setting: Setting, clients: number): Promise<Contender> {
 
 async function etcds(setting: Setting): Promise<Contender> {
   const etcd = await startEtcd(setting);
-  // One connection for each member, as etcd's clients balance them.
+  // Use one connection for each member, because etcd's own clients balance requests across members.
   const connections = etcd.endpoints.map((endpoint) => new EtcdClient(endpoint));
   setting.defer(async () => {
     for (const connection of connections) connection.close();

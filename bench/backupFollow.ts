@@ -14,13 +14,17 @@ import { BIN } from './harness/programs.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
 const GOAL_MS = 250;
-/** Changes a second. At the higher rate two cores are too few for the MetaStore, the follower and the S3 server. */
+/**
+ * Chain changes per second. At the higher rate, two cores are too few for the MetaStore, the follower and the S3
+ * server.
+ */
 const RATES = [50, 200];
 const LOGS = 20;
 
 /**
- * A follower beside a MetaStore whose registers change all the time; it is killed once and started again. The
- * changes are made in the registers alone, as reconfigurations make them: the LogServers would be the bottleneck.
+ * Runs a follower against a MetaStore whose registers change constantly, and kills and restarts the follower once. The
+ * changes look like reconfigurations but touch only the registers, because the LogServers would otherwise be the
+ * bottleneck.
  */
 export const backupFollow: Benchmark = {
   name: 'backup-follow',
@@ -47,7 +51,7 @@ async function follow(setting: Setting, rate: number, repository: readonly strin
   const first = await Follower.start(setting, cluster, seen);
   const seconds = quick ? 6 : 60;
   const changing = new Changes(cluster, seen, rate).run(logs, seconds);
-  // Awaited below; a failure until then is not nobody's.
+  // The promise is awaited below. This prevents an unhandled rejection until then.
   changing.catch(() => undefined);
   await sleep((seconds / 2) * 1_000);
   say('killing the follower');
@@ -65,7 +69,7 @@ async function follow(setting: Setting, rate: number, repository: readonly strin
     { what: `${at}, missed of ${made} versions`, ours, goal: { says: '0', met: missed === 0 } },
   ];
   const notes: string[] = [];
-  // A slow machine may give the follower no time to keep up at all.
+  // On a slow machine, the follower may never keep up.
   if (steady.length === 0) notes.push(`at ${at} the follower never kept up while it ran`);
   else {
     const lag = await statisticsOf(steady);
@@ -86,7 +90,7 @@ async function follow(setting: Setting, rate: number, repository: readonly strin
   return { lines, notes };
 }
 
-/** When each version was made, and when the follower said that it is in the repository. */
+/** Records when each version was created, and when the follower reported it as stored in the repository. */
 class Seen {
   readonly #made = new Map<string, number>();
   readonly #kept = new Map<string, number>();
@@ -103,8 +107,9 @@ class Seen {
   }
 
   /**
-   * Resolves when the follower has come to the last version of every log, or after so long; answers how many versions it is
-   * behind. What one wrote and was killed before it said so, nobody names.
+   * Waits until the follower has reached the last version of every log, or until `patienceMs` has passed, and returns
+   * how many versions it is behind. Only the newest versions are compared, because a version that the follower wrote
+   * just before it was killed is never reported.
    */
   async caughtUp(patienceMs: number): Promise<number> {
     await new Promise<void>((resolve) => {
@@ -128,7 +133,10 @@ class Seen {
     return this.#made.keys();
   }
 
-  /** What was made while the follower was dead, or had not caught up afterwards, is counted apart. */
+  /**
+   * Returns the lag of each version. Versions that were delayed by the follower's downtime or catch-up go into
+   * `behind`.
+   */
   lags(killedAt: number): { steady: number[]; behind: number[] } {
     const lags = [...this.#made].flatMap(([name, made]) => {
       const kept = this.#kept.get(name);
@@ -145,7 +153,7 @@ class Seen {
   }
 }
 
-/** By log. */
+/** Returns the newest version of each log. */
 function newest(names: Iterable<string>): Map<string, number> {
   const found = new Map<string, number>();
   for (const name of names) {
@@ -155,7 +163,7 @@ function newest(names: Iterable<string>): Map<string, number> {
   return found;
 }
 
-/** `vlog-dr backup --follow` in a process of its own. */
+/** Runs `vlog-dr backup --follow` in a separate process. */
 class Follower {
   readonly #child: ChildProcess;
 
@@ -188,7 +196,7 @@ class Follower {
     return this.#end('SIGKILL');
   }
 
-  /** After the snapshot in hand. */
+  /** Stops the follower after it has finished its current snapshot. */
   stop(): Promise<void> {
     return this.#end('SIGINT');
   }
@@ -212,7 +220,7 @@ class Changes {
     this.#seen = seen;
   }
 
-  /** Answers with how many were made. */
+  /** Returns the number of changes made. */
   async run(logs: readonly LogId[], seconds: number): Promise<number> {
     const made = await Promise.all(logs.map((log) => this.#change(log, seconds)));
     return made.reduce((sum, count) => sum + count, 0);
@@ -234,7 +242,9 @@ class Changes {
     }
   }
 
-  /** Without an answer the register is read until it has one. */
+  /**
+   * Retries after a port error until the outcome is known. Returns undefined if the register holds a different version.
+   */
   async #install(log: LogId, before: Chain, next: Chain): Promise<Chain | undefined> {
     const { metaStore } = this.#cluster.connection.cluster;
     for (;;) {
@@ -249,7 +259,7 @@ class Changes {
     }
   }
 
-  /** A segment more; every tenth time a trim, so that chains stay as long as they are in practice. */
+  /** Adds a segment. Every tenth change is a trim instead, which keeps the chains at a realistic length. */
   #next(chain: Chain): Chain {
     const last = lastSegment(chain);
     if (chain.version % 10 === 0) return trimChain(chain, chain.segments.at(-10)?.start ?? chain.trimPoint);
@@ -264,7 +274,10 @@ class Changes {
   }
 }
 
-/** Held against the repository itself, not against what the follower said. By name: each was read back when it was written. */
+/**
+ * Counts the versions that are missing from the repository itself, regardless of what the follower reported. Listing
+ * names is enough, because each snapshot was read back when it was written.
+ */
 async function countMissed(cluster: BenchCluster, seen: Seen, logs: readonly LogId[]): Promise<number> {
   const { snapshots, clusterId } = cluster.connection.cluster;
   if (snapshots === undefined) throw new Error('there is no repository');

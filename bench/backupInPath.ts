@@ -8,7 +8,7 @@ import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
 const SLACK_MS = 2;
 
-/** What a required snapshot adds to a reconfiguration. */
+/** Measures the time that a required snapshot adds to a reconfiguration. */
 export const backupInPath: Benchmark = {
   name: 'backup-in-path',
   async run(setting) {
@@ -21,7 +21,7 @@ export const backupInPath: Benchmark = {
     const bare = await cluster.create(logId('bare'), { policy: { ...policy, snapshots: { mode: 'off' } } });
     let puts = 0;
     const put = async () => {
-      // As large as the snapshot of the same round.
+      // The body is as large as the snapshot of the same round.
       const Body = encodeRegister(backed.logId, await backed.chain());
       const began = performance.now();
       puts += 1;

@@ -17,15 +17,15 @@ interface Stage {
   readonly cluster: BenchCluster;
   readonly s3: S3Peer;
   readonly log: VirtualLog;
-  /** Of entries, all of them in the first segment. */
+  /** The total size of the entries, which are all in the first segment. */
   readonly mebibytes: number;
-  /** Where the entries of the log lie in the bucket. */
+  /** The key prefix of the log's entries in the bucket. */
   readonly prefix: string;
   readonly restic: Restic | undefined;
   readonly file: string;
 }
 
-/** `backup --data`, the whole command, of a log of which nothing is in the repository yet. */
+/** Times the whole `backup --data` command for a log that has no entries in the repository yet. */
 export const dataBackup: Benchmark = {
   name: 'data-backup',
   async run(setting) {
@@ -48,8 +48,9 @@ export const dataBackup: Benchmark = {
 };
 
 /**
- * A log whose servers are all gone, read from the repository: the plan of `restore`, the whole command, which holds every
- * byte against its digest; and every entry read in order once it is applied.
+ * Reads a log from the repository after all of its servers are lost. It times the whole `restore` command that makes
+ * the plan, which checks every byte against its digest. After the plan is applied, it times a read of every entry in
+ * order.
  */
 export const dataRestore: Benchmark = {
   name: 'data-restore',
@@ -114,10 +115,10 @@ function missing(restic: Restic | undefined): { missing?: string[] } {
   return restic === undefined ? { missing: [HOW_TO_GET.restic ?? 'restic'] } : {};
 }
 
-/** Above it a round takes minutes. */
+/** Above this size, a round takes minutes. */
 const LARGE_MIB = 2_048;
 
-/** Rates; above the goal is better. */
+/** Compares throughput, so a higher ratio is better. */
 async function compared(setting: Setting, { mebibytes }: Stage, works: Work[], bareName: string) {
   const found = await interleaved(works, { rounds: setting.quick ? 1 : mebibytes > LARGE_MIB ? 3 : 5 });
   const rate = (name: string) => {

@@ -21,9 +21,9 @@ import { startup } from './startup.ts';
 import { virtualisation } from './virtualisation.ts';
 
 /**
- * `npm run bench -- [NAME…] [--quick] [--size MIB] [--segments N]`: measures, prints one table, and writes `bench/results/NAME.json` with the
- * machine, the versions and every sample. Without names, everything, and with `--write` the table in the docs is that of this run.
- * Exit 1 only when a benchmark broke.
+ * `npm run bench -- [NAME…] [--quick] [--size MIB] [--segments N]` runs the named benchmarks, or all of them, and
+ * prints one table. It writes the machine, the versions and every sample to `bench/results/NAME.json`. On a full run,
+ * `--write` also updates the table in the docs. The exit code is 1 only if a benchmark failed to run.
  */
 const BENCHMARKS: readonly Benchmark[] = [
   startup,
@@ -52,10 +52,10 @@ const { values, positionals } = parseArgs({
   },
 });
 
-// Node 20 reads all these certificates at every start: that would be measured, on our side and on that of a bare Node.
+// Node 20 reads all these certificates at every start, which would inflate the times of both vlog-dr and bare Node.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
-/** What was started and is not stopped yet: also an interrupted run leaves no cluster behind. */
+/** The pending cleanups. They also run on a signal, so that an interrupted run leaves no cluster behind. */
 const undo: (() => Promise<unknown>)[] = [];
 
 async function undoAll(say: (text: string) => void): Promise<void> {

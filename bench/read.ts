@@ -8,7 +8,10 @@ const GOAL = 0.7;
 const ENTRY_BYTES = 4096;
 const BATCH = 256;
 
-/** All of a log in order, decoded and checked, against the same bytes fetched from one of its servers and thrown away. */
+/**
+ * Compares reading a whole log in order, with decoding and checks, against fetching the same bytes from one server and
+ * discarding them.
+ */
 export const read: Benchmark = {
   name: 'read',
   async run(setting) {
@@ -52,7 +55,7 @@ export const read: Benchmark = {
   },
 };
 
-/** The number of entries in one answer, whose bytes are not looked at. */
+/** Fetches one page and returns its number of entries without decoding them. */
 async function page(agent: Agent, url: string): Promise<number> {
   const { origin, pathname, search } = new URL(url);
   const { body, statusCode } = await agent.request({ origin, path: `${pathname}${search}`, method: 'GET' });

@@ -13,10 +13,10 @@ import { findProgram, runProgram, vlogDr } from './harness/programs.ts';
 const SEGMENTS_PER_LOG = 100;
 const GOAL = 1.5;
 const GOAL_MB = 300;
-/** The plan of ten times as many segments may take this much more than ten times as long. */
+/** With ten times as many segments, planning may take at most `10 * LINEAR` times as long. */
 const LINEAR = 1.3;
 
-/** Nothing but loglets: a plan of the whole map, as a command from its start to its end. */
+/** Times the whole command that plans a rebuild of all chains from the loglets alone. */
 export const rebuild: Benchmark = {
   name: 'rebuild',
   async run(setting) {
@@ -112,7 +112,7 @@ function planning({ dir }: Setting, cluster: BenchCluster, resident: number[]): 
   };
 }
 
-/** The limit: the same bytes, fetched from all servers at once by a program that does nothing with them. */
+/** The lower bound: a program fetches the same bytes from all servers concurrently and discards them. */
 function downloading(cluster: BenchCluster): Work {
   const program = join(import.meta.dirname, 'harness', 'download.js');
   const urls = cluster.logServers.map(({ url }) => `${url}/v1/inventory`);
@@ -122,7 +122,7 @@ function downloading(cluster: BenchCluster): Work {
   };
 }
 
-/** One member is restored from a snapshot that holds the same chains, started, and read from. */
+/** Restores one etcd member from a snapshot that holds the same chains, starts it and reads from it. */
 async function restoring(setting: Setting, chains: readonly Chain[]): Promise<Work> {
   const etcd = await startEtcd(setting, 1);
   const endpoint = etcd.endpoints[0] ?? '';

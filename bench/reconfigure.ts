@@ -6,10 +6,13 @@ import { BenchCluster } from './harness/cluster.ts';
 import { etcdMissing } from './harness/etcdPeer.ts';
 import { interleaved, type Work } from './harness/measure.ts';
 
-/** Milliseconds, medians. */
+/** The goals for the median, in milliseconds. */
 const GOALS = { embedded: 10, etcd: 20 } as const;
 
-/** Seal, install, activate: from the call until the log takes appends in its new loglet, on each kind of MetaStore. */
+/**
+ * Times a reconfiguration (seal, install, activate) on each kind of MetaStore, from the call until the new loglet
+ * accepts appends.
+ */
 export const reconfigure: Benchmark = {
   name: 'reconfigure',
   async run(setting) {

@@ -9,8 +9,8 @@ import { findProgram, runProgram, vlogDr } from './harness/programs.ts';
 const ENTRIES = 2_000;
 
 /**
- * From the moment the MetaStore's data is gone until an entry is acknowledged again after a reconfiguration: the
- * rebuild from the loglets alone, which reconfigures, and the append as commands, each from its start to its end.
+ * Measures the time from the loss of the MetaStore's data until an entry is acknowledged again after a reconfiguration.
+ * It includes two whole commands: the rebuild from the loglets alone, which also reconfigures, and the append.
  */
 export const rto: Benchmark = {
   name: 'rto',
@@ -35,7 +35,10 @@ export const rto: Benchmark = {
 
 const MANY_LOGS_GOAL_S = 60;
 
-/** The MetaStore of a thousand logs is lost, and one server with it: until every log takes appends again. */
+/**
+ * Measures the time until every log accepts appends again after the MetaStore of a thousand logs and one server are
+ * lost.
+ */
 async function manyLogs(setting: Setting): Promise<Line> {
   const logs = setting.quick ? 20 : 1_000;
   setting.say(`${logs} logs`);
@@ -60,7 +63,7 @@ async function oursOn(setting: Setting, kind: 'file' | 'etcd'): Promise<Work> {
   const config = ['--config', cluster.config];
   return {
     name: kind,
-    // The loss itself, which nobody waits for.
+    // The loss itself is not timed.
     before: () => cluster.sandbox('lose-metastore', '--stay-down'),
     run: async () => {
       const members = kind === 'file' ? ['m1'] : ['m1', 'm2', 'm3'];
@@ -73,7 +76,7 @@ async function oursOn(setting: Setting, kind: 'file' | 'etcd'): Promise<Work> {
   };
 }
 
-/** What an operator of etcd does: restore one snapshot on every member, start them, write. */
+/** Follows etcd's recovery procedure: restores one snapshot on every member, starts the members and writes a key. */
 async function restored(setting: Setting): Promise<Work> {
   const etcdctl = findProgram('etcdctl') ?? '';
   const etcd = await startEtcd(setting);

@@ -7,7 +7,7 @@ import { fillStores } from './harness/filledStores.ts';
 import { type Measured, statisticsOf, timed } from './harness/measure.ts';
 
 const GOAL = 1.5;
-/** Two of five servers, stopped by SIGSTOP: connections are taken, and nothing is ever answered. */
+/** Two of the five servers are paused with SIGSTOP, so they accept connections but never reply. */
 const SILENT = ['s4', 's5'];
 
 interface Samples {
@@ -16,7 +16,10 @@ interface Samples {
   readonly limit: number[];
 }
 
-/** The last loglets of many logs sealed at once, as after the loss of a region: all servers alive, and two silent. */
+/**
+ * Seals the last loglets of many logs at once, as after the loss of a region: first with all servers running, then with
+ * two unreachable.
+ */
 export const seal: Benchmark = {
   name: 'seal',
   async run(setting) {
@@ -45,7 +48,7 @@ async function measure(
   { logs, rounds }: { logs: number; rounds: number },
 ): Promise<Samples> {
   const samples: Samples = { alive: [], silent: [], limit: [] };
-  // Sealing is for good, so every sample has logs of its own.
+  // Sealing is permanent, so every sample needs its own logs.
   const all = await fillStores(cluster, {
     logs: logs * rounds * 3,
     segmentsPerLog: 1,
@@ -65,7 +68,7 @@ async function measure(
 
 type Servers = ReadonlyMap<LogServer['serverId'], LogServer>;
 
-/** As a command has it: nothing is known yet of who is silent. */
+/** Times an action with a new client, which, like a new command, does not yet know which servers are unreachable. */
 async function withNewClient(
   cluster: BenchCluster,
   action: (servers: Servers) => Promise<unknown>,
@@ -86,7 +89,7 @@ async function sealAll(servers: Servers, chains: readonly Chain[]): Promise<void
     throw new Error('a loglet was not sealed');
 }
 
-/** The least that it can cost: each server is told once, of all loglets together. */
+/** The lower bound: each server receives a single request that covers all of its loglets. */
 async function oneRoundTrip(servers: Servers, chains: readonly Chain[]): Promise<void> {
   const generation = chains[0]?.generation;
   if (generation === undefined) return;

@@ -19,7 +19,10 @@ const MOST = 1.05;
 const BATCH = 256;
 const ENTRY_BYTES = 4_096;
 
-/** What signing and checking cost, with a repository in a directory: over a network they would weigh less. */
+/**
+ * Measures the cost of signing and verification with a directory repository. Over a network, their share would be
+ * smaller.
+ */
 export const signing: Benchmark = {
   name: 'signing',
   async run(setting) {
@@ -63,7 +66,7 @@ async function fill(cluster: BenchCluster, mebibytes: number): Promise<void> {
 
 type Prepared = Omit<Work, 'name'> & { readonly rounds: number };
 
-/** The same work with a repository that is signed, and with one that is not. `open` gives a new one each time. */
+/** Runs the same work with a signed and an unsigned repository. `open` returns a new repository each time. */
 async function compared(
   { dir, quick }: Setting,
   what: string,

@@ -7,7 +7,7 @@ import { BIN, findProgram, findRestatectl, HOW_TO_GET } from './harness/programs
 const GOAL = 1.5;
 const CONNECTING_GOAL_MS = 250;
 
-/** How long the shortest commands take, from fork to exit. */
+/** Times the shortest commands, from fork to exit. */
 export const startup: Benchmark = {
   name: 'startup',
   async run(setting) {
@@ -49,7 +49,7 @@ export const startup: Benchmark = {
   },
 };
 
-/** Commands that read a configuration and ask a small cluster. */
+/** Times commands that read a configuration and query a small cluster. */
 async function connecting(setting: Setting): Promise<Line[]> {
   const { config } = await BenchCluster.up(setting, 'one', '--repo', `file://${setting.dir}/repo`);
   const name = 'node -e 0';

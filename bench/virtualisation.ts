@@ -8,8 +8,8 @@ import { interleaved, statisticsOf } from './harness/measure.ts';
 const GOAL_MS = 0.1;
 
 /**
- * What the virtual log costs above its loglet. Measured call by call, as the part of an append that is not spent in
- * the LogServer's client: the difference of two percentiles would be the network's noise.
+ * Measures the overhead of the virtual log over its loglet. For each append, this is the time spent outside the
+ * LogServer client. Subtracting two percentiles would measure only network noise.
  */
 export const virtualisation: Benchmark = {
   name: 'virtualisation',
@@ -31,7 +31,7 @@ export const virtualisation: Benchmark = {
       await loglet.append(payload);
     };
     const rounds = setting.quick ? 200 : 3_000;
-    // Compiled code is what a client runs for all but its first second.
+    // Warm up the JIT compiler, because a real client runs compiled code after its first second.
     for (let warm = 0; warm < rounds / 2; warm += 1) await Promise.all([throughLog(), straight()]);
     overhead.length = 0;
     const found = await interleaved(
@@ -63,7 +63,7 @@ export const virtualisation: Benchmark = {
   },
 };
 
-/** The same server; how long its last append took is noted. */
+/** Wraps a server so that `spent` records the duration of its last append. */
 function watchedBy(server: LogServer, spent: { ms: number }): LogServer {
   const append: LogServer['append'] = async (logletId, payloads) => {
     const began = performance.now();

@@ -1,34 +1,34 @@
 import type { Measured } from './measure.ts';
 
-/** What a benchmark is given. */
+/** The options and helpers that a benchmark receives. */
 export interface Setting {
-  /** Small and short: shows that it works, says nothing about speed. */
+  /** Selects a small, short run that shows that the benchmark works but says nothing about speed. */
   readonly quick: boolean;
-  /** How much log data, where one was asked for. */
+  /** The amount of log data, if `--size` was given. */
   readonly sizeMib?: number;
-  /** How many segments are rebuilt, where one number was asked for. */
+  /** The number of segments to rebuild, if `--segments` was given. */
   readonly segments?: number;
-  /** A directory of its own, on the disk that everything is measured on; deleted afterwards. */
+  /** A private directory on the disk that is used for all measurements. It is deleted afterwards. */
   readonly dir: string;
-  /** Told while it runs. */
+  /** Prints a progress message. */
   readonly say: (text: string) => void;
-  /** Undone when the benchmark ends, however it ends; last first. */
+  /** Registers a cleanup that runs when the benchmark ends, even if it fails. Cleanups run in reverse order. */
   readonly defer: (undo: () => Promise<unknown>) => void;
 }
 
-/** One comparison, a line of the table. */
+/** One comparison, shown as a line of the table. */
 export interface Line {
   readonly what: string;
   readonly ours: Measured;
   readonly peer?: { readonly name: string; readonly measured: Measured };
-  /** Ours over the peer's, or the other way round where more is better: above 1 always means what the goal asks. */
+  /** Our value divided by the peer's. Higher is better for rates, and lower is better for durations. */
   readonly ratio?: number;
   readonly goal?: { readonly says: string; readonly met: boolean };
 }
 
 export interface Outcome {
   readonly lines: readonly Line[];
-  /** Peers that are not on this machine, and how to get them. */
+  /** The peers that are not installed on this machine, and how to install them. */
   readonly missing?: readonly string[];
   readonly notes?: readonly string[];
 }

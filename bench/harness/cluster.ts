@@ -11,7 +11,7 @@ import { vlogDr } from './programs.ts';
 
 export const LOG = logId('1');
 
-/** A cluster of real processes, started as a user starts it, and this process as a client of it. */
+/** A cluster of real processes, started through the CLI as a user would start it. This process is its client. */
 export class BenchCluster {
   readonly dir: string;
   readonly connection: Connection;
@@ -23,11 +23,11 @@ export class BenchCluster {
     this.logServers = logServers;
   }
 
-  /** `name` is a directory of its own; it is stopped when the benchmark ends. */
+  /** Starts a cluster in the subdirectory `name`. The cluster is stopped when the benchmark ends. */
   static async up({ dir, defer }: Setting, name: string, ...flags: string[]): Promise<BenchCluster> {
     const place = join(dir, name);
     const down = ['sandbox', 'down', '--dir', place, '--delete'];
-    // The benchmark may have taken it down itself.
+    // The benchmark may already have stopped the cluster.
     defer(() => vlogDr(down, { mayFail: true }));
     const { stdout } = await vlogDr(['sandbox', 'up', '--dir', place, '--json', ...flags]);
     const { logServers } = JSON.parse(stdout) as Pick<BenchCluster, 'logServers'>;
@@ -40,7 +40,7 @@ export class BenchCluster {
     return join(this.dir, 'vlog-dr.yaml');
   }
 
-  /** A client of its own; what differs from the configuration is given. */
+  /** Opens a separate client for the log. `difference` overrides parts of the configuration. */
   log(id: LogId = LOG, difference: Partial<Connection['cluster']> = {}): VirtualLog {
     const cluster = { ...this.connection.cluster, ...difference };
     return openLog({ ...this.connection, cluster }, id, { cached: false });
@@ -52,7 +52,7 @@ export class BenchCluster {
     return log;
   }
 
-  /** A verb of the sandbox. */
+  /** Runs a `sandbox` subcommand. */
   async sandbox(verb: string, ...args: string[]): Promise<void> {
     await vlogDr(['sandbox', verb, ...args, '--dir', this.dir]);
   }

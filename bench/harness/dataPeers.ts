@@ -15,10 +15,10 @@ import type { S3Peer } from './s3Peer.ts';
 
 export const MIB = 2 ** 20;
 const PART_BYTES = 8 * MIB;
-/** As many as `backup --data` has on their way. */
+/** The number of concurrent requests, the same as in `backup --data`. */
 const IN_FLIGHT = 4;
 
-/** So many bytes that nobody can compress, as entries are here. */
+/** Writes a file of random bytes, which are incompressible like the benchmark's entries. */
 export async function dataFile({ dir }: Setting, mebibytes: number): Promise<string> {
   const path = join(dir, 'data');
   const file = await open(path, 'w');
@@ -31,7 +31,7 @@ export async function dataFile({ dir }: Setting, mebibytes: number): Promise<str
   return path;
 }
 
-/** The file as one multipart upload. */
+/** Uploads the file as one multipart upload. */
 export async function bareUpload({ client, bucket }: S3Peer, path: string, key: string): Promise<void> {
   const target = { Bucket: bucket, Key: key };
   const { UploadId } = await client.send(new CreateMultipartUploadCommand(target));
@@ -55,7 +55,7 @@ export async function bareUpload({ client, bucket }: S3Peer, path: string, key: 
   await client.send(new CompleteMultipartUploadCommand({ ...target, UploadId, MultipartUpload: { Parts } }));
 }
 
-/** Every object below a prefix, its bytes thrown away; answers how many they were. */
+/** Downloads and discards every object under a prefix, and returns the number of bytes. */
 export async function bareDownload(s3: S3Peer, prefix: string): Promise<number> {
   const keys = await keysBelow(s3, prefix);
   let bytes = 0;
@@ -89,7 +89,7 @@ async function keysBelow({ client, bucket }: S3Peer, Prefix: string): Promise<st
   return keys;
 }
 
-/** Its own format, which deduplicates and encrypts, in a directory on the same disk. */
+/** Runs restic with a repository directory on the same disk. Restic's format deduplicates and encrypts the data. */
 export class Restic {
   readonly #path: string;
   readonly #dir: string;

@@ -1,8 +1,8 @@
 import { Agent } from 'undici';
 
 /**
- * `node download.js ACCEPT URL…`: fetches all of these in that form at once and throws the bytes away. Prints how many
- * there were. Loads nothing else: it is the limit.
+ * `node download.js ACCEPT URL…` fetches all URLs concurrently with the given Accept header, discards the bodies and
+ * prints their total size. It loads nothing else, because it serves as the lower bound.
  */
 const [, , accept = '', ...urls] = process.argv;
 const agent = new Agent();

@@ -6,14 +6,14 @@ import { Etcd } from '../../test/support/etcd.ts';
 import type { Setting } from './benchmark.ts';
 import { findProgram, HOW_TO_GET, ROOT } from './programs.ts';
 
-/** What stands in the way of a comparison with etcd, if anything does. */
+/** Returns an installation hint for each etcd program that is missing. */
 export function etcdMissing(): string[] {
   return ['etcd', 'etcdctl'].flatMap((name) =>
     findProgram(name) === undefined ? [HOW_TO_GET[name] ?? name] : [],
   );
 }
 
-/** Three real members on this machine, each with its own directory on the same disk. */
+/** Starts real etcd members on this machine, each with its own directory on the same disk. */
 export async function startEtcd({ defer }: Pick<Setting, 'defer'>, members = 3): Promise<Etcd> {
   const etcd = await Etcd.start({ members });
   defer(() => etcd.stop());
@@ -22,7 +22,7 @@ export async function startEtcd({ defer }: Pick<Setting, 'defer'>, members = 3):
 
 type Call = (request: object, done: (error: ServiceError | null, answer: { count?: string }) => void) => void;
 
-/** A client over gRPC, as etcd's own are: calls share one HTTP/2 connection. */
+/** A gRPC client. As in etcd's own clients, all calls share one HTTP/2 connection. */
 export class EtcdClient {
   readonly #client: Client & Record<'Put' | 'Range', Call>;
 
@@ -34,7 +34,7 @@ export class EtcdClient {
     this.#client = new etcdserverpb.KV(new URL(endpoint).host, credentials.createInsecure());
   }
 
-  /** Resolves when a majority has it on disk. */
+  /** Resolves when a majority of members has the value on disk. */
   async put(key: string, value: Uint8Array | string): Promise<void> {
     await promisify(this.#client.Put.bind(this.#client))({
       key: Buffer.from(key),
@@ -42,7 +42,7 @@ export class EtcdClient {
     });
   }
 
-  /** Linearizable. */
+  /** Checks for the key with a linearizable read. */
   async has(key: string): Promise<boolean> {
     const answer = await promisify(this.#client.Range.bind(this.#client))({ key: Buffer.from(key) });
     return Number(answer?.count ?? 0) > 0;

@@ -19,7 +19,7 @@ import type { BenchCluster } from './cluster.ts';
 export interface Fill {
   readonly logs: number;
   readonly segmentsPerLog: number;
-  /** What the logs are called: `<prefix><number>`. */
+  /** The logs are named `<prefix><number>`. */
   readonly prefix: string;
 }
 
@@ -27,9 +27,9 @@ const COMMIT_WRITES = 4_096;
 const NODESET = 3;
 
 /**
- * Fills the stores of a cluster as reconfigurations would have, faster than they could: every segment but the last is
- * sealed and closed, every one holds an entry. The servers are stopped meanwhile and started again; the registers stay
- * empty. Answers with the chains.
+ * Writes directly to a cluster's stores what reconfigurations would have written, only faster, and returns the chains.
+ * Every segment holds one entry, and every segment but the last is sealed and closed. The servers are stopped during
+ * the writes and restarted afterwards. No register is written.
  */
 export async function fillStores(cluster: BenchCluster, fill: Fill): Promise<Chain[]> {
   const ids = cluster.logServers.map(({ id }) => id);
@@ -54,11 +54,11 @@ export async function fillStores(cluster: BenchCluster, fill: Fill): Promise<Cha
 
 interface Copy {
   readonly descriptor: Descriptor;
-  /** Absent for the last segment: it is active. */
+  /** Undefined for the last segment, which is active. */
   readonly successor?: Descriptor;
 }
 
-/** One log, segment by segment, each on other members. */
+/** Builds one log segment by segment, with a different nodeset each time. */
 class FilledLog {
   readonly #cluster: BenchCluster;
   readonly #logId: LogId;

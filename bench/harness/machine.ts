@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { type Measured, statisticsOf } from './measure.ts';
 import { findProgram, findRestatectl, ROOT, versionOf } from './programs.ts';
 
-/** Whatever numbers depend on. */
+/** The properties of the machine that affect the results. */
 export interface Machine {
   readonly cpu: string;
   readonly cores: number;
@@ -38,7 +38,7 @@ export async function describeMachine(dir: string): Promise<Machine> {
   };
 }
 
-/** What one durable write of a page costs here: the floor under every acknowledgement. */
+/** Measures one durable write of a page, which is the lower bound for the latency of any acknowledgement. */
 async function fdatasync(dir: string): Promise<Measured> {
   const path = join(dir, 'fdatasync');
   const file = openSync(path, 'w');

@@ -1,6 +1,6 @@
 import { Bench, type Statistics } from 'tinybench';
 
-/** Samples of one thing, and what they come to. Milliseconds, unless `unit` says otherwise. */
+/** The samples of one measurement and their statistics, in milliseconds unless `unit` says otherwise. */
 export interface Measured {
   readonly unit: string;
   readonly median: number;
@@ -11,8 +11,8 @@ export interface Measured {
 }
 
 /**
- * One thing to measure. `run` answers with a number where less than the whole call counts: its own duration; what it needs
- * around it goes into `before` and `after`, which are not timed.
+ * One operation to measure. If only part of the call should count, `run` returns the duration of that part. Setup and
+ * cleanup go into `before` and `after`, which are not timed.
  */
 export interface Work {
   readonly name: string;
@@ -22,8 +22,8 @@ export interface Work {
 }
 
 /**
- * Rounds of A B A B …: whatever else the machine does falls on all of them alike. All works are tasks of one bench that
- * run at once, and the baton lets one of them go at a time.
+ * Runs the operations in alternating rounds (A B A B …), so that other load on the machine affects them equally. They
+ * are concurrent tasks of one `Bench`, and the baton lets only one of them run at a time.
  */
 export async function interleaved(
   works: readonly Work[],
@@ -52,7 +52,7 @@ export async function interleaved(
   return new Map(bench.tasks.map(({ name, result }) => [name, measured(result, 'ms')]));
 }
 
-/** Statistics of samples that were taken elsewhere. */
+/** Computes statistics for samples that were taken elsewhere. */
 export async function statisticsOf(samples: readonly number[], unit = 'ms'): Promise<Measured> {
   let next = 0;
   const bench = new Bench({ iterations: samples.length, ...EXACTLY });
@@ -61,7 +61,7 @@ export async function statisticsOf(samples: readonly number[], unit = 'ms'): Pro
   return { ...measured(bench.tasks[0]?.result, unit), samples };
 }
 
-/** Times in which so much was done, as rates. */
+/** Converts durations to rates, given the `amount` of work done in each. */
 export function perSecond(measured: Measured, amount: number, unit: string): Measured {
   const rate = (ms: number) => (amount / ms) * 1_000;
   const { median, min, max, p99, samples } = measured;
@@ -75,7 +75,7 @@ export function perSecond(measured: Measured, amount: number, unit: string): Mea
   };
 }
 
-/** As many iterations as told; a failure ends it. */
+/** Runs exactly the requested number of iterations, and stops at the first failure. */
 const EXACTLY = { time: 0, warmup: false, throws: true, retainSamples: true } as const;
 
 function measured(result: object | undefined, unit: string): Measured {

@@ -4,14 +4,14 @@ import type { Measured } from './measure.ts';
 
 const HEAD = ['benchmark', 'what', 'vlog-dr', 'peer', 'ratio', 'goal', ''];
 
-/** The one table at the end. */
+/** Formats the results as the table that is printed at the end of a run. */
 export function tableOf(outcomes: ReadonlyMap<string, Outcome>): string {
   const table = new Table({ head: HEAD, style: { head: [], border: [], compact: true } });
   table.push(...rowsOf(outcomes));
   return [table.toString(), ...notesOf(outcomes)].join('\n');
 }
 
-/** The same for a page of the docs. */
+/** Formats the results as a Markdown table for the docs. */
 export function markdownOf(outcomes: ReadonlyMap<string, Outcome>): string {
   const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;
   const table = [line(HEAD), `|${'---|'.repeat(HEAD.length)}`, ...rowsOf(outcomes).map(line)];

@@ -5,17 +5,22 @@ import { open } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 
-/** Benchmarks run compiled, from somewhere else: the package is where npm started them. */
+/**
+ * The package root. Compiled benchmarks run from another location, so this is the directory in which npm started them.
+ */
 export const ROOT = process.cwd();
 export const BIN = join(ROOT, 'bin', 'vlog-dr.js');
 
-/** A peer's program, or undefined where it is not installed. */
+/** Returns the path of a peer's program, or undefined if it is not installed. */
 export function findProgram(name: string): string | undefined {
   const places = [...(process.env.PATH ?? '').split(delimiter), join(ROOT, 'node_modules', '.bin')];
   return places.map((dir) => join(dir, name)).find(isExecutable);
 }
 
-/** Restate's npm package starts its program by another Node process: the program itself is the fair peer. */
+/**
+ * Finds the native binary. Restate's npm package starts it through an extra Node process, which would make the
+ * comparison unfair.
+ */
 export function findRestatectl(): string | undefined {
   const platform = `${process.platform}-${process.arch}`;
   const path = join(ROOT, 'node_modules', '@restatedev', `restatectl-${platform}`, 'bin', 'restatectl');
@@ -35,11 +40,14 @@ export interface Ran {
   readonly stdout: string;
   readonly stderr: string;
   readonly ms: number;
-  /** The most memory that was resident, MB. */
+  /** The peak resident memory, in MB. */
   readonly residentMb: number;
 }
 
-/** A program from start to end, as a user starts it. `stdoutFile` takes large output away from this process. */
+/**
+ * Runs a program to completion, as a user would. `stdoutFile` redirects large output so that this process does not
+ * handle it.
+ */
 export async function runProgram(
   path: string,
   args: readonly string[],
@@ -77,14 +85,14 @@ export function vlogDr(args: readonly string[], options?: Parameters<typeof runP
   return runProgram(process.execPath, [BIN, ...args], options);
 }
 
-/** First line of what a program says of itself. */
+/** Returns the first line of a program's version output. */
 export async function versionOf(path: string | undefined, ...args: string[]): Promise<string> {
   if (path === undefined) return 'missing';
   const { stdout } = await promisify(execFile)(path, args);
   return stdout.trim().split('\n')[0] ?? '';
 }
 
-/** The kernel keeps the peak itself; it is gone with the process, so it is asked again and again. */
+/** Reads the peak that the kernel tracks. The value disappears when the process exits, so the caller polls it. */
 function residentPeakMb(pid: number | undefined): number {
   try {
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');

@@ -18,7 +18,9 @@ export function s3Missing(): string[] {
   return findGateway() === undefined ? [HOW_TO_GET.s3 ?? 's3'] : [];
 }
 
-/** A real S3 server on loopback; commands of this process and its children have its credentials. */
+/**
+ * Starts a real S3 server on loopback, and puts its credentials into the environment of this process and its children.
+ */
 export async function startS3({ defer }: Setting): Promise<S3Peer> {
   const { connection, stop } = await launchGateway();
   defer(stop);

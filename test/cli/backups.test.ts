@@ -22,7 +22,7 @@ afterAll(() => rm(dir, { recursive: true }));
 
 const run = (...args: string[]) => runMain([...args, '--config', join(dir, 'here/vlog-dr.yaml')]);
 
-test('a repository without a snapshot is no sound backup, and nothing in it is proposed for deletion', async () => {
+test('a repository without snapshots fails verification and has nothing to prune', async () => {
   expect(await run('backup')).toMatchObject({ code: 0 });
   const verified = await run('backups', 'verify');
   expect(verified).toMatchObject({ code: 3, stdout: expect.stringContaining('no snapshot') });
@@ -33,7 +33,7 @@ test('a repository without a snapshot is no sound backup, and nothing in it is p
   expect(pruned.stdout).not.toContain('--confirm');
 });
 
-test('what is no id of a snapshot is said to be none', async () => {
+test('backups show rejects a malformed snapshot id', async () => {
   for (const id of [
     'a b:1-00000000000000000000000000:1',
     '..:1-00000000000000000000000000:1',
@@ -44,7 +44,7 @@ test('what is no id of a snapshot is said to be none', async () => {
     });
 });
 
-test('a new key is named so that the configuration finds it', async () => {
+test('keys create prints a key path that works in the configuration file', async () => {
   const beside = await run('keys', 'create', '--out', join(dir, 'here/keys.pem'));
   expect(beside.stdout).toContain('file: keys.pem\n');
   const elsewhere = await run('keys', 'create', '--out', join(dir, 'safe/keys.pem'));

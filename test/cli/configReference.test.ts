@@ -38,7 +38,10 @@ interface Schema {
   readonly oneOf?: readonly Schema[];
 }
 
-/** One row for each key that has something to say, those inside it below it. The others are named by the key that holds them. */
+/**
+ * Returns one row for each documented key, followed by the rows of its nested keys. Undocumented keys are listed in
+ * their parent's row.
+ */
 function rows(schema: Schema, path = ''): string[] {
   const variants = schema.oneOf ?? schema.anyOf;
   if (variants !== undefined) return variants.flatMap((variant) => rows(variant, path));
@@ -89,7 +92,7 @@ test('docs/configuration.md is up to date (`npm run docs` regenerates it)', asyn
   await expect(`${page}\n`).toMatchFileSnapshot(PAGE);
 });
 
-test('editors accept what the program accepts, and mark a misspelt key', async () => {
+test('the published schema accepts a valid configuration and rejects a misspelt key', async () => {
   const { stdout } = await runMain(['schema', 'config']);
   const accepts = new Ajv2020({ strict: false, formats: { uuid: true } }).compile(JSON.parse(stdout));
   const text = draftConfig({

@@ -4,7 +4,7 @@ import { ERROR_CATALOGUE, EXIT } from '../../src/core/errorCatalogue.ts';
 
 const text = await readFile(new URL('../../docs/errors.md', import.meta.url), 'utf8');
 
-/** code → exit, as the tables say. */
+/** Maps each documented error code to its exit code. */
 const documented = new Map(
   [...text.matchAll(/^\| `(E_[A-Z_]+)` \| (\d+) \| (.+) \| (.+) \|$/gm)].map((row) => [
     row[1] ?? '',
@@ -12,7 +12,7 @@ const documented = new Map(
   ]),
 );
 
-test('docs/errors.md explains every error, with its exit code, and no other', () => {
+test('docs/errors.md lists exactly the errors of the catalogue, with their exit codes', () => {
   const catalogue = Object.entries(ERROR_CATALOGUE).map(([code, { exit }]) => [code, exit]);
   expect([...documented].sort()).toEqual(catalogue.sort());
 });

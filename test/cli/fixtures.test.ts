@@ -3,14 +3,14 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { FIXTURES, openSituation } from '../support/fixtures/situation.ts';
 
-/** What is asked in every situation. What is said lies beside the situation, in `said.txt`. */
+/** The commands that run against every fixture. The expected output is in the fixture's `said.txt`. */
 const COMMANDS = ['assess', 'rebuild-metastore --from-loglets'];
 
 const situations = readdirSync(FIXTURES, { withFileTypes: true })
   .filter((entry) => entry.isDirectory())
   .map((entry) => entry.name);
 
-test.each(situations)('%s: this is said, and nothing is changed by asking', async (name) => {
+test.each(situations)('%s: the commands print the expected output and change nothing', async (name) => {
   const state = await openSituation(name);
   try {
     const said: string[] = [];
@@ -22,7 +22,7 @@ test.each(situations)('%s: this is said, and nothing is changed by asking', asyn
   }
 });
 
-test.each(situations)('%s: its README quotes what is really said', (name) => {
+test.each(situations)('%s: the quotes in the README match the expected output', (name) => {
   const said = flat(readFileSync(join(FIXTURES, name, 'said.txt'), 'utf8'));
   const readme = readFileSync(join(FIXTURES, name, 'README.md'), 'utf8');
   const quoted = [...readme.matchAll(/^> (.+(?:\n> .+)*)/gm)].map(([, text = '']) =>

@@ -14,12 +14,15 @@ beforeAll(async () => {
 });
 afterAll(() => rm(dir, { recursive: true }));
 
-/** Commands whose result is no document of ours: servers, scripts, schemas. */
+/** Commands that print no result document, because they run a server or print a script or a schema. */
 const WITHOUT_DOCUMENT = ['serve logserver', 'serve metastore', 'schema', 'completion'];
-/** Those that print the document of the plan that they carry out. */
+/** Commands that print the result document of the plan that they apply. */
 const AS_THEIR_PLAN = ['apply', 'runs resume'];
 
-/** The modules of the bundle that a command ran: V8 counts the calls of each function, and a module is one. */
+/**
+ * Lists the bundled modules that a command ran. V8 coverage counts the calls of each function, and each module is a
+ * function.
+ */
 async function modulesRun(...args: string[]): Promise<string[]> {
   const coverage = await mkdtemp(join(dir, 'coverage-'));
   const { code } = await runCli(args, { env: { NODE_V8_COVERAGE: coverage } });
@@ -44,7 +47,7 @@ interface Coverage {
   }[];
 }
 
-test('--version and --help run nothing that they do not need', async () => {
+test('--version and --help load no heavy dependencies or application code', async () => {
   for (const flag of ['--version', '--help']) {
     const run = (await modulesRun(flag)).join('\n');
     expect(run).toContain('commander');
@@ -52,26 +55,26 @@ test('--version and --help run nothing that they do not need', async () => {
   }
 });
 
-test('compiled code that is damaged, or cannot be kept, stops no command', async () => {
+test('a command still runs when the compile cache is corrupt or unwritable', async () => {
   const cache = await mkdtemp(join(dir, 'cache-'));
   const version = (XDG_CACHE_HOME: string) => runCli(['--version'], { env: { XDG_CACHE_HOME } });
   const first = await version(cache);
   const compiled = join(cache, 'vlog-dr', 'compiled');
   const [name = ''] = await readdir(compiled);
   const code = await readFile(join(compiled, name));
-  // V8 would crash on this.
+  // V8 would crash if it loaded this file.
   await writeFile(
     join(compiled, name),
     Buffer.concat([code.subarray(0, code.length / 2), Buffer.alloc(code.length / 2)]),
   );
   expect(await version(cache)).toEqual(first);
-  // It was made anew.
+  // The cache file was regenerated.
   expect((await readFile(join(compiled, name))).subarray(-100).some((byte) => byte !== 0)).toBe(true);
   expect(await version(join(compiled, name))).toEqual(first);
   expect(first).toMatchObject({ code: 0, stderr: '' });
 });
 
-test("a command leaves V8's flags as they were: under others, Node's own modules are compiled anew", async () => {
+test("a command leaves V8's flags unchanged, so that Node need not recompile its own modules", async () => {
   const watcher = join(dir, 'flags.cjs');
   await writeFile(
     watcher,
@@ -86,7 +89,7 @@ test("a command leaves V8's flags as they were: under others, Node's own modules
   expect(stderr).toBe('true\n');
 });
 
-test('every command that is declared can be loaded', async () => {
+test('every declared command can be loaded', async () => {
   for (const spec of COMMAND_TABLE.commands) {
     const command = await spec.load();
     expect([spec.path, typeof command]).toEqual([spec.path, 'function']);
@@ -150,7 +153,7 @@ const FAILURES: [what: string, args: string[], code: number, error: string][] = 
   ['a directory that is taken', ['sandbox', 'up', '--dir', tmpdir()], 4, 'E_EXISTS'],
 ];
 
-test.each(FAILURES)('%s: the documented exit code and error', async (_, args, code, error) => {
+test.each(FAILURES)('%s: fails with the documented exit code and error', async (_, args, code, error) => {
   await writeFile(join(dir, 'good.yaml'), CONFIG);
   await writeFile(join(dir, 'bad.yaml'), 'cluster: [');
   const env = { XDG_CONFIG_HOME: dir, XDG_STATE_HOME: dir };
@@ -161,11 +164,11 @@ test.each(FAILURES)('%s: the documented exit code and error', async (_, args, co
   expect(asText.code).toBe(code);
   expect(asText.stdout).toBe('');
   expect(asText.stderr).toContain(error);
-  // A person is told the cluster again, so that the command can be pasted.
+  // In text output, the hint repeats --config so that the command can be pasted.
   expect(asText.stderr.replaceAll(' --config good.yaml`', '`')).toContain(`next: ${said.hint}`);
 });
 
-test('where nothing answers, `guide` proposes restore points only where there can be any', async () => {
+test('`guide` suggests restore points for an unreachable cluster only if a repository is configured', async () => {
   await writeFile(join(dir, 'good.yaml'), CONFIG);
   const guide = ['guide', '--config', 'good.yaml'];
   const env = { XDG_STATE_HOME: dir };
@@ -183,9 +186,9 @@ test.each(['bash', 'zsh', 'fish'])('completion for %s names every command', asyn
     for (const word of path.split(' ')) expect(stdout).toContain(word);
 });
 
-test('bash completes commands, flags, and names of what is there', async () => {
+test('bash completes commands, flags and the names of existing objects', async () => {
   const { stdout } = await runMain(['completion', 'bash']);
-  // In the place of the program, as the script calls it: what it asks for, and two names.
+  // This stub replaces the program that the script calls. It prints the requested kind of name, and two sample names.
   const program = 'vlog-dr() { [[ "$*" == "completion names "* ]] && echo "$3 1:2-3:4 1:2-3:5"; }';
   const complete = (line: string) => {
     const script = `${stdout}\n${program}\nCOMP_LINE='${line}'; COMP_POINT=\${#COMP_LINE}; _vlog_dr; echo "\${COMPREPLY[@]}"`;
@@ -200,11 +203,11 @@ test('bash completes commands, flags, and names of what is there', async () => {
   expect(complete('vlog-dr assess --log lo')).toBe('logs');
   expect(complete('vlog-dr playbook run pl')).toBe('playbooks');
   expect(complete('vlog-dr runs show r')).toBe('runs');
-  // Bash has taken what stands before the last colon for a word of its own.
+  // Bash treats the text before the last colon as a separate word.
   expect(complete('vlog-dr backups show 1:2-3:')).toBe('4 5');
 });
 
-test('`vlog-dr` alone says where to begin, and names every command once', async () => {
+test('`vlog-dr` without arguments suggests `guide` and lists every command once', async () => {
   const { code, stdout } = await runMain([]);
   expect(code).toBe(0);
   expect(stdout).toMatch(/^Something wrong\? `vlog-dr guide`\n/);
@@ -217,14 +220,14 @@ test('`vlog-dr` alone says where to begin, and names every command once', async 
   for (const line of stdout.split('\n')) expect(line.length).toBeLessThanOrEqual(80);
 });
 
-test('a configuration that is there and cannot be read is not told as a missing one', async () => {
+test('an unreadable configuration is not reported as missing', async () => {
   const missing = await runMain(['assess', '--config', join(dir, 'none.yaml')]);
   expect(missing.stderr).toContain('does not exist');
   const directory = await runMain(['assess', '--config', dir]);
   expect(directory.stderr).toContain('is a directory');
 });
 
-test('a sandbox is never given to somebody who asked for another one', async () => {
+test('sandbox up refuses to reuse a sandbox that was created with different flags', async () => {
   const there = await mkdtemp(join(dir, 'sandbox-'));
   const state = {
     schemaVersion: 1,

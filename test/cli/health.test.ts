@@ -7,10 +7,10 @@ import { CliSandbox } from '../support/cli.ts';
 
 type Printed<S extends z.ZodType> = z.input<S>;
 
-/** One cluster of real processes through an illness and its cure: each step rests on the one before. */
+/** Takes one cluster of real processes through failure and recovery. Each test depends on the previous one. */
 describe('assess, verify and repair on real processes', () => {
   let sandbox: CliSandbox;
-  /** A member of the last loglet that can be missed: positions are given elsewhere. */
+  /** A member of the last loglet that is not the sequencer, so appends continue without it. */
   let victim: string;
   beforeAll(async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--durability', 'majority');
@@ -27,7 +27,7 @@ describe('assess, verify and repair on real processes', () => {
   const codes = ({ findings }: Printed<typeof assessmentSchema>) =>
     findings.filter((one) => one.severity !== 'info').map((one) => one.code);
 
-  it('nothing is wrong with a new cluster', async () => {
+  it('reports a new cluster as healthy', async () => {
     const healthy = await assessed(0);
     expect(healthy).toMatchObject({
       verdict: 'ok',
@@ -37,21 +37,21 @@ describe('assess, verify and repair on real processes', () => {
     const read = await sandbox.json(0, 'verify');
     verificationSchema.parse(read);
     expect(read).toMatchObject({ verdict: 'ok', checked: { segments: 2 } });
-    // Without a terminal it asks nothing, and offers the drill all the same.
+    // Without a terminal, `guide` asks no questions but still suggests the drill.
     const { stdout } = await sandbox.must(0, 'guide');
     expect(stdout).toContain('Nothing is wrong with sandbox.');
     expect(stdout).toContain('`vlog-dr drill run lost-metastore`');
     victim = ['s1', 's2'].find((id) => id !== healthy.logs[0]?.sequencer) ?? '';
   });
 
-  it('a killed server is named with what hangs on it', async () => {
+  it('reports a killed server as unreachable', async () => {
     await sandbox.must(0, 'sandbox', 'kill', victim);
     const ill = await assessed(3);
     expect(codes(ill)).toContain('SERVER_UNREACHABLE');
     expect(ill.logServers.find((one) => one.id === victim)?.state).toBe('unreachable');
   });
 
-  it('a server that cannot be asked is not retired, and what loses nothing is said first', async () => {
+  it('refuses to retire an unreachable server, and suggests the lossless option', async () => {
     const { stderr } = await sandbox.must(4, 'retire', victim, '--apply', '--yes');
     expect(stderr).toContain('E_STILL_NEEDED');
     expect(stderr).toContain(
@@ -60,7 +60,7 @@ describe('assess, verify and repair on real processes', () => {
     expect(stderr).toMatch(/Only where every disk of s\d is destroyed: --destroyed/);
   });
 
-  it('a server that slept through entries and the end of a segment is completed by a repair', async () => {
+  it('repairs a server that missed entries and the end of a segment', async () => {
     const appended = await sandbox.run(['log', 'append', '1'], { stdin: 'a\nb\nc\n' });
     expect(appended.code).toBe(0);
     await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
@@ -77,7 +77,7 @@ describe('assess, verify and repair on real processes', () => {
     expect(await sandbox.json(0, 'verify')).toMatchObject({ verdict: 'ok', problems: [] });
   });
 
-  it('a MetaStore that came back empty is a lost one, and the data is still whole', async () => {
+  it('reports a MetaStore that restarted empty as lost, and proves the chain from the LogServers', async () => {
     await sandbox.must(0, 'sandbox', 'lose-metastore');
     const lost = await assessed(3);
     expect(lost.metaStore.health).toBe('lost');
@@ -90,14 +90,14 @@ describe('assess, verify and repair on real processes', () => {
     const { stdout } = await sandbox.must(3, 'assess');
     expect(stdout).toContain('Next: `vlog-dr rebuild-metastore --from-loglets');
     expect(await sandbox.json(3, 'verify')).toMatchObject({ verdict: 'risk' });
-    // It answers: whoever asks only whether it does is told that all is well.
+    // The MetaStore responds, so a check of reachability alone would report it as healthy.
     expect((await sandbox.must(3, 'doctor')).stdout).toMatch(
       /^FAILED {2}MetaStore .*: The register of log 1/m,
     );
     expect((await sandbox.run(['repair', '--apply', '--yes'])).code).toBe(4);
   });
 
-  it('nothing that answers is exit 5: neither health nor loss', async () => {
+  it('exits with 5 when the whole cluster is unreachable', async () => {
     await sandbox.must(0, 'sandbox', 'kill', 's1', 's2', 's3', 'm1');
     expect((await assessed(5)).verdict).toBe('unreachable');
     expect((await sandbox.run(['repair'])).code).toBe(5);

@@ -35,7 +35,9 @@ async function standing(): Promise<{ version: number; tail: string }> {
   return { version: logs[0]?.version ?? 0, tail: logs[0]?.tail ?? '' };
 }
 
-/** Runs a command that must fail: the exit code of its error's catalogue entry, and a message that is whole. */
+/**
+ * Runs a command that must fail, and checks that the error matches its schema and the exit code matches the catalogue.
+ */
 async function failure(config: string, args: readonly string[], stdin = 'x\n'): Promise<Failure['error']> {
   const place = ['--config', sandbox.file(config)];
   const given = args.map((arg) => arg.replace('DIR/', `${sandbox.dir}/`));
@@ -45,7 +47,7 @@ async function failure(config: string, args: readonly string[], stdin = 'x\n'): 
   return error;
 }
 
-/** What a person must be able to read out of any message: what is now true of the data. */
+/** Matches the part of an error message that tells the user the current state of the data. */
 const TRUTH =
   /nothing (was|is) (read|written|changed|done|started|overwritten)|not changed|unchanged|has no chain|knows it|were not used|No register was changed|no entry/i;
 
@@ -113,33 +115,33 @@ const ARGUMENTS: readonly (readonly [command: string, code: ErrorCode])[] = [
   ['seal', 'E_USAGE'],
 ];
 
-describe('nonsense', () => {
-  it.each(CONFIGURATION)('in a configuration (%s) is exit 2 and names the problem', async (file, problem) => {
+describe('invalid input', () => {
+  it.each(CONFIGURATION)('in the configuration (%s) gives E_CONFIG and names the problem', async (file, problem) => {
     const error = await failure(file, ['assess']);
     expect(error.code).toBe('E_CONFIG');
     expect(error.message).toMatch(problem);
     expect(error.message).toMatch(TRUTH);
   });
 
-  it.each(OF_ANOTHER_CLUSTER)('the wrong cluster id stops `%s` before it does anything', async (command) => {
+  it.each(OF_ANOTHER_CLUSTER)('in the cluster id stops `%s` before it changes anything', async (command) => {
     const error = await failure('wrong-cluster.yaml', command.split(' '));
     expect(error.code).toBe('E_WRONG_CLUSTER');
     expect(error.message).toMatch(/Nothing was changed/);
   });
 
-  it.each(ARGUMENTS)('`%s` is %s', async (command, code) => {
+  it.each(ARGUMENTS)('in `%s` gives %s', async (command, code) => {
     const error = await failure('vlog-dr.yaml', command.split(' '));
     expect(error.code, error.message).toBe(code);
     if (code !== 'E_USAGE') expect(error.message).toMatch(TRUTH);
     expect(error.hint).not.toBe('');
   });
 
-  it('nothing, appended to a log that does not exist, is no success', async () => {
+  it('is reported when an empty input is appended to an unknown log', async () => {
     expect((await failure('vlog-dr.yaml', ['log', 'append', 'nope'], '')).code).toBe('E_UNKNOWN_LOG');
   });
 
   it.skipIf(process.platform !== 'linux')(
-    'a place where nothing can be made is no reason to hang',
+    'gives an error instead of hanging when the target directory cannot be created',
     async () => {
       const into = ['rebuild-metastore', '--into', '/proc/nowhere/metastore'];
       for (const flags of [[], ['--apply', '--yes']])
@@ -147,13 +149,13 @@ describe('nonsense', () => {
     },
   );
 
-  it('changed nothing, all of it together', async () => {
+  it('has left the log unchanged and started no run in any of the tests above', async () => {
     expect(await standing()).toEqual(before);
     expect((await sandbox.json<{ runs: unknown[] }>(0, 'runs', 'list')).runs).toEqual([]);
   });
 });
 
-describe('a journal that was cut or damaged', () => {
+describe('a run with a damaged journal', () => {
   const REBUILD = ['rebuild-metastore', '--from-loglets', '--apply', '--yes', '--json'];
 
   async function killed(): Promise<{ runId: string; file: string; text: string }> {
@@ -169,7 +171,7 @@ describe('a journal that was cut or damaged', () => {
   const resume = (runId: string) =>
     runMain(['--config', sandbox.file('vlog-dr.yaml'), 'runs', 'resume', runId, '--json']);
 
-  it('in its last record is resumed: that record was never acted on', async () => {
+  it('is resumed if only the last record is truncated, because that record was never acted on', async () => {
     const { runId, file, text } = await killed();
     await writeFile(file, text.slice(0, -7));
     const { code, stdout } = await resume(runId);
@@ -177,7 +179,7 @@ describe('a journal that was cut or damaged', () => {
     expect(validated('rebuild-metastore', stdout)).toMatchObject({ applied: true });
   });
 
-  it('before it is refused, and the command run anew ends well', async () => {
+  it('is refused if an earlier record is damaged, and running the command again succeeds', async () => {
     const { runId, file, text } = await killed();
     const lines = text.split('\n');
     await writeFile(file, [lines[0], lines[1]?.slice(0, 9), ...lines.slice(2)].join('\n'));

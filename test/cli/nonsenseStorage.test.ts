@@ -22,7 +22,7 @@ afterEach(async () => {
 });
 
 describeWith('s3', 'an S3 server that refuses the credentials', () => {
-  it('fails a backup with exit 2, and stops no recovery', async () => {
+  it('makes a backup fail with exit code 2, but does not block a rebuild', async () => {
     const s3 = await startS3();
     sandbox = await CliSandbox.up('--servers', '3');
     await sandbox.must(0, 'sandbox', 'load', '--entries', '5');
@@ -49,10 +49,10 @@ describeWith('s3', 'an S3 server that refuses the credentials', () => {
   }, 180_000);
 });
 
-it('a full disk of a LogServer: what was acknowledged stays, and the rest is never called stored', async ({
+it('a LogServer with a full disk keeps its acknowledged entries and acknowledges no more appends', async ({
   skip,
 }) => {
-  // Its rule allows no loglet without the full server.
+  // This policy allows no loglet that excludes the server with the full disk.
   sandbox = await CliSandbox.up('--servers', '3', '--min-nodeset-size', '3');
   await sandbox.must(0, 'sandbox', 'kill', 's1');
   const data = sandbox.file('data', 's1');

@@ -16,7 +16,7 @@ describeWith('etcd', 'place, on six servers and three members in three zones', (
   const asked = (code: number, ...args: string[]) =>
     sandbox.hereJson<PlaceReport & { logs: readonly { outcome: object }[] }>(code, 'place', ...args);
 
-  it('without a question: every minimal loss that costs something', async () => {
+  it('lists the minimal harmful losses when no loss is given', async () => {
     expect(await sandbox.here(0, ['place'])).toBe(`sandbox
 MetaStore etcd: m1 in local/z1, m2 in local/z2, m3 in local/z3
   loses its majority with region local; zone local/z1+local/z2, local/z1+local/z3, local/z2+local/z3; server m1+m2, m1+m3, m2+m3
@@ -28,7 +28,7 @@ To ask about one loss: \`vlog-dr place --help\`. To have losses checked each tim
 `);
   });
 
-  it('a loss that is survived ends with 0, and says how', async () => {
+  it('exits with 0 and describes the outcome when the loss is survivable', async () => {
     const { logs, metaStore, verdict } = await asked(0, '--lose', 'zone=z1');
     expect(metaStore.quorum).toBe('kept');
     expect(logs).toMatchObject([
@@ -44,7 +44,7 @@ To ask about one loss: \`vlog-dr place --help\`. To have losses checked each tim
     expect(verdict).toBe('ok');
   });
 
-  it('one that is not ends with 3, and says what it costs', async () => {
+  it('exits with 3 and lists the damage when the loss is not survivable', async () => {
     const { logs, notSurvived } = await asked(3, '--lose', 'zone=z1,z2', '--lose', 'server=m3');
     expect(logs).toMatchObject([{ outcome: { sealable: false, appends: 'stop', rebuildProven: false } }]);
     expect(notSurvived.map(({ of, what }) => `${of}: ${what}`)).toEqual([
@@ -54,7 +54,7 @@ To ask about one loss: \`vlog-dr place --help\`. To have losses checked each tim
     ]);
   });
 
-  it('five members would survive what three do not', async () => {
+  it('shows that five members would survive a loss that three do not', async () => {
     await asked(3, '--lose', 'server=m1,m2');
     const { metaStore } = await asked(0, '--lose', 'server=m1,m2', '--grow-to', '5');
     expect(metaStore.members.map(({ exists, location }) => [exists, location])).toEqual([
@@ -66,7 +66,7 @@ To ask about one loss: \`vlog-dr place --help\`. To have losses checked each tim
     ]);
   });
 
-  it('what the configuration tolerates is held against where things stand', async () => {
+  it('checks the current placement against `tolerate` in the configuration', async () => {
     const text = await sandbox.text('vlog-dr.yaml');
     const withTolerance = async (tolerate: string, more = '') => {
       const file = sandbox.file('tolerant.yaml');
@@ -74,7 +74,8 @@ To ask about one loss: \`vlog-dr place --help\`. To have losses checked each tim
       return ['--config', file];
     };
     await asked(0, ...(await withTolerance('zone: 1')));
-    // Under `minZones: 2` no later nodeset may be lost with a zone and a server; this one was made before.
+    // `minZones: 2` does not guarantee that future nodesets survive the loss of a zone and a server, so this
+    // configuration is refused. The stricter one below is accepted, but the current nodeset was created before it.
     const config = await withTolerance('zone: 1, server: 1');
     const refused = await runMain(['place', '--json', ...config]);
     expect(refused.code).toBe(2);
@@ -92,7 +93,7 @@ To ask about one loss: \`vlog-dr place --help\`. To have losses checked each tim
     await sandbox.must(2, ...policy, ...(await withTolerance('zone: 1')));
   });
 
-  it('without its MetaStore the snapshots, or the configuration alone, say where logs lie', async () => {
+  it('falls back to the configuration when the MetaStore is unreachable', async () => {
     const file = sandbox.file('alone.yaml');
     const text = await sandbox.text('vlog-dr.yaml');
     await writeFile(
@@ -109,7 +110,7 @@ To ask about one loss: \`vlog-dr place --help\`. To have losses checked each tim
     ['zone=z9', 'There is no zone z9; there is local/z1, local/z2, local/z3.'],
     ['disk=1', '--lose takes region|zone|rack|server=NAME'],
     ['zone', '--lose takes'],
-  ])('--lose %s is not understood', async (lose, message) => {
+  ])('rejects --lose %s', async (lose, message) => {
     const { code, stderr } = await runMain([
       'place',
       '--lose',

@@ -7,7 +7,7 @@ import { EXPLAINED, type FindingCode } from '../../src/core/findings/finding.ts'
 import { logId, serverId } from '../../src/core/ids.ts';
 import { commandsIn, mustBePasteable, problemOf } from '../support/printed.ts';
 
-/** What the program prints while it is tested is held to the same: see `test/support/printed.ts`. */
+/** The same checks apply to the commands that the program prints during tests: see `test/support/printed.ts`. */
 
 const ROOT = new URL('../..', import.meta.url).pathname;
 
@@ -30,7 +30,7 @@ function inFile(file: string, commandsOf: (text: string) => readonly string[]): 
   return complaints(commandsOf(text)).map((complaint) => `${file}: ${complaint}`);
 }
 
-test('every command that the catalogues name is understood', () => {
+test('every command in the finding and error catalogues parses', () => {
   const next = (Object.keys(EXPLAINED) as FindingCode[]).flatMap(
     (code) =>
       commandFor({ code, message: '', logId: logId('1'), serverIds: [serverId('s1')] })?.toString() ?? [],
@@ -38,11 +38,11 @@ test('every command that the catalogues name is understood', () => {
   const hints = Object.values(ERROR_CATALOGUE).flatMap(({ hint }) => commandsIn(hint));
   expect(next.length + hints.length).toBeGreaterThan(40);
   expect(complaints([...next, ...hints])).toEqual([]);
-  // Findings fill in their log and server; nobody fills in a hint.
+  // Findings fill in their log and server, but hints are printed as they are and must be ready to paste.
   for (const hint of hints) mustBePasteable([], `\`${hint}\``);
 });
 
-test('every command in a text of the sources is understood', () => {
+test('every command in a string of the source code parses', () => {
   const inTexts = (source: string) =>
     [...source.matchAll(/\\`(vlog-dr [^`]+?)\\`|(?<='[^'\n]*)`(vlog-dr [^`'\n]+)`(?=[^'\n]*')/g)].map(
       ([, inTemplate, inString]) =>
@@ -51,11 +51,11 @@ test('every command in a text of the sources is understood', () => {
   expect(inFiles('src', /\.ts$/, inTexts)).toEqual([]);
 });
 
-test('every command in a playbook or a document is understood', () => {
+test('every command in the playbooks and docs parses', () => {
   const inProse = (text: string) =>
     text
       .replace(/\\\n\s*/g, '')
-      // What may be left out, and what is left out.
+      // Remove the brackets around optional arguments, and the ellipses that mark omissions.
       .replace(/[[\]]| …(?= )/g, '')
       .split('\n')
       .flatMap((line) => [...line.matchAll(/(?:^|[\s(`/])(vlog-dr [^`|;&#<>]+)/g)])
@@ -68,16 +68,16 @@ test('every command in a playbook or a document is understood', () => {
   expect(wrong).toEqual([]);
 });
 
-/** `vlog-dr` is also a word of sentences: outside of backticks it is a command when one follows. */
+/** `vlog-dr` also occurs in prose. Outside backticks, it counts as a command only if a command name follows. */
 function isTyped(line: string, command: string): boolean {
-  // `vlog-dr name\n` are bytes of a format.
+  // `vlog-dr name\n` is part of a data format, not a command.
   if (command.endsWith('\\n')) return false;
   return line.startsWith('`') || VERBS.has(command.split(' ')[1] ?? '');
 }
 
 const VERBS = new Set(COMMAND_TABLE.commands.map(({ path }) => path.split(' ')[0]));
 
-test('what cannot be pasted is noticed', () => {
+test('mustBePasteable rejects commands that would not work when pasted', () => {
   const asked = ['assess', '--config', 'my lab.yaml'];
   const failing = [
     ['`vlog-dr asses`', /unknown command/],

@@ -18,7 +18,7 @@ function run(...args: string[]) {
   return runMain(['--config', sandbox.file('vlog-dr.yaml'), ...args]);
 }
 
-/** The document of a command that ends with this exit code, held against its published schema. */
+/** Runs a command, checks its exit code, and validates its JSON output against the published schema. */
 async function json<T = Record<string, unknown>>(code: number, ...args: string[]): Promise<T> {
   const result = await run(...args, '--json');
   expect([result.code, result.stderr], result.stdout).toEqual([code, expect.anything()]);
@@ -36,18 +36,18 @@ async function lastNodeset(): Promise<string[]> {
 }
 
 describe('rebuild-metastore and apply', () => {
-  it('say that nothing is to be done while every register is right', async () => {
+  it('report that no action is needed when every register is correct', async () => {
     const { code, stdout } = await run('rebuild-metastore', '--from-loglets');
     expect(code).toBe(0);
     expect(stdout).toMatch(/^Log 1: PROVEN, its register is right$/m);
     expect(stdout).toMatch(/^Every register is right: no action is needed\.$/m);
     expect(await json(0, 'rebuild-metastore', '--apply', '--yes')).toMatchObject({ applied: false });
-    // What a refusal prints where there are many logs.
+    // A refusal suggests `all` when it concerns many logs.
     const forced = await json(0, 'force-new-cluster', '--accept-loss', 'all', '--accept-unproven', 'all');
     expect(forced).toMatchObject({ given: ['--accept-loss 1', '--accept-unproven 1'] });
   });
 
-  it('show what will be done before anything is asked, and never ask where nobody is', async () => {
+  it('show the plan before confirmation, and require --yes without a terminal', async () => {
     await sandbox.must(0, 'sandbox', 'lose-metastore');
     const file = sandbox.file('plan.json');
     const { code, stdout } = await run('rebuild-metastore', '--from-loglets', '--plan-out', file);
@@ -62,7 +62,7 @@ describe('rebuild-metastore and apply', () => {
     expect(await refused(4, 'rebuild-metastore', '--plan-out', file)).toBe('E_EXISTS');
   });
 
-  it('refuse a plan that was changed, cut, or made for another cluster', async () => {
+  it('refuse a plan that was modified, truncated or made for another cluster', async () => {
     const text = await readFile(sandbox.file('plan.json'), 'utf8');
     const changed = [
       text.slice(0, 500),
@@ -92,7 +92,7 @@ describe('rebuild-metastore and apply', () => {
     expect(other.stdout).toContain('E_WRONG_CLUSTER');
   });
 
-  it('apply a kept plan once, however often it is killed, and find it out of date afterwards', async () => {
+  it('apply a saved plan once despite a kill, and refuse it afterwards', async () => {
     const kept = ['apply', sandbox.file('plan.json'), '--yes'];
     expect(await sandbox.run(kept, { killAtRecord: 6 })).toMatchObject({ signal: 'SIGKILL' });
     expect((await run('doctor')).stdout).toMatch(/1\s+run\s+was\s+not\s+finished.*`vlog-dr runs resume/s);
@@ -106,12 +106,12 @@ describe('rebuild-metastore and apply', () => {
     ).toEqual(done.steps.map((one) => one.step));
     const afterwards = await run(...kept);
     expect(afterwards.code).toBe(4);
-    // Nobody is sent after a run that would be refused for ever.
+    // The output must not suggest resuming a run that would always be refused.
     expect(afterwards.stderr).not.toContain('runs resume');
     expect((await run('doctor')).stdout).not.toContain('runs resume');
     expect((await run('runs', 'list')).stdout).toMatch(/ done .*\n.* refused /);
     expect((await run('verify', '--acked', sandbox.file('acked.jsonl'))).code).toBe(0);
-    // A run that was done is resumed to the same end, doing nothing again.
+    // Resuming a finished run succeeds and repeats no step.
     const again = await run('runs', 'resume', done.runId, '--json');
     expect(again.code).toBe(0);
     expect(validated<{ steps: { skipped?: boolean }[] }>('rebuild-metastore', again.stdout).steps).toSatisfy(
@@ -119,7 +119,7 @@ describe('rebuild-metastore and apply', () => {
     );
   });
 
-  it('fence --watch waits while another command applies, and fences then', async () => {
+  it('fence --watch waits while another command is applying changes, then fences', async () => {
     await sandbox.must(0, 'sandbox', 'kill', 's1');
     await sandbox.must(0, 'sandbox', 'lose-metastore');
     await json(0, 'rebuild-metastore', '--apply', '--yes');
@@ -155,11 +155,11 @@ describe('rebuild-metastore and apply', () => {
     expect((await run('fence')).stdout).toMatch(/s1 +CURRENT/);
   });
 
-  it('end with 5 when no server answers, and say so of the data', async () => {
+  it('exit with 5 when every server is unreachable, but can plan from the data directories', async () => {
     const all = ['s1', 's2', 's3', 's4', 's5'];
     await sandbox.must(0, 'sandbox', 'kill', ...all);
     expect(await refused(5, 'rebuild-metastore', '--from-loglets')).toBe('E_UNREACHABLE');
-    // A data directory is evidence, and can neither be fenced nor sealed: nothing is proven of the end.
+    // A data directory is evidence, but it cannot be fenced or sealed, so the end of the chain stays unproven.
     const dirs = all.map((id) => sandbox.file('data', id));
     const plan = await json<{ servers: { state: string }[] }>(
       3,
@@ -173,7 +173,7 @@ describe('rebuild-metastore and apply', () => {
 });
 
 describe('seal and reconfigure', () => {
-  it('refuse beyond quorum until loss is accepted, log by log', async () => {
+  it('refuse a log without a seal quorum until the loss is accepted for that log', async () => {
     const victims = (await lastNodeset()).slice(0, 2);
     await sandbox.must(0, 'sandbox', 'kill', ...victims);
     expect(await json(3, 'seal', '1')).toMatchObject({ sealable: false, needs: ['--accept-loss 1'] });
@@ -188,7 +188,7 @@ describe('seal and reconfigure', () => {
     await sandbox.must(0, 'sandbox', 'start', ...victims);
   });
 
-  it('tell an unknown log and an unknown server from everything else', async () => {
+  it('report distinct errors for an unknown log, an unknown server and an invalid policy', async () => {
     expect(await refused(2, 'seal', 'nope')).toBe('E_UNKNOWN_LOG');
     expect(await refused(2, 'reconfigure', '1', '--servers', 's1,s9')).toBe('E_UNKNOWN_SERVER');
     expect(await refused(2, 'reconfigure', '1', '--durability', 'some')).toBe('E_USAGE');
@@ -197,7 +197,7 @@ describe('seal and reconfigure', () => {
 });
 
 describe('fence, admit and retire', () => {
-  it('take a server out, and never back in under its name', async () => {
+  it('retire a server and refuse to admit it again under the same name', async () => {
     expect(await json(0, 'reconfigure', '1', '--exclude', 's5', '--apply', '--yes')).toMatchObject({
       result: { asWished: true },
     });
@@ -209,7 +209,7 @@ describe('fence, admit and retire', () => {
     expect(await refused(4, 'admit', 's5', '--apply', '--yes')).toBe('E_NOT_ADMISSIBLE');
   });
 
-  it('let a new disk join, and report it until then', async () => {
+  it('report a new store as not admitted until it is admitted', async () => {
     await sandbox.must(0, 'sandbox', 'wipe', 's4');
     expect(await json(3, 'fence')).toMatchObject({ decision: 'nothing to do' });
     await sandbox.must(0, 'sandbox', 'start', 's4');

@@ -2,7 +2,10 @@ import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CliSandbox } from '../support/cli.ts';
 
-/** A log requires snapshots in a repository that is gone for good, and a server has restarted since: no appends. */
+/**
+ * The log requires snapshots, its repository is permanently lost, and the servers have restarted since. The log
+ * therefore accepts no appends.
+ */
 let sandbox: CliSandbox;
 beforeAll(async () => {
   sandbox = await CliSandbox.up('--servers', '3', '--repo', 'file:///REPO', '--repo-mode', 'required');
@@ -20,7 +23,7 @@ interface Assessed {
   readonly findings: readonly { readonly code: string; readonly next: string | null }[];
 }
 
-it('no command makes an empty one in its place', async () => {
+it('backup does not create an empty repository in place of the lost one', async () => {
   await sandbox.must(5, 'backup');
   await expect(readdir(`${sandbox.dir}.repo`)).rejects.toMatchObject({ code: 'ENOENT' });
   await mkdir(`${sandbox.dir}.repo`);
@@ -30,7 +33,7 @@ it('no command makes an empty one in its place', async () => {
   expect(await readdir(`${sandbox.dir}.repo`)).not.toContain('repository.json');
 });
 
-it('the playbook leads to a healthy cluster, with a new repository at another address', async () => {
+it('the repository-lost playbook restores a healthy cluster with a new repository at another address', async () => {
   const { findings } = await sandbox.json<Assessed>(3, 'assess');
   expect(findings[0]).toMatchObject({
     code: 'WRONG_REPOSITORY',

@@ -15,7 +15,7 @@ afterAll(() => sandbox.down());
 const ajv = new Ajv2020({ strict: false, validateFormats: false, allErrors: true });
 const compiled = new Map<string, ValidateFunction>();
 
-/** The check that a user's own validator would make, of the schema that the program prints. */
+/** Compiles the schema that the program prints, as a user's own validator would. */
 async function validatorOf(name: string): Promise<ValidateFunction> {
   const known = compiled.get(name);
   if (known !== undefined) return known;
@@ -28,7 +28,7 @@ async function validatorOf(name: string): Promise<ValidateFunction> {
 
 const ran = new Set<string>();
 
-/** Runs a command with `--json` and holds each line or the whole of stdout against the schema of its name. */
+/** Runs a command with `--json` and validates its output against the named schema. */
 async function document(name: string, line: string, stdin = ''): Promise<Record<string, unknown>> {
   const args = line.split(' ').map((arg) => arg.replace('DIR', sandbox.dir));
   const place = args[0] === 'sandbox' ? ['--dir', sandbox.dir] : ['--config', sandbox.file('vlog-dr.yaml')];
@@ -46,7 +46,7 @@ async function document(name: string, line: string, stdin = ''): Promise<Record<
   return value;
 }
 
-/** One story, in which every command has something to say. */
+/** One scenario in which every command has a result to print. */
 const STORY: readonly (readonly [name: string, line: string])[] = [
   ['sandbox status', 'sandbox status'],
   ['doctor', 'doctor'],
@@ -115,7 +115,7 @@ const STORY: readonly (readonly [name: string, line: string])[] = [
   ['playbook lint', 'playbook lint playbooks'],
 ];
 
-/** The same command where it cannot go on. */
+/** Command lines that must fail. */
 const FAILING: readonly string[] = [
   'log append nope',
   'log read nope',
@@ -141,10 +141,14 @@ const FAILING: readonly string[] = [
   'nonsense',
 ];
 
-/** Copies a `file` MetaStore only. */
+/** `sandbox copy-metastore` supports only a `file` MetaStore. */
 const FILE_ONLY = process.env.TEST_METASTORE === 'etcd' ? ['sandbox copy-metastore'] : [];
 
-/** Shown elsewhere: `keys.test.ts` rotates keys, `drill.test.ts` runs drills, `health.test.ts` and `frame.test.ts` start sandboxes; `playbook` tests run those; nodes of Restate are replaced in `restate/`; these serve or print scripts. */
+/**
+ * Commands that are tested elsewhere: `keys.test.ts` rotates keys, `drill.test.ts` runs drills, `health.test.ts` and
+ * `frame.test.ts` start sandboxes, the `playbook` tests run playbooks, and the tests in `restate/` replace Restate
+ * nodes. The list also has the commands that run a server or print a script.
+ */
 const ELSEWHERE = [
   ...FILE_ONLY,
   'sandbox up',
@@ -168,8 +172,8 @@ const ELSEWHERE = [
   'drill verify-records',
 ];
 
-describe('what --json prints is what `vlog-dr schema` says', () => {
-  it('of every command, in one story of loss and recovery', async () => {
+describe('--json output matches `vlog-dr schema`', () => {
+  it('for every command in a scenario of loss and recovery', async () => {
     for (const [name, line] of STORY) if (!FILE_ONLY.includes(name)) await document(name, line, 'an entry\n');
     const { runs } = (await document('runs list', 'runs list')) as { runs: { runId: string }[] };
     await document('runs show', `runs show ${runs.at(-1)?.runId}`);
@@ -186,22 +190,22 @@ describe('what --json prints is what `vlog-dr schema` says', () => {
     await document('backups diff', `backups diff ${from} ${to}`);
   }, 180_000);
 
-  it.each(FAILING)('of `%s`, which cannot go on', async (line) => {
+  it.each(FAILING)('for the failing command `%s`', async (line) => {
     await document('error', line, 'an entry\n');
   });
 
-  it('of a configuration that is none', async () => {
+  it('for an invalid configuration', async () => {
     await writeFile(sandbox.file('broken.yaml'), 'cluster: 1');
     const { stdout } = await runMain(['assess', '--json', '--config', sandbox.file('broken.yaml')]);
     expect((await validatorOf('error'))(JSON.parse(stdout))).toBe(true);
   });
 
-  it('and a schema is not fulfilled by just anything', async () => {
+  it('and the schemas reject a document that has only a version', async () => {
     for (const name of ['assess', 'rebuild-metastore', 'error', 'verify', 'runs list'])
       expect((await validatorOf(name))({ schemaVersion: 1 }), name).toBe(false);
   });
 
-  it('with no command left out', () => {
+  it('and every command is covered here or listed as covered elsewhere', () => {
     const missing = COMMAND_TABLE.commands
       .map((one) => one.path)
       .filter((path) => !ran.has(path) && !ELSEWHERE.includes(path));

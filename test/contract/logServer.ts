@@ -14,7 +14,7 @@ import {
   value,
 } from './logServerWorld.ts';
 
-/** The contract of the LogServer port: every driver runs it, the one in memory included. */
+/** The contract tests of the LogServer port. Every driver runs them, including the in-memory one. */
 export function logServerContract(name: string, create: () => Promise<LogServerWorld>): void {
   describe(`LogServer contract: ${name}`, () => {
     let made: LogServerWorld;
@@ -43,7 +43,7 @@ export interface Given {
 }
 
 function inventoryContract({ server, world }: Given): void {
-  test('an inventory opens with the server, closes with its count, and can be of one log', async () => {
+  test('an inventory starts with the server, ends with the loglet count, and can be limited to one log', async () => {
     const [one, two] = [await openLoglet(world().servers), await openLoglet(world().servers)];
     value(await server().trim(GENERATION, one.logId, 0n));
     const whole = await all(server().inventory());
@@ -58,7 +58,7 @@ function inventoryContract({ server, world }: Given): void {
 }
 
 function retirement({ server }: Given): void {
-  test('a retired store refuses every generation, and still answers what it knows', async () => {
+  test('a retired store refuses writes and new generations, but still reports its state', async () => {
     const retiring = server(2);
     const descriptor = await openLoglet([retiring]);
     const { storeId, pledged } = await retiring.status();

@@ -23,7 +23,7 @@ export function controlContract(given: Given): void {
 }
 
 function admission({ world, server }: Given): void {
-  test('a newly formatted store obeys nobody until an operator admits exactly this store', async () => {
+  test('a newly formatted store refuses requests until it is admitted by its store id', async () => {
     const { fresh } = world();
     const status = await fresh.status();
     expect(status.generation).toBe(undefined);
@@ -51,14 +51,14 @@ function admission({ world, server }: Given): void {
     expect(refusal(await fresh.admit(laterGeneration(2), status.storeId))).toBe('alreadyAdmitted');
   });
 
-  test('nobody takes the last generation that there is: the next recovery could raise no fence', async () => {
+  test('refuses the highest possible generation, which would leave the next recovery unable to fence', async () => {
     expect(refusal(await server().adopt(laterGeneration(Number.MAX_SAFE_INTEGER)))).toBe('generationTooFar');
     expect(value(await server().adopt(GENERATION)).generation).toEqual(GENERATION);
   });
 }
 
 function provisioning({ world, server }: Given): void {
-  test('provisioning is refused for another cluster, another store or another descriptor', async () => {
+  test('provisioning is refused for a different cluster, store or descriptor', async () => {
     const descriptor = await describeLoglet(world().servers);
     const others = { ...descriptor, clusterId: clusterId(random.uuid()) };
     const theirs = { ...GENERATION, number: GENERATION.number + 1 };
@@ -77,7 +77,7 @@ function provisioning({ world, server }: Given): void {
     expect(refusal(await server().provision(GENERATION, differing))).toBe('descriptorDiffers');
   });
 
-  test('a later copy is begun beside the nodeset only, sealed and closed, and filled by repair', async () => {
+  test('a later copy is created only outside the nodeset, starts sealed and closed, and is filled by repair', async () => {
     const [own, ...others] = world().servers;
     const descriptor = await openLoglet(others);
     const { logletId: id } = descriptor;
@@ -101,7 +101,7 @@ function provisioning({ world, server }: Given): void {
     expect(texts(value(await own.read({ logletId: id, from: 1n, to: 4n })).entries)).toEqual(
       texts(entries(1n, 3n)),
     );
-    // Trimmed beyond what it holds: a copy has no holes, so it begins anew.
+    // The new start is beyond the entries that the copy holds. A copy cannot have holes, so it starts again there.
     const anew = value(await own.provisionCopy(GENERATION, { ...copy, from: 4n }));
     expect(anew).toMatchObject({ firstHeld: 4n, localTail: 4n });
     expect(refusal(await own.store({ logletId: id, entries: entries(4n, 5n), knownCommitted: 4n }))).toBe(
@@ -109,7 +109,7 @@ function provisioning({ world, server }: Given): void {
     );
   });
 
-  test('a later copy goes on without what is lost, and takes it when it is found', async () => {
+  test('a later copy skips lost ranges, and accepts their entries if they are found', async () => {
     const [own, ...others] = world().servers;
     if (own === undefined) throw new Error('no server');
     const descriptor = await openLoglet(others);
@@ -144,7 +144,7 @@ function provisioning({ world, server }: Given): void {
     );
   });
 
-  test('activating and sealing are remembered, in either order, and answered the same again', async () => {
+  test('activate and seal are idempotent, and activating a sealed loglet leaves it sealed', async () => {
     const { logletId: id } = await describeThenProvision();
     expect(value(only(await server().seal(GENERATION, [id])))).toMatchObject({ sealed: true });
     const active = value(await server().activate(GENERATION, id, 7));
@@ -165,7 +165,7 @@ function provisioning({ world, server }: Given): void {
 }
 
 function closing({ server }: Given): void {
-  test('a close record seals, serves up to the end, and hides what lies above it', async () => {
+  test('a close record seals the copy and hides the entries beyond the end', async () => {
     const one = server();
     const descriptor = await openLoglet([one]);
     const { logletId: id } = descriptor;
@@ -178,14 +178,14 @@ function closing({ server }: Given): void {
     expect(texts(read.entries)).toEqual(['entry 0', 'entry 1', 'entry 2']);
     const behind = { logletId: id, from: 3n, to: 5n, uncommitted: true };
     expect(refusal(await one.read(behind))).toBe('notServed');
-    // Nobody gave it up: it was never part of a log.
+    // No loss was accepted for these entries: they were never part of the log.
     expect(refusal(await one.read({ ...behind, givenUp: true }))).toBe('notServed');
     expect(refusal(await one.repair(GENERATION, id, entries(5n, 6n)))).toBe('conflict');
     const other = closeRecord(3n, await describeLoglet([one]));
     expect(refusal(await one.close(GENERATION, id, other))).toBe('closeDiffers');
   });
 
-  test('an end below what was acknowledged is refused, unless an operator gave up what lies behind it', async () => {
+  test('refuses to close below the committed position unless the loss is accepted', async () => {
     const one = server();
     const { logletId: id } = await openLoglet([one]);
     value(await one.store({ logletId: id, entries: entries(0n, 5n), knownCommitted: 4n }));
@@ -209,7 +209,7 @@ function closing({ server }: Given): void {
 }
 
 function removal({ server }: Given): void {
-  test('trim drops what is known to be committed, and never falls', async () => {
+  test('trim deletes only entries known to be committed, and the trim point never decreases', async () => {
     const one = server();
     const { logletId: id, logId } = await openLoglet([one]);
     value(await one.store({ logletId: id, entries: entries(0n, 6n), knownCommitted: 4n }));
@@ -222,7 +222,7 @@ function removal({ server }: Given): void {
     expect(texts(value(await one.read({ logletId: id, from: 5n, to: 6n })).entries)).toEqual(['entry 5']);
   });
 
-  test('a loglet that takes entries cannot be dropped; a sealed one can, twice', async () => {
+  test('drop refuses an unsealed loglet, and is idempotent for a sealed one', async () => {
     const one = server();
     const { logletId: id } = await openLoglet([one]);
     expect(refusal(await one.drop(GENERATION, id))).toBe('notSealed');
@@ -233,9 +233,9 @@ function removal({ server }: Given): void {
   });
 }
 
-/** Raises the generation of the second server for good: runs late. */
+/** Permanently raises the generation of the second server, so these tests must run late. */
 export function fenceContract({ server }: Given): void {
-  test('a greater generation is adopted with the call that brings it; smaller ones are refused', async () => {
+  test('adopts a higher generation from the request that carries it, and refuses lower ones', async () => {
     const one = server(1);
     const { logletId: id, logId, ...rest } = await openLoglet([one]);
     const descriptor = { ...rest, logletId: id, logId };
@@ -252,7 +252,7 @@ export function fenceContract({ server }: Given): void {
       expect(refusal(await one.trim(stale, logId, 1n))).toBe('staleGeneration');
       expect(refusal(await one.drop(stale, id))).toBe('staleGeneration');
     }
-    // Appends go on: the fence binds control planes only.
+    // Appends continue, because the fence applies only to control planes.
     value(await one.store({ logletId: id, entries: entries(0n, 1n), knownCommitted: 0n }));
     value(only(await one.seal(laterGeneration(3), [id])));
     expect((await one.status()).generation).toEqual(laterGeneration(3));

@@ -21,7 +21,7 @@ export function dataContract(given: Given): void {
 }
 
 function storing({ world, server }: Given): void {
-  test('a digest is the same for the same entries, and refused where one cannot be read', async () => {
+  test('digest is equal for equal entries, and is refused for a range that the store does not hold', async () => {
     const { logletId } = await openLoglet(world().servers);
     const [one, two] = world().servers;
     if (one === undefined || two === undefined) throw new Error('too few servers');
@@ -39,7 +39,7 @@ function storing({ world, server }: Given): void {
     expect(refusal(await one.digest({ logletId, from: 4n, to: 5n }))).toBe('gap');
   });
 
-  test('store refuses what is not provisioned, not active, beyond the tail, different or damaged', async () => {
+  test('store refuses an unprovisioned or inactive loglet, a gap and a conflicting entry', async () => {
     const one = server();
     const descriptor = await describeLoglet([one]);
     const { logletId: id } = descriptor;
@@ -53,7 +53,7 @@ function storing({ world, server }: Given): void {
     expect(value(await store(...entries(0n, 3n))).localTail).toBe(3n);
     expect(value(await store(...entries(1n, 5n))).localTail).toBe(5n);
     expect(await store(entry(4n), entry(5n))).toMatchObject({ ok: true });
-    // One that differs refuses the whole batch: nothing of it is kept.
+    // One conflicting entry causes the whole batch to be refused, and none of it is stored.
     expect(await store(entry(5n, 'other'), entry(6n))).toEqual({
       ok: false,
       refusal: { code: 'conflict', position: 5n },
@@ -61,7 +61,7 @@ function storing({ world, server }: Given): void {
     expect(value(only(await one.states([id]))).localTail).toBe(6n);
   });
 
-  test('a sealed copy refuses every entry, also one that it holds, and takes no knowledge', async () => {
+  test('a sealed copy refuses even entries that it holds, and does not advance knownCommitted', async () => {
     const one = server();
     const { logletId: id } = await openLoglet([one]);
     value(await one.store({ logletId: id, entries: entries(0n, 2n), knownCommitted: 1n }));
@@ -71,7 +71,7 @@ function storing({ world, server }: Given): void {
     expect(value(only(await one.states([id]))).knownCommitted).toBe(1n);
   });
 
-  test('a thousand entries, empty ones among them, come back byte for byte', async () => {
+  test('a thousand entries, including empty ones, are read back byte for byte', async () => {
     const one = server();
     const { logletId: id } = await openLoglet([one]);
     const sent = entries(0n, 1_000n).map((each) =>
@@ -87,7 +87,7 @@ function storing({ world, server }: Given): void {
 }
 
 function reading({ server }: Given): void {
-  test('a store serves below knownCommitted only, unless asked for what may be uncommitted', async () => {
+  test('a store serves only entries below knownCommitted, unless uncommitted ones are requested', async () => {
     const one = server();
     const { logletId: id } = await openLoglet([one]);
     value(await one.store({ logletId: id, entries: entries(0n, 4n), knownCommitted: 2n }));
@@ -103,7 +103,7 @@ function reading({ server }: Given): void {
     expect(refusal(await one.read({ logletId: unknown, from: 0n, to: 1n }))).toBe('notProvisioned');
   });
 
-  test('knownCommitted never falls', async () => {
+  test('knownCommitted never decreases', async () => {
     const one = server();
     const { logletId: id } = await openLoglet([one]);
     value(await one.store({ logletId: id, entries: entries(0n, 4n), knownCommitted: 3n }));
@@ -111,7 +111,7 @@ function reading({ server }: Given): void {
     expect(value(only(await one.states([id]))).knownCommitted).toBe(3n);
   });
 
-  test('a read holds as many entries as fit, and at least one', async () => {
+  test('a read returns as many entries as fit in maxBytes, and at least one', async () => {
     const one = server();
     const { logletId: id } = await openLoglet([one]);
     value(await one.store({ logletId: id, entries: entries(0n, 9n), knownCommitted: 9n }));
@@ -123,7 +123,7 @@ function reading({ server }: Given): void {
 }
 
 function repairing({ server }: Given): void {
-  test('repair adds at the tail of a sealed copy only, and proves nothing about commitment', async () => {
+  test('repair appends only at the tail of a sealed copy, and does not advance knownCommitted', async () => {
     const one = server();
     const { logletId: id } = await openLoglet([one]);
     value(await one.store({ logletId: id, entries: entries(0n, 2n), knownCommitted: 1n }));

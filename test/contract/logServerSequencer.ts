@@ -15,7 +15,7 @@ import {
 } from './logServerWorld.ts';
 
 export function sequencerContract({ world, server }: Given): void {
-  test('every append has a position of its own, and every store holds it there', async () => {
+  test('concurrent appends get distinct consecutive positions, which are the same on every store', async () => {
     const { logletId: id } = await openLoglet(world().servers, { start: 100n });
     const sent = Array.from({ length: 200 }, (_, at) => `append ${at}`);
     const at = new Map<bigint, string>();
@@ -33,7 +33,7 @@ export function sequencerContract({ world, server }: Given): void {
     }
   });
 
-  test('the stores learn what was committed without another append', async () => {
+  test('the stores learn the committed position without a further append', async () => {
     const { logletId: id } = await openLoglet(world().servers);
     expect(await server().append(id, payloads('one', 'two'))).toEqual({ outcome: 'acknowledged', from: 0n });
     for (const one of world().servers) {
@@ -43,7 +43,7 @@ export function sequencerContract({ world, server }: Given): void {
     }
   });
 
-  test('only the process that a descriptor names is its sequencer', async () => {
+  test('only the process named in the descriptor acts as the sequencer', async () => {
     const stranger = await openLoglet(world().servers, {
       sequencer: { serverId: server().serverId, incarnation: incarnation(random.uuid()) },
     });
@@ -60,7 +60,7 @@ export function sequencerContract({ world, server }: Given): void {
     expect(await server().append(id, payloads('x'))).toMatchObject({ refusal: { code: 'sequencerGone' } });
   });
 
-  test('appends to what is not provisioned, not active or sealed were certainly not stored', async () => {
+  test('appends to an unprovisioned, inactive or sealed loglet are rejected with a definite outcome', async () => {
     const descriptor = await describeLoglet(world().servers);
     const { logletId: id } = descriptor;
     const code = async () => {
@@ -76,11 +76,11 @@ export function sequencerContract({ world, server }: Given): void {
     expect(await code()).toBe('sealed');
   });
 
-  test('a seal elsewhere ends the sequencer: nothing is acknowledged after it', async () => {
+  test('the sequencer acknowledges nothing after another member is sealed', async () => {
     const { logletId: id } = await openLoglet(world().servers);
     expect((await server().append(id, payloads('before'))).outcome).toBe('acknowledged');
     await server(1).seal(GENERATION, [id]);
-    // Rejected if the sequencer has noticed by itself, unknown if it notices with this append.
+    // The outcome is `rejected` if the sequencer has already noticed the seal, and `unknown` if this append reveals it.
     const after = await server().append(id, payloads('after'));
     expect(after).not.toMatchObject({ outcome: 'acknowledged' });
     if (after.outcome === 'unknown') expect(after.from).toBe(1n);
@@ -88,7 +88,7 @@ export function sequencerContract({ world, server }: Given): void {
     expect(refusal(await server().acknowledgedTail(id))).toBeDefined();
   });
 
-  test('during a pause no store gets another entry, and appends are taken up after it', async () => {
+  test('a pause holds back appends from every store until it is resumed', async () => {
     const { logletId: id } = await openLoglet(world().servers);
     await server().append(id, payloads('before'));
     expect(await server().pause('one', [id], 2_000)).toEqual([
@@ -104,7 +104,7 @@ export function sequencerContract({ world, server }: Given): void {
     expect(await waiting).toEqual({ outcome: 'acknowledged', from: 1n });
   });
 
-  test('a pause that nobody ends is over by itself, and nobody is told that it lasted', async () => {
+  test('a pause expires by itself, and a later resume is refused', async () => {
     const { logletId: id } = await openLoglet(world().servers);
     await server().pause('one', [id], 1);
     expect(await server().append(id, payloads('x'))).toEqual({ outcome: 'acknowledged', from: 0n });
@@ -113,7 +113,7 @@ export function sequencerContract({ world, server }: Given): void {
     ]);
   });
 
-  test('what has no sequencer here cannot be paused', async () => {
+  test('pause is refused on a server that is not the sequencer, and resume is refused after a seal', async () => {
     const { logletId: id } = await openLoglet(world().servers);
     expect(await server(1).pause('one', [id], 100)).toMatchObject([
       { answer: { refusal: { code: 'sequencerGone' } } },

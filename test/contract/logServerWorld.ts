@@ -7,11 +7,11 @@ import { clusterId, logId, logletId, type Position, recoveryId } from '../../src
 import type { Answer, InventoryItem, LogServer, SealedLoglet } from '../../src/log/LogServer.ts';
 import { systemRandom } from '../../src/system/machine.ts';
 
-/** What a driver must bring to run the contract of the LogServer port. */
+/** The servers that a driver must provide to run the LogServer contract tests. */
 export interface LogServerWorld {
-  /** Three servers of one cluster that reach each other, admitted with the first generation. */
+  /** Three servers of one cluster that can reach each other, admitted with the first generation. */
   readonly servers: readonly LogServer[];
-  /** A server whose store is newly formatted: without a generation. */
+  /** A server with a newly formatted store, which has no generation yet. */
   readonly fresh: LogServer;
   stop(): Promise<void>;
 }
@@ -41,7 +41,7 @@ export function texts(read: readonly Entry[]): string[] {
   return read.map(({ payload }) => new TextDecoder().decode(payload));
 }
 
-/** The loglet of a log of its own on these servers, with the first one's process as sequencer. */
+/** Describes the first loglet of a new log on these servers. The first server's process is the sequencer. */
 export async function describeLoglet(
   servers: readonly LogServer[],
   changes: Partial<Descriptor> = {},

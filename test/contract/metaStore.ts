@@ -5,17 +5,17 @@ import type { MetaStore } from '../../src/log/MetaStore.ts';
 import { aChain, chainVersions, extended } from '../support/chains.ts';
 import { collect } from '../support/snapshots.ts';
 
-/** A fresh, empty store, and further clients of the same one. */
+/** A new, empty store, and a way to open more clients of it. */
 export interface MetaStoreUnderTest {
   readonly store: MetaStore;
-  /** Another client, as another process would have it. */
+  /** Opens an independent client, as another process would. */
   another(): Promise<MetaStore>;
   stop(): Promise<void>;
 }
 
 const LOG = logId('1');
 
-/** What every MetaStore promises (src/log/MetaStore.ts). */
+/** The contract tests that every MetaStore must pass (src/log/MetaStore.ts). */
 export function metaStoreContract(name: string, start: () => Promise<MetaStoreUnderTest>): void {
   describe(`MetaStore contract: ${name}`, () => {
     let subject: MetaStoreUnderTest;
@@ -41,18 +41,18 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
       expect(await collect(store.history(LOG))).toEqual([]);
     });
 
-    test('gives back exactly the value that was set', async () => {
+    test('returns exactly the value that was set', async () => {
       const chain = aChain({ trimPoint: 2n ** 62n, frozen: true });
       await install([chain]);
       expect(await store.get(LOG)).toEqual(chain);
     });
 
-    test('another client reads what was set', async () => {
+    test('makes a written value visible to another client', async () => {
       await install([aChain()]);
       expect(await (await subject.another()).get(LOG)).toEqual(aChain());
     });
 
-    test('conflicts say what is there, and change nothing', async () => {
+    test('returns the current value on a conflict, and changes nothing', async () => {
       const [first, second] = chainVersions(aChain(), 2) as [Chain, Chain];
       await install([first]);
       expect(await set(second)).toEqual({ outcome: 'conflict', current: first });
@@ -61,7 +61,7 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
       expect(await collect(store.history(LOG))).toEqual([first]);
     });
 
-    test('expects a value of an empty register: a conflict', async () => {
+    test('reports a conflict when a value is expected but the register is empty', async () => {
       expect(await set(extended(aChain()), identityOf(aChain()))).toEqual({
         outcome: 'conflict',
         current: undefined,
@@ -74,19 +74,19 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
       expect(await set(extended(aChain()), sameVersion)).toMatchObject({ outcome: 'conflict' });
     });
 
-    test('takes a version that jumps, as a recovery sets it', async () => {
+    test('accepts a version jump, such as a recovery makes', async () => {
       const jumped = { ...extended(aChain()), version: 1_002 };
       await install([aChain(), jumped]);
       expect(await store.get(LOG)).toEqual(jumped);
     });
 
-    test('sets the same value again, as a proof that it may be written', async () => {
+    test('accepts setting the same value again, which proves that the register is writable', async () => {
       await install([aChain()]);
       expect(await set(aChain(), identityOf(aChain()))).toEqual({ outcome: 'installed' });
       expect(await store.get(LOG)).toEqual(aChain());
     });
 
-    test('keeps registers apart, and lists those that were written', async () => {
+    test('keeps registers separate, and lists those that were written', async () => {
       const other = aChain({ logId: logId('log-b.2_x') });
       await install([aChain()]);
       await store.compareAndSet(other.logId, undefined, other);
@@ -96,7 +96,7 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
       expect(await collect(store.history(LOG))).toEqual([aChain()]);
     });
 
-    test('marks a register anew with every value, and no other', async () => {
+    test("changes a register's mark when it is written, and leaves the other marks unchanged", async () => {
       const other = aChain({ logId: logId('2') });
       const [first, second] = chainVersions(aChain(), 2) as [Chain, Chain];
       await install([first]);
@@ -109,7 +109,7 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
       expect(after.get(other.logId)).toBe(before.get(other.logId));
     });
 
-    test('of 20 at once, from two clients, one wins and all know it', async () => {
+    test('lets one of 20 concurrent writes from two clients win, and returns the winner to the others', async () => {
       const another = await subject.another();
       await install([aChain()]);
       const candidates = Array.from({ length: 20 }, (_, index) => extended(aChain(), BigInt(index + 1)));
@@ -131,7 +131,7 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
       expect(await collect(store.history(LOG))).toEqual(chains);
     });
 
-    test('proves that it can be written, without a trace', async () => {
+    test('proves that it is writable without leaving a trace', async () => {
       await store.proveWritable(LOG);
       expect(await store.get(LOG)).toBeUndefined();
       expect(await store.list()).toEqual([]);
@@ -140,7 +140,7 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
       expect(await collect(store.history(LOG))).toEqual([aChain()]);
     });
 
-    test('gives those after a value that it keeps, and after one that it does not, what is not older', async () => {
+    test('returns the history after a known value, or from the same version on if the digest differs', async () => {
       const chains = chainVersions(aChain(), 5);
       await install(chains);
       const third = identityOf(chains[2] as Chain);
@@ -150,7 +150,7 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
       expect(await collect(store.history(LOG, identityOf(chains[4] as Chain)))).toEqual([]);
     });
 
-    test('says that it is well', async () => {
+    test('reports itself as healthy', async () => {
       expect(await store.health()).toMatchObject({ health: 'ok' });
       expect((await store.health()).members.length).toBeGreaterThan(0);
     });

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Repository } from '../../src/repository/Repository.ts';
 import { collect } from '../support/snapshots.ts';
 
-/** A fresh, empty place, and further clients of the same one. */
+/** A new, empty repository, and a way to open more clients of it. */
 export interface RepositoryUnderTest {
   readonly repository: Repository;
   another(): Promise<Repository>;
@@ -12,7 +12,7 @@ export interface RepositoryUnderTest {
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** What every Repository promises (src/repository/Repository.ts). */
+/** The contract tests that every Repository must pass (src/repository/Repository.ts). */
 export function repositoryContract(name: string, start: () => Promise<RepositoryUnderTest>): void {
   describe(`Repository contract: ${name}`, () => {
     let subject: RepositoryUnderTest;
@@ -29,12 +29,12 @@ export function repositoryContract(name: string, start: () => Promise<Repository
       return found && new TextDecoder().decode(found);
     };
 
-    test('has nothing to begin with', async () => {
+    test('starts empty', async () => {
       expect(await repository.get('a/b.json')).toBeUndefined();
       expect(await collect(repository.list(''))).toEqual([]);
     });
 
-    test('gives back the bytes that were put, any bytes', async () => {
+    test('returns exactly the bytes that were put, including binary and empty values', async () => {
       const all = randomBytes(300_000);
       expect(await repository.putIfAbsent('a/b.bin', all)).toBe('created');
       expect(Buffer.from((await repository.get('a/b.bin')) ?? []).equals(all)).toBe(true);
@@ -42,14 +42,14 @@ export function repositoryContract(name: string, start: () => Promise<Repository
       expect(await repository.get('empty')).toHaveLength(0);
     });
 
-    test('creates only where nothing is, and keeps the first', async () => {
+    test('putIfAbsent never overwrites an existing value', async () => {
       expect(await repository.putIfAbsent('k', bytes('first'))).toBe('created');
       expect(await repository.putIfAbsent('k', bytes('second'))).toBe('exists');
       expect(await (await subject.another()).putIfAbsent('k', bytes('third'))).toBe('exists');
       expect(await text('k')).toBe('first');
     });
 
-    test('of 20 at once one creates, and its bytes are there', async () => {
+    test('exactly one of 20 concurrent putIfAbsent calls succeeds, and its value is stored', async () => {
       const another = await subject.another();
       const outcomes = await Promise.all(
         Array.from({ length: 20 }, (_, writer) =>
@@ -60,20 +60,20 @@ export function repositoryContract(name: string, start: () => Promise<Repository
       expect(await text('k')).toBe(`writer ${outcomes.indexOf('created')}`);
     });
 
-    test('put replaces', async () => {
+    test('put replaces an existing value', async () => {
       await repository.put('HEAD.json', bytes('1'));
       await repository.put('HEAD.json', bytes('2'));
       expect(await text('HEAD.json')).toBe('2');
     });
 
-    test('what one client put, another reads and lists at once', async () => {
+    test('a write is immediately visible to the reads and listings of another client', async () => {
       const another = await subject.another();
       await repository.putIfAbsent('a/1', bytes('x'));
       expect(await text('a/1', another)).toBe('x');
       expect(await collect(another.list('a/'))).toEqual(['a/1']);
     });
 
-    test('lists by prefix, ascending by the whole key', async () => {
+    test('lists by prefix, in ascending order of the whole key', async () => {
       const keys = [
         'logs/1/0002',
         'logs/1/0001',
@@ -93,7 +93,7 @@ export function repositoryContract(name: string, start: () => Promise<Repository
       expect(await collect(repository.list('none/'))).toEqual([]);
     });
 
-    test('deletes, also what is not there', async () => {
+    test('deletes a key, and ignores a key that does not exist', async () => {
       await repository.putIfAbsent('a/k', bytes('x'));
       await repository.delete('a/k');
       await repository.delete('a/k');
@@ -102,7 +102,7 @@ export function repositoryContract(name: string, start: () => Promise<Repository
       expect(await repository.putIfAbsent('a/k', bytes('y'))).toBe('created');
     });
 
-    test('the probe finds every promise kept, and leaves nothing behind', async () => {
+    test('the probe confirms every guarantee and leaves nothing behind', async () => {
       expect(await repository.probe()).toEqual({
         createIfAbsent: true,
         readAfterWrite: true,

@@ -56,10 +56,10 @@ describe('backups of a cluster', () => {
   const keyOf = (chain: Chain) => documentKey(CLUSTER, { ...chain, logId: chain.logId });
   const kinds = async () =>
     (await verifyBackups(deps)).logs.flatMap(({ problems }) => problems.map(({ kind }) => kind));
-  /** As printed, it is what its schema says. */
+  /** Checks that the JSON form of a value matches its schema. */
   const printed = (schema: z.ZodType, value: unknown) => schema.parse(JSON.parse(toJson(value)));
 
-  test('every log, with all versions that the MetaStore still keeps, and the configuration', async () => {
+  test('save every log, every version that the MetaStore still has, and the configuration', async () => {
     const result = await backupNow(deps, { config: 'cluster: {}' });
     expect(result).toMatchObject({
       ok: true,
@@ -74,12 +74,12 @@ describe('backups of a cluster', () => {
     expect(await backupNow(deps)).toMatchObject({ logs: [{ outcome: 'there' }, { outcome: 'there' }] });
   });
 
-  test('an empty MetaStore is a lost one: nothing is written, and the snapshots stay', async () => {
+  test('treat an empty MetaStore as lost, and keep the existing snapshots', async () => {
     await backupNow(deps);
     const empty = await withMetaStore('fresh');
     await expect(backupNow(empty)).rejects.toMatchObject({ code: 'E_METASTORE_LOST' });
     await expect(backupNow(empty, { logs: [LOG] })).rejects.toMatchObject({ code: 'E_METASTORE_LOST' });
-    // Sound backups are what is needed now: that they are needed is no fault of theirs.
+    // The backups are intact. The loss of the MetaStore does not count as a problem with them.
     expect(await verifyBackups(empty)).toMatchObject({
       ok: true,
       logs: [
@@ -89,7 +89,7 @@ describe('backups of a cluster', () => {
     });
   });
 
-  test('a MetaStore that went backwards is not backed up, not even its other logs', async () => {
+  test('skip every log if one register has been rolled back', async () => {
     await backupNow(deps, { logs: [LOG] });
     const old = await withMetaStore('old');
     await old.metaStore.compareAndSet(LOG, undefined, chains[1] as Chain);
@@ -102,11 +102,11 @@ describe('backups of a cluster', () => {
     expect(await deps.snapshots.newest(OTHER)).toBeUndefined();
   });
 
-  test('a log that nobody knows is said, and not passed over', async () => {
+  test('fail for an unknown log instead of skipping it', async () => {
     await expect(backupNow(deps, { logs: [logId('9')] })).rejects.toMatchObject({ code: 'E_UNKNOWN_LOG' });
   });
 
-  test('another history of one log is kept beside the backup, and the others are backed up', async () => {
+  test('refuse a log whose history has diverged, but still save the other logs', async () => {
     const forked = { ...(chains[4] as Chain), trimPoint: 1n };
     for (const chain of [...chains.slice(0, 4), forked]) await deps.snapshots.ensureSnapshot(chain);
     const result = await backupNow(deps);
@@ -119,7 +119,7 @@ describe('backups of a cluster', () => {
     printed(results.backupResultSchema, result);
   });
 
-  test('a register that was set back and grew past the backup is not taken for a newer one', async () => {
+  test('refuse a register that was rolled back and then grew past the backup', async () => {
     await backupNow(deps);
     const forked = await withMetaStore('forked');
     let last = chains[1] as Chain;
@@ -138,7 +138,7 @@ describe('backups of a cluster', () => {
     expect((await verifyBackups(forked)).logs[0]).toMatchObject({ register: 'differs' });
   });
 
-  test('versions that the MetaStore does not keep are marked', async () => {
+  test('record the versions that the MetaStore no longer has as gaps', async () => {
     const short = await withMetaStore('short');
     await short.metaStore.compareAndSet(LOG, undefined, chains[3] as Chain);
     expect(await backupNow(short)).toMatchObject({ ok: true, logs: [{ version: 4, gaps: [1, 2, 3] }] });
@@ -148,7 +148,7 @@ describe('backups of a cluster', () => {
     });
   });
 
-  test('list, show and diff say what is there', async () => {
+  test('are described correctly by list, show and diff', async () => {
     await backupNow(deps);
     const list = await listBackups(deps);
     expect(list.snapshots.map(({ logId: log, version, state }) => [log, version, state])).toEqual([
@@ -169,7 +169,7 @@ describe('backups of a cluster', () => {
       await expect(showBackup(deps, id)).rejects.toMatchObject({ code: 'E_UNKNOWN_LOG' });
   });
 
-  test('verify finds nothing in a sound repository, across a recovery and a fence', async () => {
+  test('pass verification across a fence and a recovery', async () => {
     await backupNow(deps);
     const recovery = { number: 2, recoveryId: recoveryId('01JAAAAAAAAAAAAAAAAAAAAAAA') };
     await deps.snapshots.fence(LOG, recovery);
@@ -198,7 +198,7 @@ describe('backups of a cluster', () => {
       expect(await kinds()).toEqual(['hole', 'linkBroken']);
     });
 
-    test('a forged version whose own digests are right', async () => {
+    test('a forged version with valid digests of its own', async () => {
       const forged = { ...(chains[2] as Chain), retired: [] as Chain['retired'], trimPoint: 1n };
       const { digest: _, ...document } = await deps.snapshots.read({ ...forged, logId: LOG });
       const resigned = withDigest({ ...document, chain: forged, chainDigest: chainDigest(forged) });
@@ -206,7 +206,7 @@ describe('backups of a cluster', () => {
       expect(await kinds()).toEqual(['linkBroken']);
     });
 
-    test('a newest version that rewrites what was ended before', async () => {
+    test('a newest version that rewrites an earlier segment', async () => {
       const fifth = chains[4] as Chain;
       const [first, ...rest] = fifth.segments;
       const forged = {
@@ -223,7 +223,7 @@ describe('backups of a cluster', () => {
   describe('prune', () => {
     beforeEach(() => backupNow(deps));
 
-    test('deletes nothing until it is applied, and then the oldest only', async () => {
+    test('deletes nothing until it is applied, and then only the oldest snapshots', async () => {
       const plan = await planPruneBackups(deps, { keep: 2 });
       expect((await listBackups(deps)).snapshots).toHaveLength(6);
       const result = await applyPrune(deps, plan);
@@ -239,7 +239,7 @@ describe('backups of a cluster', () => {
       );
     });
 
-    test('leaves a backup that goes on, and fills in nothing that was pruned', async () => {
+    test('lets later backups succeed without recreating the pruned versions', async () => {
       await applyPrune(deps, await planPruneBackups(deps, { keep: 1 }));
       expect(await backupNow(deps)).toMatchObject({
         ok: true,
@@ -248,20 +248,20 @@ describe('backups of a cluster', () => {
       expect((await listBackups(deps)).snapshots).toHaveLength(2);
     });
 
-    test('leaves a log with damage as it is', async () => {
+    test('skips a log that has a damaged snapshot', async () => {
       await repository.put(keyOf(chains[4] as Chain), new Uint8Array([1]));
       const plan = await planPruneBackups(deps, { keep: 1 });
       expect(plan.logs[0]).toMatchObject({ delete: [], skipped: expect.stringContaining('damaged') });
     });
 
-    test('deletes nothing when the snapshot that is to stay was damaged since', async () => {
+    test('deletes nothing if the snapshot to be kept was damaged after planning', async () => {
       const plan = await planPruneBackups(deps, { keep: 1 });
       await repository.put(keyOf(chains[4] as Chain), new Uint8Array([1]));
       await expect(applyPrune(deps, plan)).rejects.toMatchObject({ code: 'E_BAD_SNAPSHOT' });
       expect((await listBackups(deps)).snapshots).toHaveLength(6);
     });
 
-    test('keeps at least one, whatever is asked', async () => {
+    test('rejects a keep count that is not a positive integer', async () => {
       for (const keep of [0, -1, 1.5, Number.NaN])
         await expect(planPruneBackups(deps, { keep })).rejects.toMatchObject({ code: 'E_USAGE' });
     });

@@ -39,7 +39,7 @@ afterEach(async () => {
   await rm(dir, { recursive: true });
 });
 
-/** A configuration of a cluster whose LogServers are all down. */
+/** Writes the configuration of a cluster whose LogServers are all down. */
 async function configured(repository: object, metaStoreDir = 'metastore'): Promise<string> {
   const file = join(dir, `${metaStoreDir}.yaml`);
   const config = {
@@ -47,7 +47,7 @@ async function configured(repository: object, metaStoreDir = 'metastore'): Promi
     metaStore: { kind: 'file', dir: join(dir, metaStoreDir) },
     logServers: [{ id: 's1', url: 'http://127.0.0.1:1', location: 'r1/z1/k1' }],
     repository,
-    // What one test reads from its register is no evidence in the next.
+    // A separate state directory prevents chains cached in one test from becoming evidence in the next.
     stateDir: join(dir, 'state'),
   };
   await writeFile(file, JSON.stringify(config));
@@ -82,7 +82,7 @@ describe('backup --follow into a directory', () => {
   });
 
   test(
-    'a follower that was down takes what was made meanwhile, and ends in order when it is told to',
+    'stops cleanly on request, and catches up on missed versions after a restart',
     async () => {
       await install(metaStore, chains.slice(0, 3));
       const first = start(config);
@@ -101,7 +101,7 @@ describe('backup --follow into a directory', () => {
   );
 
   test(
-    'a log that is made while it runs is followed',
+    'follows a log that is created while it runs',
     async () => {
       const follower = start(config);
       await follower.until('started');
@@ -114,7 +114,7 @@ describe('backup --follow into a directory', () => {
   );
 
   test(
-    'a MetaStore that was set back is alarmed, and what it then grows into is kept beside the backup',
+    'raises an alarm for a rolled-back MetaStore, and stores its divergent versions separately',
     async () => {
       await install(metaStore, chains);
       const before = start(config);
@@ -125,7 +125,7 @@ describe('backup --follow into a directory', () => {
       const follower = start(await configured({ url: snapshots.repository.url }, 'old'));
       const alarm = await follower.until('alarm', (one) => one.kind === 'backwards');
       expect(alarm.message).toContain('at version 3');
-      // It goes on from there, past the version that the repository has: with other segments.
+      // The old register now grows past the repository's version, with different segments.
       let fork = extended(chains[2] as Chain, 77n);
       const forks = [fork];
       while (fork.version < 8) {
@@ -145,7 +145,7 @@ describe('backup --follow into a directory', () => {
   );
 
   test(
-    'an empty MetaStore is a lost one',
+    'reports an empty MetaStore as lost',
     async () => {
       await install(metaStore, chains);
       const before = start(config);
@@ -160,7 +160,7 @@ describe('backup --follow into a directory', () => {
   );
 
   test(
-    'versions that nobody has any more are recorded as gaps, and alarmed',
+    'records unrecoverable versions as gaps and raises an alarm',
     async () => {
       await install(metaStore, chains.slice(3, 5));
       const follower = start(config);
@@ -175,7 +175,7 @@ describe('backup --follow into a directory', () => {
   );
 
   test(
-    'metrics say how far it is, the heartbeat comes only while all is well, and a webhook gets the alarm',
+    'exports metrics, sends heartbeats while healthy, and posts an alarm to the webhook',
     async () => {
       let beats = 0;
       let beaten: () => void = () => {};
@@ -209,7 +209,7 @@ describe('backup --follow into a directory', () => {
       await follower.until('alarm', (one) => one.kind === 'lost');
       expect((await fetch((metrics ?? '').replace('/metrics', '/health'))).status).toBe(503);
       expect(await (await fetch(metrics ?? '')).text()).toContain('vlog_dr_alarms{kind="lost"} 1');
-      // What is on its way is sent before it ends.
+      // The follower sends pending alarms before it exits.
       expect(await follower.stop()).toBe(3);
       expect(JSON.parse(alarms[0] ?? '')).toMatchObject({ event: 'alarm', code: 'lost', logId: '1' });
       server.close();
@@ -246,7 +246,7 @@ describeWith('s3', 'backup --follow into a real S3 server', () => {
   };
 
   test(
-    'killed with -9 again and again while one request in five fails: every version once, none missing',
+    'stores every version exactly once despite repeated SIGKILLs and 20% failed requests',
     async () => {
       const bucket = await s3.newBucket();
       const config = await configured(repositoryOf(bucket));
@@ -262,7 +262,7 @@ describeWith('s3', 'backup --follow into a real S3 server', () => {
         await follower.kill();
       }
       await install(metaStore, chains.slice(90));
-      // Two at once, and they do not get in each other's way.
+      // Two concurrent followers do not interfere with each other.
       const both = [start(config), start(config)];
       await Promise.race(both.map((one) => one.until('snapshot', ({ version }) => version === last)));
       expect(proxy.faults).toBeGreaterThan(20);
@@ -277,7 +277,7 @@ describeWith('s3', 'backup --follow into a real S3 server', () => {
   );
 
   test(
-    'a bucket that lets two writers win is found at the start, and again in the data',
+    'detects a bucket without atomic create-if-absent at startup, and later detects a second writer',
     async () => {
       const bucket = await s3.newBucket({ objectLock: true });
       const config = await configured(repositoryOf(bucket));
@@ -288,7 +288,7 @@ describeWith('s3', 'backup --follow into a real S3 server', () => {
       expect(guarantees.createIfAbsent).toBe(false);
       await follower.until('alarm', (one) => one.kind === 'repositoryUnsafe');
       await follower.snapshots(1);
-      // What a second writer at the same moment does there: its write wins too.
+      // Simulate a concurrent second writer, whose write also succeeds in this bucket.
       const repository = await opened(bucket);
       const [key = ''] = (await collect(repository.list('clusters/'))).filter((one) =>
         one.includes('/0000000000000001.json'),
@@ -308,11 +308,11 @@ describeWith('s3', 'backup --follow into a real S3 server', () => {
   );
 
   test(
-    'a repository that fails right after the start is waited for, and said',
+    'raises an alarm and retries when the repository fails just after startup',
     async () => {
       const config = await configured(repositoryOf(await s3.newBucket()));
       await install(metaStore, chainVersions(aChain(), 2));
-      // Nothing of the logs can be listed, written or read.
+      // The proxy refuses to list, write or read any key of the logs.
       proxy.refusing = '/logs/';
       const follower = start(config);
       await follower.until('started');
@@ -328,7 +328,7 @@ describeWith('s3', 'backup --follow into a real S3 server', () => {
   );
 
   test(
-    'a bucket that denies is an error at once, with its exit code',
+    'exits immediately with E_DENIED when the bucket denies access',
     async () => {
       const config = await configured(repositoryOf(await s3.newBucket()));
       vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'wrong');

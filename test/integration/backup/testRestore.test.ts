@@ -28,25 +28,25 @@ describe('backups test-restore on real processes', () => {
     return printed as unknown as TestRestoreResult;
   }
 
-  it('the newest snapshot is what lives', async () => {
+  it('confirms that the newest snapshot matches the live register', async () => {
     const { logs, verdict } = await restored(0);
     expect(verdict).toBe('ok');
     expect(logs).toMatchObject([{ logId: '1', restored: true, register: 'same', segments: 3, confirmed: 3 }]);
   });
 
-  it('an older one is behind', async () => {
+  it('reports an older snapshot as behind', async () => {
     const { logs } = await restored(3, '1:1');
     expect(logs).toMatchObject([{ version: 1, restored: true, register: 'behind', behind: 2 }]);
   });
 
-  it('without a living MetaStore nobody can tell, and the snapshot still restores', async () => {
+  it('restores the snapshot and reports the register as unknown when the MetaStore is down', async () => {
     await sandbox.must(0, 'sandbox', 'kill', 'm1');
     const { logs } = await restored(3);
     expect(logs).toMatchObject([{ restored: true, register: 'unknown', confirmed: 3 }]);
   });
 });
 
-describe('a test restore says no when', () => {
+describe('a test restore reports a mismatch when', () => {
   async function lived() {
     const cluster = await TestCluster.start();
     for (let round = 0; round < 2; round += 1) {
@@ -72,7 +72,7 @@ describe('a test restore says no when', () => {
     return { cluster, snapshots, chains, run };
   }
 
-  it('the MetaStore is older', async () => {
+  it('the MetaStore is older than the snapshot', async () => {
     const { chains, snapshots, run } = await lived();
     for (const chain of chains) await snapshots.ensureSnapshot(chain);
     const old = new MemoryMetaStore();
@@ -80,7 +80,7 @@ describe('a test restore says no when', () => {
     expect(await run(old)).toMatchObject({ verdict: 'mismatch', logs: [{ register: 'backwards' }] });
   });
 
-  it('the loglets are other ones than it says, whatever the MetaStore says', async () => {
+  it('the loglets differ from the snapshot, even if the MetaStore agrees with it', async () => {
     const { chains, snapshots, run } = await lived();
     const [first, second, third] = chains as [Chain, Chain, Chain];
     const forged: Chain = {

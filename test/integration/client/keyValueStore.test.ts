@@ -26,7 +26,7 @@ async function vlogDr(...args: string[]): Promise<void> {
   if (code !== 0) throw new Error(stderr);
 }
 
-/** As whoever installed the package imports it. */
+/** Imports the example, which uses the package as a user who installed it would. */
 async function exampleStore(): Promise<{ KeyValueStore: new (log: Log) => Store }> {
   const example: string = '../../../docs/examples/keyValueStore.js';
   return (await import(example)) as Awaited<ReturnType<typeof exampleStore>>;
@@ -54,7 +54,7 @@ test('the example keeps its keys through the loss of the MetaStore and its recov
   expect([await late.get('France'), await late.get('Italy')]).toEqual(['Versailles', 'Rome']);
 });
 
-test('the example reads on after a read that failed', async () => {
+test('the example recovers from a failed read', async () => {
   const { KeyValueStore } = await exampleStore();
   let isDown = true;
   const log = {
@@ -70,7 +70,7 @@ test('the example reads on after a read that failed', async () => {
   expect(await store.get('France')).toBe('Paris');
 });
 
-test('a follower is given what was there and what comes, and ends with its signal', async () => {
+test('follow() yields existing and new entries, and ends when its signal is aborted', async () => {
   await using cluster = await connect({ config: join(dir, 'vlog-dr.yaml') });
   const log = await cluster.createLog('followed');
   await log.append('a');
@@ -93,7 +93,7 @@ test('a follower is given what was there and what comes, and ends with its signa
   expect(await log.checkTail()).toBe(3n);
 });
 
-test('closing waits for what was begun and ends every reader; nothing is done after it', async () => {
+test('close() waits for pending appends, ends every reader and rejects later calls', async () => {
   const config = join(dir, 'vlog-dr.yaml');
   const cluster = await connect({ config });
   const log = await cluster.createLog('closed');
@@ -117,7 +117,7 @@ test('closing waits for what was begun and ends every reader; nothing is done af
   expect(await later.log('closed').checkTail()).toBe(2n);
 });
 
-test('a log whose servers do not answer is not read as an empty one', async () => {
+test('reading a log with unreachable servers fails instead of returning no entries', async () => {
   await using cluster = await connect({ config: join(dir, 'vlog-dr.yaml') });
   const log = await cluster.createLog('silent');
   await log.append('a');

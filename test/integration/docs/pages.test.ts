@@ -18,7 +18,7 @@ const ROOT = new URL('../../..', import.meta.url).pathname;
 /** The fixed ports in the pages. Each is replaced with a free one. */
 const PORT = /\b7[12]0\d\b/g;
 
-/** `--yes` stands for the reader typing the cluster's name. It accepts no risk. */
+/** `--yes` replaces the reader typing the cluster's name. It accepts no risk. */
 const LAUNCHER = `#!/bin/sh\nexec "${process.execPath}" "${ROOT}/bin/vlog-dr.js" "$@" --yes\n`;
 
 const PRELUDE = `

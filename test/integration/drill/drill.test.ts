@@ -19,7 +19,7 @@ describe('lost-metastore', () => {
   beforeAll(async () => {
     directory = await ownTmpdir();
     const args = ['--seed', '3', '--report', directory, '--json'];
-    // Whoever drills has a cluster in production, too.
+    // A user who runs drills may also have a production cluster configured in the environment.
     const production = {
       VLOG_DR_CLUSTER: 'production',
       VLOG_DR_METASTORE: join(directory, 'production-metastore'),
@@ -33,7 +33,7 @@ describe('lost-metastore', () => {
   });
   afterAll(() => rm(directory, { recursive: true, force: true }));
 
-  it('is led out of by its playbook, nothing acknowledged is lost, nothing is left running', async () => {
+  it('recovers through its playbook, loses no acknowledged entry and removes its temporary cluster', async () => {
     expect(drill).toMatchObject({
       scenario: 'lost-metastore',
       playbook: 'metastore-lost',
@@ -48,11 +48,11 @@ describe('lost-metastore', () => {
     expect((await readdir(directory)).filter((name) => name.startsWith('vlog-dr-drill-'))).toEqual([]);
   });
 
-  it('does not touch what the environment names', async () => {
+  it('does not touch the cluster configured in the environment', async () => {
     expect((await readdir(directory)).filter((name) => name.startsWith('production-'))).toEqual([]);
   });
 
-  it('is timed by phase, one after the other', () => {
+  it('reports the times of its phases in order', () => {
     const { detectedMs = -1, plannedMs = -1, recoveredMs = -1, appendedMs = -1 } = drill.phases;
     expect([detectedMs, plannedMs, recoveredMs, appendedMs].every((ms) => ms >= 0)).toBe(true);
     expect([plannedMs - detectedMs, recoveredMs - plannedMs, appendedMs - recoveredMs]).toSatisfy(
@@ -61,7 +61,7 @@ describe('lost-metastore', () => {
     expect(drill.rtoMs).toBe(appendedMs);
   });
 
-  it('is on record', async () => {
+  it('writes a report that includes the seed', async () => {
     const report = await readFile(join(drill.record, 'report.md'), 'utf8');
     expect(report).toContain('--seed 3');
   });

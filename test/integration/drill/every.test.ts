@@ -18,18 +18,21 @@ interface Drill {
   readonly statedLoss: readonly unknown[];
 }
 
-/** It copies partitions through a snapshot repository, which a drill has not: played in `restate/deadMajority.test.ts`. */
+/**
+ * This playbook copies partitions through a snapshot repository, which drills lack. `restate/deadMajority.test.ts` runs
+ * it.
+ */
 const PLAYED_ELSEWHERE = ['restate-fewer-copies'];
 
-it('every playbook that comes with the program has a drill', async () => {
+it('every bundled playbook has a drill', async () => {
   const { stdout } = await runMain(['playbook', 'list', '--json']);
   const { playbooks } = JSON.parse(stdout) as { playbooks: readonly { id: string }[] };
   const drilled = new Set([...SCENARIOS.map((scenario) => scenario.playbook), ...PLAYED_ELSEWHERE]);
   expect(playbooks.map((one) => one.id).filter((id) => !drilled.has(id))).toEqual([]);
 });
 
-describe('led out of by its playbook, unattended:', () => {
-  // Those of Restate are in test/integration/restate.
+describe('recovers unattended through its playbook:', () => {
+  // The Restate scenarios run in test/integration/restate.
   for (const { name, expect: truth = PROVEN, cluster } of SCENARIOS.filter((one) => !isRestate(one))) {
     it.skipIf(cluster.metaStores[0] === 'etcd' && !needs('etcd'))(name, async () => {
       const ran = await runCli(['drill', 'run', name, '--seed', '7', '--json']);
@@ -37,7 +40,7 @@ describe('led out of by its playbook, unattended:', () => {
       expect(drill.problems, ran.stderr).toEqual([]);
       expect([drill.ok, ran.code]).toEqual([true, 0]);
       if (truth.loss === 'as stated') {
-        // The disaster was one: something acknowledged is gone, and all of it was spoken of.
+        // Check that the disaster really lost acknowledged entries, and that the recovery reported the loss.
         expect(drill.lostEntries).toBeGreaterThan(0);
         expect(drill.statedLoss).not.toEqual([]);
       }
@@ -46,7 +49,7 @@ describe('led out of by its playbook, unattended:', () => {
 });
 
 describe('a drill', () => {
-  it('that is interrupted leaves nothing behind', async () => {
+  it('leaves no files or processes behind when it is interrupted', async () => {
     const dir = await ownTmpdir();
     onTestFinished(() => rm(dir, { recursive: true, force: true }));
     const drillsOnDisk = async () =>
@@ -56,7 +59,7 @@ describe('a drill', () => {
       stdio: ['ignore', 'ignore', 'pipe'],
     });
     const ended = once(child, 'exit');
-    // Read to the end: a pipe that is closed on the drill would be another way to stop it.
+    // Keep reading to the end, because closing the pipe could stop the drill in a different way.
     let said = '';
     await new Promise<void>((resolve) => {
       child.stderr.on('data', (chunk) => {
@@ -72,7 +75,7 @@ describe('a drill', () => {
     expect(await processesOf(dir)).toEqual([]);
   });
 
-  it('says which program it needs, and starts nothing without it', async () => {
+  it('fails and names the program when a required program is missing', async () => {
     const ran = await runCli(['drill', 'run', 'lost-majority'], { env: { PATH: '/nonexistent' } });
     expect(ran.code).not.toBe(0);
     expect(ran.stderr).toContain('E_PROGRAM_MISSING');
@@ -85,7 +88,7 @@ describe('a drill', () => {
   });
 });
 
-/** Processes of this machine whose command line names the directory. */
+/** Lists the processes on this machine whose command line contains the directory. */
 async function processesOf(dir: string): Promise<string[]> {
   const pids = (await readdir('/proc')).filter((entry) => /^\d+$/.test(entry));
   const lines = await Promise.all(

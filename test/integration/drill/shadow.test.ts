@@ -17,7 +17,7 @@ interface Shadow {
   }[];
 }
 
-/** Copies that hold more than they know to be committed. */
+/** Returns the copies that hold entries beyond their known committed position. */
 function untold(inventory: string): string[] {
   return inventory
     .trim()
@@ -50,7 +50,7 @@ describe('drill shadow', () => {
     );
   }
 
-  /** Everything that a control plane could change, byte for byte. */
+  /** Hashes everything that a control plane could change. */
   async function everything(): Promise<Record<string, string>> {
     const files = await Promise.all(
       [sandbox.file('metastore'), `${sandbox.dir}.repo`].map(async (root) => {
@@ -72,8 +72,8 @@ describe('drill shadow', () => {
     return validated<Shadow>('drill-shadow', stdout);
   }
 
-  it('finds every chain again, proven, and leaves every byte as it was', async () => {
-    // A sequencer tells the stores what it has acknowledged a moment after the last append.
+  it('rebuilds and proves every chain without changing a byte', async () => {
+    // The sequencer sends the committed position to the stores shortly after the last append.
     await expect.poll(async () => (await inventories()).flatMap(([, text]) => untold(text))).toEqual([]);
     const before = await everything();
     expect(Object.keys(before).length).toBeGreaterThan(10);
@@ -89,7 +89,7 @@ describe('drill shadow', () => {
     expect(stdout).toContain('no fence was raised');
   });
 
-  it('while clients append: the same, and not one of them is disturbed', async () => {
+  it('finds the same chains while clients append, and causes no append to fail', async () => {
     const load = sandbox.startLoad('1');
     await load.acknowledged(600);
     const result = await shadowed(0);
@@ -98,7 +98,7 @@ describe('drill shadow', () => {
     expect(await load.stop()).toMatchObject({ failed: 0, unknown: 0 });
   });
 
-  it('says what would not be proven, and that the MetaStore has lost a chain', async () => {
+  it('reports an unproven rebuild, and a chain that the MetaStore has lost', async () => {
     await sandbox.must(0, 'sandbox', 'kill', 's1', 's2', 's3', 's4');
     const unproven = await shadowed(3);
     expect(unproven.verdict).toBe('not proven');

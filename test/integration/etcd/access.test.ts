@@ -28,7 +28,7 @@ describeWith('etcd', 'an etcd with users', () => {
   });
   afterAll(() => etcd?.stop());
 
-  test('a user with rights on the prefix alone can do all', async () => {
+  test('a user with permissions on only the prefix can read, write, list and check health', async () => {
     const store = etcd.store({ prefix: '/dr', user });
     await store.proveWritable(LOG);
     expect(await store.compareAndSet(LOG, undefined, aChain())).toEqual({ outcome: 'installed' });
@@ -38,7 +38,7 @@ describeWith('etcd', 'an etcd with users', () => {
     expect(await collect(store.history(LOG))).toEqual([aChain(), extended(aChain())]);
   });
 
-  test('a token that etcd has forgotten is renewed', async () => {
+  test('a token that etcd lost in a restart is renewed', async () => {
     const store = etcd.store({ prefix: '/dr', user });
     const before = await store.get(LOG);
     await etcd.kill('m1');
@@ -54,7 +54,7 @@ describeWith('etcd', 'an etcd with users', () => {
     ['a wrong password', { user: { ...user, password: 'guess' } }, /invalid user ID or password/],
     ['no user', {}, /user name is empty/],
     ['a prefix beyond the role', { user, prefix: '/theirs' }, /permission denied/],
-  ])('%s: denied, and nothing is tried twice', async (_, given, message) => {
+  ])('%s: is denied with a non-transient error', async (_, given, message) => {
     const store = etcd.store({ prefix: '/dr', ...given });
     const denied = { failure: 'denied', isTransient: false, message: expect.stringMatching(message) };
     await expect(store.get(LOG)).rejects.toMatchObject(denied);
@@ -77,13 +77,13 @@ describeWith(['etcd', 'openssl'], 'an etcd that wants certificates', () => {
     await rm(dir, { recursive: true, force: true });
   });
 
-  test('with them everything works', async () => {
+  test('accepts reads and writes with the CA and a client certificate', async () => {
     const store = etcd.store({ tls: { ca: tls.ca, ...tls.client } });
     expect(await store.compareAndSet(LOG, undefined, aChain())).toEqual({ outcome: 'installed' });
     expect(await store.get(LOG)).toEqual(aChain());
   });
 
-  test('without the authority the server is not believed', async () => {
+  test('is not trusted without the CA certificate', async () => {
     const store = etcd.store({ tls: tls.client });
     await expect(store.get(LOG)).rejects.toMatchObject({
       failure: 'denied',
@@ -91,7 +91,7 @@ describeWith(['etcd', 'openssl'], 'an etcd that wants certificates', () => {
     });
   });
 
-  test('without a certificate of our own the failure says that one may be wanted', async () => {
+  test('fails without a client certificate, with an error that mentions certificates', async () => {
     const store = etcd.store({ tls: { ca: tls.ca } });
     await expect(store.get(LOG)).rejects.toThrow(/certificate/);
     await expect(store.compareAndSet(LOG, undefined, aChain())).rejects.toThrow(/certificate/);

@@ -6,7 +6,7 @@ import { base64 } from '../../support/etcd.ts';
 import { FollowerProcess } from '../../support/follower.ts';
 import { describeWith } from '../../support/programs.ts';
 
-/** Alerts and dashboards rest on them: docs/operations/backup.md. */
+/** Alerts and dashboards depend on these metrics: see docs/operations/backup.md. */
 const METRICS = [
   'backed_up 1',
   'versions_behind{log="1"} 0',
@@ -32,7 +32,7 @@ describeWith('etcd', 'an etcd that was compacted while no follower ran', () => {
     await sandbox.down();
   });
 
-  it('its forgotten versions are made again from the LogServers, and everything is measured', async () => {
+  it('has its compacted versions reconstructed from the LogServers, and the follower exports every metric', async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--metastore', 'etcd');
     await sandbox.must(0, 'sandbox', 'load', '--entries', '50', '--reconfigure-every', '10');
     await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
@@ -47,7 +47,7 @@ describeWith('etcd', 'an etcd that was compacted while no follower ran', () => {
     const { header } = await call('kv/range', { key: base64('/') });
     await call('kv/compaction', { revision: header.revision });
 
-    // A repository that nobody wrote to in the path of those reconfigurations.
+    // Use a repository that received no snapshots during those reconfigurations.
     const config = sandbox.file('followed.yaml');
     const repository = `repository: {url: 'file://${sandbox.dir}.repo'}`;
     await writeFile(config, `${await sandbox.text('vlog-dr.yaml')}${repository}\n`);
@@ -59,10 +59,10 @@ describeWith('etcd', 'an etcd that was compacted while no follower ran', () => {
       reconstructed: [1, 2, 3, 4, 5],
       gaps: [],
     });
-    // Without the lines that explain a metric: they name its values, too.
+    // Remove the help lines, because they also mention the metrics' values.
     const page = async () => (await (await fetch(metrics ?? '')).text()).replace(/^#.*\n/gm, '');
     let text = await page();
-    // The first look at the MetaStore and the first assessment both end a moment later, in any order.
+    // The first MetaStore health check and the first assessment finish shortly afterwards, in either order.
     while (!(text.includes('rebuild_proven{') && text.includes('metastore_health 2'))) text = await page();
     const missing = METRICS.filter((metric) => !text.includes(`vlog_dr_${metric}`));
     expect(missing, text).toEqual([]);

@@ -23,7 +23,7 @@ const load = (entries: string, ...more: string[]) =>
 const everythingAcknowledgedIsThere = () => sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
 const serving = (plan: Plan) => plan.health.filter(({ state }) => state === 'serves').map(({ name }) => name);
 
-/** A configuration whose client addresses are those of some members only. */
+/** Writes a configuration that has the client endpoints of only the given members. */
 async function seenThrough(...members: string[]): Promise<string> {
   const config = parse(await sandbox.text('vlog-dr.yaml'));
   const { metaStore } = config;
@@ -36,7 +36,7 @@ async function seenThrough(...members: string[]): Promise<string> {
 }
 
 describeWith(['etcd', 'etcdctl'], 'two of three etcd members and their data are gone', () => {
-  it('appends go on; three members serve again, the log can be reconfigured, no acknowledged entry is lost', async () => {
+  it('restores three members and allows reconfiguration, with no failed append or lost entry', async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--metastore', 'etcd');
     const running = sandbox.startLoad('1');
     await running.acknowledged(50);
@@ -49,14 +49,14 @@ describeWith(['etcd', 'etcdctl'], 'two of three etcd members and their data are 
     expect(forced.survivors).toMatchObject([{ name: 'm1', origin: 'member', chosen: true }]);
     expect(serving(forced)).toEqual(['m1', 'm2', 'm3']);
     expect(forced.durationMs).toBeGreaterThan(0);
-    // Nothing is deleted: what the survivor was is still there.
+    // Nothing is deleted: the survivor's old data was moved aside.
     expect(forced.moved.find(({ name }) => name === 'm1')?.movedTo).toContain('m1');
 
     await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
     await running.acknowledged(running.count + 50);
     expect(await running.stop()).toMatchObject({ failed: 0, unknown: 0 });
     await everythingAcknowledgedIsThere();
-    // Another member dies: this majority is a real one.
+    // Kill one member to prove that the other two form a working majority.
     await sandbox.killMember('m1');
     await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
     await sandbox.must(0, 'sandbox', 'start', 'm1');
@@ -65,14 +65,15 @@ describeWith(['etcd', 'etcdctl'], 'two of three etcd members and their data are 
 });
 
 describeWith(['etcd', 'etcdctl'], 'the survivor is stale, and the old majority comes back', () => {
-  it('is completed from the loglets; the old majority can install nothing, and is reported', async () => {
+  it('completes the survivor from the loglets, and fences and reports the old majority', async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--metastore', 'etcd');
-    // A majority has the first version; this member may get it later. A read through it waits for that.
+    // A majority has the first version, but this member may receive it later. A read through the member waits until it
+    // has.
     await sandbox.must(0, 'log', 'tail', '1', '--config', await seenThrough('m1'));
     await sandbox.killMember('m1');
     await load('300', '--reconfigure-every', '100');
     await sandbox.must(0, 'sandbox', 'kill', 'm2', 'm3');
-    // Where this machine cannot see them: they will come back as they were.
+    // Move the data directories out of the command's sight. They will return unchanged later.
     const away = async (id: string) => rename(sandbox.file('metastore', id), sandbox.file(`${id}.away`));
     await Promise.all(['m2', 'm3'].map(away));
 
@@ -97,7 +98,7 @@ describeWith(['etcd', 'etcdctl'], 'the survivor is stale, and the old majority c
       ['m2', true],
       ['m3', true],
     ]);
-    // What it knows is evidence, and no reason to change registers that are right.
+    // The old majority's chains count as evidence, but are no reason to change registers that are correct.
     expect(seen.rebuild.logs.map(({ decision }) => decision)).toEqual(['nothing to do']);
     expect(seen.additions.map(({ name }) => name)).toEqual(['m2', 'm3']);
     await sandbox.must(0, 'reconfigure', '1', '--config', await seenThrough('m1'), '--apply', '--yes');
@@ -106,7 +107,7 @@ describeWith(['etcd', 'etcdctl'], 'the survivor is stale, and the old majority c
 });
 
 describeWith(['etcd', 'etcdctl'], 'all members and their data are gone', () => {
-  it('with an empty repository the loglets alone fill fresh members', async () => {
+  it('fills fresh members from the loglets alone when there is no backup', async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--metastore', 'etcd');
     await load('300', '--reconfigure-every', '100');
     await sandbox.must(0, 'sandbox', 'lose-metastore', '--stay-down');
@@ -117,7 +118,7 @@ describeWith(['etcd', 'etcdctl'], 'all members and their data are gone', () => {
     await everythingAcknowledgedIsThere();
   }, 300_000);
 
-  it('of old copies the newest is chosen, a damaged one is not used, and a newer repository completes it', async () => {
+  it('chooses the newest old copy, skips a damaged one, and completes the chain from a newer repository', async () => {
     sandbox = await CliSandbox.up(
       ...['--servers', '4', '--metastore', 'etcd', '--repo', 'file:///REPO', '--repo-mode', 'required'],
     );
@@ -130,7 +131,8 @@ describeWith(['etcd', 'etcdctl'], 'all members and their data are gone', () => {
     const damaged = sandbox.file('damaged.db');
     const bytes = await readFile(sandbox.file('newer', 'member', 'snap', 'db'));
     await writeFile(damaged, Buffer.concat([bytes, Buffer.alloc(32)]));
-    // The last loglet was on three of the four: with one of them left, only the repository says that it is the last.
+    // The last loglet was on three of the four servers. With only one of them left, only the repository can prove that
+    // it is the last.
     const { logs } = await sandbox.json<{ logs: { segments: { responders: string[] }[] }[] }>(
       ...([0, 'rebuild-metastore', '--into', sandbox.file('elsewhere')] as const),
     );
@@ -139,7 +141,7 @@ describeWith(['etcd', 'etcdctl'], 'all members and their data are gone', () => {
     await sandbox.must(0, 'sandbox', 'kill', ...dead);
 
     const given = ['--data-dir', old, '--snapshot', damaged, '--data-dir', newer];
-    // Attention: of earlier segments nobody who answers has the entries.
+    // The exit code is 3 because no reachable server has the entries of some earlier segments.
     const plan = await sandbox.json<Plan>(3, ...FORCE, ...given);
     expect(plan.survivors.filter((one) => one.chosen).map(({ name }) => name)).toEqual([newer]);
     expect(plan.survivors.find(({ name }) => name === damaged)?.problems[0]).toContain('its own digest');
@@ -163,18 +165,18 @@ describeWith(['etcd', 'etcdctl'], 'all members and their data are gone', () => {
 });
 
 describeWith(['etcd', 'etcdctl'], 'force-new-cluster is killed with -9', () => {
-  it('goes on when it is resumed, and finds its own work when it is run anew', async () => {
+  it('finishes when it is resumed, and also when it is run again', async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--metastore', 'etcd');
     await load('20');
     const force = [...APPLY, '--grow-to', '1'];
     await sandbox.must(0, 'sandbox', 'lose-metastore', '--keep', '1');
-    // In the middle of the reconciliation, behind the fence.
+    // Kill the command during reconciliation, after the fence.
     expect((await sandbox.run(force, { killAtRecord: 9 })).signal).toBe('SIGKILL');
     const { runs } = await sandbox.json<{ runs: { runId: string }[] }>(0, 'runs', 'list');
     await sandbox.must(0, 'runs', 'resume', runs.at(-1)?.runId ?? '');
     await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
     await sandbox.must(0, 'sandbox', 'kill', 'm1');
-    // A second disaster: the one member's data is in the way of nothing, and its process is gone.
+    // A second disaster: the only member's process is gone, and its remaining data must not block the recovery.
     expect((await sandbox.run(force, { killAtRecord: 16 })).signal).toBe('SIGKILL');
     await sandbox.must(0, ...force);
     await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
@@ -182,8 +184,8 @@ describeWith(['etcd', 'etcdctl'], 'force-new-cluster is killed with -9', () => {
   }, 300_000);
 });
 
-describeWith(['etcd', 'etcdctl'], 'what cannot be done is said before anything is changed', () => {
-  it('a data directory in use, one that is none, too many members, a wrong path', async () => {
+describeWith(['etcd', 'etcdctl'], 'force-new-cluster validates its arguments first', () => {
+  it('rejects a locked or invalid data directory, a missing snapshot and an invalid member count', async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--metastore', 'etcd');
     const codeOf = async (exit: number, ...args: string[]) =>
       (await sandbox.json<{ error: { code: string } }>(exit, ...FORCE, ...args)).error.code;
@@ -200,7 +202,7 @@ describeWith(['etcd', 'etcdctl'], 'what cannot be done is said before anything i
 });
 
 describeWith(['etcd', 'etcdctl'], 'an etcd with users', () => {
-  it('refuses a wrong password, and is not taken for dead; a stopped member is read with the right one', async () => {
+  it('reports a wrong password as denied instead of down, and recovers stopped members with the right one', async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--metastore', 'etcd');
     await load('20');
     const { metaStore, ...config } = parse(await sandbox.text('vlog-dr.yaml'));
@@ -233,7 +235,7 @@ describeWith(['etcd', 'etcdctl'], 'an etcd with users', () => {
 });
 
 describeWith('node', 'a file MetaStore is lost, and a copy of it is left', () => {
-  it('fills an empty one from the copy and the loglets', async () => {
+  it('fills an empty MetaStore from the copy and the loglets', async () => {
     sandbox = await CliSandbox.up('--servers', '3');
     await load('100', '--reconfigure-every', '50');
     await cp(sandbox.file('metastore'), sandbox.file('copy'), { recursive: true });
