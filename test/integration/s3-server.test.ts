@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../support/programs.ts';
 import { type S3, startS3 } from '../support/s3/s3.ts';
 
-// The backup repository's tests are worth no more than the server they run on: this proves it is a real one.
+// The repository tests are only meaningful if their S3 server behaves like a real one. These tests check that it does.
 describeWith('s3', 'the S3 server under the tests', () => {
   let s3: S3;
   let client: S3Client;
@@ -26,7 +26,7 @@ describeWith('s3', 'the S3 server under the tests', () => {
   };
   const refused = (httpStatusCode: number, name: string) => ({ name, $metadata: { httpStatusCode } });
 
-  test('gives back what was put', async () => {
+  test('returns the object that was put', async () => {
     const bucket = await s3.newBucket();
     await client.send(new PutObjectCommand({ Bucket: bucket, Key: 'a/b', Body: 'kept' }));
     expect(await read(bucket, 'a/b')).toBe('kept');
@@ -49,7 +49,7 @@ describeWith('s3', 'the S3 server under the tests', () => {
     await expectSecondPutRefused(await s3.newBucket());
   });
 
-  test('refuses it under object lock too', async ({ skip }) => {
+  test('refuses a second create-if-absent put under object lock too', async ({ skip }) => {
     skip(s3.suite === 'bookworm', 'RGW 16 ignores the condition in a versioned bucket');
     await expectSecondPutRefused(await s3.newBucket({ objectLock: true }));
   });

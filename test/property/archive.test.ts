@@ -15,7 +15,7 @@ const objects: fc.Arbitrary<DataObject[]> = fc.array(
   { maxLength: 8 },
 );
 
-/** Position by position: the dumb way. */
+/** The naive reference: lists every position of the spans. */
 function positions(all: readonly Span[]): Set<bigint> {
   const set = new Set<bigint>();
   for (const { from, to } of all) for (let p = from; p < to; p += 1n) set.add(p);
@@ -26,8 +26,8 @@ function minus(a: Set<bigint>, b: Set<bigint>): bigint[] {
 }
 const flat = (all: readonly Span[]) => [...positions(all)].sort((x, y) => (x < y ? -1 : 1));
 
-describe('what of a span objects hold', () => {
-  test('the gaps are the positions that no object has, and the objects used have the rest', () => {
+describe('coverage of a span by objects', () => {
+  test('the gaps are the positions that no object holds, and the objects used cover the rest', () => {
     fc.assert(
       fc.property(objects, spans, (all, span) => {
         const { used, gaps } = coverageOf(all, span);
@@ -37,7 +37,7 @@ describe('what of a span objects hold', () => {
     );
   });
 
-  test('no object is used that the others make superfluous, and the order given does not matter', () => {
+  test('no redundant object is used, and the order of the input does not matter', () => {
     fc.assert(
       fc.property(objects, spans, (all, span) => {
         const { used } = coverageOf(all, span);
@@ -52,13 +52,13 @@ describe('what of a span objects hold', () => {
     );
   });
 
-  test('within and without share a span out between them', () => {
+  test('`within` and `without` partition a span', () => {
     fc.assert(
       fc.property(spans, fc.array(spans, { maxLength: 6 }), (span, all) => {
         expect(flat(without(span, all))).toEqual(minus(positions([span]), positions(all)));
         const inside = within(span, all);
         expect(flat([...inside, ...without(span, all)])).toEqual(flat([span]));
-        // Joined: no two of them touch.
+        // Adjacent spans are merged, so no two of them touch.
         inside.forEach((one, index) => {
           const next = inside[index + 1];
           if (next !== undefined) expect(next.from).toBeGreaterThan(one.to);
@@ -80,7 +80,7 @@ describe('an object of entries', () => {
     to: from + BigInt(count),
   });
 
-  test('comes back as it was, and the same entries are the same bytes', () => {
+  test('decodes to the original entries, and is encoded deterministically', () => {
     fc.assert(
       fc.property(fc.bigInt({ min: 0n, max: 1n << 40n }), payloads, (from, all) => {
         const [head, entries] = [headOf(from, all.length), entriesOf(from, all)];
@@ -94,7 +94,7 @@ describe('an object of entries', () => {
     );
   });
 
-  test('is refused with any bit flipped, cut anywhere, or under another name', () => {
+  test('is rejected when a bit is flipped, when it is truncated, or when it is read for another log', () => {
     fc.assert(
       fc.property(payloads, fc.nat(), fc.integer({ min: 0, max: 7 }), (all, at, bit) => {
         const head = headOf(5n, all.length);
@@ -106,7 +106,7 @@ describe('an object of entries', () => {
         expect(() => decodeDataObject(flipped, named)).toThrow(/SHA-256/);
         const cut = bytes.subarray(0, place);
         expect(() => decodeDataObject(cut, named)).toThrow(/SHA-256/);
-        // Also where whoever changed it gave it a digest that fits.
+        // A truncated object is rejected even if its digest was recomputed to match.
         expect(() => decodeDataObject(cut, { ...head, sha256: sha256(cut) })).toThrow();
         const other = { ...named, logId: logId('2') };
         expect(() => decodeDataObject(bytes, other)).toThrow(/does not say itself/);

@@ -7,8 +7,8 @@ import { LOG } from '../support/evidence.ts';
 import { Dice, Historian, type History } from './history.ts';
 
 /**
- * One snapshot, or one cache, says that the log was trimmed further than anybody else knows: by a mistake, by malice, or
- * because it is so and no store was told yet. True histories otherwise.
+ * One snapshot or cache claims a higher trim point than all other evidence. The claim may be a mistake, a forgery, or a
+ * real trim that no store has learned of yet. The histories are otherwise truthful.
  */
 const CASES = Number(process.env.VLOG_DR_CASES ?? 600);
 const SEED = Number(process.env.VLOG_DR_SEED ?? 1);
@@ -28,7 +28,8 @@ function cases(): Case[] {
     const observation = history.world.observe();
     const dice = new Dice(seed);
     const said = dice.pick(observation.chains)?.chain ?? history.world.chain;
-    // Below its own end most often: a claim beyond it says more, see the last test.
+    // The claimed trim point is usually below the end of the log. A claim beyond the end implies more; see the last
+    // test.
     const trimPoint = said.trimPoint + BigInt(dice.below(30));
     const claim = { ...said, trimPoint, version: said.version + 1 };
     const before = withChain(observation, { ...claim, trimPoint: said.trimPoint }, dice.chance(0.5));
@@ -50,7 +51,7 @@ function withChain(observation: Observation, chain: Chain, cached: boolean): Obs
 
 const ALL = cases();
 
-test('no entry that a server holds, or may hold, is hidden by it', () => {
+test('a claimed trim point hides no entry that a server holds or may hold', () => {
   for (const { note, history, before, after } of ALL) {
     for (const { start, end, logletId, nodeset } of before.segments) {
       const stores = new Set<string>(nodeset.map((member) => member.storeId));
@@ -67,7 +68,7 @@ test('no entry that a server holds, or may hold, is hidden by it', () => {
   }
 });
 
-test('it changes no segment, and proves nothing more', () => {
+test('a claimed trim point changes no segment of a proven chain', () => {
   for (const { note, before, after } of ALL) {
     const segments = ({ segments: all }: Case['after']) =>
       all.map(({ logletId, start }) => `${logletId}@${start}`);
@@ -76,7 +77,7 @@ test('it changes no segment, and proves nothing more', () => {
   }
 });
 
-test('what nobody holds below it is trimmed, not lost', () => {
+test('missing positions below the trim point count as trimmed, not lost', () => {
   for (const { note, after } of ALL) {
     for (const { from } of after.loss.lost) expect(from, note).toBeGreaterThanOrEqual(after.trimPoint);
   }

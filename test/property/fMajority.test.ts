@@ -44,7 +44,7 @@ const situations = fc
     answered: nodeset.filter((_, bit) => (bits >> bit) & 1),
   }));
 
-/** The place of a member in a scope, by hand. */
+/** A naive reference for the failure domain (node, zone or region) of a member in a scope. */
 function place(scope: string, { serverId: id, location }: StorageMember): string {
   const [region = '', zone = ''] = location.split('/');
   if (scope === 'node') return id;
@@ -55,12 +55,14 @@ function placesOf(scope: string, members: readonly StorageMember[]): string[] {
   return [...new Set(members.map((member) => place(scope, member)))].filter((name) => name !== '');
 }
 
-/** At every named scope, copies in as many places as it asks for. */
+/** Returns whether, at every scope in `copies`, the members span as many failure domains as required. */
 function isDurableDumb(copies: ScopedCopies, held: readonly StorageMember[]): boolean {
   return Object.entries(copies).every(([scope, need]) => placesOf(scope, held).length >= need);
 }
 
-/** The rule, word by word: at some scope, all places but (copies − 1) are complete, and at least one is. */
+/**
+ * A literal version of the rule: at some scope, all but (copies − 1) failure domains are complete, and at least one is.
+ */
 function fMajorityDumb(
   copies: ScopedCopies,
   nodeset: readonly StorageMember[],
@@ -89,8 +91,8 @@ function fMajorityDumb(
 const idsOf = (members: readonly StorageMember[]): Set<ServerId> =>
   new Set(members.map((one) => one.serverId));
 
-describe('the quorums of Restate agree with their rules, word by word', () => {
-  test('f-majority, with every mixture of storage states and locations', () => {
+describe('the quorums of Restate match a literal implementation of their rules', () => {
+  test('f-majority matches for any mix of storage states and locations', () => {
     fc.assert(
       fc.property(situations, ({ nodeset, copies, answered }) => {
         expect(fMajority(copies, nodeset, idsOf(answered))).toBe(fMajorityDumb(copies, nodeset, answered));
@@ -99,7 +101,7 @@ describe('the quorums of Restate agree with their rules, word by word', () => {
     );
   });
 
-  test('without lost data, its f-majorities are the seal quorums from which margins are counted', () => {
+  test('without data loss, the f-majorities are exactly the seal quorums used to count margins', () => {
     fc.assert(
       fc.property(situations, ({ nodeset, copies, answered }) => {
         const sound = nodeset.map((member) =>
@@ -132,7 +134,7 @@ describe('the quorums of Restate agree with their rules, word by word', () => {
     );
   });
 
-  test('what is durable, and who can take new records', () => {
+  test('commit quorums and writability match the durability rule', () => {
     fc.assert(
       fc.property(situations, ({ nodeset, copies, answered }) => {
         expect(containsCommitQuorum(writeSystem(copies, nodeset), idsOf(answered))).toBe(
@@ -145,7 +147,7 @@ describe('the quorums of Restate agree with their rules, word by word', () => {
     );
   });
 
-  test('a record that was acknowledged is on every f-majority of its whole, sound nodeset', () => {
+  test('every commit quorum intersects every f-majority when all members are read-write', () => {
     fc.assert(
       fc.property(situations, ({ nodeset, copies, answered }) => {
         const whole = nodeset.map((member) => ({ ...member, state: 'read-write' as const }));

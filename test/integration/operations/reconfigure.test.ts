@@ -21,8 +21,8 @@ async function lastOf(cluster: TestCluster) {
   return lastSegment(chain);
 }
 
-describe('a log is reconfigured as an operator asks', () => {
-  it('onto exactly the servers named, and appends go on', async () => {
+describe('reconfigure', () => {
+  it('moves the log to exactly the named servers, where appends continue', async () => {
     const cluster = await TestCluster.start();
     await cluster.client().append(payloads('a'));
     const ops = operationsOn(cluster);
@@ -35,7 +35,7 @@ describe('a log is reconfigured as an operator asks', () => {
     expect(await texts(cluster.client())).toEqual(['a', 'b']);
   });
 
-  it('to another durability in two steps, when the last loglet does not allow it', async () => {
+  it('changes the durability policy in two steps when the last loglet does not allow the new one', async () => {
     const cluster = await TestCluster.start();
     const ops = operationsOn(cluster);
     const plan = await reconfigurePlan(ops, { durability: { kind: 'majority' } });
@@ -44,7 +44,7 @@ describe('a log is reconfigured as an operator asks', () => {
     expect(result).toMatchObject({ asWished: true, durability: { kind: 'majority' }, segments: 3 });
   });
 
-  it('and refuses, changing nothing, when it could not be sealed or placed', async () => {
+  it('refuses when the last loglet cannot be sealed or the new one cannot be placed', async () => {
     const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
     const ops = operationsOn(cluster);
     for (const member of (await cluster.members()).slice(0, 2)) member.kill();
@@ -56,7 +56,7 @@ describe('a log is reconfigured as an operator asks', () => {
     });
   });
 
-  it('only while the loglet that the plan was made for is the last one', async () => {
+  it('rejects the plan as out of date when the loglet it was made for is no longer the last one', async () => {
     const cluster = await TestCluster.start();
     const ops = operationsOn(cluster);
     const plan = await reconfigurePlan(ops, { exclude: [serverId('s2')] });
@@ -67,7 +67,7 @@ describe('a log is reconfigured as an operator asks', () => {
     });
   });
 
-  it('tells a lost register from an unknown log', async () => {
+  it('distinguishes a lost register from an unknown log', async () => {
     const cluster = await TestCluster.start();
     const lost = operationsOn(cluster, { metaStore: new MemoryMetaStore() });
     await expect(reconfigurePlan(lost)).rejects.toMatchObject({ code: 'E_METASTORE_LOST' });
@@ -77,7 +77,7 @@ describe('a log is reconfigured as an operator asks', () => {
   });
 
   it.each([false, true])(
-    'and when it is killed at any call and resumed, the log goes on as asked (the last one happened: %s)',
+    'reaches the requested state when killed at any call and resumed (the last call took effect: %s)',
     async (happens) => {
       const { ends, calls } = await killedEverywhere(
         {

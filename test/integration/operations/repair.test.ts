@@ -16,7 +16,10 @@ import { around, Killed, Life } from '../../support/faults.ts';
 import type { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
-/** Segment 0 lacks a copy of its second half: a member was away when it was sealed. It is back; segment 1 is open. */
+/**
+ * Builds a log in which one member of segment 0 has only the first entry and was down when the segment was sealed. That
+ * member is running again, and segment 1 is open.
+ */
 async function lagging(...entries: string[]) {
   const cluster = await TestCluster.start({ servers: 4 });
   const client = cluster.client();
@@ -26,7 +29,7 @@ async function lagging(...entries: string[]) {
   if (away === undefined) throw new Error('no member');
   const [segment] = (await register(cluster)).segments;
   if (segment === undefined) throw new Error('no segment');
-  // What it held of the end is gone, as if its last write had not come to it: the others acknowledged alone.
+  // Remove the member's last entries, as if the last write had never reached it and only the others had acknowledged.
   truncate(away, segment.logletId, 1n);
   away.kill();
   await client.reconfigure();
@@ -58,7 +61,7 @@ async function planned(cluster: Cluster): Promise<RepairPlan> {
     cluster: { id: cluster.clusterId, name: cluster.name },
     observed: await observeCluster(cluster),
   });
-  // As it would be kept in a file, and read back by `apply`.
+  // Encode and decode the plan, as if it had been saved to a file and read by `apply`.
   return decodePlanFile('plan.json', encodePlanFile({ plan, evidence: NO_EVIDENCE })).plan as RepairPlan;
 }
 
@@ -70,7 +73,7 @@ function newJournal({ random, clock }: Cluster) {
   return memoryJournal({ runId: random.ulid(), clock });
 }
 
-it('an entry that was seen damaged and reads sound again is listed no more', async () => {
+it('repair clears the damage mark of an entry that has become readable again', async () => {
   const { cluster, away, segment } = await lagging();
   const { logletId } = segment;
   const ops = operationsOn(cluster);
@@ -80,13 +83,13 @@ it('an entry that was seen damaged and reads sound again is listed no more', asy
   if (sound === undefined) throw new Error('not held');
   away.disk.damage(logletId, 0n);
   await away.read({ logletId, from: 0n, to: 1n });
-  // The disk failed to read it that once.
+  // The read error was transient: the entry is intact again.
   away.disk.entries.set(key, sound);
   expect(await apply(ops, await planned(ops))).toMatchObject({ healed: 1, failed: [], again: false });
 });
 
 describe('a copy that lacks the end of a segment', () => {
-  it('is told of the end and completed from the others; then everything is whole', async () => {
+  it('is closed at the end of the segment and completed from the other copies, after which verify passes', async () => {
     const { cluster, away } = await lagging();
     const ops = operationsOn(cluster);
     expect((await verify(ops)).verdict).toBe('risk');
@@ -104,17 +107,17 @@ describe('a copy that lacks the end of a segment', () => {
     expect((await planned(ops)).decision).toBe('nothing to do');
   });
 
-  it('is completed below the trim point too, where the others hold that still: no copy has a gap', async () => {
+  it('is also completed below the trim point if the other copies still hold those entries', async () => {
     const { cluster } = await lagging('c', 'd');
     const chain = await register(cluster);
-    // Whoever trimmed died before the stores were told.
+    // The client that trimmed the log crashed before it told the stores.
     const trimmed = { ...chain, version: chain.version + 1, trimPoint: 3n };
     await cluster.metaStore.compareAndSet(LOG, identityOf(chain), trimmed);
     const ops = operationsOn(cluster);
     expect(await apply(ops, await planned(ops))).toMatchObject({ failed: [], left: [], again: false });
   });
 
-  it('is all that is left of a segment after the repair, and serves it', async () => {
+  it('can serve the segment alone after the repair', async () => {
     const { cluster, away, segment } = await lagging();
     const ops = operationsOn(cluster);
     await apply(ops, await planned(ops));
@@ -123,7 +126,7 @@ describe('a copy that lacks the end of a segment', () => {
     expect(await texts(cluster.client(), { to: 2n })).toEqual(['a', 'b']);
   });
 
-  it('is not repaired in the last segment: that one its sequencer completes', async () => {
+  it('is not repaired in the last segment, where the sequencer completes it', async () => {
     const cluster = await TestCluster.start({ servers: 3, durability: { kind: 'majority' } });
     await cluster.client().append(payloads('a', 'b'));
     const [segment] = (await register(cluster)).segments;
@@ -133,11 +136,12 @@ describe('a copy that lacks the end of a segment', () => {
     expect((await planned(operationsOn(cluster))).decision).toBe('nothing to do');
   });
 
-  it('waits while the end of its segment is not final', async () => {
+  it('is not repaired until the end of its segment is final', async () => {
     const { cluster } = await lagging();
     const chain = await register(cluster);
     const last = chain.segments.at(-1);
-    // The last loglet is installed and active nowhere: a recovery may still drop it, and move the end.
+    // The last loglet is installed but not active on any server, so a recovery could still drop it and move the end of
+    // segment 0.
     for (const server of cluster.servers.values())
       for (const [id, { activatedAt, close: _, ...record }] of server.disk.loglets)
         server.disk.loglets.set(
@@ -149,7 +153,7 @@ describe('a copy that lacks the end of a segment', () => {
 });
 
 describe('a damaged entry', () => {
-  it('is replaced by the sound one of another copy', async () => {
+  it('is replaced by the intact entry from another copy', async () => {
     const { cluster, away, segment } = await lagging();
     const ops = operationsOn(cluster);
     await apply(ops, await planned(ops));
@@ -163,7 +167,7 @@ describe('a damaged entry', () => {
     expect((await verify(ops)).verdict).toBe('ok');
   });
 
-  it('that is damaged everywhere stays, and is said to', async () => {
+  it('is reported as unrepairable when every copy is damaged', async () => {
     const { cluster, segment } = await lagging();
     const ops = operationsOn(cluster);
     await apply(ops, await planned(ops));
@@ -177,8 +181,8 @@ describe('a damaged entry', () => {
   });
 });
 
-describe('what cannot be repaired in place', () => {
-  it('grows no further than the others go on without a hole', async () => {
+describe('a copy that cannot be repaired in place', () => {
+  it('is not extended past a position that is damaged in all other copies', async () => {
     const { cluster, away, segment } = await lagging();
     const ops = operationsOn(cluster);
     for (const member of segment.nodeset)
@@ -190,11 +194,11 @@ describe('what cannot be repaired in place', () => {
     expect(plan.left).toHaveLength(3);
   });
 
-  it('is named with its reason: silent, or another disk', async () => {
+  it('is listed with the reason: its disk was replaced or its server is unreachable', async () => {
     const { cluster, away, segment } = await lagging();
     away.wipe();
     away.restart();
-    // Nobody is left who could take a copy in its place.
+    // Stop all servers outside the nodeset, so that none of them can take a replacement copy.
     for (const server of cluster.servers.values())
       if (!segment.nodeset.some(({ serverId }) => serverId === server.serverId)) server.kill();
     const ops = operationsOn(cluster);
@@ -207,7 +211,7 @@ describe('what cannot be repaired in place', () => {
 });
 
 describe('a repair is refused', () => {
-  it('when the register is lost: nobody can say where segments end', async () => {
+  it('when the register is lost, because the ends of the segments are unknown', async () => {
     const { cluster } = await lagging();
     cluster.metaStore.lose();
     const plan = await planned(operationsOn(cluster));
@@ -215,7 +219,7 @@ describe('a repair is refused', () => {
     expect(plan.problems[0]).toContain('is empty');
   });
 
-  it('when the register changed since it was planned', async () => {
+  it('when the register has changed since the plan was made', async () => {
     const { cluster } = await lagging();
     const ops = operationsOn(cluster);
     const plan = await planned(ops);
@@ -230,7 +234,7 @@ describe('a repair is refused', () => {
     expect(await apply(ops, plan)).toMatchObject({ added: 0, failed });
   });
 
-  it('by a server under a later generation: a recovery holds the cluster', async () => {
+  it('when a recovery has moved a server to a later generation', async () => {
     const { cluster, away } = await lagging();
     const ops = operationsOn(cluster);
     const plan = await planned(ops);
@@ -239,7 +243,7 @@ describe('a repair is refused', () => {
   });
 });
 
-it('a recovery that begins in the middle of a repair stops it', async () => {
+it('a repair stops when a recovery begins while it is running', async () => {
   const { cluster, away } = await lagging();
   const ops = operationsOn(cluster);
   const plan = await planned(ops);
@@ -253,7 +257,7 @@ it('a recovery that begins in the middle of a repair stops it', async () => {
   await expect(apply({ ...ops, logServers }, plan)).rejects.toMatchObject({ code: 'E_STALE_GENERATION' });
 });
 
-it('a member that falls silent costs its own copy only, and the next repair does the rest', async () => {
+it('an unreachable member fails only its own steps, and the next repair completes its copy', async () => {
   const { cluster, away } = await lagging();
   const ops = operationsOn(cluster);
   const plan = await planned(ops);
@@ -267,7 +271,7 @@ it('a member that falls silent costs its own copy only, and the next repair does
   expect(await apply(ops, await planned(ops))).toMatchObject({ added: 1, failed: [], again: false });
 });
 
-it('killed at any call and resumed, a repair ends the same', async () => {
+it('a repair that is killed at any call and resumed reaches the same result', async () => {
   for (let calls = 0; ; calls += 1) {
     const { cluster, away, segment } = await lagging();
     const ops = operationsOn(cluster);
@@ -293,7 +297,7 @@ it('killed at any call and resumed, a repair ends the same', async () => {
   }
 });
 
-it('a copy that differs is never overwritten', async () => {
+it('a repair reports a contradiction instead of overwriting a copy that differs', async () => {
   const { cluster, away, segment } = await lagging();
   const ops = operationsOn(cluster);
   const plan = await planned(ops);
@@ -301,7 +305,7 @@ it('a copy that differs is never overwritten', async () => {
     server.serverId !== away.serverId
       ? server
       : around<LogServer>(server, (name, call) => {
-          // Between the plan and the repair it got another entry there.
+          // Between the plan and the repair, the server gets a different entry at the missing position.
           if (name === 'repair') forge(away, segment.logletId);
           return call();
         }),
@@ -309,7 +313,10 @@ it('a copy that differs is never overwritten', async () => {
   await expect(apply({ ...ops, logServers }, plan)).rejects.toMatchObject({ code: 'E_CONTRADICTION' });
 });
 
-/** Its disk was another for a while: what a process has read of its own disk it does not read again. */
+/**
+ * Writes a wrong entry at position 1. The server is stopped meanwhile, because a running process does not reread state
+ * that it has already loaded from its disk.
+ */
 function forge(server: MemoryLogServer, logletId: Parameters<MemoryLogServer['disk']['damage']>[0]): void {
   server.kill();
   const record = server.disk.loglets.get(logletId);

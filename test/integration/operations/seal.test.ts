@@ -22,7 +22,10 @@ async function sealPlan(ops: Cluster, consent: Partial<SealConsent> = {}, id?: s
   });
 }
 
-/** A majority log whose last entry is missing on one member, and which lost a majority of the last nodeset. */
+/**
+ * Builds a log with `majority` durability whose last nodeset has lost a majority. One of the lost members lacks the
+ * last entry.
+ */
 async function beyondQuorum(world: World = {}): Promise<TestCluster> {
   const cluster = await TestCluster.start({ durability: { kind: 'majority' }, ...world });
   const client = cluster.client();
@@ -42,8 +45,8 @@ function withoutMetaStore(ops: Cluster): Cluster {
   return { ...ops, metaStore };
 }
 
-describe('a loglet is sealed by force', () => {
-  it('with one survivor under `all`, and the log ends where that one says', async () => {
+describe('seal', () => {
+  it('seals a loglet with one survivor under `all`, at the tail of that survivor', async () => {
     const cluster = await TestCluster.start();
     await cluster.client().append(payloads('a', 'b'));
     const [first, second] = await cluster.members();
@@ -57,14 +60,14 @@ describe('a loglet is sealed by force', () => {
     expect(await sealPlan(ops)).toMatchObject({ decision: 'nothing to do' });
   });
 
-  it('never while a plan is only made', async () => {
+  it('does not seal the loglet while it only makes a plan', async () => {
     const cluster = await TestCluster.start();
     await sealPlan(operationsOn(cluster));
     const appended = await cluster.client().append(payloads('a'));
     expect(appended).toMatchObject({ outcome: 'acknowledged' });
   });
 
-  it('at the end that an accepted loss gave it, though all who have more are back', async () => {
+  it('keeps the end set by an accepted loss, even when the servers with more entries are back', async () => {
     const cluster = await TestCluster.start();
     await cluster.client().append(payloads('a', 'b'));
     await cluster.acceptLoss(1n);
@@ -74,7 +77,7 @@ describe('a loglet is sealed by force', () => {
     expect(await applySeal({ cluster: ops, plan, journal: aJournal(ops) })).toMatchObject({ tail: 1n });
   });
 
-  it('never at the price of a loss where the log could not go on after it', async () => {
+  it('refuses to accept a loss when too few servers remain to continue the log', async () => {
     const nextRules = [{ durability: { kind: 'majority' }, minNodesetSize: 2, minZones: 0 } as const];
     const cluster = await beyondQuorum({ nextRules });
     const members = await cluster.members();
@@ -84,7 +87,7 @@ describe('a loglet is sealed by force', () => {
     expect(plan.problems.join(' ')).toContain('Start more servers first');
   });
 
-  it('beyond quorum only with consent; the loss is recorded, and the successor starts there', async () => {
+  it('needs consent without a seal quorum, records the loss, and the next loglet starts at that position', async () => {
     const cluster = await beyondQuorum();
     const ops = operationsOn(cluster);
     const refused = await sealPlan(ops);
@@ -119,7 +122,7 @@ describe('a loglet is sealed by force', () => {
     expect({ shown: plan.tail, recorded: lossFrom }).toEqual({ shown: 3n, recorded: 3n });
   });
 
-  it('gives up no more than was accepted when a survivor went silent since the plan', async () => {
+  it('rejects the plan rather than lose more than was accepted when a survivor has become unreachable', async () => {
     const cluster = await TestCluster.start({ durability: { kind: 'majority' }, nodesetSize: 5 });
     const sequencer = await cluster.sequencer();
     const [behind, ahead, ...lost] = (await cluster.members()).filter((member) => member !== sequencer);
@@ -138,7 +141,7 @@ describe('a loglet is sealed by force', () => {
     expect(chain && lastSegment(chain).loss).toBeUndefined();
   });
 
-  it('refuses on apply when servers went silent since the plan, naming who would settle it', async () => {
+  it('refuses to apply when the seal quorum was lost after planning, and names the servers needed', async () => {
     const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
     const ops = operationsOn(cluster);
     const plan = await sealPlan(ops);
@@ -149,7 +152,7 @@ describe('a loglet is sealed by force', () => {
     });
   });
 
-  it('is refused while the MetaStore takes no writes, unless that is said', async () => {
+  it('refuses while the MetaStore is down, unless --metastore-down is given', async () => {
     const cluster = await TestCluster.start();
     await cluster.client().append(payloads('a'));
     const ops = withoutMetaStore(operationsOn(cluster));
@@ -161,12 +164,12 @@ describe('a loglet is sealed by force', () => {
     });
     const plan = await sealPlan(ops, { metaStoreDown: true });
     expect(await applySeal({ cluster: ops, plan, journal: aJournal(ops) })).toMatchObject({ tail: 1n });
-    // Once the MetaStore is back, the log goes on from there.
+    // Once the MetaStore is back, the log continues from the sealed tail.
     const next = await cluster.client().reconfigure();
     expect(lastSegment(next.chain).start).toBe(1n);
   });
 
-  it('is out of date when another client went on since', async () => {
+  it('rejects the plan as out of date when another client has reconfigured the log', async () => {
     const cluster = await TestCluster.start();
     const ops = operationsOn(cluster);
     const plan = await sealPlan(ops);
@@ -178,7 +181,7 @@ describe('a loglet is sealed by force', () => {
     expect(appended).toMatchObject({ outcome: 'acknowledged' });
   });
 
-  it('leaves an earlier loglet’s end alone', async () => {
+  it('does not change the end of an earlier loglet', async () => {
     const cluster = await TestCluster.start();
     await cluster.client().append(payloads('a'));
     const first = (await cluster.metaStore.get(LOG))?.segments[0]?.logletId;
@@ -193,7 +196,7 @@ describe.each([
   { name: 'beyond quorum, loss accepted', start: beyondQuorum, consent: LOSS },
 ])('a seal that is killed and resumed ($name)', ({ start, consent }) => {
   it.each([false, true])(
-    'ends as one that was not, at every call (the last one happened: %s)',
+    'ends in the same state whichever call it is killed at (the last call took effect: %s)',
     async (happens) => {
       const story = {
         start,
@@ -216,7 +219,7 @@ async function startWithOneLost(): Promise<TestCluster> {
   return cluster;
 }
 
-/** The register, and what every member that lives says of the last loglet. */
+/** Returns the state of the register, and the state of the last loglet on every running member. */
 async function endOf(cluster: TestCluster): Promise<unknown> {
   const chain = await cluster.metaStore.get(LOG);
   const id = chain && lastSegment(chain).logletId;

@@ -44,7 +44,10 @@ async function segmentOf(cluster: TestCluster, index: number) {
   return { segment, servers: segment.nodeset.map((member) => cluster.server(member.serverId)) };
 }
 
-/** Another payload with a sound checksum, as a bug or a forger would leave it. */
+/**
+ * Copies the entry at `from` to position `to`. The result is a wrong payload with a valid checksum, as a bug or
+ * tampering would leave it.
+ */
 function forge(
   server: MemoryLogServer,
   logletId: Parameters<MemoryLogServer['disk']['damage']>[0],
@@ -57,17 +60,17 @@ function forge(
   server.disk.entries.set(entryKey(copy, to), { ...other, position: to });
 }
 
-describe('everything is read back', () => {
+describe('verify reads every entry', () => {
   it('from every copy of every segment, the active one included', async () => {
     const cluster = await grown({ snapshots: 'required' });
-    // What the stores of the last segment know to be committed is what can be held against each other.
+    // In the last segment, only entries that the stores know to be committed can be compared.
     await cluster.client().reconfigure();
     const result = await verified(cluster);
     expect(result).toMatchObject({ ok: true, verdict: 'ok', problems: [] });
     expect(result.checked).toMatchObject({ logs: 1, segments: 4, positions: 12, entries: 36, snapshots: 4 });
   });
 
-  it('in chunks: a segment larger than a window is read whole, and all that is damaged is counted', async () => {
+  it('in chunks when a segment is larger than one window, and counts all damaged entries', async () => {
     const cluster = await TestCluster.start();
     const client = cluster.client();
     const many = Array.from({ length: 2_500 }, (_, index) => new TextEncoder().encode(`entry ${index}`));
@@ -89,7 +92,7 @@ describe('everything is read back', () => {
 });
 
 describe('a copy', () => {
-  it('with a damaged entry is a risk, as long as another is sound', async () => {
+  it('with a damaged entry is a risk as long as another copy is intact', async () => {
     const cluster = await grown();
     const { segment, servers } = await segmentOf(cluster, 1);
     servers[0]?.disk.damage(segment.logletId, 5n);
@@ -100,7 +103,7 @@ describe('a copy', () => {
     ]);
   });
 
-  it('damaged everywhere is a loss, and told once', async () => {
+  it('with an entry that is damaged on every server is a loss, which is reported only once', async () => {
     const cluster = await grown();
     const { segment, servers } = await segmentOf(cluster, 1);
     for (const server of servers) server.disk.damage(segment.logletId, 5n);
@@ -109,12 +112,12 @@ describe('a copy', () => {
     expect(first.problems.filter((one) => one.weighs === 'loss')).toMatchObject([
       { kind: 'lost', positions: [{ from: 5n, to: 6n }] },
     ]);
-    // The stores have noticed by now: the states tell it, and reading does not repeat it.
+    // The stores have now recorded the damage. Their states report it, and the read pass must not report it again.
     const second = await verified(cluster);
     expect(second.problems.filter((one) => one.weighs === 'loss')).toMatchObject([{ code: 'SEGMENT_LOST' }]);
   });
 
-  it('damaged everywhere but on a silent server may still be had', async () => {
+  it('with an entry that only an unreachable server may still hold intact is a risk, not a loss', async () => {
     const cluster = await grown();
     const { segment, servers } = await segmentOf(cluster, 1);
     const [silent, ...others] = servers;
@@ -126,7 +129,7 @@ describe('a copy', () => {
     expect(found?.message).toContain(`${silent?.serverId} may have them`);
   });
 
-  it('with other bytes under a sound checksum is a loss: nobody can tell which is right', async () => {
+  it('with different bytes and a valid checksum is a loss, because the correct copy is unknown', async () => {
     const cluster = await grown();
     const { segment, servers } = await segmentOf(cluster, 0);
     if (servers[0] === undefined) throw new Error('no server');
@@ -137,7 +140,7 @@ describe('a copy', () => {
     ]);
   });
 
-  it('that stops answering while it is read is not called sound', async () => {
+  it('whose server stops answering during the read is reported as unreadable', async () => {
     const cluster = await grown();
     const { servers } = await segmentOf(cluster, 0);
     const [dying] = servers;
@@ -156,7 +159,7 @@ describe('a copy', () => {
     );
   });
 
-  it.each([2n, 6n])('that is trimmed to %i while it is read is missing nothing', async (trimPoint) => {
+  it.each([2n, 6n])('that is trimmed to %i during the read is not reported as missing entries', async (trimPoint) => {
     const cluster = await grown();
     const trimmed = new Map<string, Promise<unknown>>();
     const logServers = seenThrough(cluster.servers, (server) =>
@@ -172,7 +175,7 @@ describe('a copy', () => {
     });
   });
 
-  it('that is equal to the others is told by its digest, and not sent', async () => {
+  it('that matches the others is compared by digest, without transferring its entries', async () => {
     const cluster = await grown();
     const calls: string[] = [];
     const logServers = seenThrough(cluster.servers, (server) =>
@@ -186,7 +189,7 @@ describe('a copy', () => {
     expect(calls).not.toContain('read');
   });
 
-  it('that does not know the end of its segment is worth a note', async () => {
+  it('that does not record the end of its segment is reported as a note', async () => {
     const cluster = await grown();
     const { segment, servers } = await segmentOf(cluster, 0);
     const record = servers[0]?.disk.loglets.get(segment.logletId);
@@ -199,7 +202,7 @@ describe('a copy', () => {
 });
 
 describe('the chain', () => {
-  it('must say of a loglet what its stores say', async () => {
+  it('is reported as a risk when it describes a loglet differently from the stores', async () => {
     const cluster = await grown();
     const chain = await register(cluster);
     const [first, ...rest] = chain.segments;
@@ -211,7 +214,7 @@ describe('the chain', () => {
     expect(found).toMatchObject({ weighs: 'risk', logletId: first.logletId });
   });
 
-  it('that a recovery froze is released when nothing is lost', async () => {
+  it('that a recovery froze is released on request when nothing is lost', async () => {
     const cluster = await grown();
     const chain = await register(cluster);
     await cluster.metaStore.compareAndSet(LOG, identityOf(chain), {
@@ -230,7 +233,7 @@ describe('the chain', () => {
     expect((await register(cluster)).frozen).toBeUndefined();
   });
 
-  it('that a recovery froze stays frozen when something is lost, until that is accepted', async () => {
+  it('that a recovery froze stays frozen after a loss until the loss is accepted', async () => {
     const cluster = await grown();
     const chain = await register(cluster);
     await cluster.metaStore.compareAndSet(LOG, identityOf(chain), {
@@ -257,7 +260,7 @@ describe('the chain', () => {
     expect((await assess(operationsOn(cluster))).next).toBeNull();
   });
 
-  it('says what an operator goes on without: told of, and asked for no more; what is lost later is news', async () => {
+  it('records an accepted loss, which then becomes a note, while a later loss is reported as new', async () => {
     const cluster = await grown();
     const ops = operationsOn(cluster);
     const { segment, servers } = await segmentOf(cluster, 1);
@@ -288,7 +291,7 @@ describe('the chain', () => {
     expect(told?.message).toContain('Positions 5 to 6 (exclusive) of log 1');
     expect(await verified(cluster)).toMatchObject({ verdict: 'ok', problems: [{ weighs: 'note' }] });
 
-    // A recovery takes it over, whatever it is rebuilt from that knows of it.
+    // A rebuild keeps the recorded loss if any of its evidence contains it.
     const caches = [{ source: 'cache' as const, name: 'a cache', chain: await register(cluster) }];
     const plan = await planned(ops, { extra: { caches } });
     expect(plan.logs[0]?.chain?.segments[1]?.lost).toEqual([{ from: 5n, to: 6n }]);
@@ -298,7 +301,7 @@ describe('the chain', () => {
     expect(again?.message).toContain('Positions 6 to 7 (exclusive) of log 1');
   });
 
-  it('whose copies stand against each other stays frozen, whatever is accepted', async () => {
+  it('stays frozen when copies contradict each other, even if the loss is accepted', async () => {
     const cluster = await grown();
     const chain = await register(cluster);
     await cluster.metaStore.compareAndSet(LOG, identityOf(chain), {
@@ -318,7 +321,7 @@ describe('the chain', () => {
 });
 
 describe('backups', () => {
-  it('must be what the loglets were made from', async () => {
+  it('are reported when a snapshot differs from the chain that a loglet was created from', async () => {
     const cluster = await grown({ snapshots: 'required' });
     const { segment, servers } = await segmentOf(cluster, 2);
     for (const server of servers) {
@@ -336,7 +339,7 @@ describe('backups', () => {
   });
 });
 
-it('servers that are all silent are neither loss nor health', async () => {
+it('the verdict is unreachable, rather than loss or ok, when no server answers', async () => {
   const cluster = await grown();
   for (const server of cluster.servers.values()) server.kill();
   expect(await verified(cluster)).toMatchObject({ ok: false, verdict: 'unreachable' });

@@ -8,12 +8,16 @@ import { CASES } from './killedCases.ts';
 let sandbox: CliSandbox;
 afterEach(() => sandbox.down());
 
-/** Every playbook is led to its end by its drill; those that differ most are killed as well, FAULTS_ALL=1 kills all. */
+/**
+ * Every playbook has a drill that runs it to completion. By default only the most dissimilar playbooks are also killed
+ * here. Set FAULTS_ALL=1 to kill all of them.
+ */
 const playsAll = process.env.FAULTS_ALL === '1';
 
 /**
- * One run is killed with -9 again and again: after some of the things that it wrote down, in its own journal or in that of a
- * command that it was applying, or after some steps. A process that came no further than the one before is given more.
+ * One run is killed repeatedly with SIGKILL. It is killed either after a few journal records (its own, or those of a
+ * command that it is applying) or after a few steps. If a process made no progress, the next one may write more records
+ * before it is killed.
  */
 describe.each(
   CASES.filter((one) => (one.always || playsAll) && (one.needs === undefined || needs(one.needs))),
@@ -42,13 +46,14 @@ describe.each(
     const around = { cwd: sandbox.dir, ...only };
     const given = ['--answers', file, '--yes', '--no-input', '--json'];
 
-    // The head of the journal, and one thing more; or the end of the first step.
+    // Kill the run after the journal's header and one more record, or at the end of the first step.
     let killed = await sandbox.run(['playbook', 'run', one.playbook, ...given], {
       killAtRecord: one.between ? 1 : 2,
       ...around,
     });
     const byHand = [...(one.byHand ?? [])];
-    // Known from now on: one that was killed at its very end is not open any more, and goes on all the same.
+    // Look up the run id now. A run that is killed at its very end is no longer listed as open, but can still be
+    // resumed.
     const runId = await openRun();
     let kills = 0;
     const random = new SeededRandom(one.playbook.length);
@@ -71,7 +76,7 @@ describe.each(
     expect(kills).toBeGreaterThan(0);
     expect(result.steps.map(({ outcome }) => outcome)).not.toContain('not reached');
     expect(await findings()).toEqual(one.left ?? []);
-    // Nothing that was acknowledged is missing, also where a loss had to be accepted: the survivor had it all.
+    // No acknowledged entry is missing, even if a loss had to be accepted, because the survivor had every entry.
     if (!one.isLoss) await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
     const { runs } = await sandbox.hereJson<{ runs: { state: string }[] }>(0, 'runs', 'list');
     expect(runs.map(({ state }) => state).filter((state) => state !== 'done')).toEqual([]);
@@ -94,7 +99,7 @@ async function findings(): Promise<string[]> {
   return [...new Set(found.filter(({ severity }) => severity !== 'info').map(({ code }) => code))].sort();
 }
 
-/** The one run of a playbook in this sandbox. */
+/** Returns the id of the only open playbook run in this sandbox. */
 async function openRun(): Promise<string> {
   const guided = JSON.parse((await sandbox.run(['guide', '--json'])).stdout) as {
     open: { runId: string }[];
@@ -105,7 +110,7 @@ async function openRun(): Promise<string> {
 
 async function eventCount(runId: string): Promise<number> {
   const journal = await sandbox.text('state', 'playbooks', 'runs', runId, 'journal.jsonl');
-  // A plan that nothing followed is made again: it is no step forward.
+  // A plan that was not acted on is made again after a resume, so it does not count as progress.
   const done = journal.split('\n').filter((line) => line.includes('"type":"done"'));
   return done.filter((line) => !line.includes('"type":"planned"')).length;
 }

@@ -1,25 +1,28 @@
 import { rename, writeFile } from 'node:fs/promises';
 import type { CliSandbox } from '../../support/cli.ts';
 
-/** A command, in which `LAST` stands for members of the last loglet; or what no command makes. */
+/**
+ * A command line in which each `LAST` stands for a member of the last loglet, or a function for what no single command
+ * can do.
+ */
 type Making = readonly string[] | ((sandbox: CliSandbox, last: readonly string[]) => Promise<unknown>);
 
 export interface KilledCase {
   readonly playbook: string;
-  /** Killed in every run of the suite. */
+  /** The case runs even without FAULTS_ALL=1. */
   readonly always?: true;
   readonly up?: readonly string[];
   readonly needs?: 'etcd';
-  /** The disaster, on a loaded cluster. */
+  /** The steps that cause the disaster, after entries have been loaded. */
   readonly disaster: readonly Making[];
   readonly answers?: Readonly<Record<string, string | readonly string[]>>;
-  /** What people do elsewhere, one after the other, each time that the playbook stands still for it. */
+  /** The operator's manual actions, in order. One is performed each time the playbook stops to wait for it. */
   readonly byHand?: readonly Making[];
-  /** What is still said of the cluster at the end. */
+  /** The codes of the findings that remain at the end. */
   readonly left?: readonly string[];
   /**
-   * Killed once after each of its steps. Within the commands that it applies the others are killed as well, and every
-   * command has such a test of its own.
+   * Kill the run only between steps. The other cases also kill it inside the commands that it applies, and every
+   * command has its own kill test.
    */
   readonly between?: true;
   /** The only copies of acknowledged entries are destroyed. */
@@ -77,7 +80,8 @@ export const CASES: readonly KilledCase[] = [
     up: ['--servers', '3', '--durability', 'majority'],
     disaster: [
       async (sandbox) => {
-        // A member that sleeps through the last entries of a segment, and is back when the log has gone on.
+        // One member is down while the last entries of a segment are written, and returns after the log is
+        // reconfigured.
         const [asleep = ''] = await notGivingPositions(sandbox);
         await sandbox.must(0, 'sandbox', 'kill', asleep);
         await sandbox.must(0, 'sandbox', 'load', '--entries', '20');
@@ -148,7 +152,7 @@ export const CASES: readonly KilledCase[] = [
   { playbook: 'test-restore', up: ['--repo', 'file:///REPO'], disaster: [] },
 ];
 
-/** Members of the last loglet, without the one that gives positions. */
+/** Returns the members of the last loglet, except the sequencer. */
 async function notGivingPositions(sandbox: CliSandbox): Promise<readonly string[]> {
   const { stdout } = await sandbox.run(['assess', '--json']);
   const [log] = (JSON.parse(stdout) as { logs: { sequencer?: string; segments: { nodeset: string[] }[] }[] })
@@ -156,13 +160,16 @@ async function notGivingPositions(sandbox: CliSandbox): Promise<readonly string[
   return (log?.segments.at(-1)?.nodeset ?? []).filter((id) => id !== log?.sequencer);
 }
 
-/** A member that only one side heard, and one that no loglet was on. */
+/**
+ * Returns the servers of the wrong side of the partition: one member of the last loglet, and one server outside its
+ * nodeset.
+ */
 function wrongSide(last: readonly string[]): readonly [string, string] {
   const spare = ['s1', 's2', 's3', 's4', 's5', 's6', 's7'].find((id) => !last.includes(id)) ?? '';
   return [last.at(-1) ?? '', spare];
 }
 
-/** Each of two control planes reconfigures while it hears only its own servers. */
+/** Makes two control planes reconfigure the log, each while it can reach only its own servers. */
 async function divide(sandbox: CliSandbox, last: readonly string[]): Promise<void> {
   const wrong = wrongSide(last);
   const right = ['s1', 's2', 's3', 's4', 's5', 's6', 's7'].filter((id) => !wrong.includes(id));

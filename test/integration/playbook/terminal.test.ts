@@ -12,7 +12,7 @@ afterEach(async () => {
   await sandbox.down();
 });
 
-/** What a person types, with a screen of 80×24. */
+/** Runs a vlog-dr command line in an 80×24 terminal. */
 async function open(line: string, env: Readonly<Record<string, string>> = {}): Promise<void> {
   terminal = await TmuxTerminal.start(`node ${BIN} ${line} --config ${sandbox.file('vlog-dr.yaml')}`, env);
 }
@@ -28,11 +28,11 @@ const lastNodeset = async () => {
   return logs[0]?.segments.at(-1)?.nodeset ?? [];
 };
 
-// A bound against a hang, not an expectation.
+// This timeout only guards against a hang. The tests should take much less time.
 vi.setConfig({ testTimeout: 900_000 });
 
 describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => {
-  it('recovers a lost MetaStore with nothing but `guide`: ?, a wrong name, Ctrl-C, and on', async () => {
+  it('recovers a lost MetaStore with `guide` alone, using help, a mistyped name, Ctrl-C and resume', async () => {
     sandbox = await CliSandbox.up();
     await load();
     await sandbox.must(0, 'sandbox', 'lose-metastore');
@@ -63,12 +63,12 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
     expect(await terminal.shows(/^exit \d+$/m)).toContain('exit 0');
     expect(await terminal.text()).toContain('Nothing is wrong with the cluster any more.');
     expect(wide(await terminal.text())).toEqual([]);
-    // What comes next the playbook says, not each command that it runs.
+    // The playbook says what comes next, so the commands that it runs must not.
     expect(await terminal.text()).not.toContain('Next:');
     await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
   });
 
-  it('decides about a server with a new disk, explained where it asks, and stops by the list', async () => {
+  it('stops the playbook from the menu, then reruns it, reads the help and admits a server with a new disk', async () => {
     sandbox = await CliSandbox.up();
     await load();
     await sandbox.must(0, 'sandbox', 'wipe', 's1');
@@ -91,7 +91,7 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
     await terminal.press('Enter');
     await terminal.shows(/to apply:/);
     await terminal.type('sandbox');
-    // What the old disk held is copied to it.
+    // The entries that the old disk held are copied to the new one.
     await terminal.shows(/copies[\s\S]*to apply:/);
     await terminal.type('sandbox');
     await terminal.shows(/^exit \d$/m);
@@ -101,7 +101,7 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
     expect(logServers.find(({ id }) => id === 's1')?.state).toBe('ok');
   });
 
-  it('moves a log off servers that it names, going back to name others', async () => {
+  it('moves a log off the selected servers, after going back to the previous question', async () => {
     sandbox = await CliSandbox.up('--logs', '2');
     await load();
     const [busy = ''] = await lastNodeset();
@@ -123,7 +123,7 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
     expect(await terminal.shows(/^exit \d$/m)).toContain('exit 0');
   });
 
-  it('waits for a survivor, thinks better of it, and accepts the loss only when it is typed in full', async () => {
+  it('chooses to wait for a server, goes back, and can accept the loss only by typing the full phrase', async () => {
     sandbox = await CliSandbox.up('--durability', 'count:2');
     await load();
     const [one = '', two = ''] = await lastNodeset();
@@ -152,7 +152,7 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
     expect((await sandbox.run(['assess', '--json'])).stdout).toContain('LOSS_RECORDED');
   });
 
-  it('works without colour, motion and Unicode: numbered answers on a dumb terminal', async () => {
+  it('gets numbered answers and plain ASCII on a dumb terminal', async () => {
     sandbox = await CliSandbox.up();
     await load();
     await sandbox.must(0, 'seal', '1', '--apply', '--yes');
@@ -169,7 +169,7 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
     expect(await terminal.text()).not.toMatch(/[^\n\x20-\x7e]/);
   });
 
-  it('draws its lists in ASCII where the locale has no more, and stops safely while it waits', async () => {
+  it('gets ASCII menus in the C locale, and can interrupt and resume a waiting playbook', async () => {
     sandbox = await CliSandbox.up();
     await load();
     const [gone = ''] = await lastNodeset();
@@ -193,7 +193,10 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
   });
 });
 
-/** Lines that the terminal had to break. Commands stay whole, to be copied. */
+/**
+ * Returns the lines that the terminal had to wrap. Commands are exempt: they are printed on one line so that they can
+ * be copied.
+ */
 function wide(text: string): string[] {
   return text.split('\n').filter((line) => line.length > 80 && !/^\s*\$ |`vlog-dr [^`]+`/.test(line));
 }

@@ -10,11 +10,14 @@ const PLAYBOOKS = [...shippedPlaybooks().values()];
 interface Disaster {
   readonly what: string;
   make(sandbox: CliSandbox): Promise<unknown>;
-  /** What leads out of it, the most urgent first. */
+  /** The playbooks that recover from the disaster, the most urgent first. */
   readonly right: readonly string[];
-  /** Planned ones that are in nobody's way here. */
+  /** Playbooks for planned work that are allowed to run in this state. */
   readonly planned?: readonly string[];
-  /** The wrong ones to try, where each look takes seconds; without it all of this engine, and once those of another. */
+  /**
+   * The wrong playbooks to try, for cases in which each observation takes seconds. By default all native playbooks are
+   * candidates, and those of other drivers too if nothing is wrong.
+   */
   readonly tempting?: readonly string[];
 }
 
@@ -32,7 +35,10 @@ async function lastNodeset(sandbox: CliSandbox): Promise<readonly string[]> {
   return logs[0]?.segments.at(-1)?.nodeset ?? [];
 }
 
-/** Everything but a look is refused; in the order of the story, each disaster after the one before is mended. */
+/**
+ * Checks that wrong playbooks are refused and change nothing. The disasters of `story` happen in order on one sandbox,
+ * each after the previous one is repaired.
+ */
 function refusesTheWrongOnes(flags: readonly string[], story: readonly Disaster[]): void {
   let sandbox: CliSandbox;
   beforeAll(async () => {
@@ -58,9 +64,9 @@ function refusesTheWrongOnes(flags: readonly string[], story: readonly Disaster[
         tempting === undefined ? drivers.includes('native') || right.length === 0 : tempting.includes(id),
       );
       const wrong = tried.filter((one) => ![...right, ...planned].includes(one.id));
-      // Some of them each time, and all in the course of the story.
+      // Each disaster tries a different share of the wrong playbooks.
       for (const { id } of wrong.filter((_one, at) => at % story.length === place)) {
-        // As a script would that has made up its mind: nobody is there to say no.
+        // Run it as a script would, with no operator to decline.
         const ran = await runMain(['playbook', 'run', id, '--yes', '--no-input', '--json', ...config]);
         expect([id, ran.code], ran.stderr).toEqual([id, 4]);
         const { error } = JSON.parse(ran.stdout) as Refused;
@@ -76,7 +82,7 @@ function refusesTheWrongOnes(flags: readonly string[], story: readonly Disaster[
 const apply = (sandbox: CliSandbox, ...command: string[]) =>
   sandbox.here(0, [...command, '--apply', '--yes']);
 
-describe('a playbook for another disaster is refused, and the right one named', () => {
+describe('a playbook for a different disaster is refused, and the error names the right one', () => {
   describe('without a repository', () => {
     refusesTheWrongOnes(
       ['--servers', '6'],

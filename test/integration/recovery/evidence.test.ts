@@ -33,8 +33,8 @@ async function snapshotFiles(): Promise<string[]> {
     .map((file) => join(repository(), file));
 }
 
-describe('a rebuild, beside the loglets', () => {
-  it('takes nothing away from them for a stale backup, an old register or an old cache', async () => {
+describe('a rebuild with evidence in addition to the loglets', () => {
+  it('finds the same chain despite a stale backup, an old register and an old cache', async () => {
     await cp(repository(), sandbox.file('old-repo'), { recursive: true });
     const register = await OldMetaStore.copyOf(sandbox);
     const chain = join(sandbox.file('state'), 'chain-cache');
@@ -58,7 +58,7 @@ describe('a rebuild, beside the loglets', () => {
     await register.stop();
   }, 120_000);
 
-  it('uses no forged snapshot, says so, and does without', async () => {
+  it('rejects a forged snapshot, reports it, and proves the chain without it', async () => {
     const files = await snapshotFiles();
     expect(files.length).toBeGreaterThan(1);
     const newest = files.at(-1) ?? '';
@@ -70,7 +70,7 @@ describe('a rebuild, beside the loglets', () => {
     expect(forged.logs[0].segments.map((one) => String(one.start))).not.toContain('19');
   }, 120_000);
 
-  it('reads a dead server’s directory: what was lost without it is proven', async () => {
+  it('reads the data directory of a dead server, and proves a segment that would otherwise be lost', async () => {
     await sandbox.here(0, ['reconfigure', '1', '--servers', 's1,s2,s3', '--apply', '--yes']);
     await sandbox.must(0, 'sandbox', 'load', '--log', '1', '--entries', '10');
     await sandbox.here(0, ['reconfigure', '1', '--servers', 's3,s4,s5', '--apply', '--yes']);
@@ -79,7 +79,8 @@ describe('a rebuild, beside the loglets', () => {
     const without = await plan(3, '--no-backup');
     expect(without.logs[0].segments.map((one) => one.state)).toContain('lost');
     const dir = ['--from-data-dir', sandbox.file('data', 's1')];
-    // It can be read, neither fenced nor sealed: what the silent ones could host needs a word of its own.
+    // A data directory can be read, but not fenced or sealed. The unreachable servers could still host a loglet, so a
+    // separate consent is needed.
     const withIt = await plan(3, '--no-backup', ...dir);
     expect(withIt.servers.find((server) => server.id === 's1')?.state).toBe('offline copy');
     expect(withIt.logs[0]).toMatchObject({ verdict: 'proven', needs: ['--old-metastore-destroyed'] });
@@ -87,7 +88,7 @@ describe('a rebuild, beside the loglets', () => {
   }, 120_000);
 });
 
-it('servers that are paused cost one time-out in all, and are fenced when they go on', async () => {
+it('a rebuild succeeds while servers are paused, and they can be fenced after they resume', async () => {
   await sandbox.here(0, ['reconfigure', '1', '--servers', 's1,s2,s3', '--apply', '--yes']);
   await sandbox.here(0, ['log', 'append', '1'], 'before\n');
   await sandbox.must(0, 'sandbox', 'pause', 's1', 's2');

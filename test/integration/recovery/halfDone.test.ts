@@ -10,8 +10,8 @@ async function lines(): Promise<string[]> {
   return (await sandbox.here(0, ['log', 'read', '1'])).trim().split('\n');
 }
 
-describe('a reconfiguration killed with -9', () => {
-  it('is completed by the next append, or by a rebuild when the MetaStore is lost as well', async () => {
+describe('a reconfiguration', () => {
+  it('that is killed with -9 is completed by the next append, or by a rebuild if the MetaStore is also lost', async () => {
     sandbox = await CliSandbox.up('--servers', '4');
     const entries: string[] = [];
     const append = async (entry: string) => {
@@ -19,7 +19,7 @@ describe('a reconfiguration killed with -9', () => {
       entries.push(entry);
     };
     await append('first');
-    // At every call it is killed in virtual time (test/unit/log/killedReconfigure.test.ts).
+    // test/unit/log/killedReconfigure.test.ts kills it at every call, in virtual time.
     for (const killAt of [3, 4, 6, 8]) {
       const killed = await sandbox.run(['reconfigure', '1', '--apply', '--yes'], { killAtCall: killAt });
       expect(killed.signal, killed.stderr).toBe('SIGKILL');
@@ -32,11 +32,11 @@ describe('a reconfiguration killed with -9', () => {
     }
     await append('last');
     expect(await lines()).toEqual(entries);
-    // What lost its place is an orphan: nowhere served, and no trouble.
+    // A loglet that never entered the chain is an orphan. It is not served and does not count as a loss.
     expect((await sandbox.hereJson<{ lost: unknown }>(0, 'verify')).lost ?? []).toEqual([]);
   }, 900_000);
 
-  it('by two tools at once, one wins each time and nothing acknowledged is lost', async () => {
+  it('that several processes attempt at once succeeds for at least one, and loses no acknowledged entry', async () => {
     sandbox = await CliSandbox.up('--servers', '5');
     const load = sandbox.startLoad('1');
     await load.acknowledged(20);
@@ -44,7 +44,8 @@ describe('a reconfiguration killed with -9', () => {
       Promise.all([1, 2, 3].map(() => sandbox.run(['reconfigure', '1', '--apply', '--yes', '--json'])));
     const ends = await race();
     expect(ends.some((end) => end.code === 0)).toBe(true);
-    // Whoever lost says so: somebody else went on since the plan, or is at it.
+    // A process that loses the race reports that another one has reconfigured the log since the plan, or is doing so
+    // now.
     for (const { code, stdout } of ends) expect([0, 4, 6], stdout).toContain(code);
     await load.acknowledged(load.count + 20);
     expect(await load.stop()).toMatchObject({ failed: 0, unknown: 0 });

@@ -16,8 +16,8 @@ async function everythingAcknowledgedIsThere(): Promise<void> {
   await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
 }
 
-describe('the MetaStore and all backups are gone', () => {
-  it('2,000 entries over 21 segments survive two dead servers, with nothing but loglets', async () => {
+describe('when the MetaStore and all backups are lost', () => {
+  it('a rebuild from loglets alone recovers 2,000 entries in 21 segments with two servers down', async () => {
     sandbox = await CliSandbox.up('--servers', '5', '--durability', 'all');
     await sandbox.must(0, 'sandbox', 'load', '--log', '1', '--entries', '2000', '--reconfigure-every', '96');
     await sandbox.must(0, 'sandbox', 'kill', 's1', 's2');
@@ -31,7 +31,7 @@ describe('the MetaStore and all backups are gone', () => {
     await everythingAcknowledgedIsThere();
   });
 
-  it('what is printed after another MetaStore was filled asks that one', async () => {
+  it('a rebuild into another MetaStore prints a verify command that uses that MetaStore', async () => {
     sandbox = await CliSandbox.up('--servers', '3');
     await sandbox.must(0, 'sandbox', 'load', '--log', '1', '--entries', '10');
     await sandbox.must(0, 'sandbox', 'lose-metastore');
@@ -45,7 +45,7 @@ describe('the MetaStore and all backups are gone', () => {
     { durability: 'majority', zones: '1' },
     { durability: 'spread:zone=2,copies=2', zones: '3' },
   ])(
-    '$durability: a log that cannot be sealed names who would settle it, and loss needs its own consent',
+    '$durability: a rebuild names the servers needed to seal the log, and needs consent to accept the loss',
     async ({ durability, zones }) => {
       sandbox = await CliSandbox.up('--servers', '5', '--zones', zones, '--durability', durability);
       await sandbox.must(
@@ -87,7 +87,7 @@ describe('the MetaStore and all backups are gone', () => {
     },
   );
 
-  it('appends never stop while all servers live: none fails, and the last segment stays active', async () => {
+  it('no append fails during a rebuild with all servers up, and the last segment stays active', async () => {
     sandbox = await CliSandbox.up();
     const load = sandbox.startLoad('1');
     await load.acknowledged(50);
@@ -101,7 +101,7 @@ describe('the MetaStore and all backups are gone', () => {
     await everythingAcknowledgedIsThere();
   });
 
-  it('a middle segment without survivors is walked over by lineage and reported with its exact bounds', async () => {
+  it('a rebuild uses lineage to bridge a middle segment without survivors, and reports its exact bounds', async () => {
     sandbox = await CliSandbox.up('--servers', '7');
     const place = (servers: string) => ['reconfigure', '1', '--servers', servers, '--apply', '--yes'];
     await sandbox.must(0, ...place('s1,s2,s3'));
@@ -124,15 +124,15 @@ describe('the MetaStore and all backups are gone', () => {
       (await sandbox.run(['log', 'read', '1', '--from', from, '--to', to])).code;
     expect(await read('0', '100')).toBe(0);
     expect(await read('200', '300')).toBe(0);
-    // Servers that are silent may come back with it; new disks in their place will not.
+    // Unreachable servers may still return with the entries. Once they return with new disks, the entries are lost.
     expect(await read('100', '200')).toBe(5);
     await sandbox.must(0, 'sandbox', 'start', 's4', 's5', 's6');
     expect(await read('100', '200')).toBe(4);
   });
 });
 
-describe('snapshots are required and the repository is alive', () => {
-  it('is proven by the repository fence whoever is silent; without the repository the host test decides', async () => {
+describe('when snapshots are required and the repository is available', () => {
+  it('the repository fence proves the chain with one server up, but the loglets alone do not', async () => {
     sandbox = await CliSandbox.up('--repo', 'file:///REPO', '--repo-mode', 'required');
     await sandbox.must(0, 'sandbox', 'load', '--log', '1', '--entries', '300', '--reconfigure-every', '100');
     const { logs } = await sandbox.json<Plan>(0, ...REBUILD, '--into', sandbox.file('elsewhere'));

@@ -18,7 +18,7 @@ interface Planned {
   readonly segments: readonly { index: number; left: unknown[]; held: unknown[]; damaged: string[] }[];
 }
 
-/** Three segments on s1,s2,s3 · s2,s3,s4 · s3,s4,s5, of so many entries each. */
+/** Creates three segments of `entries` entries each, on s1,s2,s3, then s2,s3,s4, then s3,s4,s5. */
 async function threeSegments(entries = 60): Promise<void> {
   sandbox = await CliSandbox.up('--servers', '6', '--repo', 'file:///REPO');
   const load = ['--entries', String(3 * entries), '--size', '400', '--reconfigure-every', String(entries)];
@@ -32,8 +32,8 @@ async function membersOf(index: number): Promise<string[]> {
 
 const acked = () => ['verify', '--acked', sandbox.file('acked.jsonl')];
 
-describe('a segment with no server left', () => {
-  it('is read from the repository, with every acknowledged entry, and the log goes on', async () => {
+describe('a segment whose servers are all lost', () => {
+  it('is restored from the repository with every acknowledged entry, and the log continues', async () => {
     await threeSegments();
     await sandbox.here(0, ['backup', '--data']);
     const members = await membersOf(0);
@@ -50,7 +50,7 @@ describe('a segment with no server left', () => {
     await sandbox.here(0, acked());
     const { logs } = await sandbox.hereJson<Assessed>(3, 'assess');
     expect(logs[0]?.segments[0]).toMatchObject({ state: 'archived', missing: [] });
-    // Nothing is left to restore, and a chain with an archive is one like any other.
+    // Nothing is left to restore, and a chain with an archived segment works like any other.
     expect(await sandbox.hereJson(0, 'restore', '1')).toMatchObject({ decision: 'nothing to do' });
     await sandbox.here(0, ['reconfigure', '1', '--apply', '--yes']);
     await sandbox.here(0, ['log', 'append', '1'], 'after\n');

@@ -6,7 +6,7 @@ import { CliSandbox } from '../../support/cli.ts';
 import { eventually } from '../../support/restate.ts';
 import { SeededRandom } from '../../support/seededRandom.ts';
 
-/** `RESTORE_POINT_LOGS=50` for as many as a cluster may have. */
+/** Set `RESTORE_POINT_LOGS=50` to test with as many logs as a large cluster may have. */
 const LOGS = Array.from({ length: Number(process.env.RESTORE_POINT_LOGS ?? 6) }, (_, at) => String(at + 1));
 const WORKERS = 4;
 
@@ -21,9 +21,12 @@ async function up(...flags: string[]): Promise<CliSandbox> {
   return sandbox;
 }
 
-/** Clients that read the end of one log, and append to another what they have seen there. */
+/**
+ * Clients that read the tail of one log and append the position they saw to another, which creates causal dependencies
+ * between the logs.
+ */
 class Gossip {
-  /** Where the next entry of each log will be, at least. */
+  /** A lower bound on the tail of each log. */
   readonly ends = new Map<string, bigint>();
   appended = 0;
   #isOver = false;
@@ -62,7 +65,7 @@ interface Point {
   readonly logs: readonly { readonly logId: string; readonly end: string }[];
 }
 
-it('everything is gone but the repository: other servers get all logs of one moment, while clients append to one what they saw in another', async () => {
+it('a restore point taken under load restores all logs onto new servers in a causally consistent state', async () => {
   const lost = await up('--logs', String(LOGS.length), '--repo', 'file:///REPO');
   await using cluster = await connect({ config: lost.file('vlog-dr.yaml') });
   const gossip = new Gossip(cluster);

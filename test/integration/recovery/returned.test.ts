@@ -23,7 +23,10 @@ interface Assessment {
   readonly logs: readonly { readonly tail: string; readonly version: number }[];
 }
 
-/** The old control plane: the MetaStore's data from before, and a client that has only that. */
+/**
+ * Starts the old control plane: a MetaStore with a copy of the current data, and a client that uses only that
+ * MetaStore.
+ */
 async function oldControlPlane(): Promise<(code: number, args: string[], stdin?: string) => Promise<string>> {
   old = await OldMetaStore.copyOf(sandbox);
   await writeFile(sandbox.file('old.yaml'), await old.configFor(sandbox));
@@ -35,7 +38,7 @@ async function oldControlPlane(): Promise<(code: number, args: string[], stdin?:
 }
 
 describe('after a recovery', () => {
-  it('the old MetaStore, brought back from a copy of its data, installs nothing and takes no append', async () => {
+  it('the old MetaStore, restarted from a copy of its data, cannot be used to reconfigure or append', async () => {
     sandbox = await CliSandbox.up('--servers', '5');
     await sandbox.must(0, 'sandbox', 'load', '--log', '1', '--entries', '40', '--reconfigure-every', '10');
     const asBefore = await oldControlPlane();
@@ -48,7 +51,7 @@ describe('after a recovery', () => {
 
     const refusal = JSON.parse(await asBefore(4, ['reconfigure', '1', '--apply', '--yes'])) as Failure;
     expect(refusal.error.code, refusal.error.message).toBe('E_STALE_GENERATION');
-    // An append through it can only end without an acknowledgement: the loglet it knows is sealed.
+    // An append through the old MetaStore cannot be acknowledged, because the last loglet in its chain is sealed.
     const refused = await runMain(['log', 'append', '1', '--config', sandbox.file('old.yaml'), '--json'], {
       stdin: 'fork\n',
     });
@@ -58,7 +61,7 @@ describe('after a recovery', () => {
     await sandbox.here(0, ['verify', '--acked', sandbox.file('acked.jsonl')]);
   }, 120_000);
 
-  it('a server that was dead is fenced when it returns, and one with a new disk joins only when admitted', async () => {
+  it('a server that was down can be fenced when it returns, and one with a new disk joins only when admitted', async () => {
     sandbox = await CliSandbox.up('--servers', '5');
     await sandbox.here(0, ['reconfigure', '1', '--servers', 's1,s2,s3', '--apply', '--yes']);
     await sandbox.must(0, 'sandbox', 'load', '--log', '1', '--entries', '30');
@@ -75,7 +78,7 @@ describe('after a recovery', () => {
     expect(await stateOf(3, 's1')).toBe('stale');
     await sandbox.here(0, ['fence', '--apply', '--yes']);
     expect(await stateOf(3, 's1')).toBe('ok');
-    // Nothing is placed on a disk that forgot the fence, whoever asks for it.
+    // No loglet is placed on a new disk that lacks the fence, even if the operator names that server.
     const placed = await runMain(
       ['reconfigure', '1', '--servers', 's1,s2,s3', '--apply', '--yes', '--json'].concat(
         '--config',

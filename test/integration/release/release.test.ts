@@ -16,7 +16,7 @@ let files: string[] = [];
 beforeAll(async () => {
   if (!canPackage) return;
   dir = await mkdtemp(join(tmpdir(), 'vlog-dr-release-'));
-  // With the Node of this machine: the registry is asked for nothing.
+  // Package the Node binary of this machine, so that the build makes no request to the registry.
   await run(process.execPath, ['.build/release.js', '--this-node', '--out', dir], { cwd: ROOT });
   files = await readdir(dir);
 });
@@ -27,7 +27,7 @@ afterAll(async () => {
 const named = (end: string) => join(dir, files.find((file) => file.endsWith(end)) ?? `no ${end}`);
 
 test.runIf(canPackage && needs('tmux'))(
-  'the archive, without PATH and home, brings a cluster back whose MetaStore is lost, by `guide` alone',
+  'the release archive recovers a lost MetaStore with `guide` alone, without PATH or HOME',
   async () => {
     await run('tar', ['-xzf', named('.tar.gz'), '-C', dir, '--transform', 's,^[^/]*,moved,']);
     const link = join(dir, 'vlog-dr');
@@ -35,7 +35,7 @@ test.runIf(canPackage && needs('tmux'))(
     const env = { PATH: '', VLOG_DR_STATE_DIR: join(dir, 'state') };
     const { version } = JSON.parse(await readFile(join(ROOT, 'package.json'), 'utf8'));
     expect((await run(link, ['--version'], { env })).stdout.trim()).toBe(version);
-    // Servers load what is compiled.
+    // The sandbox servers load the compiled modules.
     const sandbox = ['--dir', join(dir, 'sandbox')];
     await run(link, ['sandbox', 'up', ...sandbox], { env });
     const config = ['--config', join(dir, 'sandbox/vlog-dr.yaml')];
@@ -65,7 +65,7 @@ test.runIf(canPackage && needs('tmux'))(
 );
 
 test.runIf(canPackage)(
-  'the Debian package has a command, its manual, completions and systemd units',
+  'the Debian package contains the command, its manual, completions and systemd units',
   async () => {
     const root = join(dir, 'debian');
     await run('dpkg-deb', ['-x', named('.deb'), root]);
@@ -80,7 +80,7 @@ test.runIf(canPackage)(
 );
 
 test.runIf(canPackage)(
-  'the bill of materials names what is inside, and nothing that only made it',
+  'the bill of materials lists the bundled components, but not the development tools',
   async () => {
     const bill = JSON.parse(await readFile(named('.cdx.json'), 'utf8')) as { components: { name: string }[] };
     const names = bill.components.map(({ name }) => name);

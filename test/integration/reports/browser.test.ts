@@ -6,7 +6,10 @@ import { Reader } from '../../support/browser.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { describeWith, requireProgram } from '../../support/programs.ts';
 
-/** Names that people gave: without a place to break, and with many; and a command with them. */
+/**
+ * Long user-chosen names: one with many places for a line break, one with none, and a command that contains such a
+ * name.
+ */
 const LONG = [
   'orders_eu-west-1_production-cluster-with-a-name-that-someone-chose-0123456789abc',
   '0123456789abcdef'.repeat(5),
@@ -35,7 +38,7 @@ describeWith('chromium', 'the page of `assess`, in a real browser', () => {
   });
 
   for (const name of ['assess', 'long names']) {
-    it(`${name}: asks for nothing, complains of nothing, light and dark, wide and narrow`, async () => {
+    it(`${name}: renders without requests, errors or overflow, in light and dark mode, wide and narrow`, async () => {
       const page = pages.get(name) ?? '';
       const backgrounds = [];
       for (const colorScheme of ['light', 'dark'] as const) {

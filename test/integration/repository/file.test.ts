@@ -32,7 +32,7 @@ describe('the file repository', () => {
   });
   afterEach(() => rm(dir, { recursive: true, force: true }));
 
-  test('a directory that went away is unavailable, not empty', async () => {
+  test('reports a directory that has disappeared as unavailable, not empty', async () => {
     const repository = await openFileRepository(url);
     await repository.putIfAbsent('a/k', new Uint8Array([1]));
     await rename(dir, `${dir}-gone`);
@@ -53,14 +53,14 @@ describe('the file repository', () => {
     expect(await readdir(join(dir, '.tmp'))).toEqual([]);
   });
 
-  test('is not made by a command that only reads, and stands in nobody’s way until it is used', async () => {
+  test('is not created by a read-only command, and a missing directory fails only on first use', async () => {
     const missing = await openFileRepository(`${url}/not-there`, { create: false });
     await expect(missing.get('a/b')).rejects.toMatchObject({ failure: 'unavailable' });
     const put = missing.putIfAbsent('a/b', new Uint8Array(1));
     await expect(put).rejects.toMatchObject({ failure: 'unavailable' });
   });
 
-  test('an address that is none is a mistake of configuration', async () => {
+  test('rejects an invalid URL as a configuration error', async () => {
     await expect(openFileRepository('file://host/dir')).rejects.toMatchObject({ code: 'E_CONFIG' });
   });
 });

@@ -14,7 +14,7 @@ import { holdTimeOuts, LONG_MS } from '../../support/timeOuts.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** Credentials by the SDK's own chain: from the environment. */
+/** Puts credentials into the environment, where the SDK's default provider chain finds them. */
 function credentials(accessKeyId: string, secretAccessKey: string): void {
   vi.stubEnv('AWS_ACCESS_KEY_ID', accessKeyId);
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', secretAccessKey);
@@ -39,9 +39,10 @@ describeWith('s3', 'a repository in a real S3 server', () => {
     return { repository, another: () => openS3Repository(url, options), stop: () => repository.close() };
   });
 
-  // Ceph 20 checks the condition and then writes where a bucket keeps versions: of 20 at once, 20 win.
+  // In a versioned bucket, Ceph 20 checks the condition and writes in two separate steps, so 20 concurrent writers all
+  // win.
   test.each([false, true])(
-    'the probe says the truth of a bucket with object lock: %s',
+    'the probe correctly reports whether create-if-absent is atomic (object lock: %s)',
     async (objectLock) => {
       const repository = await openS3Repository(`s3://${await s3.newBucket({ objectLock })}`, options);
       const writers = Array.from({ length: 20 }, (_, writer) =>
@@ -66,7 +67,7 @@ describeWith('s3', 'a repository in a real S3 server', () => {
     await repository.close();
   });
 
-  test('what is stored can be read by any S3 client, under the prefix', async () => {
+  test('stores objects under the prefix, where a plain S3 client can read them', async () => {
     const bucket = await s3.newBucket();
     const repository = await openS3Repository(`s3://${bucket}/a/b/`, options);
     await repository.putIfAbsent('c.json', bytes('{}'));
@@ -77,7 +78,7 @@ describeWith('s3', 'a repository in a real S3 server', () => {
     await repository.close();
   });
 
-  test('a bucket that does not exist is not an empty one', async () => {
+  test('reports a missing bucket as not found, not as empty', async () => {
     const repository = await openS3Repository('s3://no-such-bucket', options);
     await expect(repository.get('k')).rejects.toMatchObject({ failure: 'notFound' });
     await expect(collect(repository.list(''))).rejects.toMatchObject({ failure: 'notFound' });
@@ -85,7 +86,7 @@ describeWith('s3', 'a repository in a real S3 server', () => {
     await repository.close();
   });
 
-  test('a refused secret is denied, and is not in the message', async () => {
+  test('reports a wrong secret as denied, and keeps the secret out of the message', async () => {
     const url = `s3://${await s3.newBucket()}`;
     credentials(s3.accessKeyId, 'a-wrong-secret-0123456789');
     const repository = await openS3Repository(url, options);
@@ -106,7 +107,7 @@ describeWith('s3', 'a repository in a real S3 server', () => {
     await repository.close();
   });
 
-  test('chain snapshots go in, come out, and are fenced', async () => {
+  test('stores chain snapshots, finds the newest, and rejects a snapshot after a fence', async () => {
     const repository = await openS3Repository(`s3://${await s3.newBucket()}/cluster`, options);
     const snapshots = new Snapshots({ repository, ...fixedParts });
     const chains = chainVersions(aChain(), 4);
@@ -144,7 +145,9 @@ describe('an S3 server that misbehaves', () => {
     return repository;
   };
 
-  /** Objects in memory; `lose` decides which answers to a put are lost after it was done. */
+  /**
+   * Serves objects from memory. `lose` decides whether the response to a put is dropped after the put was processed.
+   */
   const losing = (objects: Map<string, Buffer>, lose: () => boolean): RequestListener => {
     return async (request, response) => {
       const parts: Buffer[] = [];
@@ -162,18 +165,18 @@ describe('an S3 server that misbehaves', () => {
     };
   };
 
-  test('all answers to a put are lost: what is there says that it was ours', async () => {
+  test('putIfAbsent reports created when every response is lost and the stored object is its own', async () => {
     const repository = await repositoryAt(losing(new Map(), () => true));
     expect(await repository.putIfAbsent('k', bytes('ours'))).toBe('created');
   });
 
-  test('all answers to a put are lost, and somebody else was first', async () => {
+  test('putIfAbsent reports exists when every response is lost and another writer was first', async () => {
     const objects = new Map([['/bucket/k', Buffer.from('theirs')]]);
     const repository = await repositoryAt(losing(objects, () => true));
     expect(await repository.putIfAbsent('k', bytes('ours'))).toBe('exists');
   });
 
-  test('nothing answers at all: the outcome is unknown, and a read is just unavailable', async () => {
+  test('a put has an unknown outcome and a read is unavailable when the server never answers', async () => {
     const repository = await repositoryAt(() => {}, { requestTimeoutMs: 50 });
     await expect(repository.putIfAbsent('k', bytes('x'))).rejects.toMatchObject({
       failure: 'outcomeUnknown',
@@ -183,7 +186,7 @@ describe('an S3 server that misbehaves', () => {
 
   const patience = { firstAnswerMs: LONG_MS, requestTimeoutMs: 2 * LONG_MS };
 
-  test('a server that never answered is asked once, and soon again', async () => {
+  test('a server that has never answered gets one request, and is retried after a pause', async () => {
     const runOut = vi.fn(holdTimeOuts().runOut);
     const silent = await repositoryAt(runOut, patience);
     vi.useFakeTimers({ toFake: ['Date'] });
@@ -196,7 +199,7 @@ describe('an S3 server that misbehaves', () => {
     expect(runOut).toHaveBeenCalledTimes(2);
   });
 
-  test('a server that has answered has all the time that it needs', async () => {
+  test('the short timeout for the first answer no longer applies once the server has answered', async () => {
     const timeOuts = holdTimeOuts();
     let isSlow = false;
     const slow = await repositoryAt((_, response) => {
@@ -208,7 +211,7 @@ describe('an S3 server that misbehaves', () => {
     expect(await slow.get('k')).toEqual(bytes('there'));
   });
 
-  test('a server that is not there was not asked', async () => {
+  test('a put is unavailable, not of unknown outcome, when the connection is refused', async () => {
     credentials('anybody', 'any-secret');
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -219,7 +222,7 @@ describe('an S3 server that misbehaves', () => {
     await repository.close();
   });
 
-  test('the probe finds out a server that overwrites what it says it protects', async () => {
+  test('the probe detects a server that ignores create-if-absent and omits objects from listings', async () => {
     const objects = new Map<string, Buffer>();
     const repository = await repositoryAt(async (request, response) => {
       const parts: Buffer[] = [];
@@ -245,7 +248,7 @@ describe('an S3 server that misbehaves', () => {
     's3://bucket/x?y',
     's3://bucket/../x',
     'http://b',
-  ])('refuses the address %s, and does not repeat it', async (url) => {
+  ])('rejects the URL %s without echoing credentials', async (url) => {
     const error = await openS3Repository(url).then(
       () => undefined,
       (reason: Error) => reason,

@@ -22,7 +22,7 @@ describeWith('s3', 'what protects objects in a real S3 server', () => {
     await s3?.stop();
   });
 
-  test('objects are encrypted with the key that was named, and the probe has read that back', async () => {
+  test('objects are encrypted with the configured key, and the probe finds no problem', async () => {
     const bucket = await s3.newBucket();
     const encryption = { algorithm: 'aws:kms', kmsKeyId: 'testkey-1' } as const;
     const repository = await openS3Repository(`s3://${bucket}`, { ...options, encryption });
@@ -36,7 +36,7 @@ describeWith('s3', 'what protects objects in a real S3 server', () => {
     await repository.close();
   });
 
-  test('what is written once cannot be deleted before its time, and a hint can be overwritten', async () => {
+  test('a write-once object cannot be deleted during its retention period, but a hint can be replaced', async () => {
     const bucket = await s3.newBucket({ objectLock: true });
     const retention = { mode: 'compliance', days: 1 } as const;
     const repository = await openS3Repository(`s3://${bucket}`, { ...options, retention });
@@ -55,9 +55,10 @@ describeWith('s3', 'what protects objects in a real S3 server', () => {
     await repository.close();
   });
 
-  test('a network that loses answers does not make a good bucket look like one that lets two writers win', async () => {
+  test('the probe still reports a working create-if-absent when the network loses responses', async () => {
     const proxy = await FaultProxy.start(s3.endpoint, 3);
-    // The first writer's, and one that wins a race: the SDK sends them again, and they meet themselves.
+    // Drop the responses to the first write and to the winner of a race. The SDK retries both, and each retry conflicts
+    // with its own first attempt.
     proxy.lostWrites = [1, 4];
     const bucket = await s3.newBucket();
     const repository = await openS3Repository(`s3://${bucket}`, { ...options, endpoint: proxy.endpoint });
@@ -66,7 +67,7 @@ describeWith('s3', 'what protects objects in a real S3 server', () => {
     await proxy.stop();
   });
 
-  test('a second writer is counted where the bucket keeps versions, and is not known elsewhere', async () => {
+  test('timesWritten counts the writes of a key in a versioned bucket, and is undefined otherwise', async () => {
     for (const [objectLock, expected] of [
       [true, 2],
       [false, undefined],
@@ -86,6 +87,6 @@ test.each([
   ['used another algorithm', { ServerSideEncryption: 'AES256' }, 1],
   ['used another key', { ServerSideEncryption: 'aws:kms', SSEKMSKeyId: 'arn:x/other' }, 1],
   ['did as it was asked', { ServerSideEncryption: 'aws:kms', SSEKMSKeyId: 'arn:x/mine' }, 0],
-] as const)('an object that %s is told from one that did not', (_, head, problems) => {
+] as const)('checks the encryption of an object when the server %s', (_, head, problems) => {
   expect(encryptionProblems({ algorithm: 'aws:kms', kmsKeyId: 'mine' }, head)).toHaveLength(problems);
 });

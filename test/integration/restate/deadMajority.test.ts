@@ -28,7 +28,7 @@ interface Plan {
   readonly results?: readonly { readonly writable: boolean; readonly detail?: string }[];
 }
 
-test('with the store down nothing is sealed, and calls go on', async () => {
+test('seal and reconfigure are refused while the metadata store is down, and calls continue', async () => {
   const load = sandbox.startLoad();
   await sandbox.until(load, 40);
   await sandbox.settled();
@@ -46,8 +46,9 @@ test('with the store down nothing is sealed, and calls go on', async () => {
   await sandbox.check();
 });
 
-test('two of three nodes gone with their disks: one plan for all logs, and every partition takes calls again', async () => {
-  // The survivor misses records, and not in the first segment: a new node stops there, where Restate's own trim never gets.
+test('one plan recovers all logs and partitions after two of three nodes are lost with their disks', async () => {
+  // Make the survivor miss records in a segment other than the first. A new node stops at that gap, and Restate's own
+  // trim never reaches it.
   await sandbox.reconfigureAll();
   await sandbox.cli.must(0, 'sandbox', 'kill', 'n1');
   const load = sandbox.startLoad();
@@ -76,7 +77,7 @@ test('two of three nodes gone with their disks: one plan for all logs, and every
   const given = asked.needs.flatMap((flag) => flag.split(' '));
   const done = await sandbox.cli.json<Plan>(3, ...without, ...given, '--apply', '--yes');
   expect(done.results?.map(({ writable, detail }) => detail ?? writable)).toEqual(LOGS.map(() => true));
-  // A partition that only the lost nodes kept is read from its log again, up to the position that the plan states.
+  // A partition that only the lost nodes held is replayed from its log, up to the position that the plan states.
   const losses = sandbox.logIds.flatMap((partition) => {
     const from = BigInt(done.logs[partition]?.loss.lost[0]?.from ?? 0);
     const isStated = !kept.has(partition) && from < (tails[partition]?.lsn ?? 0n);
@@ -86,13 +87,16 @@ test('two of three nodes gone with their disks: one plan for all logs, and every
   if (hasSnapshots) await backToTwoCopies(dead);
 });
 
-/** New nodes take the place of the lost ones, led by the playbook; then the one that was left may go, too. */
+/**
+ * Replaces the lost nodes with the help of the playbook, then checks that the cluster also survives the loss of the
+ * original survivor.
+ */
 async function backToTwoCopies(dead: readonly string[]): Promise<void> {
   const tooFew = await sandbox.cli.must(3, 'repair');
   expect(tooFew.stdout).toContain('Start more nodes');
   for (const lost of dead) await sandbox.replace(lost);
   await sandbox.answers(3);
-  // Ends with 3: nobody has made a backup.
+  // The playbook exits with 3 because no backup has been made.
   const playbook = 'restate-fewer-copies';
   const answers = sandbox.cli.file('answers.json');
   await writeFile(answers, JSON.stringify({ schemaVersion: 1, playbook, answers: { nodes: 'started' } }));
@@ -106,7 +110,7 @@ async function backToTwoCopies(dead: readonly string[]): Promise<void> {
     '--yes',
     '--no-input',
   );
-  // Only the nodes can tell why a partition stays with one copy.
+  // If a partition still has only one copy, only the output of the nodes explains why.
   const why = [
     led.stdout,
     led.stderr,
@@ -116,7 +120,7 @@ async function backToTwoCopies(dead: readonly string[]): Promise<void> {
   expect(await sandbox.cli.json(0, 'repair'), why.join('\n')).toMatchObject({
     decision: 'nothing to do',
   });
-  // A segment that is left of the lost nodes would stop every later trim of Restate's.
+  // A segment that still names a lost node would block all of Restate's later trims.
   const [ids, { logs }] = await Promise.all([sandbox.idsByName(), sandbox.chains()]);
   const members = [...logs.values()].flat().flatMap((one) => (one.kind === 'replicated' ? one.nodeset : []));
   for (const name of dead) expect(members, name).not.toContain(ids.get(name));

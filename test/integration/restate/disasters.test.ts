@@ -4,8 +4,9 @@ import { keepSnapshotsInS3 } from '../../support/restate/partitionSnapshots.ts';
 import { RestateSandbox } from '../../support/restate.ts';
 
 /**
- * `DISASTERS=10 SEED=3 METASTORE=etcd npm run restate:disasters`: so many in a row. A seed gives the same disasters, not the same
- * timing; nodes wait as long as Restate has them wait by default. `KEEP=1` leaves a cluster that failed running.
+ * `DISASTERS=10 SEED=3 METASTORE=etcd npm run restate:disasters` runs ten disasters in a row. A seed reproduces the
+ * disasters, but not their timing. The nodes use Restate's default timeouts. `KEEP=1` leaves the cluster running after
+ * a failure.
  */
 const { DISASTERS = '4', SEED = '1', METASTORE = 'builtin', KEEP } = process.env;
 
@@ -20,7 +21,7 @@ afterEach(async ({ task }) => {
 interface Strike {
   readonly on?: 'builtin' | 'etcd';
   readonly strike: (sandbox: RestateSandbox) => Promise<unknown>;
-  /** No node remembers the registers afterwards. */
+  /** Afterwards no node has the registers in its cache. */
   readonly forgets?: true;
 }
 
@@ -69,12 +70,13 @@ interface Plan {
   readonly results?: readonly { readonly writable: boolean; readonly detail?: string }[];
 }
 
-test(`${DISASTERS} drawn disasters in a row on one cluster, with calls all along: the bank passes its check after each`, async () => {
+test(`the bank passes its check after each of ${DISASTERS} random disasters on one cluster under load`, async () => {
   const draw = drawing(Number(SEED));
   const hasSnapshots = needs('s3');
   if (hasSnapshots) await keepSnapshotsInS3();
   const strikes = Object.entries(STRIKES).filter(
-    // A new node begins with a snapshot: without one both copies of an old record would be gone with the next node.
+    // Replacing a node needs partition snapshots, from which the new node starts. Without them, losing the next node
+    // would destroy the second copy of old records.
     ([name, { on = METASTORE }]) => on === METASTORE && (hasSnapshots || !name.startsWith('a node')),
   );
   sandbox = await RestateSandbox.up(METASTORE as 'builtin' | 'etcd', '--repo', 'file:///REPO');
@@ -101,7 +103,7 @@ test(`${DISASTERS} drawn disasters in a row on one cluster, with calls all along
   expect(await sandbox.panics()).toEqual([]);
 });
 
-/** As an operator who types what is printed, and consents to it. */
+/** Recovers as an operator would who passes every consent flag that the plan asks for. */
 async function recover({ cli }: RestateSandbox, flags: readonly string[]) {
   const rebuild = ['rebuild-metastore', ...flags, '--json'];
   const { needs, verdict, problems } = JSON.parse((await cli.run(rebuild)).stdout) as Plan;
@@ -109,18 +111,18 @@ async function recover({ cli }: RestateSandbox, flags: readonly string[]) {
   const given = needs.flatMap((flag) => flag.split(' '));
   const apply = () => cli.run([...rebuild, ...given, '--apply', '--yes']);
   let applied = await apply();
-  // A cluster does not stand still. What is printed then: make a new plan.
+  // The cluster keeps changing, so the plan can go out of date. The error then says to make a new plan.
   for (let turn = 1; turn < 3 && applied.stdout.includes('E_PLAN_OUT_OF_DATE'); turn += 1)
     applied = await apply();
   expect([0, 3], applied.stdout + applied.stderr).toContain(applied.code);
-  // None where nothing had to be done.
+  // `results` is absent if there was nothing to do.
   const result = JSON.parse(applied.stdout) as Plan;
   const { results = [] } = result;
   expect(results.flatMap(({ writable, detail }) => (writable ? [] : [detail]))).toEqual([]);
   return { consents: needs.join(' '), result };
 }
 
-/** The same seed draws the same things. */
+/** Returns a function that picks a random element. The same seed gives the same sequence. */
 function drawing(seed: number): <T>(things: readonly T[]) => T {
   let state = seed;
   return <T>(things: readonly T[]) => {

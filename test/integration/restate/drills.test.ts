@@ -16,7 +16,7 @@ interface Drill {
   readonly statedLoss: readonly unknown[];
 }
 
-describe('led out of by its playbook, unattended, and the bank passes its check:', () => {
+describe('the playbook recovers the cluster unattended, and the bank passes its check:', () => {
   for (const { name, expect: truth = PROVEN, cluster } of SCENARIOS.filter(isRestate))
     it.skipIf(cluster.metaStores[0] === 'etcd' && !needs('etcd'))(name, async () => {
       const ran = await runCli(['drill', 'run', name, '--seed', '7', '--json']);
@@ -25,7 +25,7 @@ describe('led out of by its playbook, unattended, and the bank passes its check:
       expect([drill.ok, ran.code]).toEqual([true, 0]);
       expect(drill.ackedEntries).toBeGreaterThan(0);
       expect(drill.rtoMs).not.toBeNull();
-      // A loss is never accepted unless it was stated, whether it then was one or not.
+      // A loss is accepted only if it was stated beforehand, whether or not anything was lost in the end.
       if (truth.loss === 'as stated') expect(drill.statedLoss).not.toEqual([]);
       else expect(drill.lostEntries).toBeLessThanOrEqual(drill.killedInvocations);
     });

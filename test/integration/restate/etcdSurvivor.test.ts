@@ -18,7 +18,7 @@ interface Plan {
   };
 }
 
-/** A node that is slow to answer is no silent one: then the plan would need consents. */
+/** The long timeout keeps a slow node from counting as unreachable, which would make the plan need consents. */
 const FORCE = ['force-new-cluster', '--request-timeout', '20000', '--apply', '--yes'] as const;
 
 async function expectThreeMembers(): Promise<void> {
@@ -26,8 +26,8 @@ async function expectThreeMembers(): Promise<void> {
   expect([health, members.length]).toEqual(['ok', 3]);
 }
 
-/** One of the members is down while chains change: what it has is older than what nodes cache. */
-test('a stale member is all that is left: no call fails, nothing is older than a live cache, and it grows to three again', async () => {
+/** The surviving member is down while the chains change, so its data is older than the caches of the nodes. */
+test('force-new-cluster rebuilds three members from a stale survivor and newer caches, and no call fails', async () => {
   const load = sandbox.startLoad();
   await sandbox.until(load, 30);
   await sandbox.cli.must(0, 'sandbox', 'kill', 'm1');

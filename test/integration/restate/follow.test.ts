@@ -11,7 +11,7 @@ import type { RestateSandbox } from '../../support/restate.ts';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
 const RECONFIGURATIONS = 20;
-/** The follower looks every second, and takes a moment to read. */
+/** A version that lasts this long must be backed up. The follower polls every second and needs some time to read. */
 const STAYED_MS = 2_500;
 
 let sandbox: RestateSandbox;
@@ -19,7 +19,7 @@ shareSandbox(['etcd', '--repo', 'file:///REPO'], (begun) => {
   sandbox = begun;
 });
 
-test('every version of every register that stands for a poll interval is backed up, through reconfigurations and restarts', async () => {
+test('the follower backs up every register version that outlasts a poll, across reconfigurations and restarts', async () => {
   const follower = new Follower(sandbox.cli.file('vlog-dr.yaml'));
   await follower.begun;
   const truth = new Truth();
@@ -32,7 +32,7 @@ test('every version of every register that stands for a poll interval is backed 
     }
     if (turn % 6 === 0) await truth.chainsStay();
   }
-  // What stands now has to be there too.
+  // The final version must be backed up too.
   await truth.chainsStay();
   truth.end();
   await looking;
@@ -42,7 +42,7 @@ test('every version of every register that stands for a poll interval is backed 
   expect(follower.failures).toEqual([]);
 });
 
-test('a backup is taken from what nodes remember while the store is down, and says so', async () => {
+test('backup uses the caches of the nodes while the metadata store is down, and reports that source', async () => {
   await sandbox.cli.must(0, 'sandbox', 'lose-metastore', '--stay-down');
   const { registers } = await sandbox.cli.json<{ registers: RegistersBackup }>(3, 'backup');
   expect(registers.source).toBe('caches');
@@ -54,7 +54,7 @@ test('a backup is taken from what nodes remember while the store is down, and sa
 /** `backup --follow` in a process of its own. */
 class Follower {
   readonly failures: string[] = [];
-  /** Resolves with the first set that it wrote down. */
+  /** Resolves when the follower has backed up its first set of registers. */
   readonly begun: Promise<void>;
   readonly #events: FollowEvent[] = [];
   readonly #child;
@@ -75,7 +75,7 @@ class Follower {
     });
   }
 
-  /** Ends it in order; answers with every version that it wrote down. */
+  /** Stops the follower gracefully and returns every version that it backed up. */
   async stop(): Promise<Set<string>> {
     const closed = once(this.#child, 'close');
     this.#child.kill('SIGTERM');
@@ -85,7 +85,7 @@ class Follower {
   }
 }
 
-/** Versions of all registers as this test itself sees them, with how long each stood. */
+/** Records the register versions that the test itself observes, and how long each one stayed current. */
 class Truth {
   readonly #stood = new Map<string, { readonly since: number; until: number }>();
   #awaited = 0;
@@ -108,7 +108,9 @@ class Truth {
     }
   }
 
-  /** Waits until one more version of the chains has stood long enough to be owed. */
+  /**
+   * Waits until one more version of the chains has stayed current for so long that the follower must have backed it up.
+   */
   async chainsStay(): Promise<void> {
     const count = () => this.stayed().filter((one) => one.startsWith('bifrost_config')).length;
     this.#awaited += 1;

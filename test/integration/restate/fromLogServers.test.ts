@@ -16,8 +16,10 @@ interface Plan {
 }
 
 /**
- * Segments with payments between them, and one that stays empty. None is under way at a seal: of two seals at once, the
- * test's and Restate's own, the one that loses completes such a record behind the end, and nobody remembers that it lost.
+ * Creates several segments with payments, and one empty segment.
+ *
+ * No payment is in flight during a seal. If the test and Restate sealed at the same time, the loser would complete an
+ * in-flight record beyond the end of the segment, and nothing would record that it lost the race.
  */
 async function fill(cluster: RestateSandbox): Promise<Chains> {
   for (let turn = 0; turn < 3; turn += 1) {
@@ -27,9 +29,9 @@ async function fill(cluster: RestateSandbox): Promise<Chains> {
   }
   await cluster.until(cluster.startLoad(), 30);
   await cluster.applied();
-  // Nothing is written between these two: an empty segment has the base of its successor.
+  // Nothing is written between these two reconfigurations, so the empty segment has the same base as its successor.
   for (const logId of [0, 0]) await cluster.reconfigure(logId);
-  // The head of the other log is gone for good, and a part of what follows.
+  // Trim the first segment of log 1, and part of the second.
   await cluster.restart();
   const [, second] = (await cluster.chains()).logs.get(1) ?? [];
   await cluster.trim(1, (second?.base ?? 1n) + 10n);
@@ -37,15 +39,16 @@ async function fill(cluster: RestateSandbox): Promise<Chains> {
 }
 
 const REBUILD = ['rebuild-metastore', '--from-loglets', '--apply', '--yes'] as const;
-// Restarted log-servers were told no tail of a sealed loglet that they still know: ends are what may have been acknowledged.
+// Restarted log-servers know of no final tail for the sealed loglets that they hold. The ends are therefore unproven,
+// and include every record that may have been acknowledged.
 const ACCEPT = ['0', '1', '2', 'cluster'].flatMap((what) => ['--accept-unproven', what]);
 
-describe('everything was restarted, no cache, no backup, and the metadata is gone', () => {
+describe('when the metadata is lost, all nodes have restarted, and there is no cache or backup', () => {
   test('the chains are rebuilt from the log-servers alone, and the bank passes its check', async () => {
     sandbox = await RestateSandbox.up('builtin');
     const truth = await fill(sandbox);
     await sandbox.cli.must(0, 'sandbox', 'lose-metastore');
-    // No consent makes up for it: none is asked for, and no command is proposed that would be refused.
+    // No consent can replace `--replication`, so the plan asks for none and suggests no command that would be refused.
     const unsure = await sandbox.cli.run(['rebuild-metastore', '--from-loglets']);
     expect(unsure.stdout).toContain('Give `--replication`');
     expect(unsure.stdout).not.toContain('Next:');

@@ -7,7 +7,7 @@ shareSandbox(['builtin'], (begun) => {
   sandbox = begun;
 });
 
-test('a frozen node is sent nothing that would change something, wherever it is among the addresses', async () => {
+test('writes and reconfigurations avoid a frozen node, at any position in the address list', async () => {
   await sandbox.until(sandbox.startLoad(), 20);
   await sandbox.stopLoad();
   await sandbox.settled();
@@ -24,9 +24,9 @@ test('a frozen node is sent nothing that would change something, wherever it is 
   expect(await sandbox.panics()).toEqual([]);
 });
 
-test('one that never wakes is given up, and no new node comes: the logs go on without it', async () => {
+test('the logs continue on two nodes when a dead node is given up without a replacement', async () => {
   await sandbox.settled();
-  // Where a leader moves, Restate makes a new segment by itself.
+  // Choose a node that leads no partition, because Restate creates a new segment by itself when a leader moves.
   const lost = await sandbox.followerOnly();
   await sandbox.cli.must(0, 'sandbox', 'kill', lost);
   await eventually(`a write without ${lost}`, () => isDone(sandbox.cluster.registers.proveWritable()));

@@ -9,10 +9,10 @@ shareSandbox(['builtin', '--metadata-nodes', '3'], (begun) => {
 });
 
 /**
- * Where each node holds a part of the store, no node outlives the store's files (its next write ends it): all metadata
- * can be gone with all caches alive only where nodes of their own hold it.
+ * A node that holds part of the metadata store exits at its next write once the store's files are gone. All metadata
+ * can therefore be lost with all caches intact only if dedicated nodes hold the store.
  */
-test('in nodes of its own: no call fails before, meanwhile and after; all logs reconfigure; no node panics, also when a leader dies', async () => {
+test('metadata lost on dedicated nodes is rebuilt under load without a failed call or a panic', async () => {
   const { nodes } = await rebuiltUnderLoad(sandbox);
   expect(nodes.filter(({ setAside }) => setAside)).toEqual([]);
 });

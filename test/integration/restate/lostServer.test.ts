@@ -19,13 +19,19 @@ interface Plan {
   }[];
 }
 
-/** Payments, and none under way: of two seals at once, the test's and Restate's own, the loser completes what is. */
+/**
+ * Adds payments and waits until none is in flight. If the test and Restate sealed at the same time, the loser would
+ * complete the records in flight.
+ */
 async function add(more: number): Promise<void> {
   await sandbox.until(sandbox.startLoad(), more);
   await sandbox.applied();
 }
 
-/** Chains with an empty segment, and with a loglet whose end one node never heard of: started again, it would be told. */
+/**
+ * Creates chains with an empty segment, and with a loglet whose end the node `down` has never learned. That node stays
+ * down, because it would be told the end if it restarted.
+ */
 async function fill(down: string): Promise<{ truth: Chains; leftOpen: Segment | undefined }> {
   await add(30);
   const leftOpen = (await sandbox.chains()).logs.get(0)?.at(-1);
@@ -38,10 +44,10 @@ async function fill(down: string): Promise<{ truth: Chains; leftOpen: Segment | 
   return { truth: await sandbox.chains(), leftOpen };
 }
 
-test('one log-server gone for good, an empty segment, a loglet left open on one survivor: the chains are the lost ones', async () => {
+test('the chains are rebuilt despite a lost log-server, an empty segment and a loglet left open on a survivor', async () => {
   const ids = await sandbox.idsByName();
   await sandbox.settled();
-  // It leads nothing, so nothing moves when it goes down.
+  // This node leads no partition, so no leader moves when it goes down.
   const down = await sandbox.followerOnly();
   const [kept = '', lost = ''] = [...ids.keys()].filter((name) => name !== down);
   const { truth, leftOpen } = await fill(down);
@@ -50,7 +56,7 @@ test('one log-server gone for good, an empty segment, a loglet left open on one 
   await rm(sandbox.cli.file('data', lost), { recursive: true });
   await sandbox.cli.must(0, 'sandbox', 'start', kept, down);
   await sandbox.answers(2);
-  // What was acknowledged since lies on one of those that are left alone.
+  // Records that were acknowledged after that node went down now exist on only one of the survivors.
   const [left] = await sandbox.cluster.copies(sandbox.address(down), [makeLogletId(0, leftOpen?.index ?? 0)]);
   expect(left?.sealed).toBe(false);
 
@@ -62,7 +68,7 @@ test('one log-server gone for good, an empty segment, a loglet left open on one 
   const accepted = [...sandbox.state.logs, 'cluster'].flatMap((what) => ['--accept-unproven', what]);
   const known = [...rebuild, '--node', `${lost}=${ids.get(lost)}`, ...accepted];
   const plan = await sandbox.cli.json<Plan>(3, ...known);
-  // A log-server notes every ten seconds what tail it was told: whether that suffices for a proof is the machine's doing.
+  // A log-server persists the tail it was told every ten seconds, so timing decides whether the ends can be proven.
   expect(plan.verdict).not.toBe('contradiction');
   expect(plan.logs.flatMap(({ dropped }) => dropped.map(({ because }) => because))).toContain('empty');
   expectContinued(await sandbox.chains(), truth);

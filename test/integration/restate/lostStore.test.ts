@@ -9,18 +9,18 @@ afterEach(async () => {
   sandbox = undefined;
 });
 
-describe('all metadata is gone and the nodes live: rebuilt from what they remember', () => {
-  test('in etcd: no call fails before, meanwhile and after; all logs reconfigure; no node panics, also when a leader dies', async () => {
+describe('lost metadata is rebuilt from the caches of running nodes', () => {
+  test('with etcd: no call fails, all logs reconfigure, and no node panics even when a leader dies', async () => {
     sandbox = await RestateSandbox.up('etcd');
     await rebuiltUnderLoad(sandbox);
   });
 
-  test('in the nodes: no call fails until the rebuild stops them, and none after; all logs reconfigure', async () => {
+  test('with the built-in store: calls resume after the rebuild, all logs reconfigure, and no node panics', async () => {
     sandbox = await RestateSandbox.up('builtin');
     const load = sandbox.startLoad();
     await sandbox.until(load, 40);
     await sandbox.startJobs();
-    // Two of three are gone for good: the third remembers, and serves its part of the logs alone.
+    // Two of the three nodes are about to be lost. The third keeps its cache, and serves its part of the logs alone.
     await sandbox.stopLoad();
     expect(load.unknown, load.whyUnknown).toBe(0);
     await sandbox.cli.must(0, 'sandbox', 'lose-metastore', '--keep', '1');

@@ -14,7 +14,7 @@ afterEach(async () => {
 });
 
 describeWith('s3', 'metadata in an object store', () => {
-  test('its bucket is emptied: rebuilt through the nodes while calls go on, and again after all nodes were restarted', async () => {
+  test('is rebuilt after its bucket is emptied, both under load and after a restart of all nodes', async () => {
     const s3 = await startS3();
     const bucket = await s3.newBucket();
     keepMetadataIn(s3, bucket);
@@ -32,13 +32,13 @@ describeWith('s3', 'metadata in an object store', () => {
     await cli.must(0, 'sandbox', 'kill', ...names);
     await empty(s3, bucket);
     await cli.must(0, 'sandbox', 'start', ...names);
-    // Services may have been registered after the backup.
+    // The exit code is 3 because services may have been registered after the backup.
     await cli.must(3, 'rebuild-metastore', '--apply', '--yes');
     await sandbox.check();
   });
 });
 
-/** Nodes that are started from now on. */
+/** Makes the nodes that are started after this call keep their metadata in the bucket. */
 function keepMetadataIn(s3: S3, bucket: string): void {
   // A node with its own metadata server refuses to start with another store.
   vi.stubEnv('RESTATE_ROLES', '["http-ingress","admin","worker","log-server"]');

@@ -7,7 +7,7 @@ import { shareSandbox } from '../../support/restate/sharedSandbox.ts';
 import type { RestateSandbox } from '../../support/restate.ts';
 import { SeededRandom } from '../../support/seededRandom.ts';
 
-// Each playbook through a disaster is in drills.test.ts; here is what a drill does not show.
+// drills.test.ts runs each playbook through its disaster. This file tests what the drills do not cover.
 let sandbox: RestateSandbox;
 shareSandbox(['builtin', '--repo', 'file:///REPO'], async (begun) => {
   sandbox = begun;
@@ -25,7 +25,7 @@ async function guided(): Promise<Guidance> {
   return validated<Guidance>('guide', stdout);
 }
 
-/** The flags of a run that nobody watches. */
+/** Returns the flags for an unattended run with these answers. */
 async function unattended(playbook: string, answers: Record<string, string>): Promise<string[]> {
   const file = sandbox.cli.file(`${Object.keys(answers).length}-${playbook}.json`);
   await writeFile(file, JSON.stringify({ schemaVersion: 1, playbook, answers }));
@@ -39,7 +39,7 @@ async function waiting(): Promise<number> {
   ).length;
 }
 
-/** Also where the test before has done so. */
+/** Loses the metadata store, unless an earlier test has already done so. */
 async function loseStore(): Promise<void> {
   if ((await waiting()) < 3) {
     await sandbox.startJobs();
@@ -48,8 +48,8 @@ async function loseStore(): Promise<void> {
   while ((await waiting()) < 3) await realClock.sleep(200);
 }
 
-test('where nothing is wrong none is proposed, and none of them begins', async () => {
-  // Restate moves the logs of a new cluster, and each is sealed for a moment.
+test('on a healthy cluster the guide proposes no playbook, and recovery playbooks refuse to start', async () => {
+  // Restate reconfigures the logs of a new cluster, which briefly seals each of them.
   await sandbox.settled();
   expect((await guided()).proposals).toEqual([]);
   for (const id of ['restate-metadata-lost', 'restate-log-stuck', 'metastore-lost']) {
@@ -59,14 +59,14 @@ test('where nothing is wrong none is proposed, and none of them begins', async (
   }
 });
 
-test('its load are calls, not entries: a flag for native logs is ignored with a warning', async () => {
+test('`sandbox load` ignores a flag for native logs and warns about it', async () => {
   const { stderr } = await sandbox.cli.must(0, 'sandbox', 'load', '--entries', '1', '--size', '5');
   expect(stderr).toContain('Ignoring --size');
 });
 
-test('a sealed log that cannot go on: the guide proposes its playbook, and it does', async () => {
+test('the guide proposes restate-log-stuck for a sealed log, and that playbook recovers it', async () => {
   await sandbox.settled();
-  // More copies than there are nodes. With enough of them Restate extends a sealed log by itself.
+  // Require more copies than there are nodes. Otherwise Restate would extend the sealed log by itself.
   await sandbox.cluster.setReplication({ log: { node: 4 } });
   await sandbox.cluster.seal({ logId: 0, reason: 'a test' });
   const { situation, proposals } = await guided();
@@ -80,7 +80,7 @@ test('a sealed log that cannot go on: the guide proposes its playbook, and it do
   await sandbox.check();
 });
 
-test('nodes that ask to be provisioned are not: the tempting way ends with what it would have lost', async () => {
+test('the playbook stops without changing anything when the operator chooses to provision waiting nodes', async () => {
   await loseStore();
   const { situation, proposals } = await guided();
   expect(situation.doNot).toContain('do not run `restatectl provision`');
@@ -97,10 +97,10 @@ test('nodes that ask to be provisioned are not: the tempting way ends with what 
   expect(await waiting()).toBe(3);
 });
 
-test('killed with -9 again and again, and resumed, it ends as if it had not been', async () => {
+test('a playbook that is repeatedly killed with -9 and resumed ends as if it had not been killed', async () => {
   await loseStore();
   const id = 'restate-awaiting-provisioning';
-  // Whether the ends are proven depends on what the log-servers had been told when they died.
+  // Whether the ends are proven depends on which tails the log-servers knew when they died.
   const accepted = sandbox.state.logs.map((log) => [
     `rebuild.accept-unproven.${log}`,
     `accept-unproven ${log}`,
@@ -111,7 +111,8 @@ test('killed with -9 again and again, and resumed, it ends as if it had not been
   const [open] = (await guided()).open;
   const runId = open?.runId ?? '';
   let kills = 0;
-  // FAULTS_ALL=1: after each thing that it wrote down. One that came no further than the one before is given more records.
+  // With FAULTS_ALL=1 the run is killed after every journal record. If a process made no progress, the next one may
+  // write more records.
   const random = new SeededRandom(id.length);
   const more = () => (process.env.FAULTS_ALL === '1' ? 1 : 1 + random.below(6));
   for (let records = 2 + more(); killed.signal !== null; kills += 1) {
@@ -128,12 +129,12 @@ test('killed with -9 again and again, and resumed, it ends as if it had not been
   expect(await sandbox.panics()).toEqual([]);
   const report = await sandbox.cli.must(0, 'playbook', 'report', runId);
   expect(report.stdout).toContain('`restatectl provision`');
-  // A bound against a hang: it starts up to thirty processes, and the machine may be busy.
+  // This timeout only guards against a hang. The test starts up to thirty processes, and the machine may be busy.
 }, 1_200_000);
 
 async function doneIn(runId: string): Promise<number> {
   const journal = await sandbox.cli.text('state', 'playbooks', 'runs', runId, 'journal.jsonl');
-  // A plan that nothing followed is made again: it is no step forward.
+  // A plan that was not acted on is made again after a resume, so it does not count as progress.
   const done = journal.split('\n').filter((line) => line.includes('"type":"done"'));
   return done.filter((line) => !line.includes('"type":"planned"')).length;
 }

@@ -7,7 +7,7 @@ afterEach(async () => {
   await sandbox.down();
 });
 
-test('a new node takes the place of a lost one in every log, also where Restate moves no log by itself', async () => {
+test('a new node replaces a lost one in every log, even when Restate does not move logs by itself', async () => {
   vi.stubEnv('RESTATE_BIFROST__DISABLE_AUTO_IMPROVEMENT', 'true');
   sandbox = await RestateSandbox.up('builtin');
   await sandbox.until(sandbox.startLoad(), 20);

@@ -10,7 +10,10 @@ import { eventually, RestateSandbox } from '../../support/restate.ts';
 import { startS3 } from '../../support/s3/s3.ts';
 import { SeededRandom } from '../../support/seededRandom.ts';
 
-/** `ROUNDS=20 SEED=7 npm run restate:points`: so many disasters in a row on each cluster. A seed draws the same disasters, not the same timing. */
+/**
+ * `ROUNDS=20 SEED=7 npm run restate:points` runs 20 disasters in a row on each cluster. A seed reproduces the
+ * disasters, but not their timing.
+ */
 const ROUNDS = Number(process.env.ROUNDS ?? 1);
 const SEED = Number(process.env.SEED ?? 1);
 const TIMEOUT_MS = ROUNDS * 600_000;
@@ -23,7 +26,7 @@ afterEach(async () => {
 });
 
 test(
-  'every node is gone: copies of their volumes, taken one after the other, come back to one moment',
+  'volumes copied at different times are restored to one restore point after all nodes are lost',
   async () => {
     sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO', '--logs', '5');
     await loseAllAndRestore(sandbox);
@@ -31,14 +34,14 @@ test(
   TIMEOUT_MS,
 );
 
-test('two of three copies are older than the point: partitions read on to what only the third holds', async () => {
+test('partitions replay the records that only one copy holds when the other two predate the point', async () => {
   sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO', '--logs', '5');
   const { cli, state } = sandbox;
   const volumes = openVolumes({ dir: cli.dir, state }, realClock);
   const load = sandbox.startLoad({ isPaced: false });
   await sandbox.until(load, 40);
   await volumes.copy('n1');
-  // From here on no record is acknowledged without n3.
+  // From here on, every acknowledged record is stored on n3.
   await cli.must(0, 'sandbox', 'kill', 'n1');
   await volumes.copy('n2');
   await sandbox.until(load, 40);
@@ -50,11 +53,11 @@ test('two of three copies are older than the point: partitions read on to what o
   const until = realClock.now();
   await cli.must(0, 'restore', '--to', point.id, '--apply', '--yes');
   await sandbox.check({ restorePoint: { at: point.at, until } });
-  // Followers too: one that stands still shows only when it has to lead.
+  // Check the followers too. A stuck follower would otherwise go unnoticed until it had to lead.
   await sandbox.applied();
 });
 
-test('a restore point was broken off, and who watched over it died too: the next command says so', async () => {
+test('the next command warns about a restore point that was interrupted and never released', async () => {
   sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO');
   const { cli, cluster } = sandbox;
   await cluster.setReplication({ log: withheld({ node: 2 }) });
@@ -66,7 +69,7 @@ test('a restore point was broken off, and who watched over it died too: the next
 
 describeWith('s3', 'with snapshots of partitions, and logs that were trimmed up to them', () => {
   test(
-    'partitions begin with the snapshots of before the point, not with newer ones',
+    'partitions start from snapshots taken before the point, not from newer ones',
     async () => {
       const s3 = await startS3();
       vi.stubEnv('AWS_ACCESS_KEY_ID', s3.accessKeyId);
@@ -94,8 +97,9 @@ interface Point {
 }
 
 /**
- * Accounts pay each other all along, points are made, and the nodes' volumes copied, at any time. Then all is deleted, and put back without
- * one of the copies, and with all of them: each time every balance is as at the newest point that the copies hold.
+ * While accounts pay each other, restore points are created and the volumes of the nodes are copied at random times.
+ * All data is then deleted and restored twice: once without one of the copies, and once with all of them. Each time,
+ * every balance must match the newest point that the copies contain.
  */
 async function loseAllAndRestore(
   sandbox: RestateSandbox,
@@ -124,7 +128,7 @@ async function loseAllAndRestore(
       await volumes.replace(copies);
       await sandbox.stopLoad();
       const until = realClock.now();
-      // A point is a backup of the registers, too.
+      // A restore point also counts as a backup of the registers.
       expect((await sandbox.cli.run(['assess'])).stdout).not.toContain('BACKUP_MISSING');
       expect((await sandbox.cli.run(['guide'])).stdout).toContain('playbook run restate-cluster-lost');
       const point = await restoreNewest(sandbox, points.made, copiedFrom);
@@ -140,7 +144,7 @@ async function loseAllAndRestore(
 
 const EVERY_MS = 10_000;
 
-/** Makes restore points at intervals. A node that is frozen for its copy may keep one from being made. */
+/** Creates restore points at intervals. An attempt may fail while a node is frozen to copy its volume. */
 class PointMaker {
   readonly made: Point[] = [];
   readonly #over = new AbortController();
@@ -163,7 +167,10 @@ class PointMaker {
   }
 }
 
-/** As an operator does who tries one point after the other. One that is older than every copy is always whole. */
+/**
+ * Tries the points from newest to oldest, as an operator would. A point that is older than every copy must always be
+ * restorable.
+ */
 async function restoreNewest(
   { cli }: RestateSandbox,
   points: readonly Point[],
@@ -186,7 +193,9 @@ interface SnapshotPlace {
   readonly secretAccessKey: string;
 }
 
-/** Has Restate keep snapshots of its partitions there, and vlog-dr know of it. */
+/**
+ * Configures Restate to store its partition snapshots at `place`, and adds that location to the vlog-dr configuration.
+ */
 async function keepSnapshots(sandbox: RestateSandbox, place: SnapshotPlace): Promise<void> {
   const { cli, state } = sandbox;
   for (const { id } of state.logServers)
@@ -208,7 +217,7 @@ aws-secret-access-key = "${place.secretAccessKey}"
   await sandbox.restart();
 }
 
-/** Answers up to which LSN each of them has applied its log. */
+/** Takes a snapshot of every partition, and returns the LSN up to which each has applied its log. */
 async function snapshotPartitions(sandbox: RestateSandbox): Promise<readonly (readonly [number, bigint])[]> {
   const client = new RestateClient({ requestTimeoutMs: 60_000 });
   const method = 'cluster_ctrl.ClusterCtrlSvc/CreatePartitionSnapshot';

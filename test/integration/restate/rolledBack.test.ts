@@ -15,7 +15,7 @@ type Result = RegistersPlan & ApplicationResult & { results: { writable: boolean
 /** The survivor's log has a hole. Partition 0 moved away after the hole, partition 1 stayed, and partition 2 moved away before it. */
 const [MOVED_AWAY, KEPT, ROLLED_BACK] = [0, 1, 2];
 const LOST = ['n2', 'n3'];
-/** In the journal, the record that ends the step `inspection: hold the logs`. */
+/** The number of the journal record that ends the step `inspection: hold the logs`. */
 const LOGS_HELD = 17;
 
 async function place(sandbox: RestateSandbox, partition: number, names: string[]) {

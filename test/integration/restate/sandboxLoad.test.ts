@@ -9,7 +9,7 @@ beforeAll(async () => {
 });
 afterAll(() => cli.down());
 
-test('`sandbox load` adds to the counters, and `--check` compares them with what the callers were told', async () => {
+test('`sandbox load` adds to the counters, and `--check` compares them with the acknowledged calls', async () => {
   expect(await cli.json(0, 'sandbox', 'status')).toMatchObject({
     logs: ['0', '1'],
     restate: { counters: { state: 'running' } },

@@ -147,7 +147,7 @@ test('a restore point is refused while the node trims its log without snapshots'
   expect(JSON.parse((await run(0, 'restore-point', 'list', '--json')).stdout).points).toEqual([]);
 });
 
-test('with the advised setting a point is restored, also with one database for each partition', async () => {
+test('a point is restored with the advised setting, even with one database for each partition', async () => {
   await processControl.stop(node, 'in order');
   await configure('durability-mode = "balanced"');
   await processControl.start(node);

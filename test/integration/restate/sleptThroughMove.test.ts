@@ -10,7 +10,7 @@ shareSandbox(['etcd', '--logs', '1'], (begun) => {
   sandbox = begun;
 });
 
-test('a survivor slept while its partition moved, and moves it elsewhere through the empty store: no node stops itself', async () => {
+test('no node panics when a survivor missed a partition move and writes a conflicting one to the empty store', async () => {
   const { cli, cluster } = sandbox;
   await sandbox.until(sandbox.startLoad(), 20);
   await sandbox.applied();
@@ -22,14 +22,14 @@ test('a survivor slept while its partition moved, and moves it elsewhere through
   const follower = named((id) => id !== leader?.id && currentReplicaSet.includes(id));
   const third = named((id) => !currentReplicaSet.includes(id));
   await cli.must(0, 'sandbox', 'pause', sleeper);
-  // The restart closes their connections to the sleeper, which would otherwise read of the move when it wakes.
+  // The restart closes their connections to the paused node, which would otherwise learn of the move when it resumes.
   await cli.must(0, 'sandbox', 'kill', follower, third);
   await cli.must(0, 'sandbox', 'start', follower, third);
   await eventually(`the partition without ${sleeper}`, async () => {
     const [now] = (await cluster.partitions()) ?? [];
     return now?.currentReplicaSet.every((id) => id !== leader?.id) === true;
   });
-  // A move gets into the log with the next leader.
+  // A move is written to the log only when the next leader takes over.
   await cli.must(0, 'sandbox', 'kill', follower, third);
   await cli.must(0, 'sandbox', 'start', follower, third);
   await eventually('a call', async () => (await cluster.answers(0)).state === 'yes');
@@ -37,7 +37,8 @@ test('a survivor slept while its partition moved, and moves it elsewhere through
 
   await cli.must(0, 'sandbox', 'kill', follower, third);
   await cli.must(0, 'sandbox', 'lose-metastore');
-  // As the sleeper does by itself in some runs: it begins the register anew, and gives the same version to other nodes.
+  // Simulate what the paused node does by itself in some runs: it recreates the register, and assigns the same version
+  // to a different replica set.
   const replicaSet = ids.flatMap(([name, id]) => (name === follower ? [] : [id]));
   const anew = {
     partitionId: 0,
@@ -56,7 +57,7 @@ test('a survivor slept while its partition moved, and moves it elsewhere through
   });
   await cli.must(0, 'sandbox', 'start', third);
   await sandbox.answers(2);
-  // Whether the end of the first loglet is proven depends on what the third node had been told.
+  // Whether the end of the first loglet is proven depends on which tail the third node knew.
   const { code, stderr } = await cli.run(['rebuild-metastore', '--accept-unproven', '0', '--apply', '--yes']);
   expect([0, 3], stderr).toContain(code);
   expect(await sandbox.panics()).toEqual([]);

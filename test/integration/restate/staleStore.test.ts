@@ -35,7 +35,7 @@ async function take(key: string) {
   return value;
 }
 
-test('a store that was rolled back below what nodes cache gets back what they have', async () => {
+test('a store that was rolled back is brought up to date from the caches of the nodes', async () => {
   await add(20);
   const old = await take(CHAINS);
   await sandbox.reconfigure(0);
@@ -48,7 +48,7 @@ test('a store that was rolled back below what nodes cache gets back what they ha
   await sandbox.check();
 });
 
-test('a half-restored store keeps what is right and gets the rest', async () => {
+test('a rebuild of a half-restored store keeps the correct registers and writes the missing ones', async () => {
   const nodes = await take(NODES);
   await sandbox.cli.must(0, 'sandbox', 'lose-metastore');
   await sandbox.cluster.registers.compareAndSet(NODES, undefined, nodes);
@@ -59,7 +59,7 @@ test('a half-restored store keeps what is right and gets the rest', async () => 
   await sandbox.check();
 });
 
-test('what a live node writes into the emptied store does not stop the rebuild that was planned', async () => {
+test('a saved plan still applies after a running node has written an epoch to the emptied store', async () => {
   await sandbox.settled();
   const key = `${EPOCH_PREFIX}0`;
   const decoded = decodeEpoch(0, (await take(key)).bytes);
@@ -68,7 +68,7 @@ test('what a live node writes into the emptied store does not stop the rebuild t
   await sandbox.cli.must(0, 'sandbox', 'lose-metastore');
   const file = `${sandbox.cli.dir}/plan.json`;
   await sandbox.cli.must(0, ...REBUILD, '--plan-out', file);
-  // As a node does that has just become the controller, and finds no epoch of a partition that it knows.
+  // Simulate a node that has just become the controller and finds no epoch register for a partition that it knows.
   const first = { ...before, version: 1, epoch: 0n, currentVersion: 1 };
   await sandbox.cluster.registers.compareAndSet(key, undefined, {
     version: 1,
@@ -80,7 +80,7 @@ test('what a live node writes into the emptied store does not stop the rebuild t
   await sandbox.check();
 });
 
-test('a backup of another cluster is refused aloud', async () => {
+test('a backup of another cluster is refused with an error that says so', async () => {
   const register = await take(NODES);
   const decoded = decodeNodes(register.bytes);
   if (!decoded.ok) throw new Error(decoded.problem);
@@ -98,7 +98,7 @@ test('a backup of another cluster is refused aloud', async () => {
   expect(refused.stderr).toContain('is of another cluster');
 });
 
-test('a backup that is newer than any cache is what comes back', async () => {
+test('a rebuild uses the backup when it is newer than every cache', async () => {
   await add(20);
   await sandbox.settled();
   await sandbox.startJobs();
@@ -121,14 +121,14 @@ test('a backup that is newer than any cache is what comes back', async () => {
   await sandbox.check();
 });
 
-test('a survivor that slept through an election knows neither the last leader nor its loglet: partitions answer all the same', async () => {
+test('partitions answer after a rebuild from a survivor that missed the last leader and its loglet', async () => {
   await sandbox.settled();
   const before = (await sandbox.cluster.partitions()) ?? [];
   const slept = before.find(({ leader }) => leader !== undefined)?.leader?.id;
   const [behind = ''] = [...(await sandbox.idsByName())].find(([, id]) => id === slept) ?? [];
   const others = ['n1', 'n2', 'n3'].filter((name) => name !== behind);
   await sandbox.cli.must(0, 'sandbox', 'pause', behind);
-  // Nobody relies on it any more: its partitions have other leaders, and other nodes.
+  // Wait until no partition depends on the paused node as a leader or as a replica.
   await eventually(`partitions without ${behind}`, async () => {
     const now = (await sandbox.cluster.partitions()) ?? [];
     return (
@@ -144,7 +144,7 @@ test('a survivor that slept through an election knows neither the last leader no
   await sandbox.check();
 });
 
-test('a stale backup, and nobody who remembers: completed from the log-servers before its version is lifted', async () => {
+test('without caches, a stale backup is completed from the log-servers and gets a higher version', async () => {
   await sandbox.cli.must(0, 'backup');
   await sandbox.reconfigureAll();
   await add(20);
@@ -155,7 +155,7 @@ test('a stale backup, and nobody who remembers: completed from the log-servers b
   await sandbox.cli.must(0, 'sandbox', 'start', 'n1', 'n2', 'n3');
   await sandbox.answers(3);
   const accepted = sandbox.forEachLog('--accept-unproven');
-  // Proven or not, services may have been registered after the backup.
+  // The exit code is 3 even if the chains are proven, because services may have been registered after the backup.
   const plan = await sandbox.cli.json<Plan>(3, ...REBUILD, '--apply', '--yes', ...accepted);
   for (const { completed } of plan.logs) expect(completed).toBeGreaterThanOrEqual(1);
   const rebuilt = await sandbox.chains();

@@ -16,7 +16,7 @@ let certificates: EtcdTls;
 let front: Server;
 let address: string;
 
-/** A node behind a front that takes TLS, and nobody without a certificate of its authority. */
+/** Starts a node behind a TLS proxy that requires a client certificate from its own authority. */
 beforeAll(async () => {
   sandbox = await RestateSandbox.up('builtin');
   dir = await mkdtemp(join(tmpdir(), 'vlog-dr-tls-'));
@@ -51,7 +51,7 @@ afterAll(async () => {
 
 type Tls = ConstructorParameters<typeof GrpcRestateCluster>[0]['tls'];
 
-/** What the node behind the front says, or why it says nothing. */
+/** Returns the cached keys that the node behind the proxy reports, or the reason why it did not answer. */
 async function ask(tls: Tls): Promise<string> {
   const cluster = new GrpcRestateCluster({
     addresses: [address],
@@ -66,7 +66,7 @@ async function ask(tls: Tls): Promise<string> {
   }
 }
 
-test('a node is asked over TLS with a certificate of ours; without it, or under an unknown authority, it is silent', async () => {
+test('a node answers over TLS only when the client has a certificate and trusts the authority', async () => {
   const { ca, client } = certificates;
   expect(await ask({ ca, ...client })).toContain(NODES);
   expect(await ask({ ca })).not.toContain('knows');

@@ -6,7 +6,7 @@ interface Assessed {
   readonly findings: readonly { readonly code: string; readonly servers?: readonly string[] }[];
 }
 
-describe('disasters of a sandbox', () => {
+describe('sandbox disasters', () => {
   let sandbox: CliSandbox;
   const findings = async (...flags: string[]) =>
     (JSON.parse((await sandbox.run(['assess', '--json', ...flags])).stdout) as Assessed).findings;
@@ -17,7 +17,7 @@ describe('disasters of a sandbox', () => {
   });
   afterAll(() => sandbox.down());
 
-  it('a zone: all its servers and no other', async () => {
+  it('`kill --zone` kills the servers of that zone and no others', async () => {
     const { stdout } = await sandbox.must(0, 'sandbox', 'kill', '--zone', 'z2', '--json');
     const killed = validated<{ members: readonly { id: string }[] }>('sandbox-kill', stdout);
     expect(killed.members.map((member) => member.id)).toEqual(['s2', 's5']);
@@ -28,7 +28,7 @@ describe('disasters of a sandbox', () => {
     expect((await sandbox.must(2, 'sandbox', 'kill')).stderr).toContain('--zone');
   });
 
-  it('a bad disk: unnoticed until everything is read, then repaired, and nothing is lost', async () => {
+  it('`corrupt` damages entries, which verify finds and repair fixes without loss', async () => {
     const { stdout } = await sandbox.must(0, 'sandbox', 'corrupt', 's1', '--entries', '3', '--json');
     const { positions } = validated<{ positions: readonly string[] }>('sandbox-corrupt', stdout);
     expect(positions).toEqual(['0', '1', '2']);
@@ -41,7 +41,7 @@ describe('disasters of a sandbox', () => {
     await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
   });
 
-  it('a reconfiguration that died half-way: sealed, no successor; the next one completes it', async () => {
+  it('`strand` leaves a sealed loglet without a successor until the next reconfiguration', async () => {
     const { stdout } = await sandbox.must(0, 'sandbox', 'strand', '--json');
     const { sealed, orphan } = validated<{ sealed: string; orphan: string }>('sandbox-strand', stdout);
     expect(orphan).not.toBe(sealed);
@@ -50,7 +50,7 @@ describe('disasters of a sandbox', () => {
     expect((await findings()).map((one) => one.code)).not.toContain('LOG_STUCK_SEALED');
   });
 
-  it('an old copy of the MetaStore, restored: found to be older than the log', async () => {
+  it('`lose-metastore --restore-copy` leaves a stale MetaStore, which assess detects and a rebuild fixes', async () => {
     await sandbox.must(0, 'sandbox', 'copy-metastore', '--json');
     await sandbox.must(0, 'sandbox', 'load', '--entries', '200', '--reconfigure-every', '100');
     await sandbox.must(0, 'sandbox', 'lose-metastore', '--restore-copy');
@@ -59,7 +59,7 @@ describe('disasters of a sandbox', () => {
     await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
   });
 
-  it('a second control plane: after a recovery it can change nothing; `down` ends it, too', async () => {
+  it('`copy-metastore --serve` starts a second control plane, which a recovery fences and `down` stops', async () => {
     const { stdout } = await sandbox.must(0, 'sandbox', 'copy-metastore', '--serve', '--json');
     const { config = '' } = validated<{ config?: string }>('sandbox-copy-metastore', stdout);
     await sandbox.must(0, 'sandbox', 'lose-metastore');

@@ -27,12 +27,12 @@ async function document<T>(schema: string, code: number, ...args: string[]): Pro
 
 const status = () => document<Status>('sandbox-status', 0, 'sandbox', 'status');
 
-/** A zombie has ended; who its parent is now, and whether that one asks, is not ours. */
+/** A zombie counts as ended, because the test cannot control when its new parent reaps it. */
 async function isRunning(pid: number | null): Promise<boolean> {
   return pid !== null && (await identifyProcess(pid)) !== undefined;
 }
 
-test('it is made of processes that run, each on an address of its own', async () => {
+test('the sandbox consists of running processes, each with its own address', async () => {
   const { logServers, metaStore } = await status();
   expect(logServers.map(({ id }) => id)).toEqual(['s1', 's2', 's3', 's4']);
   expect(new Set([...logServers.map(({ url }) => url), ...metaStore.endpoints]).size).toBe(5);
@@ -40,7 +40,7 @@ test('it is made of processes that run, each on an address of its own', async ()
   expect(await Promise.all(pids.map(isRunning))).toEqual(pids.map(() => true));
 });
 
-test('what is appended is read back, with its positions', async () => {
+test('appended entries are read back at their positions', async () => {
   const lines = 'one\ntwo\n\nföur\n';
   const appended = validated<{ ranges: object[] }>(
     'log-append',
@@ -91,7 +91,7 @@ test('a load is acknowledged, recorded, and verified against its record', async 
   });
 });
 
-test('an entry that does not read back as it was acknowledged is told, with exit 4', async () => {
+test('verify exits with 4 when an acknowledged entry is different or missing', async () => {
   const [first = '', ...rest] = (await sandbox.text('acked.jsonl')).split('\n');
   const changed = first
     .replace(/"sha256":"../, '"sha256":"zz')
@@ -106,7 +106,7 @@ test('an entry that does not read back as it was acknowledged is told, with exit
   ]);
 });
 
-test('a log is trimmed only with --apply, and only after the question was answered', async () => {
+test('a log is trimmed only with --apply and a confirmation', async () => {
   expect(await document('log-trim', 0, 'log', 'trim', '2', '--to', '2')).toMatchObject({
     applied: false,
     before: '0',
@@ -119,7 +119,7 @@ test('a log is trimmed only with --apply, and only after the question was answer
   expect((await sandbox.must(4, 'log', 'read', '2', '--from', '0')).stderr).toContain('E_TRIMMED');
 });
 
-test('there is no such log, no such server: exit 2', async () => {
+test('an unknown log or server exits with 2', async () => {
   expect((await sandbox.must(2, 'log', 'tail', 'nine')).stderr).toContain('E_UNKNOWN_LOG');
   expect((await sandbox.must(2, 'sandbox', 'kill', 's1', 's9')).stderr).toContain('E_UNKNOWN_SERVER');
   expect((await status()).logServers.every(({ state }) => state === 'running')).toBe(true);
@@ -138,14 +138,14 @@ test('a killed server is started again on its address, with its data', async () 
   await document('verify', 0, 'verify', '--acked', sandbox.file('acked.jsonl'));
 });
 
-test('a paused server goes on when it is resumed', async () => {
+test('a paused server runs again when it is resumed', async () => {
   await document('sandbox-pause', 0, 'sandbox', 'pause', 's2');
   expect((await status()).logServers[1]?.state).toBe('paused');
   await document('sandbox-resume', 0, 'sandbox', 'resume', 's2');
   expect((await status()).logServers[1]?.state).toBe('running');
 });
 
-test('a load without an end stops in order when it is interrupted', async () => {
+test('an endless load stops cleanly when it is interrupted', async () => {
   const load = sandbox.startLoad('2');
   const before = (await sandbox.text('acked.jsonl')).trim().split('\n').length;
   await load.acknowledged(before + 20);
@@ -156,8 +156,9 @@ test('a load without an end stops in order when it is interrupted', async () => 
   await document('verify', 0, 'verify', '--acked', sandbox.file('acked.jsonl'));
 });
 
-test('with the MetaStore lost, appends go on and the log is not made again', async () => {
-  // The sequencer was killed above: this load moves the log to another one while that is still possible.
+test('when the MetaStore is lost, appends continue and the log cannot be created again', async () => {
+  // An earlier test killed the sequencer. This load moves the log to another one while the MetaStore is still
+  // available.
   await document('sandbox-load', 0, 'sandbox', 'load', '--entries', '20');
   expect(await document('sandbox-lose-metastore', 0, 'sandbox', 'lose-metastore')).toMatchObject({
     lost: ['m1'],
@@ -180,14 +181,14 @@ test('a wiped server comes back as another store, which is not admitted', async 
   expect([before.generation === undefined, after.generation === undefined]).toEqual([false, true]);
 });
 
-test('down stops everything, up brings it back where it was', async () => {
+test('down stops all servers, and up restarts them on the same addresses', async () => {
   const before = await status();
   await document('sandbox-down', 0, 'sandbox', 'down');
   const left = await Promise.all(before.logServers.map(({ pid }) => isRunning(pid)));
   expect(left).toEqual([false, false, false, false]);
   const after = await document<Status>('sandbox-up', 0, 'sandbox', 'up');
   expect(after.logServers.map(({ url }) => url)).toEqual(before.logServers.map(({ url }) => url));
-  // Sequencers do not survive their process, so nobody can say more than a lower bound.
+  // A sequencer does not survive a restart, so only a lower bound of the tail is known.
   expect((await sandbox.must(3, 'log', 'tail', '1')).stdout).toMatch(/^\d+\n$/);
 });
 
@@ -209,7 +210,7 @@ test('the configuration of another cluster is refused', async () => {
   }
 });
 
-test('doctor finds what is wrong, and init writes a configuration that it accepts', async () => {
+test('doctor reports warnings, and init writes a working configuration', async () => {
   await sandbox.must(0, 'log', 'create', '4');
   const checked = await document<{ checks: { check: string; state: string }[] }>('doctor', 3, 'doctor');
   const states = Object.fromEntries(checked.checks.map(({ check, state }) => [check, state]));

@@ -34,7 +34,7 @@ test('a client that starts while the MetaStore is down appends and reads with th
 });
 
 describe('a client that starts with an old chain while the MetaStore is down', () => {
-  /** A chain that was cached before the log went on in three more loglets. */
+  /** Caches a chain, then reconfigures the log three times so that the cached chain is out of date. */
   async function longGone() {
     const cluster = await TestCluster.start({ snapshots: 'best-effort' });
     const old = cluster.client({ chainCache: new FileChainCache(dir) });
@@ -55,28 +55,28 @@ describe('a client that starts with an old chain while the MetaStore is down', (
     return { cluster, chain, late };
   }
 
-  test('follows the close records of its loglets to where appends are taken', async () => {
+  test('follows the close records of its loglets to the active loglet', async () => {
     const { cluster, chain, late } = await longGone();
     const log = late();
     expect(await log.append(payloads('e'))).toMatchObject({ outcome: 'acknowledged', positions: [4n] });
     expect(await texts(log)).toEqual(['a', 'b', 'c', 'd', 'e']);
     expect(await texts(late())).toEqual(['a', 'b', 'c', 'd', 'e']);
     expect((await log.chain()).segments).toEqual(chain.segments);
-    // It was not read from the register: it is no evidence, and is not kept as such.
+    // The extended chain was not read from the register, so it is not evidence and is not cached.
     expect((await new FileChainCache(dir).load(LOG))?.segments).toHaveLength(1);
-    // And the register, when it answers again, is what counts.
+    // Once the MetaStore answers again, the register is authoritative.
     const back = cluster.client({ chainCache: new FileChainCache(dir) });
     expect(await back.refresh()).toEqual(chain);
   });
 
-  test('reconfigures nothing on what it was told so', async () => {
+  test('does not reconfigure with a chain that it learned from close records', async () => {
     const { late } = await longGone();
     const log = late();
     await log.append(payloads('e'));
     await expect(log.reconfigure()).rejects.toMatchObject({ code: 'E_METASTORE_UNAVAILABLE' });
   });
 
-  test('believes no descriptor that is another one than its digest says', async () => {
+  test('rejects a descriptor that does not match its digest', async () => {
     const { cluster, chain, late } = await longGone();
     const second = chain.segments[1];
     for (const { serverId } of second?.nodeset ?? []) {
@@ -92,7 +92,7 @@ test.each([
   { name: 'cut short', text: '{"clusterId": "0000' },
   { name: 'of another form', text: '{"segments": []}' },
   { name: 'empty', text: '' },
-])('a cache that is $name is not used, and said', async ({ text }) => {
+])('a cache that is $name is ignored with a warning', async ({ text }) => {
   const cluster = await TestCluster.start();
   await writeFile(join(dir, '1.chain.json'), text);
   const log = cluster.client({ chainCache: new FileChainCache(dir) });
@@ -101,7 +101,7 @@ test.each([
   expect(await new FileChainCache(dir).load(LOG)).toEqual(await cluster.metaStore.get(LOG));
 });
 
-test('a cache that cannot be written costs a warning and nothing else', async () => {
+test('a cache that cannot be written causes only a warning', async () => {
   const cluster = await TestCluster.start();
   await writeFile(join(dir, 'file'), '');
   const log = cluster.client({ chainCache: new FileChainCache(join(dir, 'file', 'below')) });

@@ -20,7 +20,7 @@ const LOGLET = logletId('01JD0000000000000000000001');
 
 let server: Server;
 let url: string;
-/** What the server that lies answers to everything. */
+/** The response that the faulty server gives to every request. */
 let answer: { readonly status: number; readonly type: string; readonly bytes: Buffer };
 let inventory: string;
 let chain: Chain;
@@ -43,7 +43,10 @@ beforeAll(async () => {
 });
 afterAll(() => new Promise((closed) => server.close(closed)));
 
-/** What a call came to: its value, or a failure of the kinds that a port has. */
+/**
+ * Returns the result of the call, or `undefined` if it failed with a `DrError` or a `PortError`. Other errors are
+ * rethrown.
+ */
 async function outcome<T>(call: () => Promise<T>): Promise<T | undefined> {
   try {
     return await call();
@@ -59,7 +62,7 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   return found;
 }
 
-/** Every answer that is damaged, with any status. */
+/** Generates responses with a damaged body and an arbitrary status and content type. */
 function lies(damaged: fc.Arbitrary<Buffer>, type: string) {
   return fc.record({
     status: fc.constantFrom(200, 200, 200, 409, 400, 403, 404, 500, 503),
@@ -85,7 +88,7 @@ async function lyingAbout(
 describe('the client of a LogServer', () => {
   const client = () => new HttpLogServer({ serverId: serverId('s1'), url, requestTimeoutMs: 10_000 });
 
-  test('takes no damaged frame for entries', async () => {
+  test('returns no entries from a damaged frame', async () => {
     const one = client();
     const sound = entries(0n, 3n);
     const frame = encodeFrame({ mark: 3n, entries: sound });
@@ -96,7 +99,7 @@ describe('the client of a LogServer', () => {
     await one.disconnect();
   });
 
-  test('takes no damaged inventory for a whole one that says something else', async () => {
+  test('throws no unexpected error for a damaged inventory', async () => {
     const one = client();
     await lyingAbout(damagedLines(inventory), 'application/x-ndjson', async () => {
       await outcome(() => all(one.inventory()));
@@ -109,7 +112,7 @@ describe('the client of a LogServer', () => {
     '{"localTail":"3"}',
     '{"loglets":[]}',
     '{"refusal":{"code":"retired"}}',
-  ])('answers to a damaged %s with a failure of its port', async (sound) => {
+  ])('throws no unexpected error for a damaged %s', async (sound) => {
     const one = client();
     await lyingAbout(damagedJson(sound), 'application/json', async () => {
       await outcome(() => one.append(LOGLET, payloads('x')));
@@ -129,7 +132,7 @@ describe('the client of a MetaStore server', () => {
       what: 'a stream',
       sound: () => `${toJson({ chain })}\n${toJson({ end: true })}\n`,
     },
-  ])('answers to $what that is damaged with a failure of its port', async ({ what, sound }) => {
+  ])('throws no unexpected error for $what that is damaged', async ({ what, sound }) => {
     const one = new HttpMetaStore({ url, requestTimeoutMs: 10_000 });
     const damaged = what === 'a stream' ? damagedLines(sound()) : damagedJson(sound());
     await lyingAbout(damaged, 'application/json', async () => {
@@ -152,7 +155,7 @@ describe('the client of etcd', () => {
     version: '1',
   });
 
-  test('takes no damaged value for a register', async () => {
+  test('never returns a wrong chain for a damaged register', async () => {
     const one = new EtcdMetaStore({ endpoints: [url], prefix: '/p', requestTimeoutMs: 2_000 });
     const register = Buffer.from(encodeRegister(LOG, chain));
     await fc.assert(
@@ -167,7 +170,7 @@ describe('the client of etcd', () => {
     await one.close();
   });
 
-  test('answers to a damaged reply, and to strange keys, with a failure of its port', async () => {
+  test('throws no unexpected error for a damaged reply or unexpected keys', async () => {
     const one = new EtcdMetaStore({
       endpoints: [url],
       prefix: '/p',

@@ -11,7 +11,7 @@ import { runMain } from '../../support/inProcess.ts';
 
 let dir: string;
 let config: string;
-/** On ports where nobody ever listens. */
+/** Writes a configuration whose servers are on ports where nothing listens. */
 beforeAll(async () => {
   dir = await mkdtemp(join(tmpdir(), 'vlog-dr-fuzz-'));
   config = join(dir, 'vlog-dr.yaml');
@@ -93,7 +93,10 @@ function commandLines(paths: readonly string[]): fc.Arbitrary<string[]> {
   });
 }
 
-/** They go on until they are told, or write where the fuzzer says; `--config` would hide the cluster that is down. */
+/**
+ * Flags that the fuzzer must not use. Some run until they are stopped, others would write to a fuzzed path, and
+ * `--config` would replace the configuration of the unreachable cluster.
+ */
 const HELD_BACK = [
   '--watch',
   '--follow',
@@ -106,7 +109,7 @@ const HELD_BACK = [
   '--chain-cache',
 ];
 
-test('every command line is understood or refused as one', async () => {
+test('every command line is either parsed or rejected with E_USAGE', async () => {
   const any = fc.oneof(
     commandLines(COMMAND_TABLE.commands.map(({ path }) => path)),
     fc.array(word, { maxLength: 8 }),
@@ -124,17 +127,17 @@ test('every command line is understood or refused as one', async () => {
   );
 });
 
-test.each(['\0', '\ud800'])('a word that no path or URL can hold is refused: %j', (log) => {
+test.each(['\0', '\ud800'])('rejects an argument that cannot appear in a path or URL: %j', (log) => {
   const argv = ['backups', 'verify', '--log', log];
   expect(() => parseCommandLine(COMMAND_TABLE, argv, { version: '0', columns: 80 })).toThrow(DrError);
 });
 
-/** Those that start nothing on this machine. */
+/** The commands that start no process on this machine. */
 const ASKING = COMMAND_TABLE.commands
   .map(({ path }) => path)
   .filter((path) => !/^(sandbox|serve|drill run|init)/.test(path));
 
-/** Each names one of several things; every object has these two. */
+/** Each of these commands looks something up by name. Every JavaScript object has properties with these two names. */
 const NAMES_OF_ALL_OBJECTS = ['__proto__', 'constructor'].flatMap((name): [string[]][] => [
   [['schema', name]],
   [['completion', name]],
@@ -142,7 +145,7 @@ const NAMES_OF_ALL_OBJECTS = ['__proto__', 'constructor'].flatMap((name): [strin
   [['assess', '--cluster', name]],
 ]);
 
-test('every command, with nonsense, on a cluster that is down, ends with a code of its own', async () => {
+test('commands with random arguments on an unreachable cluster never exit with an unexpected error', async () => {
   await fc.assert(
     fc.asyncProperty(commandLines(ASKING), async (argv) => {
       const given = ['--config', config, '--state-dir', join(dir, 'state'), '--no-input', '--json'];

@@ -1,16 +1,19 @@
 import fc from 'fast-check';
 
-/** Values that a careless decoder stumbles over. */
+/** Values that break a careless decoder. */
 const NASTY: readonly unknown[] = [
   ...[null, true, '', '0', '-1', '01', ' 1', '9223372036854775808', '1e5', 0, -1, 0.5, 1e21, 2 ** 53],
   ...[[], {}, [[]], [null], { constructor: 1 }, '\u0000', '\ud800', '../../etc/passwd', 'x'.repeat(5_000)],
 ];
 
-/** Deeper than any stack. */
+/** JSON that is nested deeply enough to overflow the stack of a recursive reader. */
 export const DEEP = `${'['.repeat(100_000)}${']'.repeat(100_000)}`;
 const DEEP_OBJECT = `${'{"a":'.repeat(50_000)}1${'}'.repeat(50_000)}`;
 
-/** Bytes with a few of them changed, cut out, doubled or put in. Never the same bytes. */
+/**
+ * Generates copies of `sound` with a few bytes changed, removed, duplicated or inserted. The result always differs from
+ * `sound`.
+ */
 export function damagedBytes(sound: Uint8Array): fc.Arbitrary<Buffer> {
   const place = fc.nat({ max: Math.max(sound.length - 1, 0) });
   const bytes = Buffer.from(sound);
@@ -36,7 +39,9 @@ export function damagedBytes(sound: Uint8Array): fc.Arbitrary<Buffer> {
     .filter((damaged) => !damaged.equals(bytes));
 }
 
-/** JSON text with one of its members changed in meaning, taken away, doubled, or buried; or damaged as bytes. */
+/**
+ * Generates JSON text in which one member is changed, removed, duplicated or deeply nested, or whose bytes are damaged.
+ */
 export function damagedJson(sound: string): fc.Arbitrary<Buffer> {
   const whole: unknown = JSON.parse(sound);
   const paths = pathsOf(whole);
@@ -63,7 +68,7 @@ export function damagedJson(sound: string): fc.Arbitrary<Buffer> {
   );
 }
 
-/** Many lines, one of them damaged as JSON, or all of it as bytes. */
+/** Generates JSON lines in which one line is damaged as JSON, or the whole text is damaged as bytes. */
 export function damagedLines(sound: string): fc.Arbitrary<Buffer> {
   const lines = sound.split('\n').filter((line) => line !== '');
   const oneOfThem = fc
@@ -78,7 +83,7 @@ export function damagedLines(sound: string): fc.Arbitrary<Buffer> {
   return fc.oneof(oneOfThem, damagedBytes(Buffer.from(sound)));
 }
 
-/** Damaged bytes that a report shows only the beginning of. */
+/** Damaged bytes, wrapped so that a failure report prints only their beginning. */
 export interface Damaged {
   readonly bytes: Buffer;
 }
@@ -98,7 +103,7 @@ function pathsOf(value: unknown, path: Path = []): Path[] {
   return [path, ...inside];
 }
 
-/** The text of the value with one member replaced, or taken away. */
+/** Returns the JSON of `whole` with the member at `path` replaced by `put`, or removed if `put` is undefined. */
 function changedAt(whole: unknown, path: Path, put: unknown): string {
   if (path.length === 0) return JSON.stringify(put) ?? '';
   const copy = structuredClone(whole);

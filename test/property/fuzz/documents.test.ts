@@ -6,7 +6,9 @@ import { type Document, documents, isRefusal, playbooks } from './documents.ts';
 
 const all = [...(await documents()), ...(await playbooks())];
 
-/** All playbooks have one reader: together they try it more often than any other is tried. */
+/**
+ * Each playbook gets fewer runs, because all playbooks share one parser and together exercise it more than any other.
+ */
 const runsOf = ({ name }: Document) => (name.startsWith('playbook ') ? 40 : 250);
 
 function damaged({ form, sound }: Document): fc.Arbitrary<Damaged> {
@@ -15,7 +17,10 @@ function damaged({ form, sound }: Document): fc.Arbitrary<Damaged> {
   return (form === 'lines' ? damagedLines(text) : damagedBytes(sound)).map(shown);
 }
 
-/** What it says, in one text; `undefined` when it was refused. Fails when it was refused by accident. */
+/**
+ * Returns the decoded content as one string, or `undefined` if the document was rejected. Throws if the reader failed
+ * with an unexpected error.
+ */
 async function saying({ read, digest }: Document, bytes: Buffer): Promise<string | undefined> {
   try {
     const value = await read(bytes);
@@ -27,18 +32,18 @@ async function saying({ read, digest }: Document, bytes: Buffer): Promise<string
   }
 }
 
-test('all of them are here, and are read as they were written', async () => {
+test('the corpus covers many kinds of document, and each is accepted when intact', async () => {
   expect(all.map(({ name }) => name).length).toBeGreaterThan(18);
   for (const document of all) expect(await saying(document, Buffer.from(document.sound))).toBeDefined();
 });
 
 describe.each(all)('$name', (document) => {
-  test('damaged in any way it is refused with a code, and never crashes its reader', async () => {
+  test('never crashes its reader when damaged, and any rejection has an error code', async () => {
     const sound = await saying(document, Buffer.from(document.sound));
     await fc.assert(
       fc.asyncProperty(damaged(document), async ({ bytes }) => {
         const said = await saying(document, bytes);
-        // Where a digest covers it: a change that says something else is never taken for the truth.
+        // If a digest covers the document, a change to its meaning is never accepted.
         if (document.digest && said !== undefined) expect(said).toBe(sound);
       }),
       { numRuns: runsOf(document) },

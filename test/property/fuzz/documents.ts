@@ -54,18 +54,18 @@ import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../support/cluster.ts
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { operationsOn, planned } from '../../support/recovery.ts';
 
-/** Something that is read from outside, and how. */
+/** An external input of the program, and the function that reads it. */
 export interface Document {
   readonly name: string;
   readonly form: 'json' | 'lines' | 'bytes' | 'text';
   readonly sound: Uint8Array;
-  /** What it says; `undefined` when it is refused as a value. A refusal may also be an error with a code. */
+  /** Returns the decoded content. It rejects the input by returning `undefined` or by throwing an error with a code. */
   readonly read: (bytes: Buffer) => unknown;
-  /** A digest covers all of it: whatever is accepted says the same as what was written. */
+  /** A digest covers the whole document, so any accepted input must decode to the original content. */
   readonly digest: boolean;
 }
 
-/** Refused as it should be: with a code, for a reason that is told. */
+/** Returns whether the error is a deliberate rejection, with a code and a stated reason. */
 export function isRefusal(error: unknown): boolean {
   return error instanceof DrError || isPortError(error);
 }
@@ -74,7 +74,7 @@ const text = (bytes: Uint8Array) => Buffer.from(bytes).toString();
 const accepted = <T>(decoded: { ok: true; value: T } | { ok: false; problem: string }): T | undefined =>
   decoded.ok ? decoded.value : undefined;
 
-/** One of everything, as a small cluster wrote it. */
+/** Returns a sample of every kind of document, as written by a small cluster. */
 export async function documents(): Promise<Document[]> {
   const cluster = await TestCluster.start({ snapshots: 'required' });
   await cluster.client().append(payloads('a', 'b'));
@@ -165,11 +165,12 @@ function journalOf(records: Parameters<typeof encodeLine>[0]): Document {
   return {
     name: 'journal',
     form: 'lines',
-    // One line holds what two steps side by side wrote.
+    // One line holds the records of two concurrent steps.
     sound: Buffer.from(
       [[head], records.slice(0, 2), ...records.slice(2).map((record) => [record])].map(encodeLine).join(''),
     ),
-    // Cut anywhere, or damaged in its last line, it is as if the process had died there.
+    // A journal that is truncated anywhere, or damaged in its last line, reads as if the process had died at that
+    // point.
     read: (bytes) => {
       const { records: read } = decodeJournal(text(bytes), 'r');
       return toJson(all.slice(0, read.length)) === toJson(read) ? 'a beginning of it' : read;
@@ -178,7 +179,7 @@ function journalOf(records: Parameters<typeof encodeLine>[0]): Document {
   };
 }
 
-/** What a server says of a loglet, and how the one who observes takes it. */
+/** Returns the inventory of a server, with the reader that an observation uses for it. */
 async function inventories(cluster: TestCluster): Promise<Document[]> {
   const lines: string[] = [];
   for await (const item of cluster.server('s1').inventory()) lines.push(toJson(item));
@@ -194,7 +195,7 @@ async function inventories(cluster: TestCluster): Promise<Document[]> {
   return found;
 }
 
-/** As the client of the HTTP interface reads the lines of a stream. */
+/** Decodes the lines of a stream in the same way as the HTTP client. */
 async function* itemsOf(lines: string) {
   for (const line of lines.split('\n')) {
     if (line === '') continue;
@@ -295,7 +296,7 @@ answers:
   rebuild.accept-loss.1: [a, b]
 `;
 
-/** Those that come with the program, and the answers that run one without a terminal. */
+/** Returns the shipped playbooks, and an answers file for running one without a terminal. */
 export async function playbooks(): Promise<Document[]> {
   const dir = new URL('../../../playbooks/', import.meta.url).pathname;
   const files = (await readdir(dir)).filter((file) => file.endsWith('.yaml'));

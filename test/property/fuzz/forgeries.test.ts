@@ -7,7 +7,7 @@ import type { MemoryRepository } from '../../support/memory/repository.ts';
 import { SeededRandom } from '../../support/seededRandom.ts';
 import { collect } from '../../support/snapshots.ts';
 
-/** `VLOG_DR_CASES=100000` for the run that a release needs: a few minutes. */
+/** Set `VLOG_DR_CASES=100000` before a release. That run takes a few minutes. */
 const CASES = Number(process.env.VLOG_DR_CASES ?? 3_000);
 const SEED = Number(process.env.VLOG_DR_SEED ?? 1);
 
@@ -22,7 +22,9 @@ beforeAll(async () => {
   );
 });
 
-/** With the private key, or with the public one alone: they check signatures in different ways. */
+/**
+ * Opens the repository with the private key, or with only the public key. The two verify signatures in different ways.
+ */
 function reader(repository: MemoryRepository, isWriter = true): SignedRepository {
   return new SignedRepository(repository, { trusted: [publicHalf(NEW)], ...(isWriter && { own: NEW }) });
 }
@@ -37,11 +39,14 @@ async function given(repository: SignedRepository, name: string): Promise<string
   }
 }
 
-/** Rounds that one reader sees: what it remembers of names must not be what an attacker says next. */
+/**
+ * The number of rounds for which one reader is reused. This checks that names it has cached cannot be used for a later
+ * forgery.
+ */
 const OPENED_EVERY = 50;
 const SIGNERS = [OLD, STRANGER] as const;
 
-/** A place that somebody might believe in: of another version, log, cluster or kind. */
+/** Returns a plausible key that is similar to `key`, for example of another version, log, cluster or kind. */
 function likeAnother(key: string, random: SeededRandom): string {
   const [digit, other] = [String(random.below(10)), String(random.below(10))];
   const at = random.below(key.length);
@@ -49,7 +54,7 @@ function likeAnother(key: string, random: SeededRandom): string {
   return random.below(2) === 0 ? changed : key.replace(/\/1\//, `/${other}/`);
 }
 
-/** One character of a signature, which may decode to the same bytes. */
+/** Changes one character of a signature. The result may still decode to the same bytes. */
 function almost(signature: string, random: SeededRandom): string {
   const at = random.below(2) === 0 ? signature.length - 1 : random.below(signature.length);
   const letter = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'.charAt(random.below(64));
@@ -94,7 +99,7 @@ function pick<T>(from: readonly T[], random: SeededRandom): T {
   return from[random.below(from.length)] as T;
 }
 
-test(`of ${CASES} forgeries none is believed: added ones change nothing, and replaced ones are called changed`, async () => {
+test(`none of ${CASES} forgeries is accepted: added objects are ignored, and replaced ones are detected`, async () => {
   const random = new SeededRandom(SEED);
   const copy = await copyOf(below);
   let repository = reader(copy);
@@ -106,7 +111,8 @@ test(`of ${CASES} forgeries none is believed: added ones change nothing, and rep
     const content = await forgedContent(keyOf(name), random);
     if (round % OPENED_EVERY === 0) {
       repository = reader(copy, random.below(10) > 0);
-      // What old keys signed is known from now on: without that list less would be believed, which is another test.
+      // Listing loads the record of what the old keys signed. Without it fewer objects would be trusted, which a
+      // different test covers.
       await collect(repository.list(''));
     }
     await copy.put(name, content);
@@ -119,7 +125,7 @@ test(`of ${CASES} forgeries none is believed: added ones change nothing, and rep
       expect(listed, said).toEqual(expected);
       expect(found, said).toBe(truth.get(keyOf(name)) ?? 'nothing');
     } else if (!name.includes('.entries')) {
-      // Whoever reads entries holds them against the digest in their key.
+      // Objects of entries are skipped, because their readers check them against the digest in the key.
       expect([truth.get(keyOf(name)), 'changed'], said).toContain(found);
     }
     if (before === undefined) await copy.delete(name);
