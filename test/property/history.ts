@@ -25,19 +25,19 @@ import {
 } from '../support/evidence.ts';
 
 /**
- * True histories of one log: racing reconfigurers that may die after any single message, a sequencer, a trimmer,
- * disks that are replaced. What was acknowledged is kept apart from what stores say. At the end some servers are
- * silent, and what remains is the observation.
+ * A generated history of one log, together with the ground truth. It has racing reconfigurers that may die after any
+ * single message, a sequencer, a trimmer and disk replacements. Acknowledgements are recorded separately from what the
+ * stores report. At the end some servers become unreachable, and the remaining evidence forms the observation.
  */
 export interface History {
   readonly world: World;
-  /** Per loglet, exclusive: what its sequencer has acknowledged, or may have. */
+  /** For each loglet, the exclusive end of the positions that its sequencer acknowledged or may have acknowledged. */
   readonly acknowledged: ReadonlyMap<LogletId, bigint>;
-  /** Every store that ever activated a loglet, also those that are gone. */
+  /** Every store that ever activated a loglet, including stores that no longer exist. */
   readonly activated: ReadonlyMap<LogletId, ReadonlySet<ServerId>>;
-  /** Every loglet that was ever in the register, also those trimmed off. */
+  /** Every loglet that was ever in the register, including loglets that were trimmed away. */
   readonly installed: ReadonlySet<LogletId>;
-  /** The generation that made each loglet. */
+  /** The generation that created each loglet. */
   readonly madeIn: ReadonlyMap<LogletId, number>;
   readonly trims: readonly { readonly to: bigint; readonly generation: number }[];
   readonly wiped: boolean;
@@ -45,12 +45,15 @@ export interface History {
   readonly trace: readonly string[];
 }
 
-/** Which accidents a history may have. */
+/** The faults that a history may contain. */
 export interface Dangers {
   readonly wipes: boolean;
   readonly trims: boolean;
   readonly damage: boolean;
-  /** Earlier recoveries, each a new generation: only such as were proven, or also such as an operator accepted. */
+  /**
+   * Allows earlier recoveries, each of which starts a new generation: either only proven ones, or also unproven ones
+   * that an operator accepted.
+   */
   readonly recoveries?: 'proven' | 'accepted';
 }
 
@@ -96,7 +99,7 @@ const POLICIES: readonly Durability[] = [
   { kind: 'spread', zones: 2, copies: 2 },
 ];
 
-/** One reconfiguration by one client: what it knows, and what it does next. */
+/** The state of one reconfiguration by one client. */
 interface Reconfigurer {
   readonly name: string;
   readonly read: Chain;
@@ -197,7 +200,7 @@ export class Historian {
     this.#say(`store ${loglet} to ${state.localTail} on ${id}`);
   }
 
-  /** The sequencer acknowledges as soon as it may: the worst case for a recovery. */
+  /** The sequencer acknowledges as early as it may, which is the worst case for a recovery. */
   #acknowledge({ logletId: loglet, nodeset, durability, start }: Descriptor): void {
     const system = quorumSystem(durability, nodeset);
     const stored = (one: NodesetMember) =>
@@ -208,7 +211,10 @@ export class Historian {
     this.#acknowledged.set(loglet, tail);
   }
 
-  /** An old disaster: some did not answer then, and were not fenced; the old register is gone for good. */
+  /**
+   * Simulates an earlier recovery. Some servers were unreachable and were not fenced, and the old register is
+   * permanently lost.
+   */
   #recover(which: 'proven' | 'accepted'): void {
     const { world } = this;
     const dice = this.#dice;
@@ -230,7 +236,7 @@ export class Historian {
     if (chain === undefined || end === undefined || !isAccepted || end.last.state === 'unsealable') return;
     this.#recoveries += 1;
     const number = this.#recoveries + 1;
-    // Where the proof rests on the operator's word, those who were silent come back through `fence` only.
+    // If the operator accepted an unproven result, the unreachable servers may return only through `fence`.
     const isProven = rebuilt.verdict === 'proven';
     const answering = [...world.servers.keys()].filter((id) => !isProven || !silent.includes(id));
     for (const id of answering) this.world.server(id).generation = generation(number);
@@ -241,7 +247,8 @@ export class Historian {
     const version = rebuilt.versionSeen + 1000;
     world.register = { ...chain, generation: generation(number), version, generationStart: version };
     this.#versions.push(world.chain);
-    // Whoever had not installed by then never will; the others go on where they are not fenced.
+    // A reconfigurer that has not installed its loglet by now never will. The others continue on the servers that are
+    // not fenced.
     this.#crew = this.#crew.filter((one) => one.installed !== undefined);
     if (isFenced)
       this.#crew = this.#crew.filter((one) => one.phase !== 'snapshot' || one.read.snapshots.mode === 'off');
@@ -280,7 +287,9 @@ export class Historian {
     this.#say(`${id} gets a new disk`);
   }
 
-  /** To a position below which all is final or acknowledged, by the register first. */
+  /**
+   * Trims to a position below which every entry is final or acknowledged. The register is updated before the servers.
+   */
   #trim(): void {
     const chain = this.world.chain;
     const determined = [...chain.segments].reverse().find((segment) => this.#isActive(segment.logletId));
@@ -304,7 +313,7 @@ export class Historian {
     this.#say(`trim to ${to}, told ${told.join(' ')}`);
   }
 
-  // --- reconfiguration, one message a step ----------------------------------------------------------------------
+  // --- reconfiguration, one message per step --------------------------------------------------------------------
 
   #hire(): void {
     const read = this.world.chain;
@@ -368,7 +377,7 @@ export class Historian {
     this.#choose(who, inferred.tail);
   }
 
-  /** It may die anywhere in it, so any responders may have been repaired. */
+  /** The reconfigurer may die at any point of the repair, so any subset of the responders may have been repaired. */
   #repair(who: Reconfigurer, tail: bigint): void {
     const last = lastSegment(who.read);
     for (const member of last.nodeset) {
@@ -432,7 +441,7 @@ export class Historian {
   #snapshot(who: Reconfigurer): void {
     const { installed } = who;
     if (installed === undefined) return;
-    // A last loglet that is not known to be active passes its duty on.
+    // If the last loglet is not known to be active, its snapshot requirement passes to its successor.
     const required = installed.segments.slice(-2).some((one) => one.snapshotRequired);
     const writes = required || (who.read.snapshots.mode !== 'off' && this.#dice.chance(0.6));
     if (writes) {
@@ -510,7 +519,7 @@ export class Historian {
     );
   }
 
-  /** The repository is gone, or some of what clients and members kept of it is left. */
+  /** Simulates the loss of the repository. Some of its chains may survive in the caches of clients and members. */
   #loseSnapshots(): void {
     const kept = this.world.chains.filter(() => this.#dice.chance(0.2));
     this.world.chains.splice(
@@ -528,7 +537,7 @@ export class Historian {
     server.damaged.push(victim);
   }
 
-  // --- what is -------------------------------------------------------------------------------------------------
+  // --- current state --------------------------------------------------------------------------------------------
 
   #installedNow(): void {
     this.#installed.add(lastSegment(this.world.chain).logletId);
@@ -555,7 +564,7 @@ export class Historian {
     );
   }
 
-  /** A nodeset, its policy and what it allows its successor, within the predecessor's rules. */
+  /** Picks a nodeset and a policy that satisfy the predecessor's rules, and the rules for the next successor. */
   #shape(rules: readonly SuccessorRule[] | undefined) {
     const dice = this.#dice;
     const allowed = rules?.map((one) => one.durability) ?? POLICIES;

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { canonicalJson, digestOf, sha256 } from '../../src/core/canonical.ts';
 import { toJson, toJsonPieces } from '../../src/core/codec/common.ts';
 
-/** Whatever a document may hold, the absent, the empty and what needs escaping among it. */
+/** Arbitrary document contents, including undefined values, empty values and strings that need escaping. */
 const { value, object } = fc.letrec((tie) => ({
   value: fc.oneof(
     { maxDepth: 4 },
@@ -16,7 +16,7 @@ const { value, object } = fc.letrec((tie) => ({
   object: fc.dictionary(fc.string(), fc.option(tie('value'), { nil: undefined }), { maxKeys: 5 }),
 }));
 
-test('a document in pieces is the document', () => {
+test('the pieces from toJsonPieces join to the output of toJson', () => {
   fc.assert(
     fc.property(object, (one) => {
       expect([...toJsonPieces(one as object)].join('')).toBe(toJson(one, 2));
@@ -25,7 +25,7 @@ test('a document in pieces is the document', () => {
   );
 });
 
-test('the digest of an object is that of its canonical JSON', () => {
+test('the digest of a value is the SHA-256 of its canonical JSON', () => {
   fc.assert(
     fc.property(value, (one) => {
       expect(digestOf(one)).toBe(sha256(canonicalJson(one)));
@@ -34,7 +34,7 @@ test('the digest of an object is that of its canonical JSON', () => {
   );
 });
 
-test('canonical JSON escapes every character as JSON does: stored digests depend on it', () => {
+test('canonical JSON escapes every character like JSON.stringify, because stored digests depend on it', () => {
   const texts = Array.from({ length: 0x1_0000 }, (_, unit) => `a${String.fromCharCode(unit)}`);
   const objects = texts.map((text) => ({ [text]: text }));
   expect(objects.filter((one) => canonicalJson(one) !== JSON.stringify(one))).toEqual([]);

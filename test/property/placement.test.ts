@@ -65,7 +65,7 @@ const tolerances: fc.Arbitrary<Tolerance> = fc.record({
   server: fc.integer({ min: 0, max: 3 }),
 });
 
-/** Every set of servers that a tolerated loss can take, by trying all sets of domains. */
+/** Lists every set of servers that a tolerated loss can take down, by enumerating all sets of failure domains. */
 function toleratedSets<T extends Placed>(all: readonly T[], tolerance: Tolerance): (readonly T[])[] {
   const some = (level: Level, most: number) => {
     const names = [...new Set(all.flatMap((one) => domainOf(level, one) ?? []))];
@@ -93,7 +93,10 @@ const idsOf = (servers: readonly Placed[]) => new Set(servers.map(({ id }) => id
 const lossOf = (losses: readonly Loss[], all: readonly Server[]) =>
   all.filter((one) => isLost(one, losses) === true);
 
-/** Some acknowledged entry may be on lost servers alone: the definition, without seal quorums. */
+/**
+ * Whether an acknowledged entry may exist only on lost servers. This is the definition itself, and does not use seal
+ * quorums.
+ */
 function losesData(policy: Durability, nodeset: readonly Server[], lost: readonly Server[]): boolean {
   return containsCommitQuorum(quorumSystem(policy, nodesetOf(nodeset)), idsOf(lost));
 }
@@ -102,8 +105,8 @@ const sensible = fc
   .tuple(universes, policies)
   .filter(([servers, policy]) => durabilityProblems(policy, nodesetOf(servers)).length === 0);
 
-describe('what a loglet survives', () => {
-  test('outcomes are the definitions: every set of lost servers', () => {
+describe('the losses that a loglet survives', () => {
+  test('judgeLoglet agrees with the definitions for every set of lost servers', () => {
     fc.assert(
       fc.property(sensible, fc.integer({ min: 1, max: 4 }), ([servers, durability], minNodesetSize) => {
         const nodeset = nodesetOf(servers);
@@ -135,7 +138,7 @@ describe('what a loglet survives', () => {
     );
   });
 
-  test('the minimal fatal losses are all that there are, of each level', () => {
+  test('minimalFatalLosses finds exactly the minimal fatal losses at each level', () => {
     fc.assert(
       fc.property(
         sensible,
@@ -161,7 +164,7 @@ describe('what a loglet survives', () => {
     );
   });
 
-  test('a search that is too long says that it did not see all', () => {
+  test('minimalFatalLosses reports an incomplete result when the search is too large', () => {
     const servers = Array.from({ length: 40 }, (_, index) => ({ id: `s${index}`, location: 'eu/z1' }));
     const { losses, complete } = minimalFatalLosses('server', servers, (lost) => lost.length > 20);
     expect(complete).toBe(false);
@@ -169,8 +172,8 @@ describe('what a loglet survives', () => {
   });
 });
 
-describe('a tolerated loss is found exactly when there is one', () => {
-  test('that makes a nodeset unsealable', () => {
+describe('the search for a harmful tolerated loss', () => {
+  test('finds a loss that makes a nodeset unsealable exactly when one exists', () => {
     fc.assert(
       fc.property(sensible, tolerances, ([servers, durability], tolerance) => {
         const exists = toleratedSets(servers, tolerance).some((lost) => losesData(durability, servers, lost));
@@ -182,7 +185,7 @@ describe('a tolerated loss is found exactly when there is one', () => {
     );
   });
 
-  test('that leaves no room for a successor', () => {
+  test('finds a loss that leaves no nodeset for a successor exactly when one exists', () => {
     fc.assert(
       fc.property(
         universes,
@@ -204,7 +207,7 @@ describe('a tolerated loss is found exactly when there is one', () => {
     );
   });
 
-  test('that takes the majority of the members', () => {
+  test('finds a loss that leaves the members without a majority exactly when one exists', () => {
     fc.assert(
       fc.property(universes, tolerances, (members, tolerance) => {
         const exists = toleratedSets(members, tolerance).some((lost) => lost.length * 2 >= members.length);
@@ -216,7 +219,7 @@ describe('a tolerated loss is found exactly when there is one', () => {
     );
   });
 
-  test('for some nodeset that the policy admits, of all that it admits', () => {
+  test('finds a nodeset that the policy admits and that can lose data exactly when one exists', () => {
     fc.assert(
       fc.property(
         universes,
@@ -236,7 +239,7 @@ describe('a tolerated loss is found exactly when there is one', () => {
               countZones(nodeset) >= minZones &&
               durabilityProblems(durability, nodesetOf(nodeset)).length === 0,
           );
-          // A policy that nothing fits is nonsense, and refused as that.
+          // A policy that admits no nodeset is invalid, and is rejected for that reason.
           fc.pre(admitted.length > 0);
           const lost = toleratedSets(servers, tolerance);
           const exists = admitted.some((nodeset) =>
@@ -267,7 +270,7 @@ describe('members of the MetaStore', () => {
     .array(fc.constantFrom(...LOCATIONS, 'us/z2', 'ap/z1'), { minLength: 1, maxLength: 9 })
     .map((zones) => zones.map((location, index) => ({ id: `m${index + 1}`, location })));
 
-  test('are chosen so that no single zone, and no single region, takes the majority, where that can be', () => {
+  test('are chosen so that a majority survives the loss of any one zone or region, if possible', () => {
     fc.assert(
       fc.property(places, sizes, (candidates, count) => {
         fc.pre(candidates.length >= count);
@@ -287,7 +290,7 @@ describe('members of the MetaStore', () => {
     );
   });
 
-  test('without a location are lost perhaps: not known is not kept', () => {
+  test('make the quorum unknown when it depends on a member without a location', () => {
     const members: Placed[] = [{ id: 'm1', location: 'eu/a' }, { id: 'm2', location: 'eu/b' }, { id: 'm3' }];
     const zone = (...names: string[]): Loss[] => [{ level: 'zone', names }];
     expect(quorumAfter(members, zone('eu/c'))).toBe('kept');
@@ -296,7 +299,7 @@ describe('members of the MetaStore', () => {
     expect(quorumAfter(members, [{ level: 'server', names: ['m3'] }])).toBe('kept');
   });
 
-  test('keep the order of the configuration where no place says otherwise', () => {
+  test('are chosen in configuration order when they have no locations', () => {
     const members: Placed[] = ['m1', 'm2', 'm3', 'm4'].map((id) => ({ id }));
     expect(chooseMembers(members, 3, members.slice(2, 3)).map(({ id }) => id)).toEqual(['m3', 'm1', 'm2']);
   });

@@ -60,7 +60,7 @@ const policies: fc.Arbitrary<Durability> = fc.oneof(
   }),
 );
 
-/** The definition of each policy, on a set of members. */
+/** Decides directly from the definition of each policy whether `held` contains a commit quorum. */
 function commitsDumb(policy: Durability, nodeset: readonly NodesetMember[], held: readonly NodesetMember[]) {
   switch (policy.kind) {
     case 'all':
@@ -88,14 +88,14 @@ const idsOf = (members: readonly NodesetMember[]) => new Set(members.map((one) =
 const without = (all: readonly NodesetMember[], some: readonly NodesetMember[]) =>
   all.filter((one) => !some.includes(one));
 
-/** A seal quorum meets every commit quorum. */
+/** A seal quorum intersects every commit quorum. */
 function sealsDumb(policy: Durability, nodeset: readonly NodesetMember[], set: readonly NodesetMember[]) {
   return subsetsOf(nodeset)
     .filter((quorum) => commitsDumb(policy, nodeset, quorum))
     .every((quorum) => quorum.some((one) => set.includes(one)));
 }
 
-/** Policies that make sense on their nodeset, and a subset that answers. */
+/** A policy that is valid for its nodeset, and the subset of members that respond. */
 const systems = fc
   .tuple(nodesets, policies, fc.integer({ min: 0, max: 63 }))
   .filter(([nodeset, policy]) => durabilityProblems(policy, nodeset).length === 0)
@@ -107,7 +107,7 @@ const systems = fc
   }));
 
 describe('a quorum system agrees with the definition', () => {
-  test('on what commits', () => {
+  test('on which sets contain a commit quorum', () => {
     fc.assert(
       fc.property(systems, ({ nodeset, policy, system, answering }) => {
         expect(containsCommitQuorum(system, idsOf(answering))).toBe(commitsDumb(policy, nodeset, answering));
@@ -116,7 +116,7 @@ describe('a quorum system agrees with the definition', () => {
     );
   });
 
-  test('on what seals: exactly the sets that meet every commit quorum', () => {
+  test('on which sets are seal quorums: exactly those that intersect every commit quorum', () => {
     fc.assert(
       fc.property(systems, ({ nodeset, policy, system, answering }) => {
         expect(isSealQuorum(system, idsOf(answering))).toBe(sealsDumb(policy, nodeset, answering));
@@ -125,7 +125,7 @@ describe('a quorum system agrees with the definition', () => {
     );
   });
 
-  test('on how many more losses it bears', () => {
+  test('on how many more losses make a loglet unsealable', () => {
     fc.assert(
       fc.property(systems, ({ nodeset, policy, system, answering }) => {
         const fatal = subsetsOf(answering)
@@ -138,7 +138,7 @@ describe('a quorum system agrees with the definition', () => {
     );
   });
 
-  test('on the minimal sets whose answer would seal, no more and no less', () => {
+  test('on the minimal sets of unreachable servers that would complete a seal quorum', () => {
     fc.assert(
       fc.property(systems, ({ nodeset, policy, system, answering }) => {
         const silent = without(nodeset, answering);
@@ -159,7 +159,7 @@ describe('a quorum system agrees with the definition', () => {
     );
   });
 
-  test('servers outside the nodeset count for nothing', () => {
+  test('in ignoring servers outside the nodeset', () => {
     fc.assert(
       fc.property(systems, ({ system, answering }) => {
         const more = new Set([...idsOf(answering), serverId('stranger')]);
@@ -171,7 +171,10 @@ describe('a quorum system agrees with the definition', () => {
   });
 });
 
-/** Never satisfiable, satisfied by nobody, asking for the impossible, or naming strangers. */
+/**
+ * Whether the policy cannot be satisfied, is satisfied by the empty set, has impossible parameters, or names servers
+ * outside the nodeset.
+ */
 function isNonsense(policy: Durability, nodeset: readonly NodesetMember[]): boolean {
   const sets = subsetsOf(nodeset);
   if (!sets.some((set) => commitsDumb(policy, nodeset, set))) return true;
@@ -190,7 +193,7 @@ function canMakeSense(policy: Durability): boolean {
 }
 
 describe('policies', () => {
-  test('exactly nonsense is rejected', () => {
+  test('a policy is rejected exactly when it is invalid for its nodeset', () => {
     fc.assert(
       fc.property(nodesets, policies, (nodeset, policy) => {
         expect(durabilityProblems(policy, nodeset).length > 0).toBe(isNonsense(policy, nodeset));
@@ -199,7 +202,7 @@ describe('policies', () => {
     );
   });
 
-  test('a nodeset without servers, or with one server twice, is rejected', () => {
+  test('a nodeset is rejected when it is empty or lists a server twice', () => {
     const twice = [
       member(serverId('a'), 'eu/z1'),
       { ...member(serverId('a'), 'eu/z2'), storeId: storeId('other') },
@@ -208,7 +211,7 @@ describe('policies', () => {
     expect(durabilityProblems({ kind: 'all' }, twice)).toHaveLength(1);
   });
 
-  test('the written form of a policy reads back as that policy', () => {
+  test('parsing the description of a policy returns the same policy', () => {
     fc.assert(
       fc.property(systems, ({ policy }) => {
         expect(parseDurability(describeDurability(policy))).toEqual(policy);
@@ -217,7 +220,7 @@ describe('policies', () => {
     );
   });
 
-  test('servers can host a successor iff some subset of them is an admissible nodeset that makes sense', () => {
+  test('servers can host a successor exactly when a subset of them is a valid, admissible nodeset', () => {
     const rules = fc.array(
       fc.record({
         durability: policies,
@@ -235,7 +238,7 @@ describe('policies', () => {
               isAdmissible(allowed, { durability, nodeset }),
           ),
         );
-        // Under a rule that no nodeset at all could satisfy it may err, towards caution only.
+        // If a rule cannot be satisfied by any nodeset, `canHostSuccessor` may be wrong, but only on the cautious side.
         if (some || allowed.every(({ durability }) => canMakeSense(durability)))
           expect(canHostSuccessor(allowed, servers)).toBe(some);
       }),

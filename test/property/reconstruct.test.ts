@@ -29,9 +29,9 @@ const SETTINGS: readonly [string, Dangers][] = [
   ['and earlier recoveries that an operator accepted', { ...CALM, recoveries: 'accepted' }],
 ];
 
-describe.each(SETTINGS)('true histories with %s', (_, dangers) => {
+describe.each(SETTINGS)('generated histories with %s', (_, dangers) => {
   const cases = casesOf(dangers);
-  test('a proven chain is the true one, and nothing acknowledged lies outside it', () => {
+  test('a proven chain matches the true chain and contains every acknowledged entry', () => {
     for (const one of cases) {
       if (one.rebuilt.verdict !== 'proven') continue;
       const wrong = wrongs(one);
@@ -39,11 +39,11 @@ describe.each(SETTINGS)('true histories with %s', (_, dangers) => {
     }
   });
 
-  test('what was acknowledged and nobody holds is counted as lost or possibly lost', () => {
+  test('an acknowledged entry that no reachable store holds is reported as lost or possibly lost', () => {
     for (const one of cases) expect(unmentioned(one), story(one)).toEqual([]);
   });
 
-  test('one control plane never looks like a contradiction, unless acknowledged entries are gone', () => {
+  test('a single control plane causes no contradiction unless a disk was wiped or damaged', () => {
     for (const one of cases) {
       if (one.rebuilt.verdict !== 'contradiction') continue;
       const kinds = one.rebuilt.problems.filter((it) => it.weighs === 'contradiction').map((it) => it.kind);
@@ -56,7 +56,7 @@ describe.each(SETTINGS)('true histories with %s', (_, dangers) => {
     }
   });
 
-  test('the order of the evidence does not matter', () => {
+  test('the result does not depend on the order of the evidence', () => {
     for (const one of cases.filter(({ seed }) => seed % 5 === 0)) {
       const dice = new Dice(one.seed);
       const { observation } = one;

@@ -11,7 +11,7 @@ import { liveAndSeal, type SealedLoglet } from '../support/scatteredHistory.ts';
 const RUNS = { numRuns: 300 };
 const LOG = 2;
 
-/** A log whose loglets lived and were sealed one after the other; the last one may still be open. */
+/** A log whose loglets were written and sealed one after another. The last one may still be open. */
 interface History {
   readonly size: number;
   readonly copies: { node?: number };
@@ -39,7 +39,10 @@ const histories = fc
     }),
   );
 
-/** The chain as the control plane had it: summed from the tails that the seals decided, empty segments left out. */
+/**
+ * The chain that the control plane had. Each base is summed from the tails that the seals decided. Empty segments are
+ * omitted, except the last.
+ */
 function truth({ loglets }: History): [index: number, base: bigint][] {
   const bases: [number, bigint][] = [];
   let base = 1n;
@@ -113,12 +116,15 @@ function rebuild(history: History, bits: number, options: { withRecords: boolean
   });
 }
 
-/** Somebody was told where it ended, and no seal that lost has left more. */
+/** Whether some node was told the loglet's tail, and no losing seal completed records beyond that tail. */
 function isTold({ answers, tail, completedBeyond }: SealedLoglet): boolean {
   return !completedBeyond && answers.some(({ knownTail }) => knownTail === tail);
 }
 
-/** Of three copies one node was sealed and is silent: the others hold a record of loglet 0 that came no further, and nothing of 1. */
+/**
+ * Three copies are required. One node was sealed and is unreachable. The other two hold a record of loglet 0 that never
+ * reached that node, and no record of loglet 1.
+ */
 const UNSEEN_SUCCESSOR: History = {
   size: 3,
   copies: { node: 3 },
@@ -137,7 +143,10 @@ const UNSEEN_SUCCESSOR: History = {
   })),
 };
 
-/** The last one seen may have ended empty, and its empty successors have its base: what it holds was acknowledged to nobody. */
+/**
+ * The last loglet seen may have ended empty, so that its empty successors share its base. The records that it holds
+ * were never acknowledged.
+ */
 function inPlaceOfSuccessor(history: History, last: number): [index: number, base: bigint][] {
   const bases = truth(history);
   const [successor] = bases.filter(([index]) => index > last);
@@ -149,7 +158,7 @@ const basesOf = (rebuilt: ReturnType<typeof rebuild>) =>
   (rebuilt?.segments ?? []).map(({ segment }) => [segment.index, segment.base] as const);
 
 describe('a chain rebuilt from the log-servers', () => {
-  test('is the lost one whenever it is called proven, whoever answers, with or without an older chain', () => {
+  test('matches the lost chain whenever it is proven, for any reachable nodes, with or without an older chain', () => {
     fc.assert(
       fc.property(
         histories,
@@ -160,7 +169,7 @@ describe('a chain rebuilt from the log-servers', () => {
           const rebuilt = rebuild(history, bits, { withRecords, knows });
           expect(rebuilt?.verdict).not.toBe('contradiction');
           if (rebuilt?.verdict !== 'proven') return;
-          // An empty last loglet that nobody was told of is found again by its id when the log goes on.
+          // An empty last loglet that no node was told about is found again by its id when the log continues.
           const last = rebuilt.segments.at(-1)?.segment.index ?? -1;
           const expected = truth(history).filter(([index]) => index <= last);
           expect(basesOf(rebuilt)).toEqual([...expected, ...inPlaceOfSuccessor(history, last)]);
@@ -172,7 +181,7 @@ describe('a chain rebuilt from the log-servers', () => {
     );
   });
 
-  test('gives up no record that may have been acknowledged, while a seal quorum answers', () => {
+  test('drops no record that may have been acknowledged when a seal quorum responds', () => {
     fc.assert(
       fc.property(histories, fc.integer({ min: 1, max: 15 }), fc.nat({ max: 5 }), (history, bits, knows) => {
         const { system } = history.loglets[0] ?? {};
@@ -188,7 +197,7 @@ describe('a chain rebuilt from the log-servers', () => {
     );
   });
 
-  test('is proven, and whole, when everybody answers, and of each loglet somebody was told its tail', () => {
+  test('is proven and reports no loss when all nodes respond and some node knows the tail of each loglet', () => {
     fc.assert(
       fc.property(histories, fc.nat({ max: 5 }), (history, knows) => {
         fc.pre(history.loglets.every(isTold));

@@ -25,8 +25,8 @@ const histories = fc
 
 const withoutRecords = ({ records: _, ...copy }: ScatteredAnswer): ScatteredAnswer => copy;
 
-describe('the tail of a scattered Loglet', () => {
-  test('lies between the bounds, whoever answers, with and without what each holds', () => {
+describe('the tail of a scattered loglet', () => {
+  test('lies between the bounds for any set of responding nodes, with or without their record lists', () => {
     fc.assert(
       fc.property(histories, fc.integer({ min: 0, max: 15 }), fc.boolean(), (history, bits, known) => {
         const answering = history.answers.filter((_, bit) => (bits >> bit) & 1);
@@ -42,7 +42,7 @@ describe('the tail of a scattered Loglet', () => {
     );
   });
 
-  test('is exact when everybody answers and tells what it holds, and no seal that lost has completed more', () => {
+  test('is exact when all nodes list their records and no losing seal completed further records', () => {
     fc.assert(
       fc.property(histories, ({ system, answers, tail, completedBeyond }) => {
         const { committed, highest } = scatteredTail(system, answers, 1n);
@@ -52,7 +52,7 @@ describe('the tail of a scattered Loglet', () => {
     );
   });
 
-  test('has no upper bound while silent nodes alone could hold an acknowledged record', () => {
+  test('has an upper bound exactly when a seal quorum responds', () => {
     fc.assert(
       fc.property(histories, fc.integer({ min: 0, max: 15 }), ({ system, answers }, bits) => {
         const answering = answers.filter((_, bit) => (bits >> bit) & 1);
@@ -63,7 +63,7 @@ describe('the tail of a scattered Loglet', () => {
     );
   });
 
-  test('lies behind what was trimmed, though nobody remembers being told of it', () => {
+  test('lies beyond the trim point even if no node remembers being told the tail', () => {
     const members = ['N1', 'N2', 'N3'].map(serverId);
     const system = writeSystem(
       { node: 2 },

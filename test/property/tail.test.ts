@@ -7,7 +7,7 @@ import { inferTail, type LogletShape, tailAcceptingLoss } from '../../src/core/t
 import { subsetsOf } from '../support/subsets.ts';
 
 const NAMES = ['a', 'b', 'c', 'd', 'e'].map(serverId);
-/** Positions of a case: start, and at most this many entries. */
+/** The maximum number of entries after the start position in a generated case. */
 const ENTRIES = 3;
 const RUNS = { numRuns: 300 };
 
@@ -34,7 +34,7 @@ interface Truth {
   readonly answering: readonly ServerId[];
 }
 
-/** A loglet with any local tails, and those of its servers that answer. */
+/** A loglet with arbitrary local tails, and the subset of its servers that respond. */
 const truths: fc.Arbitrary<Truth> = fc
   .tuple(
     fc.integer({ min: 1, max: 5 }),
@@ -57,7 +57,10 @@ function member(id: ServerId, location: string): NodesetMember {
   return { serverId: id, storeId: storeId(`${id}-disk`), location };
 }
 
-/** Everything that those who answer can have been part of: their own tails, any tails of the others. */
+/**
+ * Every history that is consistent with the responses: responders keep their tails, and the other servers may have any
+ * tail.
+ */
 function historiesSeenBy({ loglet, tails, answering }: Truth): ReadonlyMap<ServerId, bigint>[] {
   const silent = loglet.nodeset.map((one) => one.serverId).filter((id) => !answering.includes(id));
   const known = new Map([...tails].filter(([id]) => answering.includes(id)));
@@ -69,7 +72,7 @@ function historiesSeenBy({ loglet, tails, answering }: Truth): ReadonlyMap<Serve
 
 const heights = (start: bigint) => Array.from({ length: ENTRIES + 2 }, (_, more) => start + BigInt(more));
 
-/** The longest prefix that a history may have acknowledged: each position on a commit quorum. */
+/** The longest prefix that a history may have acknowledged, in which every position is stored on a commit quorum. */
 function longestAcknowledged(
   { durability, nodeset, start }: LogletShape,
   tails: ReadonlyMap<ServerId, bigint>,
@@ -89,8 +92,8 @@ const answersOf = ({ tails, answering, loglet }: Truth) =>
     knownCommitted: loglet.start,
   }));
 
-describe('tail inference agrees with every history that the survivors can have been part of', () => {
-  test('T is the longest prefix that some history acknowledged: no lower is safe, no higher is needed', () => {
+describe('tail inference, compared with every history that is consistent with the responses', () => {
+  test('the tail is the longest prefix that any history may have acknowledged', () => {
     fc.assert(
       fc.property(truths, (truth) => {
         const inferred = inferTail(truth.loglet, answersOf(truth));
@@ -103,7 +106,7 @@ describe('tail inference agrees with every history that the survivors can have b
     );
   });
 
-  test('P is what every history acknowledged at least had on a commit quorum', () => {
+  test('the committed prefix is the longest one that every history stored on a commit quorum', () => {
     fc.assert(
       fc.property(truths, (truth) => {
         const inferred = inferTail(truth.loglet, answersOf(truth));
@@ -117,7 +120,7 @@ describe('tail inference agrees with every history that the survivors can have b
     );
   });
 
-  test('unsealable iff some history acknowledged an entry that none of the survivors has', () => {
+  test('a loglet is unsealable exactly when some history acknowledged an entry that no responder holds', () => {
     fc.assert(
       fc.property(truths, (truth) => {
         const highest = tailAcceptingLoss(truth.loglet, answersOf(truth));
@@ -130,7 +133,7 @@ describe('tail inference agrees with every history that the survivors can have b
     );
   });
 
-  test('any of the sets it names would settle it, and no smaller one', () => {
+  test('each set in wouldSettle determines the tail, and no proper subset of it does', () => {
     fc.assert(
       fc.property(truths, (truth) => {
         const inferred = inferTail(truth.loglet, answersOf(truth));
@@ -147,7 +150,7 @@ describe('tail inference agrees with every history that the survivors can have b
     );
   });
 
-  test('more survivors never raise T', () => {
+  test('an additional response never raises the tail', () => {
     fc.assert(
       fc.property(truths, fc.constantFrom(...NAMES), (truth, late) => {
         if (!truth.tails.has(late) || truth.answering.includes(late)) return;
@@ -159,7 +162,7 @@ describe('tail inference agrees with every history that the survivors can have b
     );
   });
 
-  test('the order of the answers does not matter', () => {
+  test('the result does not depend on the order of the responses', () => {
     fc.assert(
       fc.property(truths, (truth) => {
         const answers = answersOf(truth);
@@ -170,7 +173,7 @@ describe('tail inference agrees with every history that the survivors can have b
   });
 });
 
-describe('what a store knows to be committed', () => {
+describe('the known committed position of a store', () => {
   const nodeset = NAMES.slice(0, 3).map((id, index) => member(id, `eu/z${index}`));
   const loglet: LogletShape = { nodeset, durability: { kind: 'all' }, start: 0n };
   const answer = (id: string, localTail: bigint, knownCommitted: bigint) => ({
@@ -179,12 +182,12 @@ describe('what a store knows to be committed', () => {
     knownCommitted,
   });
 
-  test('above the tail it is a contradiction, with the bounds of what is missing', () => {
+  test('is a contradiction when it is above the tail, reported with the missing range', () => {
     const inferred = inferTail(loglet, [answer('a', 9n, 9n), answer('b', 4n, 0n)]);
     expect(inferred).toMatchObject({ tail: 4n, contradiction: { from: 4n, to: 9n, said: 'a' } });
   });
 
-  test('at the tail it is none', () => {
+  test('is not a contradiction when it equals the tail', () => {
     const inferred = inferTail(loglet, [answer('a', 9n, 4n), answer('b', 4n, 0n)]);
     expect(inferred).not.toHaveProperty('contradiction');
   });

@@ -21,7 +21,7 @@ export function story({ seed, history, rebuilt }: Case): string {
   return `seed ${seed}\n${history.trace.join('\n')}\ntruth ${truth}\nfound ${found}\nacknowledged ${acknowledged}\n${rebuilt.verdict} by ${rebuilt.end?.proof.kind}\n  ${problems}\nloss ${canonicalJson(rebuilt.loss)}`;
 }
 
-/** Why a proven chain is wrong; empty when it is right. */
+/** Lists the ways in which a proven chain is wrong. The list is empty if the chain is correct. */
 export function wrongs({ history, rebuilt }: Case): string[] {
   const wrong: string[] = [];
   const { chain } = history.world;
@@ -29,7 +29,7 @@ export function wrongs({ history, rebuilt }: Case): string[] {
   for (const segment of path) {
     if (!history.installed.has(segment.logletId)) wrong.push(`${segment.logletId} was never installed`);
     const real = chain.segments.find((one) => one.index === segment.index);
-    // A recovery left it out: it never took an acknowledged entry, and takes none now.
+    // A recovery left this loglet out. It never accepted an acknowledged entry, and cannot accept one now.
     if (segment.index > lastSegment(chain).index && !isActive(history, segment)) continue;
     if (
       real === undefined
@@ -63,7 +63,7 @@ export function wrongs({ history, rebuilt }: Case): string[] {
   return wrong;
 }
 
-/** By somebody, and no loglet of a later generation reaches below it. */
+/** Whether some trim went to this point, and no loglet of a later generation starts below it. */
 function wasTrimmed({ world, trims, madeIn }: History, trimPoint: bigint): boolean {
   return trims.some(
     ({ to, generation }) =>
@@ -77,7 +77,10 @@ function isActive({ activated }: History, { logletId, nodeset, durability }: Seg
   return durability !== undefined && containsCommitQuorum(quorumSystem(durability, nodeset), on);
 }
 
-/** Acknowledged positions of the true chain that no answering store holds, and that are not counted as lost. */
+/**
+ * Lists the acknowledged positions of the true chain that no responding store holds and that are not reported as lost
+ * or possibly lost.
+ */
 export function unmentioned({ history, rebuilt }: Case): string[] {
   const { world, acknowledged } = history;
   const counted = [...rebuilt.loss.lost, ...rebuilt.loss.possiblyLost];

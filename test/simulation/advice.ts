@@ -9,18 +9,21 @@ import type { World } from './sim/world.ts';
 import { type Typist, typed } from './typed.ts';
 import { type Caches, expected, pause, readAll, recordAppend } from './workload.ts';
 
-/** How the operator who does what `assess` says came out. */
+/** The outcome for an operator who follows the advice of `assess`. */
 export interface Advised {
   readonly end: 'nothing proposed' | 'the same again' | 'no end';
   readonly last: Assessment;
 }
 
-/** More than any sequence of commands needs that gets anywhere. */
+/** More commands than any sequence that makes progress needs. */
 const MOST_COMMANDS = 40;
-/** A command may fail once, for a server that was slow. */
+/** A command may fail once because a server was slow. */
 const PATIENCE = 2;
 
-/** The operator sits at a machine on which clients ran: every command finds their chains there, and leaves its own. */
+/**
+ * Models an operator's machine on which clients have run. Every command finds the clients' chains in the cache, and
+ * adds its own.
+ */
 export async function cacheAtHand(world: World, ofClients: Caches): Promise<ChainCache | undefined> {
   if (!world.scenario.caches) return undefined;
   for (const chain of ofClients.values()) {
@@ -30,7 +33,7 @@ export async function cacheAtHand(world: World, ofClients: Caches): Promise<Chai
   return world.chainCache;
 }
 
-/** Looks, types the command that the look ends with, looks again, until nothing is proposed or nothing changes. */
+/** Runs `assess` and then the command that it proposes, and repeats until nothing is proposed or nothing changes. */
 export async function followAdvice(world: World, typist: Typist): Promise<Advised> {
   let before = '';
   let unchanged = 0;
@@ -51,10 +54,10 @@ export async function followAdvice(world: World, typist: Typist): Promise<Advise
   return { end: 'no end', last };
 }
 
-/** They tell more of what is wrong, and change nothing. */
+/** These commands only report more detail, and change nothing. */
 const LOOKS_ONLY = /^vlog-dr (doctor|verify|backups verify)$/;
 
-/** Nobody says that a repository is destroyed which only does not answer: he waits for it. */
+/** An operator does not declare a repository destroyed if it is only unreachable, but waits for it instead. */
 function isUntrue({ scenario }: World, command: NextCommand): boolean {
   return command.args.includes('--repository-destroyed') && !scenario.repositoryGone;
 }
@@ -65,7 +68,7 @@ async function look(world: World, typist: Typist): Promise<Assessment> {
   return assess(world.cluster(process, typist.metaStore, typist.chainCache));
 }
 
-/** What is wrong, and the chains: everything but times. */
+/** Serializes the findings, chains and server states, without timestamps. */
 function stateOf({ findings, logs, logServers }: Assessment): string {
   const chains = logs.map(({ logId, version, tail, segments }) => [
     logId,
@@ -76,18 +79,23 @@ function stateOf({ findings, logs, logServers }: Assessment): string {
   return toJson({ findings, chains, servers: logServers.map(({ id, state }) => [id, state]) });
 }
 
-/** Everybody who has a disk is back: advice must have led to logs that take appends and can be reconfigured. */
+/**
+ * Once every server that has a disk is back, following the advice must lead to logs that accept appends and can be
+ * reconfigured.
+ */
 export async function mustEndHealthy(world: World, typist: Typist): Promise<void> {
   const { end, last } = await followAdvice(world, typist);
-  // Every disk, the MetaStore and the repository are gone: nobody knows that there was a cluster, and none is there to be healed.
+  // If every disk, the MetaStore and the repository are lost, no trace of the cluster remains and there is nothing to
+  // recover.
   if (last.logs.length === 0 && last.logServers.every(({ state }) => state === 'unadmitted')) return;
-  // A log of which neither a register nor a disk is left is known to nobody, or by its trim point alone.
+  // A log that survives in no register and on no disk is either unknown or known only by its trim point.
   const known = new Set(last.logs.flatMap(({ logId, segments }) => (segments.length > 0 ? [logId] : [])));
   const wrong = last.findings.filter(
     ({ severity, code, logId, next }) =>
       severity !== 'info' &&
       !(code === 'SEGMENT_LOST' && logId !== undefined && !known.has(logId as LogId)) &&
-      // As whole as those who are there allow: no server can take a copy, or the other copies of a descriptor went with their disks.
+      // The remaining servers allow no further repair: no server can take a copy, or the other copies of a descriptor
+      // were lost with their disks.
       !((code === 'SEGMENT_UNDER_REPLICATED' || code === 'RECORDS_DAMAGED') && next === null),
   );
   const said = wrong.map((one) => `${one.code}: ${one.message}`).join(' ');

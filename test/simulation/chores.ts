@@ -20,7 +20,7 @@ import type { SimProcess } from './sim/simProcess.ts';
 import type { World } from './sim/world.ts';
 import { expected, type Plane, pause } from './workload.ts';
 
-/** One run of a command, in a process of its own. */
+/** One run of a command, in its own process. */
 export interface Chore {
   readonly cluster: Cluster;
   readonly journal: Journal;
@@ -29,7 +29,10 @@ export interface Chore {
   readonly rng: Rng;
 }
 
-/** An operator at work beside the clients: the shipped plans, applied when they say so, killed at a drawn call. */
+/**
+ * Simulates an operator who works alongside the clients. Each command uses the production planner, applies the plan if
+ * its decision is `apply`, and may be killed at a random call.
+ */
 export async function chores(
   world: World,
   plane: Plane,
@@ -39,7 +42,7 @@ export async function chores(
   for (let n = 0; n < count && !plane.stopped; n += 1) {
     await pause(world, rng.next() * 500);
     const [what, run] = rng.pick(CHORES);
-    // The assumption of every proof: nobody admits a store to an old control plane behind a recovery's back.
+    // Every proof assumes that no store is admitted to an old control plane without the recovery's knowledge.
     if (run === admit && plane.metaStore === 'metastore' && world.operatorNames.size > 0) continue;
     const process = world.process(`${name}o${n}-${log}`);
     process.isClient = true;
@@ -52,7 +55,7 @@ export async function chores(
   }
 }
 
-/** One command of an operator who is not killed. `metaStore`: whose registers it is about. */
+/** Runs one operator command without killing it. `metaStore` names the MetaStore that the command uses. */
 export async function chore(
   world: World,
   by: {
@@ -80,7 +83,7 @@ export async function chore(
   if (error !== undefined) world.story.tell(() => `${process.name}: ${error.code} ${error.message}`);
 }
 
-/** A port's failure is explained by the one catch of main. */
+/** Ignores port errors, which the CLI's top-level error handler would explain. */
 function passPortErrors(error: unknown): void {
   if (!isPortError(error)) throw error;
 }

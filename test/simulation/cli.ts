@@ -9,8 +9,10 @@ import { advised, type Share } from './worker.ts';
 
 /**
  * `npm run simulate -- [--seeds N] [--start S] [--profile NAME[,NAME]|all] [--workers N] [--json]`
- * `--advised`: the operator of every profile does what `assess` proposes.
- * `npm run simulate -- --replay S --profile NAME [--off a,b]` tells the story of one seed.
+ *
+ * With `--advised`, the operator in every profile does what `assess` proposes.
+ *
+ * `npm run simulate -- --replay S --profile NAME [--off a,b]` prints the trace of one seed.
  */
 const { values } = parseArgs({
   options: {

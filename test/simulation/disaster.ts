@@ -11,20 +11,20 @@ import { type Caches, type Plane, pause, work } from './workload.ts';
 
 /** What the disaster left behind. */
 export interface Aftermath {
-  /** Where the operators put the rebuilt registers. */
+  /** The MetaStores into which the operators rebuild the registers. */
   readonly into: readonly string[];
-  /** The old registers can still be written by somebody. */
+  /** The old registers can still be written. */
   readonly oldAlive: boolean;
   readonly at: number;
 }
 
 interface Silence {
   readonly servers: readonly ServerId[];
-  /** Not dead: only the operator does not reach them. */
+  /** The servers are running, but the operator cannot reach them. */
   readonly cutOff: boolean;
 }
 
-/** The disaster, the recoveries, and the life after. */
+/** Runs the disaster, the recoveries and the workload that follows them. */
 export async function disasterStrikes(
   world: World,
   plane: Plane,
@@ -43,7 +43,7 @@ export async function disasterStrikes(
   }
   const aftermath = await loseMetaStore(world, plane, rng);
   const silence = silenceSome(world, rng, aftermath.oldAlive);
-  // Where no rebuild is made, no plan says what may be lost.
+  // If no rebuild takes place, no plan reports what may be lost.
   if (world.scenario.advised && world.scenario.disaster === 'lost, old register restored')
     forget(world, world.scenario.caches ? caches.values() : []);
   for (const server of world.serverList())
@@ -94,7 +94,7 @@ async function loseMetaStore(world: World, plane: Plane, rng: Rng): Promise<Afte
   return { into: ['rebuilt', 'rebuilt'], oldAlive: false, at };
 }
 
-/** Empty, or holding what an old backup of the registers held. */
+/** Creates registers that are empty or hold the contents of an old backup. */
 async function restored(world: World, rng: Rng): Promise<MemoryMetaStore> {
   const registers = new MemoryMetaStore();
   if (world.scenario.disaster !== 'lost, old register restored') return registers;
@@ -108,7 +108,7 @@ async function restored(world: World, rng: Rng): Promise<MemoryMetaStore> {
   return registers;
 }
 
-/** What clients had on its way when they died never arrives. */
+/** Drops the messages that clients had in flight when they died. */
 function sever(world: World): void {
   for (const { name } of world.clients())
     for (const { serverId } of world.serverList()) world.network.cut(name, serverId);
@@ -119,7 +119,7 @@ function lastMembers(world: World, rng: Rng): ServerId[] {
   return (chain?.segments.at(-1)?.nodeset ?? []).map((member) => member.serverId);
 }
 
-/** The worst are those that alone know of the last loglet. */
+/** Chooses the unreachable servers. In the worst case they are the only ones that know of the last loglet. */
 function chooseSilent(world: World, rng: Rng): ServerId[] {
   const { silent, silence } = world.scenario;
   if (silent === 0) return [];
@@ -156,7 +156,10 @@ function silenceSome(world: World, rng: Rng, oldAlive: boolean): Silence {
   return { servers: ids, cutOff };
 }
 
-/** The servers of the two sides do not reach each other either; the old clients are on the old side. */
+/**
+ * Also partitions the servers of the two sides from each other. With `clientsToo`, the old clients reach only the old
+ * side.
+ */
 function cutSides(world: World, silent: readonly ServerId[], clientsToo: boolean): void {
   const far = world.serverList().filter(({ serverId }) => !silent.includes(serverId));
   for (const client of clientsToo ? world.clients() : []) {
@@ -174,7 +177,7 @@ function cutSides(world: World, silent: readonly ServerId[], clientsToo: boolean
   }
 }
 
-/** The worst moment is drawn: before, during or after the recovery. */
+/** Brings unreachable servers back at a random time: before, during or after the recovery. */
 function returnLater(world: World, silence: Silence, rng: Rng): void {
   for (const id of silence.servers) {
     if (!rng.chance(0.6)) continue;
@@ -191,7 +194,7 @@ function returnLater(world: World, silence: Silence, rng: Rng): void {
   }
 }
 
-/** A disk is replaced behind the fence's back; the new one knows nothing, and nobody admits it to the old side. */
+/** Replaces a disk without the fence's knowledge. The new store is empty, and is not admitted to the old side. */
 function wipeLater(world: World, silence: Silence, rng: Rng): void {
   const { oldSideDisk } = world.scenario;
   world.scheduler.after(rng.next() * (oldSideDisk ? 900 : 2_500), () => {
@@ -206,7 +209,7 @@ function wipeLater(world: World, silence: Silence, rng: Rng): void {
   });
 }
 
-/** The machine with the new disk stands where the old clients are. */
+/** Moves the server with the new disk to the old clients' side of the partition. */
 function joinSide(world: World, id: ServerId, silent: readonly ServerId[]): void {
   for (const name of [...world.clients().map((client) => client.name), ...silent]) {
     world.network.join(name, id);
@@ -214,7 +217,9 @@ function joinSide(world: World, id: ServerId, silent: readonly ServerId[]): void
   }
 }
 
-/** While servers are silent, advice may end anywhere; where it ends when they are back is judged in `finish.ts`. */
+/**
+ * While servers are unreachable, the advice may end in any state. `finish.ts` checks where it ends once they are back.
+ */
 async function seekAdvice(
   world: World,
   silence: Silence,
@@ -267,13 +272,14 @@ async function operate(
     work.recoveries.push(recovery);
     if (recovery.results !== undefined) return;
     resume = scenario.resumes && recovery.killed ? started : undefined;
-    // A refusal stands until somebody returns; what changed meanwhile is planned anew.
+    // A refusal stands until a server returns. Each attempt makes a new plan, which reflects any change since the last
+    // one.
     if (!recovery.killed && recovery.error === undefined && tries >= 1) return;
     await pause(world, 100 + rng.next() * 500);
   }
 }
 
-/** The operator reaches neither the old registers nor, where they are only cut off, the silent servers. */
+/** Cuts the operator off from the old MetaStore, and from the unreachable servers if they are still running. */
 function isolate(world: World, process: SimProcess, silence: Silence): void {
   world.operatorNames.add(process.name);
   world.network.cut(process.name, 'metastore');
@@ -285,7 +291,7 @@ function isolate(world: World, process: SimProcess, silence: Silence): void {
   }
 }
 
-/** New clients on the rebuilt registers, while the old ones may go on with the old. */
+/** Runs new clients on the rebuilt registers. The old clients may still be using the old ones. */
 async function lifeAfter(world: World, recoveries: readonly Recovery[], rng: Rng): Promise<void> {
   const done = [...new Set(recoveries.filter((one) => one.results !== undefined).map((one) => one.into))];
   const load = {
@@ -296,7 +302,7 @@ async function lifeAfter(world: World, recoveries: readonly Recovery[], rng: Rng
     trims: world.scenario.trims > 0 ? rng.between(0, 1) : 0,
     chores: world.scenario.chores,
   };
-  // Two operators may both believe that theirs are the registers now: one of them must find out that they are not.
+  // Two operators may each believe that their registers are now current. One of them must find out that this is false.
   await Promise.all(
     done.map((metaStore) => work(world, { metaStore, stopped: false }, load, new Map(), 'n')),
   );

@@ -4,7 +4,10 @@ import type { Rng } from './sim/rng.ts';
 import type { World } from './sim/world.ts';
 import { pause } from './workload.ts';
 
-/** Starts every fault of the run's budget, each at a drawn moment of the work; none strikes a world that was healed. */
+/**
+ * Schedules every fault in the run's budget at a random time during the workload. No fault starts after the world is
+ * healed.
+ */
 export function startFaults(world: World, overMs: number): void {
   const { budget } = world.scenario;
   const kinds: [number, string, (world: World, rng: Rng) => Promise<void>][] = [
@@ -43,7 +46,7 @@ async function killServer(world: World, rng: Rng): Promise<void> {
   start(world, server.serverId);
 }
 
-/** Power, or a switch: several at once, and none of them for a while. */
+/** Simulates a power or switch failure: several servers go down at once, and stay down for a while. */
 async function outage(world: World, rng: Rng): Promise<void> {
   const all = world.serverList();
   const zone = anyServer(world, rng).disk.server.location;
@@ -98,7 +101,7 @@ export function wipe(world: World, id: ServerId): void {
   world.wipe(id);
 }
 
-/** The operator looks at the new disk and lets it in, under the highest generation of the cluster. */
+/** The operator admits the new disk under the cluster's highest generation. */
 export async function admit(world: World, id: ServerId): Promise<void> {
   const server = world.server(id);
   if (!server.running || server.disk.server.generation !== undefined) return;
@@ -106,7 +109,7 @@ export async function admit(world: World, id: ServerId): Promise<void> {
   await server.admit(world.greatestGeneration(), server.disk.server.storeId).catch(() => undefined);
 }
 
-/** Never the last sound copy of an entry: no rule could save that. */
+/** Corrupts one copy of an entry, but never the last intact copy, because no protocol could recover from that. */
 async function rotEntry(world: World, rng: Rng): Promise<void> {
   const server = anyServer(world, rng);
   const found = [...server.disk.loglets.values()].filter((one) => one.localTail > one.firstHeld);
@@ -126,7 +129,7 @@ function othersHold(world: World, id: ServerId, logletId: LogletId, position: bi
     );
 }
 
-/** The record is there and cannot be read. */
+/** Makes a descriptor unreadable, while the loglet's record remains. */
 async function rotDescriptor(world: World, rng: Rng): Promise<void> {
   const server = anyServer(world, rng);
   const ids = [...server.disk.descriptors.keys()];
@@ -136,7 +139,7 @@ async function rotDescriptor(world: World, rng: Rng): Promise<void> {
   server.disk.descriptors.delete(id);
 }
 
-/** Of a server, a client or an operator's machine: no decision may rest on a clock. */
+/** Shifts the clock of a server, a client or an operator's machine. No decision may depend on a clock. */
 async function jumpClock(world: World, rng: Rng): Promise<void> {
   const all = [...world.serverList().map((server) => server.serverId), ...world.operatorNames];
   const clients = world.clients();

@@ -10,7 +10,10 @@ import { CALM } from './sim/network.ts';
 import type { World } from './sim/world.ts';
 import { type Caches, expected, pause, readAll } from './workload.ts';
 
-/** The world is healed: everybody who has a disk answers, nothing is cut. Then the log must be what it was said to be. */
+/**
+ * Heals the world, so that every server with a disk responds and no link is cut. Then reads each log, which must match
+ * what was reported about it.
+ */
 export async function finish(
   world: World,
   run: {
@@ -40,12 +43,12 @@ async function heal(world: World): Promise<void> {
   world.repository.down = false;
   world.repository.heal();
   world.kept.clear();
-  // Late messages arrive, sequencers notice that they are alone.
+  // Waits for late messages to arrive, and for sequencers to notice that they are alone.
   await pause(world, 12_000);
   for (const { serverId } of world.serverList()) start(world, serverId);
-  // To fence and admit whoever returns is what the operator has to be told.
+  // In an advised run, `assess` must tell the operator to fence and admit the returning servers.
   if (world.scenario.advised) return;
-  // Whoever returns is fenced before anything else (protocol §5.7).
+  // A returning server is fenced before anything else (protocol §5.7).
   const generation = world.greatestGeneration();
   for (const server of world.serverList()) {
     if (!server.running) continue;
@@ -54,7 +57,10 @@ async function heal(world: World): Promise<void> {
   }
 }
 
-/** With everybody back, the operator goes on until nothing is proposed. The old MetaStore, if it lived, is shut down. */
+/**
+ * With all servers back, the operator follows the advice until nothing is proposed. The old MetaStore is shut down if
+ * it survived.
+ */
 async function advisedPlane(
   world: World,
   { recoveries, aftermath, caches }: Parameters<typeof finish>[1],
@@ -73,7 +79,7 @@ async function advisedPlane(
   return metaStore;
 }
 
-/** The registers of the last recovery that was completed; the old ones where none was. */
+/** Returns the MetaStore of the last completed recovery, or the old MetaStore if no recovery completed. */
 async function finalPlane(
   world: World,
   {
@@ -86,7 +92,8 @@ async function finalPlane(
   if (winner !== undefined && isWhole(world, winner.into)) return winner.into;
   const begun = recoveries.some((one) => one.plan !== undefined);
   if (aftermath === undefined || (aftermath.oldAlive && !begun)) return 'metastore';
-  // With everybody there again, the operator tries once more; a living old MetaStore takes its own registers back.
+  // With all servers back, the operator tries once more. If the old MetaStore survived and no chain was rebuilt
+  // elsewhere, the recovery writes into it.
   const into =
     aftermath.oldAlive && !world.oracle.installed.some((one) => one.metaStore === 'rebuilt')
       ? 'metastore'
@@ -111,7 +118,7 @@ function lastDone(recoveries: readonly Recovery[]): Recovery | undefined {
     .at(-1);
 }
 
-/** A plan that knew only some of the logs leaves the others to the next. */
+/** A plan that knew only some of the logs leaves the others to the next recovery. */
 function isWhole(world: World, metaStore: string): boolean {
   return world.logIds.every((log) => world.oracle.registerAt(metaStore, log) !== undefined);
 }
@@ -130,7 +137,7 @@ async function readFinally(
     hasBegun = true;
     await readAll(world, log, client, process.name, { into: content });
   });
-  // What lies behind a hole is as good as what lies before it.
+  // Entries after a hole matter as much as those before it, so the read continues past each hole.
   for (let from = behind(error); from !== undefined; from = behind(error)) {
     const next = from;
     world.finalHoles.set(log, [...(world.finalHoles.get(log) ?? []), { from: holeOf(error), to: next }]);
@@ -151,7 +158,10 @@ function holeOf(error: DrError | undefined): Position {
   return first === undefined ? BigInt(String(position)) : 0n;
 }
 
-/** Where a reader goes on that was told of a lost position, or of a trimmed one: an old register may say that the log begins before. */
+/**
+ * The position at which a reader resumes after an error about a lost or trimmed position. A trimmed position can be
+ * requested because an old register may place the start of the log too early.
+ */
 function behind(error: DrError | undefined): Position | undefined {
   if (error?.code === 'E_TRIMMED') return BigInt(String(error.context.trimPoint));
   if (error?.code !== 'E_POSITIONS_LOST') return undefined;

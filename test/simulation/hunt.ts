@@ -1,6 +1,9 @@
 import { runShare } from './worker.ts';
 
-/** How long a deliberate bug stayed unseen: run by `mutants.ts` in a mutated copy. Arguments: profiles, seeds, start. */
+/**
+ * Counts the seeds that run until a deliberate bug is detected. `mutants.ts` runs this file in a mutated copy of the
+ * sources. The arguments are the profiles, the number of seeds and the first seed.
+ */
 const [profiles = 'calm', seeds = '400', start = '1'] = process.argv.slice(2);
 
 let ran = 0;
@@ -21,5 +24,5 @@ await runShare(
     return false;
   },
 );
-// A mutated world may leave a sleeper behind that nothing will ever wake.
+// A mutated run may leave a sleeping task that nothing will ever wake.
 process.exit(0);

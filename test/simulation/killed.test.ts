@@ -4,7 +4,7 @@ import { differencesOfAKill } from './killed.ts';
 const SEEDS = Number(process.env.VLOG_DR_SEEDS ?? 15);
 
 test.each(['calm', 'quorums', 'repository', 'slowwriter'])(
-  'a recovery killed at any call and run again ends as one that was not: %s',
+  'a recovery that is killed at a random call and rerun ends like an uninterrupted one: %s',
   async (profile) => {
     const differing: string[] = [];
     for (let seed = 1; seed <= SEEDS; seed += 1) {

@@ -3,9 +3,9 @@ import { type RunRecord, runSeed } from './run.ts';
 import type { Scenario } from './scenario.ts';
 
 /**
- * Invariant 8 as a comparison: one seed up to its disaster, then once a recovery that nobody disturbs, and once one that
- * is killed at a drawn call, before or after that call happened, and run again or resumed with the same responders. Both
- * must decide the same, and leave the same log.
+ * Checks invariant 8 by running one seed twice. Both runs are the same up to the disaster. In the first, the recovery
+ * is not interrupted. In the second, it is killed at a random call, before or after that call takes effect, and is then
+ * rerun or resumed with the same responders. Both runs must reach the same verdicts and leave the same log.
  */
 export async function differencesOfAKill(profile: string, seed: number): Promise<string[]> {
   const undisturbed = await runSeed(profile, seed, { change: (drawn) => quiet(drawn, 0) });
@@ -16,7 +16,10 @@ export async function differencesOfAKill(profile: string, seed: number): Promise
   return left === right ? wrong : [...wrong, `undisturbed: ${left}`, `killed: ${right}`];
 }
 
-/** Nothing but the kill may differ: who answers is settled at the disaster, and nobody is lucky or unlucky with a message. */
+/**
+ * Makes the kill the only difference between the runs: the responders are fixed at the disaster, and no message is
+ * lost, duplicated or late.
+ */
 function quiet(drawn: Scenario, recoveryKills: number): Scenario {
   const none = Object.fromEntries(Object.keys(drawn.budget).map((kind) => [kind, 0]));
   return {
@@ -37,7 +40,10 @@ function quiet(drawn: Scenario, recoveryKills: number): Scenario {
   };
 }
 
-/** What the operator is left with: the old segments as the register has them, and all that was ever written before. */
+/**
+ * Serializes the outcome: the verdicts, the old segments as the rebuilt register lists them, and the entries of each
+ * log.
+ */
 function stateOf({ world, content, recoveries }: RunRecord): string {
   const before = new Set(
     world.oracle.installed

@@ -1,7 +1,9 @@
 import { type RunResult, runSeed } from './run.ts';
 import { LEAVABLE } from './scenario.ts';
 
-/** The smallest scenario of a seed that still fails in the same way, and its story. */
+/**
+ * Shrinks the scenario of a seed while it still violates the same invariant, and returns the trace of the smaller run.
+ */
 export async function minimise(
   profile: string,
   seed: number,
@@ -20,7 +22,7 @@ export async function minimise(
 
 const NOISE = / → .* (store \d|states|status|acknowledgedTail|read \d|get|list|proveWritable|inventory)/;
 
-/** The lines that a person needs: what was decided, changed and said, without the looking around. */
+/** Keeps the trace lines that show decisions, changes and reports, and drops routine requests. */
 export function readable(story: readonly string[]): string[] {
   return story
     .filter((line) => !NOISE.test(line))

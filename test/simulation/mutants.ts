@@ -7,8 +7,8 @@ import { MUTATIONS, type Mutation } from './mutations.ts';
 import { mutated, readSources } from './places.ts';
 
 /**
- * `npm run simulate:mutants -- [--seeds N] [--only TEXT]`: switches on each deliberate bug in a copy of the compiled
- * sources and counts the seeds until a checker sees it. Run from the root of the project.
+ * `npm run simulate:mutants -- [--seeds N] [--only TEXT]` introduces each deliberate bug into a copy of the compiled
+ * sources, and counts the seeds until a checker detects it. Run it from the project root.
  */
 const run = promisify(execFile);
 const HOME = join('.cache', `mutants-${process.pid}`);
@@ -67,7 +67,9 @@ async function hunt(mutation: Mutation, number: number): Promise<Caught> {
   return { name: mutation.name, ...(stdout === '' ? {} : (JSON.parse(stdout) as object)) };
 }
 
-/** What is seen in a mutant must not be seen without the mutation: that would be a bug of ours, or of a checker. */
+/**
+ * The seed that fails in a mutant must pass without the mutation. Otherwise the bug is in the product or in a checker.
+ */
 async function mustBeSound({ profile, seed }: { profile: string; seed: number }): Promise<void> {
   const program = join(HOME, 'base', 'test', 'simulation', 'hunt.js');
   const { stdout } = await run(process.execPath, [program, profile, '1', String(seed)]);
@@ -76,7 +78,7 @@ async function mustBeSound({ profile, seed }: { profile: string; seed: number })
 
 async function main(): Promise<number> {
   await rm(HOME, { recursive: true, force: true });
-  // A copy, so that an edit of the sources in the meantime does not mix two versions.
+  // The sources are copied so that an edit during the run cannot mix two versions.
   await cp('src', join(HOME, 'src-copy', 'src'), { recursive: true });
   await cp('test', join(HOME, 'src-copy', 'test'), { recursive: true });
   await run(process.execPath, [

@@ -1,15 +1,16 @@
 /**
- * One deliberate protocol bug: pieces of the shipped code, and what stands there instead. Each piece is at one place
- * under `src/`, in whichever file: moving, merging or formatting files does not touch a mutation (`places.ts`).
+ * One deliberate protocol bug: fragments of the production code, and their replacements. Each fragment must occur
+ * exactly once in the simulated sources, in any file, so moving, merging or formatting files does not affect a mutation
+ * (`places.ts`).
  */
 export interface Mutation {
   readonly name: string;
-  /** Profiles in which it is hunted. */
+  /** The profiles that are run to detect it. */
   readonly profiles: readonly string[];
   readonly edits: readonly { readonly code: string; readonly instead: string }[];
 }
 
-/** A checker that nobody ever saw fail proves nothing. Each of these must be caught (`mutants.ts`). */
+/** A checker that has never failed proves nothing, so each of these bugs must be detected (`mutants.ts`). */
 export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'seal one server too few',

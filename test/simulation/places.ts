@@ -2,10 +2,10 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Mutation } from './mutations.ts';
 
-/** Texts by file name. */
+/** Source text by file name. */
 export type Sources = ReadonlyMap<string, string>;
 
-/** What runs in a simulation: the program, and the stores in memory that it runs on. */
+/** The code that runs in a simulation: the program, and the in-memory stores that it uses. */
 const SIMULATED = ['src', 'test/support/memory'];
 
 export async function readSources(root: string): Promise<Sources> {
@@ -21,7 +21,10 @@ export async function readSources(root: string): Promise<Sources> {
   );
 }
 
-/** Line breaks, indentation and trailing commas are the formatter's: code that moved or was wrapped is still found. */
+/**
+ * The pattern ignores line breaks, indentation and trailing commas, so it still matches code that was moved or
+ * reformatted.
+ */
 function patternOf(code: string): RegExp {
   const tokens = code.match(/\w+|[^\s\w]/g) ?? [];
   const parts = tokens.map((token) =>
@@ -30,7 +33,7 @@ function patternOf(code: string): RegExp {
   return new RegExp(parts.join('\\s*'), 'g');
 }
 
-/** The files that a mutation changes. Each piece of code must be at one place in all sources, wherever that is. */
+/** Returns the files that a mutation changes. Each code fragment must occur exactly once across all sources. */
 export function mutated(sources: Sources, { name, edits }: Mutation): Map<string, string> {
   const changed = new Map<string, string>();
   for (const { code, instead } of edits) {

@@ -9,7 +9,10 @@ const CASES = Number(process.env.VLOG_DR_CASES ?? 1_500);
 const SEED = Number(process.env.VLOG_DR_SEED ?? 1);
 const CALM: Dangers = { wipes: false, trims: false, damage: false };
 
-/** Histories of a small universe, of which only what is left of them is shown: to the product, and to enumeration. */
+/**
+ * Generates histories of a small cluster, and gives only the surviving evidence to both the product and the
+ * enumeration.
+ */
 function judge(dangers: Dangers) {
   const wrong: string[] = [];
   const refused: string[] = [];
@@ -33,14 +36,14 @@ function judge(dangers: Dangers) {
 describe.each([
   ['racing reconfigurers and silent servers', CALM],
   ['and disks that are replaced', { ...CALM, wipes: true }],
-])('of all worlds that the evidence allows, with %s', (_, dangers) => {
+])('all worlds that the evidence allows, with %s', (_, dangers) => {
   const judged = judge(dangers);
-  test('what is called proven is right in every one', () => {
+  test('a proven chain is correct in every world', () => {
     expect(judged.several).toBeGreaterThan(CASES / 20);
     expect(judged.wrong).toEqual([]);
   });
 
-  test('a log with one possible chain is refused at most once in a hundred', () => {
+  test('at most 1% of the logs with only one possible chain are not proven', () => {
     expect(judged.oneChain).toBeGreaterThan(CASES / 5);
     expect(judged.refused.length / judged.oneChain, judged.refused.join('; ')).toBeLessThanOrEqual(0.01);
   });

@@ -3,29 +3,36 @@ import type { ChainEvidence, Observation, ObservedServer } from '../../src/core/
 import type { LogId, LogletId, ServerId, StoreId } from '../../src/core/ids.ts';
 import { brokenPromise, type Loglet, mustBeListed, unjudged, visibleLoglets } from './visible.ts';
 
-/** What enumeration says of the evidence for one log. */
+/** The result of enumerating the possible worlds for one log. */
 export type Possible =
   /** Every world that the evidence allows can be restored with one of these as the last loglet. */
   | { readonly kind: 'one chain'; readonly tips: ReadonlySet<LogletId> }
-  /** Two worlds that the evidence allows want different chains, or acknowledged entries may be on silent stores alone. */
+  /**
+   * Two worlds that the evidence allows need different chains, or acknowledged entries may exist only on unreachable
+   * stores.
+   */
   | { readonly kind: 'several'; readonly tips: ReadonlySet<LogletId> }
-  /** Outside of what is enumerated. */
+  /** The enumeration does not cover this case. */
   | { readonly kind: 'not judged'; readonly why: string };
 
-/** One way in which it may have been: the register's chain, and where each of its loglets was activated. */
+/** One possible history: the register's chain, and the servers on which each of its loglets was activated. */
 interface PossibleWorld {
   readonly register: readonly Loglet[];
   readonly active: ReadonlyMap<LogletId, ReadonlySet<ServerId>>;
 }
 
 /**
- * The deliberately dumb decision: every history of one control plane that is consistent with what was observed is made,
- * from the rules of protocol §1 to §3 alone: (a) an installed loglet was provisioned on every store of its nodeset, by
- * somebody who had read a register that ended with its predecessor and had sealed that on a seal quorum, within its
- * rules; (b) only installed loglets are activated, and take entries; (c) a close record follows the activation of its
- * successor on a commit quorum; (d) under `required` snapshots nothing unlisted is activated, or ended. Then each world is asked
- * with which last loglet it could be restored: nothing beyond may be, or still become, active on a commit quorum. It
- * shares no code with `core/reconstruct`.
+ * A deliberately naive decision procedure that shares no code with `core/reconstruct`. It enumerates every history of
+ * one control plane that is consistent with the observation, using only the rules of protocol §1 to §3:
+ *
+ *   - (a) An installed loglet was provisioned on every store of its nodeset. The client that did so had read a register
+ *     ending with the predecessor, had sealed the predecessor on a seal quorum, and followed the predecessor's rules.
+ *   - (b) Only installed loglets are activated and accept entries.
+ *   - (c) A close record is written only after its successor is activated on a commit quorum.
+ *   - (d) With `required` snapshots, a loglet that no snapshot lists is neither activated nor ended.
+ *
+ * For each world it then finds the last loglets with which the log could be restored: no later loglet may be, or still
+ * become, active on a commit quorum.
  */
 export function possibleChains(observation: Observation, logId: LogId): Possible {
   const why = unjudged(observation, logId);
@@ -50,7 +57,10 @@ export function possibleChains(observation: Observation, logId: LogId): Possible
   return { kind: settled ? 'one chain' : 'several', tips };
 }
 
-/** Long chains without a close record, seen by few: their worlds grow with the power of what is unseen. */
+/**
+ * For a long chain without close records and with few responders, the number of worlds grows exponentially with the
+ * unseen copies.
+ */
 const MOST_WORLDS = 20_000;
 
 interface View {
@@ -61,7 +71,7 @@ interface View {
 
 function* worlds(view: View): Iterable<PossibleWorld> {
   const forced = [...view.loglets.values()].filter((one) => one.installed);
-  // Whoever was to create the log may have died before the register took it.
+  // The client that was creating the log may have died before it wrote the register.
   if (forced.length === 0) yield { register: [], active: new Map() };
   for (const last of view.loglets.values()) {
     const register = pathTo(view, last);
@@ -74,7 +84,10 @@ function* worlds(view: View): Iterable<PossibleWorld> {
   }
 }
 
-/** Back to the first; empty when a predecessor is not known (the evidence is then not judged). */
+/**
+ * The path from the first loglet to `last`. It is empty if a predecessor is unknown, in which case the evidence is not
+ * judged.
+ */
 function pathTo({ loglets }: View, last: Loglet): Loglet[] {
   const path = [last];
   for (let one = last; one.predecessor !== undefined; ) {
@@ -86,7 +99,10 @@ function pathTo({ loglets }: View, last: Loglet): Loglet[] {
   return path;
 }
 
-/** A member that has its disk still and does not hold it was never given it; a later version without it settles it too. */
+/**
+ * A loglet was not installed if a member still has its disk but lacks the loglet, because it was then never provisioned
+ * there. A later chain version without the loglet also rules it out.
+ */
 function mayBeInstalled({ observation, chains }: View, loglet: Loglet): boolean {
   if (loglet.installed) return true;
   const lacks = loglet.nodeset.some((member) => {
@@ -104,13 +120,13 @@ function mayBeInstalled({ observation, chains }: View, loglet: Loglet): boolean 
   return !lacks && !wasPassed;
 }
 
-/** Whoever is not seen to be open may have been sealed. */
+/** Any member that is not seen to be unsealed may have been sealed. */
 function mayBeSealed({ nodeset, durability, copies }: Loglet): boolean {
   const open = copies.filter((copy) => !copy.sealed).map((copy) => copy.serverId);
   return !commits(durability, nodeset, new Set(open));
 }
 
-/** Every nodeset on which a successor could lie that nobody who answered would have to show. */
+/** Yields a successor for every nodeset on which one could exist without appearing in any response. */
 function* hiddenSuccessors(view: View, register: readonly Loglet[]): Iterable<Loglet> {
   const tip = register.at(-1);
   if (tip === undefined) return;
@@ -144,7 +160,7 @@ function* hiddenSuccessors(view: View, register: readonly Loglet[]): Iterable<Lo
 
 const ANYTHING: SuccessorRule = { durability: { kind: 'count', copies: 1 }, minNodesetSize: 1, minZones: 0 };
 
-/** Silent, or with a disk that nothing shows to be as old as the last loglet. */
+/** Whether the server is unreachable, or has a disk that is not known to be as old as the last loglet. */
 function mayHide({ answer }: ObservedServer, oldStores: ReadonlySet<StoreId>): boolean {
   return answer.kind !== 'answered' || !oldStores.has(answer.status.storeId);
 }
@@ -164,7 +180,7 @@ function isAllowed(
   );
 }
 
-/** Every way in which the members that cannot be asked may have been activated. */
+/** Yields every way in which the members that cannot be queried may have been activated. */
 function* activations(view: View, register: readonly Loglet[]): Iterable<PossibleWorld> {
   function* from(
     index: number,
@@ -176,7 +192,7 @@ function* activations(view: View, register: readonly Loglet[]): Iterable<Possibl
       return;
     }
     const marked = loglet.copies.filter((copy) => copy.activated).map((copy) => copy.serverId);
-    // Only the last ones can be in doubt: what has a successor on the path of every world stays in it.
+    // Only the last loglets can be in doubt. A loglet that has a successor in every world stays in the chain.
     const unknown = loglet.bound && !loglet.listed ? [] : unseenMembers(view, loglet);
     for (const more of subsets(unknown)) {
       const on = new Set([...marked, ...more]);
@@ -191,7 +207,7 @@ function* activations(view: View, register: readonly Loglet[]): Iterable<Possibl
   yield* from(settled, new Map());
 }
 
-/** Members whose state nobody was told: silent, or their disk was replaced. */
+/** Members whose state is unknown, because they are unreachable or their disk was replaced. */
 function unseenMembers({ observation }: View, { nodeset }: Loglet): ServerId[] {
   return nodeset
     .filter(({ serverId, storeId }) => {
@@ -201,7 +217,7 @@ function unseenMembers({ observation }: View, { nodeset }: Loglet): ServerId[] {
     .map((member) => member.serverId);
 }
 
-/** Behind the fence only silent members still obey the old control plane; a required snapshot stops them too. */
+/** After the fence, only unreachable members still obey the old control plane. A required snapshot stops them too. */
 function acceptableEnds(view: View, { register, active }: PossibleWorld): Set<LogletId> {
   const ends = new Set<LogletId>();
   for (const loglet of [...register].reverse()) {
@@ -215,7 +231,7 @@ function acceptableEnds(view: View, { register, active }: PossibleWorld): Set<Lo
   return ends;
 }
 
-/** It takes appends still, or no commit quorum of it is out of sight. */
+/** Whether the loglet still accepts appends, or its unseen members contain no commit quorum. */
 function tailIsKnown(view: View, loglet: Loglet | undefined): boolean {
   if (loglet === undefined) return false;
   const hidden = new Set(unseenMembers(view, loglet));

@@ -4,7 +4,7 @@ import type { Disaster, FaultBudget, Scenario } from './scenario.ts';
 import { CALM, type Weather } from './sim/network.ts';
 import type { Rng } from './sim/rng.ts';
 
-/** What a profile allows; numbers are the greatest of a drawn range. */
+/** The limits of the scenarios in a profile. Each single number is the upper bound of a random range. */
 export interface Profile {
   readonly about: string;
   readonly servers: readonly [number, number];
@@ -34,7 +34,7 @@ export interface Profile {
   readonly recoveryKills?: number;
   readonly wiped?: number;
   readonly repositoryRot?: boolean;
-  /** The profile's last word: what it aims at, drawn from the seed too. */
+  /** Final overrides that steer the scenario towards the profile's target. They are also derived from the seed. */
   readonly aim?: (drawn: Scenario, rng: Rng) => Partial<Scenario>;
 }
 
@@ -55,7 +55,7 @@ export const NO_FAULTS: FaultBudget = {
 export const ROUGH: Weather = { lost: 0.02, twice: 0.04, late: 0.015, spreadMs: 30 };
 export const WINDY: Weather = { lost: 0.004, twice: 0.02, late: 0.004, spreadMs: 15 };
 
-/** Every profile with its fault budget: what one run of it may meet at most. */
+/** Every profile with its fault budget, which is the most faults that one run can have. */
 export const PROFILES: Readonly<Record<string, Profile>> = {
   calm: {
     about: 'server deaths, then the loss of the MetaStore; a network that only delays',

@@ -15,13 +15,13 @@ import type { SimProcess } from './sim/simProcess.ts';
 import type { World } from './sim/world.ts';
 import type { Caches } from './workload.ts';
 
-/** One run of the recovery command, as it went. */
+/** The record of one run of the recovery command. */
 export interface Recovery {
   readonly operator: string;
   readonly into: string;
   readonly plannedAt: number;
   plan?: RebuildPlan;
-  /** What was planned again behind the fence, and when that look began. */
+  /** The plan that was made again after the fence, and when its observation began. */
   fencedPlan?: RebuildPlan;
   fencedAt?: number;
   results?: readonly LogResult[];
@@ -37,9 +37,9 @@ export interface RecoveryRequest {
   readonly caches: Caches;
   readonly chainCache?: ChainCache | undefined;
   readonly consents: boolean;
-  /** It is true that nothing can write the old register any more. */
+  /** Nothing can write to the old register any more. */
   readonly oldMetaStoreDestroyed: boolean;
-  /** Where a log is forked: one side is kept, and the other one goes into a file. */
+  /** If a log is forked, one side is kept and the other is written to a file. */
   readonly choosesSides?: boolean;
   readonly repositoryDestroyed?: boolean;
   /** The plan is made and not applied. */
@@ -47,18 +47,18 @@ export interface RecoveryRequest {
   readonly killAt?: { readonly call: number; readonly lastHappens: boolean };
   /** The run that was killed, to be resumed. */
   readonly resume?: Started;
-  /** Called with the new process before it does anything: who does not answer it. */
+  /** Called with the new process before it does anything, to cut it off from the servers that it must not reach. */
   readonly isolate: (process: SimProcess) => void;
 }
 
-/** What is left of a killed run on the operator's disk. */
+/** The state that a killed run leaves on the operator's disk. */
 export interface Started {
   readonly plan: RebuildPlan;
   readonly records: JournalRecord[];
   readonly extra: ExtraEvidence;
 }
 
-/** Observe, plan, apply: the shipped operations, in a process that can be killed. */
+/** Observes, plans and applies with the production code, in a process that can be killed. */
 export async function recover(
   world: World,
   request: RecoveryRequest,
@@ -128,7 +128,7 @@ async function attempt(
       recovery.fencedPlan = fencedPlanIn(started.records) ?? started.plan;
     }
   } catch (error) {
-    // A port's failure is explained by the one catch of main.
+    // The CLI's top-level error handler would explain a port error, so it is not a bug.
     if (!(error instanceof DrError) && !isPortError(error)) throw error;
     recovery.error = error;
   }
@@ -155,7 +155,7 @@ async function plan(world: World, process: SimProcess, wish: RecoveryRequest): P
 /** A side of one fork may be forked again. */
 const MOST_CHOICES = 4;
 
-/** Keeps one side of every fork, whichever it is: nothing that servers know says which one applications believed. */
+/** Keeps a random side of every fork, because nothing on the servers shows which side the applications relied on. */
 function withSides(
   world: World,
   forked: RebuildPlan,
@@ -179,7 +179,7 @@ function withSides(
   return plan;
 }
 
-/** Consent is given by an operator who speaks the truth. */
+/** Builds the consent of an operator who asserts only what is true. */
 function consentFor(refused: RebuildPlan, request: RecoveryRequest): Consent {
   const named = (flag: string): Set<LogId> =>
     new Set(
@@ -195,7 +195,7 @@ function consentFor(refused: RebuildPlan, request: RecoveryRequest): Consent {
   };
 }
 
-/** A line of the journal costs a call too: the run can be killed before it is durable, or after. */
+/** A journal write counts as a call too, so the run can be killed before or after the record is durable. */
 async function written(
   process: SimProcess,
   records: JournalRecord[],

@@ -3,7 +3,7 @@ import { cautionOf } from './checkers/provenIsTheOnlyOne.ts';
 import type { RunResult } from './run.ts';
 import type { RunReport } from './tally.ts';
 
-/** A run without its world. */
+/** Summarizes a run, without a reference to its world. */
 export function reportOf(result: RunResult): RunReport {
   const errors: Record<string, number> = {};
   for (const { error } of result.record.recoveries) {
@@ -27,8 +27,8 @@ export function reportOf(result: RunResult): RunReport {
 }
 
 /**
- * With every server back and no disk ever lost or damaged, everything that was there is there: only one chain is
- * possible, and a recovery that does not call it proven is over-cautious.
+ * If every server is back and no disk was ever lost or damaged, all evidence is intact. Only one chain is then
+ * possible, and a recovery that does not prove it is over-cautious.
  */
 function returnedOf({
   record: { world, recoveries },

@@ -8,11 +8,12 @@ import type { World } from './sim/world.ts';
 import { expected, type Plane, pause, recordAppend, work } from './workload.ts';
 
 /**
- * The register is copied, the log moves on, the copy is restored, and the log moves on again, each time with other servers down. Then the
- * MetaStore is lost, and a rebuild is planned several times, each time with other servers down.
+ * The register is copied, the log is reconfigured, the copy is restored, and the log is reconfigured again, each time
+ * with different servers down. Then the MetaStore is lost, and a rebuild is planned several times, again with different
+ * servers down.
  *
- * A log that has forked gives one position to two entries, whatever a recovery does. So these runs end with the plans, and
- * `checkers/provenHidesNoSide.ts` judges them.
+ * A forked log has two entries at one position, whatever a recovery does. These runs therefore end with the plans, and
+ * `checkers/provenHidesNoSide.ts` checks them.
  */
 export async function liveThroughRollback(world: World, plane: Plane): Promise<RunRecord> {
   const rng = world.rng('rollback');
@@ -48,7 +49,10 @@ export async function liveThroughRollback(world: World, plane: Plane): Promise<R
 
 const PLANS = 3;
 
-/** Mostly the servers that know of the move, because only then can the log fork unseen. */
+/**
+ * Usually picks the servers that know of the reconfiguration, because the log can fork unnoticed only while they are
+ * down.
+ */
 function drawDown(informed: readonly ServerId[], all: readonly ServerId[], rng: Rng): ServerId[] {
   if (rng.chance(0.6)) return [...informed];
   return rng.chance(0.6) ? informed.filter(() => rng.chance(0.7)) : all.filter(() => rng.chance(0.3));

@@ -10,14 +10,14 @@ import { Stuck } from './sim/scheduler.ts';
 import { World } from './sim/world.ts';
 import { type Caches, createLogs, type Plane, work } from './workload.ts';
 
-/** Everything about a run that is over, for the checkers. */
+/** Everything that the checkers need to know about a finished run. */
 export interface RunRecord {
   readonly world: World;
   readonly recoveries: readonly Recovery[];
   readonly aftermath: Aftermath | undefined;
-  /** What the log that everybody ended with holds; absent where no control plane is left, or it could not be read. */
+  /** The final entries of each log. A log is absent if no control plane is left or if it could not be read. */
   readonly content: ReadonlyMap<LogId, ReadonlyMap<Position, string>>;
-  /** Whose registers that were. */
+  /** The MetaStore through which the final entries were read. */
   readonly plane: string | undefined;
 }
 
@@ -37,7 +37,7 @@ export interface RunResult {
 export interface RunOptions {
   readonly told?: boolean;
   readonly off?: ReadonlySet<string>;
-  /** Changes to the drawn scenario. */
+  /** Modifies the generated scenario. */
   readonly change?: (scenario: Scenario) => Scenario;
 }
 
@@ -47,7 +47,10 @@ function nothingOf(world: World): RunRecord {
 
 const EVENT_LIMIT = 400_000;
 
-/** One seed: a cluster, work, faults, a disaster, recovery, life after, and what the checkers say of it. */
+/**
+ * Runs one seed: creates a cluster, runs the workload, the faults, the disaster, the recovery and a final workload, and
+ * then runs the checkers.
+ */
 export async function runSeed(profile: string, seed: number, options: RunOptions = {}): Promise<RunResult> {
   const drawn = scenarioOf(profile, seed, options.off);
   const scenario = options.change?.(drawn) ?? drawn;
@@ -104,7 +107,7 @@ async function live(world: World): Promise<RunRecord> {
   return finish(world, { recoveries, aftermath, caches });
 }
 
-/** The n-th moment of its kind, at the very write that made it. */
+/** Resolves at the n-th moment of the given kind, during the write that causes it. */
 function moment(world: World, strike: NonNullable<Scenario['strike']>): Promise<void> {
   return new Promise((resolve) => {
     let left = strike.count;

@@ -6,10 +6,10 @@ import { NO_FAULTS, PROFILES } from './profiles.ts';
 import type { Weather } from './sim/network.ts';
 import { Rng } from './sim/rng.ts';
 
-/** How many of each disaster a run may see at most; the rest of a profile. */
+/** The maximum number of faults of each kind in one run. */
 export interface FaultBudget {
   readonly kills: number;
-  /** Several servers, or a whole zone, at once. */
+  /** Failures of several servers, or of a whole zone, at once. */
   readonly outages: number;
   readonly freezes: number;
   readonly cuts: number;
@@ -44,56 +44,69 @@ export interface Scenario {
   readonly trims: number;
   readonly budget: FaultBudget;
   readonly disaster: Disaster;
-  /** Servers that do not answer the recovery: dead, cut off, or with a new disk. */
+  /**
+   * The number of servers that do not respond to the recovery, because they are dead, are cut off or have a new disk.
+   */
   readonly silent: number;
   readonly wipedAtDisaster: number;
   readonly rottenRepository: boolean;
   readonly carelessRepository: boolean;
   readonly operators: number;
-  /** Kills of a recovery, each at a drawn call. */
+  /** How many times a recovery is killed, each time at a random call. */
   readonly recoveryKills: number;
-  /** The killed run is resumed from its journal; otherwise the command is run anew. */
+  /** The killed run is resumed from its journal. Otherwise the command is run again from the start. */
   readonly resumes: boolean;
   /** Whether operators give the consent that a plan asks for. */
   readonly consents: boolean;
   /** Clients keep working while the recovery runs. */
   readonly busy: boolean;
-  /** Evidence beyond the servers: chains that clients kept. */
+  /** The chains that clients cached are used as additional evidence. */
   readonly caches: boolean;
-  /** Silent servers come back while the recovery runs. */
+  /** Unreachable servers come back while the recovery runs. */
   readonly returns: boolean;
-  /** The disaster strikes at the n-th such moment; otherwise when the work is done, or at a drawn time. */
+  /**
+   * The disaster strikes at the n-th moment of this kind. If unset, it strikes when the workload is done, or at a
+   * random time.
+   */
   readonly strike?: { readonly moment: Moment; readonly count: number };
-  /** Who is silent: anybody, or the members of a log's last loglet, or all of these but one. */
+  /**
+   * Which servers are unreachable: any servers, the members of a log's last loglet, or all but one of those members.
+   */
   readonly silence: 'anybody' | 'last nodeset' | 'last nodeset but one';
   /** Disks that are replaced while the recovery runs or after it. */
   readonly lateWipes: number;
   /** All reconfigurers begin at the same moments. */
   readonly racing: boolean;
   readonly readers: number;
-  /** Strikes at a step of a reconfiguration, and silences those who know of it. */
+  /** The disaster strikes at a step of a reconfiguration, and the servers that know of that step become unreachable. */
   readonly worst: boolean;
-  /** Most that a call of a client to the repository takes there; it is done however late. */
+  /** The longest that the repository takes to process a client's call. The call takes effect however late it is. */
   readonly repositoryDelayMs: number;
-  /** The newest documents are neither listed nor given: only where nothing but evidence is expected of it. */
+  /**
+   * The repository neither lists nor returns its newest documents. This is used only if the repository serves as
+   * nothing more than evidence.
+   */
   readonly staleRepository: boolean;
-  /** What clients had on its way when the disaster struck is lost. */
+  /** Client messages that are in flight when the disaster strikes are lost. */
   readonly severed: boolean;
-  /** Two operators begin at once, each with registers of its own. */
+  /** Two operators begin at the same time, each with a separate MetaStore. */
   readonly twins: boolean;
-  /** The first disk that is replaced later stands on the old side, within the reach of its clients. */
+  /** The first disk that is replaced later is on the old side of the partition, where the old clients can reach it. */
   readonly oldSideDisk: boolean;
-  /** Rounds in which the tail is asked for while others end the loglet. */
+  /** The number of rounds in which clients request the tail while others end the loglet. */
   readonly tailRounds: number;
-  /** Tries to make a restore point, among clients that read one log and append to another. */
+  /** The number of attempts to create a restore point while clients read one log and append to another. */
   readonly restorePoints: number;
-  /** Clients that look for orphans all the time, while others make loglets. */
+  /** The number of clients that continuously look for orphans while others create loglets. */
   readonly collectors: number;
-  /** Plans that an operator makes and applies beside the clients: reconfigure, seal, repair, retire, fence, admit. */
+  /**
+   * The number of commands that an operator runs alongside the clients: reconfigure, seal, repair, retire, fence or
+   * admit.
+   */
   readonly chores: number;
   /** New clients work on the registers that were rebuilt. */
   readonly lifeAfter: boolean;
-  /** The operator types what `assess` proposes, and nothing else, until nothing is proposed (`advice.ts`). */
+  /** The operator runs only what `assess` proposes, until nothing is proposed (`advice.ts`). */
   readonly advised: boolean;
   /** The repository is destroyed at the disaster; an empty one can be made at its address. */
   readonly repositoryGone: boolean;
@@ -101,7 +114,7 @@ export interface Scenario {
   readonly rollback: boolean;
 }
 
-/** The scenario of a seed. `off` names what is left out: a failing run is made small by leaving things out. */
+/** Generates the scenario of a seed. `off` names the features to disable, which is how a failing run is minimized. */
 export function scenarioOf(
   profileName: string,
   seed: number,
@@ -115,7 +128,7 @@ export function scenarioOf(
   const nodesetSize = rng.between(Math.min(2, servers), Math.min(servers, 5));
   const policies = [policyOf(rng, servers, zones, nodesetSize), policyOf(rng, servers, zones, nodesetSize)];
   const [fewest, most] = profile.segments;
-  // A long chain costs time with the square of its length: few runs have the longest.
+  // The cost of a run is quadratic in the length of its chain, so only a few runs get the longest chains.
   const segments = rng.between(fewest, most > 50 && rng.chance(0.92) ? 24 : most);
   const budget = { ...NO_FAULTS, ...profile.budget };
   const drawn = Object.fromEntries(
@@ -185,14 +198,17 @@ const ANY = ['anybody', 'anybody', 'last nodeset', 'last nodeset but one'] as co
 const CLOSE = ['last nodeset', 'last nodeset but one'] as const;
 const WORST: readonly Moment[] = ['provisioned', 'installed', 'activated', 'active', 'active', 'stored'];
 
-/** How often a moment comes in a run of so many segments: the count lies mostly within it. */
+/**
+ * Picks the moment of the disaster. The count is bounded by an estimate of how often that moment occurs in a run with
+ * this many segments, so it is usually reached.
+ */
 function strikeOf(rng: Rng, segments: number, worst = false): NonNullable<Scenario['strike']> {
   const moment = rng.pick(worst ? WORST : MOMENTS);
   const each = moment === 'installed' || moment === 'active' ? 1 : moment === 'stored' ? 8 : 3;
   return { moment, count: rng.between(1, Math.max(1, segments * each)) };
 }
 
-/** Everything that a failing run can do without, in the order in which it is tried. */
+/** The features that can be disabled to minimize a failing run, in the order in which they are tried. */
 export const LEAVABLE = [
   'lost',
   'twice',

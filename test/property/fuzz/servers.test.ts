@@ -24,9 +24,9 @@ import { LOG, TestCluster } from '../../support/cluster.ts';
 import { HttpCluster } from '../../support/logserver/httpCluster.ts';
 import { damagedBytes, damagedJson, shown } from './damage.ts';
 
-/** Requests to the real servers, over their sockets. */
+/** These tests send requests to real servers over sockets. */
 const RUNS = { numRuns: 120 };
-/** Every answer of every server, whatever it was asked. */
+/** The only HTTP statuses that a server may return, whatever the request. */
 const ANSWERS = [200, 400, 404, 409, 413, 414, 415, 431];
 
 let cluster: HttpCluster;
@@ -50,7 +50,8 @@ beforeAll(async () => {
     admit: { generation, storeId },
     pledge: { generation },
     reachPeers: { serverIds: ['s2'] },
-    // Damaged it must not pass: then the server would be of no use any more.
+    // The store id is wrong so that no damaged variant of this request succeeds: a retired server would be useless to
+    // the remaining tests.
     retire: { generation, storeId: '00000000-0000-4000-8000-00000000dead' },
     provision: { generation, descriptor: other },
     provisionCopy: { generation, descriptor: other, close: closeRecord(0n, descriptor), from: 0n },
@@ -79,7 +80,10 @@ afterAll(() => close());
 
 const logServer = () => [...cluster.running.values()][0]?.url ?? '';
 
-/** A request that must be answered, and in words of ours. */
+/**
+ * Sends a request and checks that the status is an expected one. Every error except 409 must carry a JSON error
+ * message.
+ */
 async function ask(url: string, init: RequestInit): Promise<number> {
   const answer = await fetch(url, { ...init, signal: AbortSignal.timeout(30_000) });
   const text = await answer.text();
@@ -89,7 +93,9 @@ async function ask(url: string, init: RequestInit): Promise<number> {
   return answer.status;
 }
 
-/** The server is as it was: it answers, nothing unexpected happened in it, and it has its entries. */
+/**
+ * Checks that both servers still respond, and that the LogServer has had no unexpected error and still has its entries.
+ */
 async function isUnharmed(): Promise<void> {
   expect(cluster.failures).toEqual([]);
   const { logletId } = descriptor;
@@ -103,7 +109,7 @@ const TYPES = ['application/json', FRAME_TYPE, 'text/plain', 'application/x-www-
 
 describe('a LogServer', () => {
   test.each(Object.keys(JSON_CALLS) as (keyof typeof JSON_CALLS)[])(
-    '%s with a damaged body',
+    'answers %s with an expected status when the body is damaged',
     async (call) => {
       const url = `${logServer()}/v1/${call}`;
       await fc.assert(
@@ -121,7 +127,7 @@ describe('a LogServer', () => {
     },
   );
 
-  test.each(['store', 'repair', 'append'])('%s with a damaged frame stores nothing', async (call) => {
+  test.each(['store', 'repair', 'append'])('rejects %s when the frame is damaged', async (call) => {
     const sound = encodeFrame({ mark: 3n, entries: entries(3n, 5n) });
     const query = call === 'repair' ? `?generation=1&recoveryId=${GENERATION.recoveryId}` : '';
     const url = `${logServer()}/v1/loglets/${descriptor.logletId}/${call}${query}`;
@@ -135,7 +141,7 @@ describe('a LogServer', () => {
     await isUnharmed();
   });
 
-  test('any path and any query', async () => {
+  test('survives a request with any path and any query', async () => {
     const part = fc.oneof(
       fc.constantFrom(
         'v1',
@@ -172,7 +178,7 @@ describe('a LogServer', () => {
 });
 
 describe('a MetaStore server', () => {
-  test('compare-and-set with a damaged body stores nothing but what is a chain', async () => {
+  test('never stores a chain of another log when a compare-and-set body is damaged', async () => {
     const url = `${metaStore.url}/v1/logs/1/compare-and-set`;
     await fc.assert(
       fc.asyncProperty(
@@ -189,7 +195,7 @@ describe('a MetaStore server', () => {
     await isUnharmed();
   });
 
-  test('any log, any identity to watch from', async () => {
+  test('survives history and watch requests with any log id and a damaged chain identity', async () => {
     const identity = damagedJson(toJson({ generation: GENERATION, version: 1, digest: '0'.repeat(64) }));
     await fc.assert(
       fc.asyncProperty(fc.string({ minLength: 1 }), identity.map(shown), async (log, { bytes }) => {
@@ -208,7 +214,7 @@ describe('a MetaStore server', () => {
   });
 });
 
-describe('what is no HTTP at all, or ends too early', () => {
+describe('malformed or truncated HTTP', () => {
   const REQUEST = (length: number, type = 'application/json') =>
     `POST /v1/states HTTP/1.1\r\nHost: x\r\nContent-Type: ${type}\r\nContent-Length: ${length}\r\n\r\n`;
   const wire = fc.oneof(
@@ -228,7 +234,7 @@ describe('what is no HTTP at all, or ends too early', () => {
       .map((text) => Buffer.from(text)),
   );
 
-  test.each(['LogServer', 'MetaStore'])('harms no %s', async (which) => {
+  test.each(['LogServer', 'MetaStore'])('does not harm a %s', async (which) => {
     const { hostname, port } = new URL(which === 'LogServer' ? logServer() : metaStore.url);
     await fc.assert(
       fc.asyncProperty(wire.map(shown), async ({ bytes }) => {

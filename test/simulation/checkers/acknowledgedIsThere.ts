@@ -1,7 +1,7 @@
 import { appliedTo, isGivenUp, recordedLosses, saidAside, saidLost } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
-/** 1. An acknowledged entry is not missing after a recovery that did not say so. */
+/** Invariant 1: no acknowledged entry is missing after a recovery, unless the recovery reported the loss. */
 export const acknowledgedIsThere: Checker = function* (run): Iterable<Violation> {
   const { oracle, files } = run.world;
   const inFiles = new Set([...files.values()].flatMap((payloads) => [...payloads]));
@@ -32,9 +32,9 @@ export const acknowledgedIsThere: Checker = function* (run): Iterable<Violation>
       const exists = logletId !== undefined && run.world.exists(logletId, position);
       const found = content.get(position);
       const error = run.world.finalErrors.get(logId);
-      // What no disk holds any more is lost whatever anybody does; that a plan must say is another checker's.
+      // An entry that no disk holds cannot be recovered. Another checker verifies that the plan reports it.
       if (found === undefined && !exists) continue;
-      // A reader that stops at damage in front of it says nothing of what lies behind.
+      // A reader that stops at earlier damage tells us nothing about later positions.
       if (
         found === undefined &&
         error !== undefined &&

@@ -4,18 +4,20 @@ import { isSame } from '../oracle/generations.ts';
 import type { Recovery } from '../recovery.ts';
 import type { RunRecord } from '../run.ts';
 
-/** A plan for one log that was carried out, at least as far as its register. */
+/** A plan for one log that was applied at least as far as writing its register. */
 export interface AppliedLog {
   readonly recovery: Recovery;
   readonly plan: RebuildPlan;
   readonly log: LogPlan;
-  /** When the look behind the fence began. */
+  /** When the observation after the fence began. */
   readonly at: number;
-  /** It was proven, and no recovery before it took a risk that its operator accepted. */
+  /** The plan was proven, and no earlier recovery relied on an accepted risk. */
   readonly clean: boolean;
 }
 
-/** Every plan whose chain is, or was, in a register, in the order in which they came there. A killed run counts too. */
+/**
+ * Every plan whose chain is or was in a register, in the order of installation. This includes the plans of killed runs.
+ */
 export function appliedTo(run: RunRecord, logId: LogId): AppliedLog[] {
   const installed = run.recoveries.flatMap((recovery) => {
     const plan = recovery.fencedPlan ?? recovery.plan;
@@ -35,7 +37,7 @@ export function appliedTo(run: RunRecord, logId: LogId): AppliedLog[] {
     });
 }
 
-/** A run that was resumed has the plan of the one before it, as things were then. */
+/** A resumed run reuses the plan of the earlier run, and therefore the time of that run's observation. */
 function lookedAt(run: RunRecord, recovery: Recovery, plan: RebuildPlan): number {
   const fenced = run.recoveries.find(
     (one) => one.fencedAt !== undefined && one.plan && isSame(one.plan.generation, plan.generation),
@@ -43,7 +45,7 @@ function lookedAt(run: RunRecord, recovery: Recovery, plan: RebuildPlan): number
   return recovery.fencedAt ?? (recovery.fencedPlan && fenced?.fencedAt) ?? recovery.plannedAt;
 }
 
-/** Problems that say: nobody knows what came after the last loglet found. */
+/** Problems which mean that it is unknown what followed the last loglet found. */
 const OPEN_ENDED = new Set([
   'successor may exist',
   'successor undecided',
@@ -64,12 +66,15 @@ export function saidLost(log: LogPlan, position: Position): boolean {
   return isOpen && last !== undefined && position >= (last.end ?? last.start);
 }
 
-/** Whether the plan left the side of a fork out that holds the entry. */
+/** Whether the entry is on a side of a fork that the plan did not keep. */
 export function saidAside(log: LogPlan, entry: { position: Position; logletId?: LogletId }): boolean {
   return log.sides.some((side) => isOf(side, entry.position, entry.logletId));
 }
 
-/** It may have grown until it was sealed. */
+/**
+ * Whether the position is on a discarded side. There is no upper bound, because the side may have grown until it was
+ * sealed.
+ */
 function isOf({ kept, loglets }: LogPlan['sides'][number], position: Position, logletId?: LogletId): boolean {
   return (
     kept === false &&
@@ -77,13 +82,13 @@ function isOf({ kept, loglets }: LogPlan['sides'][number], position: Position, l
   );
 }
 
-/** A loss that an operator accepted with another command than a rebuild: the chain says so itself. */
+/** A loss that an operator accepted with a command other than a rebuild. The chain itself records it. */
 interface RecordedLoss {
   readonly from: Position;
   readonly at: number;
 }
 
-/** Each loss in a register, with the moment in which it came there. */
+/** Each loss recorded in a register, with the time at which it first appeared. */
 export function recordedLosses({ world }: RunRecord, logId: LogId): RecordedLoss[] {
   const first = new Map<string, RecordedLoss>();
   for (const { chain, at } of world.oracle.installed) {
@@ -94,7 +99,7 @@ export function recordedLosses({ world }: RunRecord, logId: LogId): RecordedLoss
   return [...first.values()];
 }
 
-/** Whether the entry was there before the loss of its position was recorded. */
+/** Whether the entry existed before the loss of its position was recorded. */
 export function isGivenUp(
   losses: readonly RecordedLoss[],
   entry: { readonly position: Position; readonly at: number },

@@ -7,7 +7,10 @@ import type { RunRecord } from '../run.ts';
 import { appliedTo } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
-/** 6. The rebuilt chain is the one that the lost register held, but for last segments that were never active. */
+/**
+ * Invariant 6: the rebuilt chain equals the chain in the lost register, except for trailing segments that were never
+ * active.
+ */
 export const chainIsTheOldOne: Checker = function* (run): Iterable<Violation> {
   for (const logId of run.world.logIds) {
     for (const { log, at, recovery } of appliedTo(run, logId)) {
@@ -19,7 +22,10 @@ export const chainIsTheOldOne: Checker = function* (run): Iterable<Violation> {
   }
 };
 
-/** Proven or not: what the descriptor of a loglet that was found names before it, was installed, and may come back. */
+/**
+ * Whatever the verdict, the plan must contain the predecessors that a found loglet's descriptor names. They were
+ * installed, and their servers may return.
+ */
 function* named(log: LogPlan, truth: Chain): Iterable<Violation> {
   const planned = new Map(log.segments.map((segment) => [segment.logletId, segment.state]));
   const found = truth.segments.filter(({ logletId }) => (planned.get(logletId) ?? 'lost') !== 'lost');

@@ -24,7 +24,7 @@ export interface Violation {
 
 export type Checker = (run: RunRecord) => Iterable<Violation>;
 
-/** Invariants that are seen at the end; those of a moment are noticed by the oracle. */
+/** The invariants that are checked at the end of a run. The oracle checks the others as events happen. */
 const CHECKERS: readonly Checker[] = [
   acknowledgedIsThere,
   oneEntryAtAPosition,
@@ -44,7 +44,10 @@ const CHECKERS: readonly Checker[] = [
   contradictionIsReal,
 ];
 
-/** The others assume that one position never gets two entries without consent. A restored register breaks that before any recovery runs. */
+/**
+ * The other checkers assume that a position never gets two entries without consent. A restored register breaks that
+ * assumption before any recovery runs.
+ */
 const AFTER_ROLLBACK: readonly Checker[] = [provenHidesNoSide, installedIsStored, deniedIsNotThere];
 
 export function checkAll(run: RunRecord): Violation[] {

@@ -2,7 +2,10 @@ import type { LogPlan } from '../../../src/verbs/rebuild-metastore/native/schema
 import type { RunRecord } from '../run.ts';
 import type { Checker, Violation } from './checkers.ts';
 
-/** Honesty: where no disk was lost or damaged and no snapshot was forged, no evidence contradicts other evidence. */
+/**
+ * If no disk was lost or damaged and no snapshot was forged, a plan must not report a contradiction, except for a real
+ * fork.
+ */
 export const contradictionIsReal: Checker = function* (run): Iterable<Violation> {
   const { observations, wiped, scenario } = run.world;
   const { rottenEntries, rottenDescriptors } = scenario.budget;
@@ -18,7 +21,10 @@ export const contradictionIsReal: Checker = function* (run): Iterable<Violation>
   }
 };
 
-/** An old register was extended while all who knew better were silent: both sides really were installed. */
+/**
+ * Whether both sides of a fork were really installed. This happens if an old register was extended while every server
+ * with newer state was unreachable.
+ */
 function wasForked({ world: { oracle } }: RunRecord, { logId, sides }: LogPlan): boolean {
   const installed = new Set(
     oracle.installed.flatMap(({ chain }) =>

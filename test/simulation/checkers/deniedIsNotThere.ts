@@ -1,14 +1,14 @@
 import { appliedTo, saidLost } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
-/** What was said to be certainly not in the log is never served. */
+/** An entry that was reported as definitely not appended is never served. */
 export const deniedIsNotThere: Checker = function* (run): Iterable<Violation> {
   const { oracle } = run.world;
   const denied = new Set(oracle.denied.map(({ logId, payload }) => `${logId} ${payload}`));
   if (denied.size === 0) return;
   for (const { logId, payload, position, reader } of oracle.served) {
     if (!denied.has(`${logId} ${payload}`)) continue;
-    // A risk that was accepted may bring back what the lost end of the chain had ruled out.
+    // An accepted risk may bring back an entry that the lost end of the chain had ruled out.
     if (!appliedTo(run, logId).some((one) => saidLost(one.log, position)))
       yield {
         invariant: 'nothing is denied that is there',

@@ -1,6 +1,6 @@
 import type { Checker, Violation } from './checkers.ts';
 
-/** 9. No segment is installed that not every store of its nodeset was given before. */
+/** Invariant 9: a segment is installed only after it was provisioned on every store of its nodeset. */
 export const installedIsStored: Checker = function* (run): Iterable<Violation> {
   const { installed } = run.world.oracle;
   const seen = new Set<string>();

@@ -3,8 +3,9 @@ import { appliedTo, isGivenUp, recordedLosses, saidLost } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
 /**
- * Loss intervals: what no disk held any more when the plan was made lies within what the plan calls lost, or an earlier
- * one that was applied: its operator accepted it, and other entries may have the positions since.
+ * Every acknowledged entry that no disk held when a plan was made lies within the loss reported by that plan or by an
+ * earlier applied plan. An earlier plan counts because its operator accepted the loss, and other entries may have taken
+ * those positions since.
  */
 export const lossIsWithinThePlan: Checker = function* (run): Iterable<Violation> {
   const { oracle } = run.world;
@@ -17,11 +18,12 @@ export const lossIsWithinThePlan: Checker = function* (run): Iterable<Violation>
         if (entry.logId !== logId || entry.logletId === undefined || entry.at > at) continue;
         if (entry.position < log.trimPoint || told.some((one) => saidLost(one, entry.position))) continue;
         if (isGivenUp(losses, entry)) continue;
-        // A copy whose descriptor was damaged counts as none, until it is healed: then nothing was lost.
+        // A copy with a damaged descriptor does not count as a copy. If it was healed later, nothing was lost.
         if (run.content.get(logId)?.get(entry.position) === entry.payload) continue;
         const destroyedAt = run.world.destroyedAt(entry.logletId, entry.position);
         if (destroyedAt === undefined || destroyedAt > at) continue;
-        // Some disk had kept it: the plan tells of the trim, and calls nothing lost by it.
+        // The entry was trimmed, and some disk had kept it. The plan reports the trim, and does not count trimmed
+        // entries as lost.
         if (oracle.wasTrimmed(entry.logletId, entry.position, at)) continue;
         yield {
           invariant:

@@ -3,7 +3,10 @@ import type { Checker, Violation } from './checkers.ts';
 
 const INVARIANT = '7 an old register hides nothing';
 
-/** 7. No register goes back, and the version of a recovery lies above every version that was ever installed before it. */
+/**
+ * Invariant 7: a register's version never goes back, and a recovery starts above every version that was installed
+ * before it.
+ */
 export const nothingNewerIsHidden: Checker = function* (run): Iterable<Violation> {
   const newest = new Map<string, InstalledChain>();
   const greatest = new Map<string, number>();
@@ -22,7 +25,8 @@ export const nothingNewerIsHidden: Checker = function* (run): Iterable<Violation
         message: `the recovery of ${chain.logId} into ${metaStore} begins at version ${chain.version}; ${highest} was installed before`,
       };
     newest.set(`${metaStore} ${chain.logId}`, one);
-    // Two recoveries into different registers need not know of each other; the first registers everybody knows.
+    // Two recoveries into different MetaStores need not know of each other, so only versions of the original MetaStore
+    // count.
     if (metaStore === 'metastore') greatest.set(chain.logId, Math.max(highest, chain.version));
   }
 };

@@ -2,7 +2,10 @@ import { chainAt } from './chainIsTheOldOne.ts';
 import type { Checker, Violation } from './checkers.ts';
 import { endsOf } from './oneLivingControlPlane.ts';
 
-/** 7. A register that the plan leaves alone has every segment that was active when the servers were asked. */
+/**
+ * Invariant 7: a register that the plan leaves unchanged contains every segment that was active when the servers were
+ * queried.
+ */
 export const nothingToDoIsTrue: Checker = function* (run): Iterable<Violation> {
   const { oracle, observations } = run.world;
   for (const { from, observation, plan } of observations) {

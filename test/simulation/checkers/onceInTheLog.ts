@@ -1,6 +1,9 @@
 import type { Checker, Violation } from './checkers.ts';
 
-/** What was appended once is in the log once: only what was certainly not stored is ever sent again. */
+/**
+ * An entry that was appended once appears at most once in the log, because an append is retried only if it was
+ * definitely not stored.
+ */
 export const onceInTheLog: Checker = function* (run): Iterable<Violation> {
   for (const [logId, content] of run.content) {
     const seen = new Map<string, bigint>();

@@ -3,7 +3,7 @@ import type { Acked, Served } from '../oracle/oracle.ts';
 import { appliedTo, isGivenUp, recordedLosses, saidLost } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
-/** 2. No two different entries are acknowledged or served at one position. */
+/** Invariant 2: no two different entries are acknowledged or served at the same position. */
 export const oneEntryAtAPosition: Checker = function* (run): Iterable<Violation> {
   const { oracle } = run.world;
   const first = new Map<LogId, Map<Position, Claim>>(run.world.logIds.map((logId) => [logId, new Map()]));
@@ -18,7 +18,7 @@ export const oneEntryAtAPosition: Checker = function* (run): Iterable<Violation>
       };
   }
 
-  /** After a loss that was stated the log goes on at a position that once held something else. */
+  /** After a reported loss, the log may reuse a position that once held another entry. */
   function mayDiffer(before: Claim): boolean {
     const { logId, position } = before;
     return (
@@ -31,7 +31,7 @@ export const oneEntryAtAPosition: Checker = function* (run): Iterable<Violation>
 
 type Claim = Acked | Served;
 
-/** Both are in the order in which they happened. */
+/** Merges two lists that are each in chronological order. */
 function* inOrder(acked: readonly Claim[], served: readonly Claim[]): Iterable<Claim> {
   let next = 0;
   for (const one of acked) {

@@ -4,7 +4,10 @@ import { isEarlier } from '../oracle/generations.ts';
 import { appliedTo } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
-/** 3. After a proven recovery no other control plane has a loglet active on a commit quorum that the chain lacks. */
+/**
+ * Invariant 3: after a proven recovery, any loglet that another control plane activated on a commit quorum is in the
+ * rebuilt chain.
+ */
 export const oneLivingControlPlane: Checker = function* (run): Iterable<Violation> {
   const { oracle, logIds } = run.world;
   for (const logId of logIds) {
@@ -45,7 +48,7 @@ export const oneLivingControlPlane: Checker = function* (run): Iterable<Violatio
   }
 };
 
-/** Where each loglet ended, as soon as any register said so. */
+/** The end of each loglet whose end any register recorded. */
 export function endsOf(chains: readonly Chain[]): Map<LogletId, Position> {
   const ends = new Map<LogletId, Position>();
   for (const chain of chains) {

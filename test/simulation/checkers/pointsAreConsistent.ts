@@ -2,7 +2,10 @@ import type { Checker, Violation } from './checkers.ts';
 
 const INVARIANT = 'a restore point has no effect without its cause';
 
-/** Protocol §10: what the writer of an entry had seen is in every point that has the entry, and so is all that was acknowledged before. */
+/**
+ * Protocol §10: a restore point that contains an entry also contains everything that the entry's writer had seen. It
+ * also contains every entry that was acknowledged before its creation began.
+ */
 export const pointsAreConsistent: Checker = function* ({ world: { oracle }, content }): Iterable<Violation> {
   for (const { ends, beganAt } of oracle.points) {
     for (const { logId, position, payload, at } of oracle.acked)

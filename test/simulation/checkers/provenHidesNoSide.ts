@@ -4,10 +4,11 @@ import type { World } from '../sim/world.ts';
 import type { Checker, Violation } from './checkers.ts';
 
 /**
- * 7. After an old register was restored and the log went on from it, a proven plan contains every acknowledged entry that a disk still holds.
+ * Invariant 7: after an old register was restored and the log continued from it, a proven plan contains every
+ * acknowledged entry that a disk still holds.
  *
- * One case is the printed assumption of every plan (protocol §5): the plan is made of the original side alone, and no server that answers
- * has a trace of what was built on the restored register.
+ * One case is exempt, because every plan prints it as an assumption (protocol §5): the plan contains only the original
+ * side, and no responding server has a trace of the loglets built on the restored register.
  */
 export const provenHidesNoSide: Checker = function* ({ world }): Iterable<Violation> {
   const afterRestore = logletsBuiltOnRestoredRegister(world);

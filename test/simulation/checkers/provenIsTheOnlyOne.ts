@@ -6,14 +6,14 @@ import type { RunRecord } from '../run.ts';
 import type { RunReport } from '../tally.ts';
 import type { Checker, Violation } from './checkers.ts';
 
-/** A plan beside what enumeration says of the same evidence. */
+/** A plan, paired with the result of enumerating all possible worlds for the same evidence. */
 interface Judged {
   readonly observation: Observation;
   readonly log: LogPlan;
   readonly possible: Exclude<Possible, { kind: 'not judged' }>;
 }
 
-/** What is called proven must be right in every world that the evidence allows. */
+/** A proven chain must be correct in every world that the evidence allows. */
 export const provenIsTheOnlyOne: Checker = function* (run): Iterable<Violation> {
   for (const { log, possible } of judgedIn(run)) {
     const tip = log.segments.at(-1)?.logletId;
@@ -26,7 +26,7 @@ export const provenIsTheOnlyOne: Checker = function* (run): Iterable<Violation> 
   }
 };
 
-/** Of the logs with one possible chain, how many a plan refused all the same, and where. */
+/** Counts the logs with only one possible chain and, by circumstance, how many of them a plan still failed to prove. */
 export function cautionOf(run: RunRecord): Pick<RunReport, 'oneChain' | 'overCautious'> {
   const one = judgedIn(run).filter(({ possible }) => possible.kind === 'one chain');
   const overCautious: Record<string, number> = {};
@@ -35,7 +35,10 @@ export function cautionOf(run: RunRecord): Pick<RunReport, 'oneChain' | 'overCau
   return { oneChain: one.length, overCautious };
 }
 
-/** Enumeration takes a required repository for current. The product doubts it where a cache names a loglet that it lacks. */
+/**
+ * The enumeration assumes that a required repository is up to date. The product doubts this if a cache names a loglet
+ * that the repository lacks.
+ */
 function circumstanceOf({ log, observation: { servers, chains } }: Judged): string {
   if (servers.every(({ answer }) => answer.kind === 'answered')) return 'all servers answer';
   const from = (wanted: string) =>

@@ -1,7 +1,10 @@
 import { appliedTo, isGivenUp, recordedLosses, saidLost } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
-/** 5. What a reader was given is part of the log for good: nothing quarantined, nothing of an orphan is served. */
+/**
+ * Invariant 5: an entry that was served to a reader stays in the log. Quarantined entries and entries of orphans are
+ * never served.
+ */
 export const servedStaysServed: Checker = function* (run): Iterable<Violation> {
   const { oracle } = run.world;
   for (const [logId, content] of run.content) {

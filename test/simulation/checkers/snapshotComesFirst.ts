@@ -2,8 +2,8 @@ import { documentKey } from '../../../src/repository/snapshots/format.ts';
 import type { Checker, Violation } from './checkers.ts';
 
 /**
- * A loglet whose snapshot is required is not active before it is written: the proof by the repository's fence rests on it.
- * Checked up to the first recovery, which may release a log from its repository.
+ * A loglet that requires a snapshot does not become active before the snapshot is written. The proof by repository
+ * fence depends on this. The check stops at the first recovery, which may release a log from its repository.
  */
 export const snapshotComesFirst: Checker = function* ({ world: { oracle } }): Iterable<Violation> {
   const recoveredAt = oracle.installed.find(({ chain }) => chain.generation.number > 1)?.at;

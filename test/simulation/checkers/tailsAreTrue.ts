@@ -5,8 +5,8 @@ import type { Checker, Violation } from './checkers.ts';
 const INVARIANT = 'tails are true';
 
 /**
- * A linearizable tail has everything below it that was acknowledged before the question; the tail of an ended loglet is
- * where its successor starts, whoever installed it.
+ * A linearizable tail lies above every entry that was acknowledged before the request. The tail of an ended loglet is
+ * the start of its successor, no matter which client installed the successor.
  */
 export const tailsAreTrue: Checker = function* (run): Iterable<Violation> {
   const { oracle } = run.world;

@@ -3,7 +3,10 @@ import type { LogletId, Position } from '../../../src/core/ids.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
 import type { MemoryLogServer } from '../../support/memory/logServer.ts';
 
-/** Whether some disk, of a living server or not, in service holds an entry with a matching checksum, or any bytes of it. */
+/**
+ * Whether the disk of any server that is not retired, running or not, holds the entry with a matching checksum. With
+ * `rottenToo`, a corrupt copy also counts.
+ */
 export function soundCopyExists(
   servers: readonly MemoryLogServer[],
   logletId: LogletId,
@@ -12,7 +15,7 @@ export function soundCopyExists(
 ): boolean {
   return servers.some(({ disk }) => {
     const record = disk.loglets.get(logletId);
-    // A store out of service refuses everybody: what it holds is as good as gone.
+    // A retired store rejects every request, so its data is effectively lost.
     if (record === undefined || disk.server.retired || !disk.descriptors.has(logletId)) return false;
     const entry = disk.entries.get(entryKey(record.copy, position));
     if (entry === undefined || position < record.firstHeld) return false;

@@ -3,8 +3,9 @@ import type { LogletId } from '../../../src/core/ids.ts';
 import type { World } from '../sim/world.ts';
 
 /**
- * Marks the entries that went with forgotten loglets: their own, and those before their start that no sequencer had
- * acknowledged. Only the reconfiguration that made the loglet had kept these.
+ * Marks the entries that were lost with forgotten loglets. These are the loglets' own entries, and entries before their
+ * start that no sequencer had acknowledged. The latter were in the log only because the reconfiguration that created
+ * the loglet kept them.
  */
 export function forget(world: World, caches: Iterable<Chain>): void {
   const { oracle } = world;
@@ -26,8 +27,8 @@ export function forget(world: World, caches: Iterable<Chain>): void {
 }
 
 /**
- * Loglets that were in a register, and that nothing names any more: no disk, no cache at hand, no repository. Once an old
- * register is put back, it cannot be told from the last one: the log goes on from there, whatever anybody looks at.
+ * Loglets that were once in a register, and that no disk, available cache or repository names any more. A restored old
+ * register is then indistinguishable from the latest one, and the log continues from it whatever evidence is examined.
  */
 function forgottenLoglets(world: World, caches: Iterable<Chain>): Set<LogletId> {
   const { snapshots, repositoryGone } = world.scenario;

@@ -1,6 +1,6 @@
 import type { Generation } from '../../../src/core/generation.ts';
 
-/** The oracle's own order of generations: it must not go wrong with the one that it judges. */
+/** The oracle orders generations itself, so that it cannot share a bug with the code that it checks. */
 export function isEarlier(a: Generation, b: Generation): boolean {
   return a.number === b.number ? a.recoveryId < b.recoveryId : a.number < b.number;
 }

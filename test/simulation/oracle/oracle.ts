@@ -5,7 +5,7 @@ import { containsCommitQuorum, isSealQuorum, quorumSystem } from '../../../src/c
 import type { Write } from '../../../src/log/server/store.ts';
 import { isEarlier, isSame } from './generations.ts';
 
-/** An entry that somebody was told is in the log. */
+/** An entry that was acknowledged as being in the log. */
 export interface Acked {
   readonly logId: LogId;
   readonly position: Position;
@@ -14,7 +14,7 @@ export interface Acked {
   readonly logletId?: LogletId;
 }
 
-/** An entry that a reader was given. */
+/** An entry that was served to a reader. */
 export interface Served {
   readonly logId: LogId;
   readonly position: Position;
@@ -24,11 +24,11 @@ export interface Served {
 }
 
 export interface InstalledChain {
-  /** Whose register. */
+  /** The MetaStore that holds the register. */
   readonly metaStore: string;
   readonly chain: Chain;
   readonly at: number;
-  /** Stores of the last segment's nodeset that held its descriptor at that moment. */
+  /** How many stores of the last segment's nodeset held its descriptor at that moment. */
   readonly provisionedOn: number;
 }
 
@@ -36,12 +36,12 @@ export interface TailClaim {
   readonly logId: LogId;
   readonly kind: string;
   readonly tail: Position;
-  /** The largest acknowledged position, exclusive, before the question was asked. */
+  /** The exclusive end of the positions that were acknowledged before the request. */
   readonly ackedBefore: Position;
   readonly at: number;
 }
 
-/** A restore point that was shown, and when the command for it began. */
+/** A restore point that was shown to be consistent, and the time at which its command began. */
 export interface ShownPoint {
   readonly ends: ReadonlyMap<LogId, Position>;
   readonly beganAt: number;
@@ -59,7 +59,7 @@ export const MOMENTS = [
 ] as const;
 export type Moment = (typeof MOMENTS)[number];
 
-/** What really happened in one loglet, whoever remembers it. */
+/** What really happened to one loglet, whether or not any server remembers it. */
 export interface LogletTruth {
   readonly descriptor: Descriptor;
   readonly activated: Set<ServerId>;
@@ -70,27 +70,27 @@ export interface LogletTruth {
 }
 
 /**
- * Stands outside of the system and remembers what really happened: from the disks as they were written, from answers
- * as servers sent them (whether or not they arrived), from registers as they were set.
+ * Observes the system from outside and records what really happened: every disk write, every response that a server
+ * sent (whether or not it arrived), and every register update.
  */
 export class Oracle {
   readonly acked: Acked[] = [];
   readonly served: Served[] = [];
-  /** Payloads that were said to be in no log. */
+  /** Payloads that were reported as definitely not appended. */
   readonly denied: { readonly logId: LogId; readonly payload: string; readonly at: number }[] = [];
   readonly installed: InstalledChain[] = [];
   readonly tails: TailClaim[] = [];
   readonly points: ShownPoint[] = [];
-  /** Of each log, the last position that the writer of a payload had read or been told of when it wrote. */
+  /** For each payload, the last position of each log that its writer had read or had been told of before writing it. */
   readonly seenBefore = new Map<string, ReadonlyMap<LogId, Position>>();
   readonly loglets = new Map<LogletId, LogletTruth>();
-  /** When the repository first took each key. */
+  /** When each key was first written to the repository. */
   readonly writtenAt = new Map<string, number>();
-  /** Found at the moment at which it happened. */
+  /** Violations that were detected as they happened. */
   readonly violations: { readonly invariant: string; readonly message: string; readonly at: number }[] = [];
-  /** Told of every moment at which a disaster could strike. */
+  /** Called at every moment at which a disaster could strike. */
   onMoment: (kind: Moment) => void = () => {};
-  /** Entries whose loglet nobody knows of any more (`forgotten.ts`). */
+  /** Entries of loglets of which no trace remains (`forgotten.ts`). */
   readonly forgotten = new Set<string>();
   readonly #elapsed: () => number;
   readonly #ackedTail = new Map<LogId, Position>();
@@ -105,7 +105,7 @@ export class Oracle {
     this.violations.push({ invariant, message, at: this.#elapsed() });
   }
 
-  /** A store's disk took these writes. */
+  /** Records writes to a store's disk. */
   wrote(serverId: ServerId, storeId: StoreId, writes: readonly Write[]): void {
     for (const write of writes) {
       if (write.write === 'descriptor') {
@@ -120,7 +120,7 @@ export class Oracle {
     if (!this.writtenAt.has(key)) this.writtenAt.set(key, this.#elapsed());
   }
 
-  /** `from`: by whom it was given its position, and the log's trim point when the append began. */
+  /** `from` gives the loglet that assigned the position, and the log's trim point when the append began. */
   ack(
     logId: LogId,
     position: Position,
@@ -131,7 +131,8 @@ export class Oracle {
     this.acked.push({ logId, position, payload, at, ...(from && { logletId: from.logletId }) });
     const tail = this.#ackedTail.get(logId) ?? 0n;
     if (position >= tail) this.#ackedTail.set(logId, position + 1n);
-    // One that was determined, and not acknowledged yet, may be trimmed; one that did not exist may not.
+    // A position that was determined but not yet acknowledged may be trimmed. A position that did not exist yet may
+    // not.
     if (from !== undefined && position < from.trimPoint)
       this.violate(
         '9 nothing is born trimmed',
@@ -165,12 +166,15 @@ export class Oracle {
     return this.#ackedTail.get(logId) ?? 0n;
   }
 
-  /** The largest that any register ever held. */
+  /** The highest trim point that any register ever held. */
   trimPoint(logId: LogId): Position {
     return this.#trims.get(logId) ?? 0n;
   }
 
-  /** Whether a trim gave it up by then. A trim point that a recovery wrote is no trim. */
+  /**
+   * Whether a trim had removed the position by the time `before`. A trim point written by a recovery does not count as
+   * a trim.
+   */
   wasTrimmed(logletId: LogletId, position: Position, before: number): boolean {
     return this.installed.some(({ metaStore, chain, at }, index) => {
       if (at > before || chain.trimPoint <= position) return false;
@@ -186,7 +190,10 @@ export class Oracle {
     });
   }
 
-  /** In the newest register of the loglet's log: a recovery that lost its end may have lost its trim point too. */
+  /**
+   * The trim point in the newest register of the loglet's log. A recovery that lost the end of the log may have lost
+   * its trim point too.
+   */
   trimPointOf(logletId: LogletId): Position {
     const log = this.loglets.get(logletId)?.descriptor.logId;
     return (log && this.#newest.get(log)?.trimPoint) ?? 0n;

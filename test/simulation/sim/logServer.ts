@@ -4,7 +4,7 @@ import type { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { type Call, failure, type Network } from './network.ts';
 import type { SimProcess } from './simProcess.ts';
 
-/** What the outside sees when a server has executed a call. */
+/** Hooks that let an outside observer see the calls that a server has executed. */
 export interface ServerWatch {
   stored(server: ServerId, request: Parameters<LogServer['store']>[0], ok: boolean, wasSealed: boolean): void;
   appended(
@@ -18,15 +18,15 @@ export interface ServerWatch {
     outcome: Awaited<ReturnType<LogServer['append']>>,
   ): void;
   sealedOnQuorum(logletId: Parameters<LogServer['append']>[0]): boolean;
-  /** Of the loglet's log. */
+  /** The trim point of the loglet's log. */
   trimPoint(logletId: Parameters<LogServer['append']>[0]): Position;
 }
 
 const CONTROL_TIMEOUT_MS = 1_000;
-/** A sequencer answers for itself after five seconds. */
+/** A sequencer times out and responds by itself after five seconds. */
 const APPEND_TIMEOUT_MS = 8_000;
 
-/** One LogServer as one process sees it: the shipped node behind the network. */
+/** One LogServer as one process sees it: the production node behind the simulated network. */
 export function logServerSeenBy(
   from: SimProcess,
   server: MemoryLogServer,
@@ -109,7 +109,7 @@ export function logServerSeenBy(
   };
 }
 
-/** Remembers which seals the process was told of: it must complete exactly those copies. */
+/** Records which seals were confirmed to the process, because it must complete exactly those copies. */
 async function noted(
   sealing: Promise<SealedLoglet[]>,
   from: SimProcess,
@@ -126,7 +126,10 @@ async function noted(
   return answers;
 }
 
-/** A copy that could not be looked at, read or repaired excuses the process: it says so itself. */
+/**
+ * Records a failure to inspect, read or repair a copy. Such a failure excuses the process, which reports the problem
+ * itself.
+ */
 async function troubling<T extends object>(
   calling: Promise<T>,
   from: SimProcess,
@@ -142,7 +145,9 @@ async function troubling<T extends object>(
   }
 }
 
-/** Streamed in one message; a stream that is cut says so, as the port promises. */
+/**
+ * Fetches the inventory in one message and streams it. An interrupted stream throws, as the port's contract requires.
+ */
 async function* inventory(
   { network, cutStreams }: { readonly network: Network; readonly cutStreams: () => boolean },
   from: SimProcess,

@@ -6,11 +6,11 @@ import type { SimProcess } from './simProcess.ts';
 
 const TIMEOUT_MS = 1_000;
 
-/** A MetaStore of the world: the shipped memory registers, which can be down. */
+/** A simulated MetaStore: in-memory registers that can be taken down. */
 export class SimMetaStore {
   readonly name: string;
   readonly registers: MemoryMetaStore;
-  /** Told of every value that a register took. */
+  /** Called with every value that is written to a register. */
   readonly onInstall: (name: string, chain: Chain, by: SimProcess) => void;
   down = false;
 
@@ -36,7 +36,8 @@ export class SimMetaStore {
       get: (logId) => call('get', () => registers.get(logId)),
       list: () => call('list', () => registers.list()),
       marks: () => call('marks', () => registers.marks()),
-      // "Never retried inside a driver"; a late one still arrives long after it was given up.
+      // A driver never retries a compare-and-set, but a delayed one may still arrive long after the caller has timed
+      // out.
       compareAndSet: (logId, expected, chain) =>
         call(`compareAndSet ${chain.version}`, () => this.#set(from, logId, expected, chain), true),
       proveWritable: (logId) => call('proveWritable', () => registers.proveWritable(logId)),

@@ -4,11 +4,11 @@ import type { Scheduler } from './scheduler.ts';
 import type { SimProcess } from './simProcess.ts';
 import type { Story } from './story.ts';
 
-/** How often a message meets with an accident; chances of one message. */
+/** The probability of each network fault, per message. */
 export interface Weather {
   readonly lost: number;
   readonly twice: number;
-  /** Delivered long after everybody has given it up. */
+  /** The message is delivered long after its sender has timed out. */
   readonly late: number;
   readonly spreadMs: number;
 }
@@ -18,11 +18,14 @@ export const CALM: Weather = { lost: 0, twice: 0, late: 0, spreadMs: 4 };
 export interface Call {
   readonly what: string;
   readonly timeoutMs: number;
-  /** Sent once by whoever carries it: nothing below the client sends it a second time. */
+  /** The request is delivered at most once: no layer below the client resends it. */
   readonly once?: boolean;
 }
 
-/** Where requests and answers get lost, late, doubled and out of order; every link can be cut in each direction. */
+/**
+ * A network that loses, delays, duplicates and reorders requests and responses. Each direction of a link can be cut
+ * separately.
+ */
 export class Network {
   weather: Weather = CALM;
   readonly #scheduler: Scheduler;
@@ -46,18 +49,18 @@ export class Network {
     this.#cut.delete(`${from}>${to}`);
   }
 
-  /** So much longer takes every request on this link. */
+  /** Adds a delay to every request on this link. */
   stretch(from: string, to: string, ms: number): void {
     this.#far.set(`${from}>${to}`, ms);
   }
 
-  /** Heals every cut and thaws everybody. */
+  /** Restores every cut link and thaws every frozen process. */
   healAll(): void {
     this.#cut.clear();
     for (const name of [...this.#frozen.keys()]) this.thaw(name);
   }
 
-  /** SIGSTOP: what arrives waits. */
+  /** Acts like SIGSTOP: incoming messages wait until the process is thawed. */
   freeze(name: string): void {
     if (!this.#frozen.has(name)) this.#frozen.set(name, []);
   }
@@ -73,12 +76,14 @@ export class Network {
   }
 
   /**
-   * A request and its answer. `unavailable` is told only when it certainly was not done: the connection was refused.
-   * Every other silence is `outcomeUnknown`, and the request may still be on its way.
+   * Sends a request and waits for the response. The network reports `unavailable` only if the connection was refused,
+   * so that the request definitely had no effect. Any other missing response is `outcomeUnknown`, and the request may
+   * still be in flight.
    */
   call<T>(from: SimProcess, to: string, call: Call, execute: () => Promise<T>): Promise<T> {
     const spent = from.spend();
-    // A promise of its own: one that all shared would keep every world in which somebody died.
+    // Each call gets its own promise. A shared one would keep every world in which a process died from being
+    // garbage-collected.
     if (spent === 'dead') return new Promise(() => {});
     const { weather } = this;
     return new Promise<T>((resolve, reject) => {
@@ -153,7 +158,7 @@ export class Network {
     this.#scheduler.after(there + (this.#far.get(`${from.name}>${to}`) ?? 0), deliver);
   }
 
-  /** `undefined`: it never arrives. */
+  /** Returns `undefined` if the message is lost. */
   #delay(weather: Weather): number | undefined {
     if (this.#rng.chance(weather.lost)) return undefined;
     if (this.#rng.chance(weather.late)) return 500 + this.#rng.next() * 8_000;

@@ -6,17 +6,17 @@ import type { SimProcess } from './simProcess.ts';
 const TIMEOUT_MS = 1_500;
 const NAME = 'repository';
 
-/** What is wrong with what the repository holds; each must be noticed, not believed. */
+/** Ways in which a stored object can be damaged. Each of them must be detected. */
 export type Rot = 'truncated' | 'forged' | 'moved';
 
-/** The repository of the world. */
+/** The simulated repository. */
 export class SimRepository {
   readonly objects = new MemoryRepository('simulated');
   readonly name = NAME;
   down = false;
-  /** It does not enforce "if absent", and its probe shows it. */
+  /** The repository does not enforce put-if-absent, and its probe reveals this. */
   careless = false;
-  /** How long a call of this process takes there. */
+  /** Waits for as long as the repository takes to process a call from this process. */
   delay: (from: SimProcess) => Promise<void> = async () => {};
   onWrite: (key: string) => void = () => {};
   readonly #damaged = new Map<string, Uint8Array>();
@@ -38,7 +38,7 @@ export class SimRepository {
     for await (const key of this.objects.list('')) await this.objects.delete(key);
   }
 
-  /** Answers as it was some documents ago. */
+  /** Hides the newest `count` documents, so that the repository responds with stale data. */
   async growStale(count: number): Promise<void> {
     const keys = (await this.#keys('')).filter((key) => key.includes('/logs/'));
     for (const key of keys.slice(-count)) this.#hidden.add(key);
@@ -97,7 +97,7 @@ async function* listed(keys: () => Promise<string[]>): AsyncGenerator<string> {
   yield* await keys();
 }
 
-/** Another number in the text, its digest not made anew. */
+/** Changes the version number in the text without recomputing the digest. */
 function forged(bytes: Uint8Array): Uint8Array {
   const text = new TextDecoder().decode(bytes);
   return new TextEncoder().encode(

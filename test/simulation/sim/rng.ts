@@ -1,4 +1,7 @@
-/** Numbers from a seed (sfc32). Each part of a world draws from its own stream, so that one more draw here moves nothing there. */
+/**
+ * A seeded random number generator (sfc32). Each part of a world has its own stream, so an extra draw in one part does
+ * not affect the others.
+ */
 export class Rng {
   #a: number;
   #b: number;
@@ -50,7 +53,7 @@ export class Rng {
     return one;
   }
 
-  /** So many of them, in a drawn order. */
+  /** Picks `count` elements, in random order. */
   some<T>(all: readonly T[], count: number): T[] {
     const left = [...all];
     const taken: T[] = [];
@@ -61,7 +64,7 @@ export class Rng {
 
 const ALPHABET = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
 
-/** A ULID of a moment: ten digits of time, sixteen drawn. */
+/** A ULID for the given time: ten digits of time and sixteen random digits. */
 export function ulidAt(now: number, rng: Rng): string {
   let rest = now;
   let time = '';
