@@ -3,8 +3,8 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 
 /**
- * The rooms, lowest first. A file imports from its own room and from those before it, types included; the files beside them put
- * everything together.
+ * The layers of `src`, lowest first. A file may import only from its own layer and lower ones, and this includes type
+ * imports. Files outside these layers wire everything together.
  */
 const ROOMS = [
   'core',
@@ -20,7 +20,10 @@ const ROOMS = [
   'lab',
 ];
 
-/** Where nothing touches the machine: no clock, randomness, file or socket, and no package but these. */
+/**
+ * Directories whose code must not use the clock, randomness, files or sockets, with the only packages that each may
+ * import.
+ */
 const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/core': ['zod', '@node-rs/crc32', 'node:crypto'],
   'src/compat/formats': ['node:crypto'],
@@ -34,7 +37,10 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/guide': ['zod', 'yaml'],
 };
 
-/** A plan is a function of what was observed: all that it reaches lies here. */
+/**
+ * A plan is a pure function of the observation. Everything that it imports, directly or indirectly, must be in these
+ * paths.
+ */
 const PURE = [
   ...[
     'src/core/',
@@ -51,7 +57,7 @@ const PURE = [
   'src/engines/MetaStoreAdmin.ts',
 ];
 
-/** Words that are forbidden where it is quiet, or anywhere. */
+/** Patterns that are forbidden in the `QUIET` directories, or in all of `src` if `isAnywhere` is set. */
 const BANS: readonly {
   readonly what: string;
   readonly pattern: RegExp;
@@ -76,10 +82,10 @@ const BANS: readonly {
 ];
 
 const MAX_LINES = 400;
-/** Catalogues and tables: long because there is much of one kind. */
+/** Catalogues and tables are exempt from the line limit, because they list many items of one kind. */
 const CATALOGUES = [/errorCatalogue\.ts$/, /findings/, /schemas?\.ts$/];
 
-/** Files that nothing in src imports: where a program starts, and the library. */
+/** The program entry points and the library, which no file in src imports. */
 const ENTRIES = [/^src\/main\.ts$/, /^src\/connect\.ts$/, /sandbox\/restate\/service\.ts$/];
 
 const root = resolve(import.meta.dirname, '..');
@@ -93,7 +99,7 @@ const valueImports = new Map(
 );
 const imports = new Map(files.map((file) => [file, importsOf(file, texts.get(file) ?? '')]));
 
-test('a file imports from its own room and lower ones alone', () => {
+test('a file imports only from its own layer and lower ones', () => {
   const upward = files.flatMap((file) =>
     (imports.get(file) ?? [])
       .filter((target) => target.startsWith('src/') && floorOf(target) > floorOf(file))
@@ -102,7 +108,7 @@ test('a file imports from its own room and lower ones alone', () => {
   expect(upward).toEqual([]);
 });
 
-test('where it is quiet, no package touches the machine', () => {
+test('side-effect-free directories import only their allowed packages', () => {
   const loud = files.flatMap((file) => {
     const allowed = quietIn(file);
     const packages = (imports.get(file) ?? [])
@@ -115,7 +121,7 @@ test('where it is quiet, no package touches the machine', () => {
   expect(loud).toEqual([]);
 });
 
-test('no files import each other in a circle, types included', () => {
+test('there are no import cycles, including type imports', () => {
   expect(circles()).toEqual([]);
 });
 
@@ -144,25 +150,25 @@ test('only the step runner journals the steps of a plan, so none can run without
   expect(journaling).toEqual(['src/plans/flow.ts', 'src/plans/steps.ts']);
 });
 
-test('a plan is pure: nothing that it reaches does anything', () => {
+test('plans depend only on pure modules', () => {
   const plans = files.filter((file) => /^src\/verbs\/.*\/(.*P|p)lan\.ts$/.test(file));
   expect(plans.length).toBeGreaterThan(0);
   const reached = plans.flatMap((plan) => [...closure(plan)].map((file) => [plan, file] as const));
   expect(reached.filter(([, file]) => !PURE.some((place) => file.startsWith(place)))).toEqual([]);
 });
 
-test('where it is quiet, nothing touches the clock, randomness or the process', () => {
+test('no file uses a banned construct, such as the clock in side-effect-free code', () => {
   expect(files.flatMap((file) => banned(file))).toEqual([]);
 });
 
-test('no file is longer than a reader holds in mind', () => {
+test('no file except a catalogue exceeds the line limit', () => {
   const long = files.filter((file) => !CATALOGUES.some((catalogue) => catalogue.test(file)));
   expect(long.map((file) => [file, lines(file)] as const).filter(([, count]) => count > MAX_LINES)).toEqual(
     [],
   );
 });
 
-test('no file only passes on what others export', () => {
+test('no file consists only of re-exports', () => {
   const barrels = files.filter((file) => {
     const statements = code(texts.get(file) ?? '')
       .split('\n')
@@ -175,12 +181,12 @@ test('no file only passes on what others export', () => {
   expect(barrels).toEqual([]);
 });
 
-test('every file is used', () => {
+test('every file is imported or is an entry point', () => {
   const used = new Set([...imports.values()].flat());
   expect(files.filter((file) => !used.has(file) && !ENTRIES.some((entry) => entry.test(file)))).toEqual([]);
 });
 
-/** How high its room lies; what lies in none is above all of them. */
+/** Returns the index of the file's layer. A file outside all layers ranks above them. */
 function floorOf(file: string): number {
   const floor = ROOMS.findIndex((room) => file.startsWith(`src/${room}/`));
   return floor < 0 ? ROOMS.length : floor;
@@ -190,7 +196,7 @@ function quietIn(file: string): readonly string[] | undefined {
   return Object.entries(QUIET).find(([folder]) => file.startsWith(`${folder}/`))?.[1];
 }
 
-/** Sets of files that all reach each other, each sorted. */
+/** Returns the import cycles, each as a sorted list of files that all reach each other. */
 function circles(): string[][] {
   const reached = new Map(files.map((file) => [file, reachedFrom(file)]));
   const seen = new Set<string>();
@@ -202,7 +208,10 @@ function circles(): string[][] {
   });
 }
 
-/** All that a file imports, types included, and what these import. Itself only where it comes back to it. */
+/**
+ * Returns a file's transitive imports, including type imports. The file itself is included only if it is part of a
+ * cycle.
+ */
 function reachedFrom(start: string): Set<string> {
   const seen = new Set<string>();
   const next = [...(imports.get(start) ?? [])];
@@ -214,7 +223,9 @@ function reachedFrom(start: string): Set<string> {
   return seen;
 }
 
-/** Files reached by imports, the types-only ones left out: types do nothing. */
+/**
+ * Returns a file and its transitive imports. Type-only imports are left out, because they have no effect at run time.
+ */
 function closure(start: string): Set<string> {
   const seen = new Set<string>();
   const next = [start];
@@ -229,7 +240,7 @@ function closure(start: string): Set<string> {
 function banned(file: string): string[] {
   const isQuiet = quietIn(file) !== undefined;
   const text = code(texts.get(file) ?? '');
-  // Words for a later reader stand in comments, which `code` takes away.
+  // Notes and checker directives appear in comments, which `code` strips, so they are matched against the raw text.
   const raw = texts.get(file) ?? '';
   return BANS.flatMap(({ what, pattern, isAnywhere }) => {
     if (!isQuiet && !isAnywhere) return [];

@@ -11,7 +11,7 @@ const SEEDS_OF_EACH = 12;
 const WITHOUT_DISASTER = new Set(['races', 'tails', 'collectors', 'points']);
 
 describe('simulated disasters', () => {
-  test.each(Object.keys(PROFILES))('keep every invariant: %s', async (profile) => {
+  test.each(Object.keys(PROFILES))('violate no invariant: %s', async (profile) => {
     const failed: string[] = [];
     const share = { profiles: [profile], start: 1, seeds: SEEDS_OF_EACH, offset: 0, stride: 1, off: [] };
     let recovered = 0;
@@ -22,11 +22,11 @@ describe('simulated disasters', () => {
       return true;
     });
     expect(failed).toEqual([]);
-    // Runs in which nothing was ever recovered would prove nothing.
+    // The test would prove nothing if no run had recovered a log.
     if (!WITHOUT_DISASTER.has(profile)) expect(recovered).toBeGreaterThan(0);
   });
 
-  test.each(Object.keys(PROFILES))('one seed has one history, byte for byte: %s', async (profile) => {
+  test.each(Object.keys(PROFILES))('replay byte for byte from the same seed: %s', async (profile) => {
     const [first, second] = [
       await runSeed(profile, 7, { told: true }),
       await runSeed(profile, 7, { told: true }),
@@ -40,7 +40,10 @@ describe('simulated disasters', () => {
 });
 
 describe('seeds that once failed', () => {
-  /** The scenario of a seed may change with the simulator; then the unit test named in the track record is what stays. */
+  /**
+   * A change to the simulator may change the scenario of a seed. The unit test for the bug then remains as its
+   * regression test.
+   */
   test.each([
     ['quorums', 31],
     ['disks', 274],
@@ -67,11 +70,11 @@ describe('seeds that once failed', () => {
     ['advice', 2000684],
     ['disks', 3002531],
     ['advice', 8004779],
-  ])('%s %i', async (profile, seed) => {
+  ])('%s %i violates no invariant', async (profile, seed) => {
     expect((await runSeed(profile, seed)).violations).toEqual([]);
   });
 
-  /** With an operator who does what `assess` proposes. */
+  /** These seeds run with an operator who follows the advice of `assess`. */
   test.each([
     ['disks', 6006],
     ['disks', 6061],
@@ -102,12 +105,12 @@ describe('seeds that once failed', () => {
     ['crash', 88629],
     ['long', 130870],
     ['advice', 154720],
-  ])('%s %i, advised', async (profile, seed) => {
+  ])('%s %i violates no invariant when the operator follows advice', async (profile, seed) => {
     expect((await runSeed(profile, seed, { change: advised })).violations).toEqual([]);
   });
 });
 
-test('the code that a deliberate bug changes is at one place, whatever file it is in', async () => {
+test('each deliberate bug matches exactly one place in the sources', async () => {
   const sources = await readSources(fileURLToPath(new URL('../..', import.meta.url)));
   const changes = MUTATIONS.map((mutation) => mutated(sources, mutation));
   expect(changes.every((files) => files.size > 0)).toBe(true);

@@ -7,19 +7,22 @@ import type { SimProcess } from './sim/simProcess.ts';
 import type { World } from './sim/world.ts';
 import { expected, type Plane, pause, recordAppend, tail } from './workload.ts';
 
-/** What every round works on. */
+/** The context of one round. */
 interface Round {
   readonly world: World;
   readonly log: LogId;
   readonly rng: Rng;
   readonly name: string;
   readonly plane: Plane;
-  /** Where the last loglet's sequencer is, and its other members. */
+  /** The server that runs the last loglet's sequencer. `others` are the remaining members of the loglet. */
   readonly sequencer: ServerId;
   readonly others: readonly ServerId[];
 }
 
-/** The tail is asked for at the worst moments: of a dead sequencer by several at once, and of an idle one. */
+/**
+ * Queries the tail at the worst moments: from several clients at once after the sequencer has died, and while the
+ * sequencer is idle.
+ */
 export async function tailRounds(
   world: World,
   plane: Plane,
@@ -40,8 +43,9 @@ export async function tailRounds(
 }
 
 /**
- * A member misses the last entries, the sequencer dies, and several end the loglet at the same moment, hearing different
- * survivors: each infers a tail of its own, and all must answer where the winner's successor starts.
+ * A member misses the last entries, the sequencer dies, and several clients seal the loglet at the same time, each
+ * reaching different survivors. Each client infers its own tail, but all must return the position at which the winner's
+ * successor starts.
  */
 async function sequencerDies(round: Round): Promise<void> {
   const { world, rng, sequencer, others } = round;
@@ -66,8 +70,9 @@ async function sequencerDies(round: Round): Promise<void> {
 }
 
 /**
- * The loglet is ended by somebody who does not reach its sequencer, which has nothing to send and hears of it from
- * nobody. A reader that knew the log before asks it: it must not answer for a log that went on elsewhere.
+ * A client that cannot reach the sequencer seals the loglet. The sequencer is idle, so it never learns of the seal. A
+ * reader that opened the log earlier then asks it for the tail, and must not get a stale answer now that the log
+ * continues in another loglet.
  */
 async function sequencerIdles(round: Round): Promise<void> {
   const { world, rng, log, sequencer } = round;
@@ -107,7 +112,7 @@ async function write({ world, log }: Round, { process, log: virtualLog }: Client
   }
 }
 
-/** This process alone does not reach these servers meanwhile. */
+/** Cuts off only this process from these servers while `meanwhile` runs. */
 async function apart(
   world: World,
   process: SimProcess,

@@ -1,6 +1,6 @@
 import { PROFILES } from './profiles.ts';
 
-/** What a set of runs came to. Adds up over workers. */
+/** The totals for a set of runs, summed across workers. */
 export interface Tally {
   runs: number;
   violated: number;
@@ -11,15 +11,18 @@ export interface Tally {
   readonly verdicts: Record<string, number>;
   readonly invariants: Record<string, number>;
   readonly errors: Record<string, number>;
-  /** Logs of which enumeration of the evidence leaves one chain, and how many of them were refused all the same. */
+  /**
+   * The number of logs for which enumerating the evidence leaves exactly one chain. `overCautious` counts those that
+   * were refused anyway.
+   */
   oneChain: number;
   readonly overCautious: Record<string, number>;
-  /** Logs whose every server came back whole, and how many of them were refused. */
+  /** The number of logs whose servers all came back intact. `returnedRefused` counts those that were refused. */
   returned: number;
   returnedRefused: number;
 }
 
-/** What the outside of a worker needs to know of one run. */
+/** The summary of one run that a worker reports to its parent. */
 export interface RunReport {
   readonly profile: string;
   readonly seed: number;

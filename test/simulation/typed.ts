@@ -11,7 +11,7 @@ import { type Recovery, recover } from './recovery.ts';
 import type { SimProcess } from './sim/simProcess.ts';
 import type { World } from './sim/world.ts';
 
-/** Who types, and what is true of the cluster when consent is asked for. */
+/** The operator who types the commands, and the facts that decide whether the operator gives consent. */
 export interface Typist {
   readonly name: string;
   readonly metaStore: string;
@@ -22,7 +22,10 @@ export interface Typist {
   readonly isolate: (process: SimProcess) => void;
 }
 
-/** Carries out a command line as it was printed, through the shipped operations. One that nobody can run is a bug. */
+/**
+ * Runs a command line exactly as it was printed, using the production operations. A printed command that cannot be run
+ * is a bug.
+ */
 export async function typed(world: World, typist: Typist, line: string): Promise<void> {
   const [program, verb, ...rest] = line.split(' ');
   if (program !== 'vlog-dr') throw new Error(`no command: ${line}`);
@@ -75,12 +78,15 @@ const COMMANDS: Readonly<Record<string, Command>> = {
         ? dismissed(cluster, journal, { logId: logId as never, logletId: logletId as never })
         : Promise.reject(new Error(`nobody proposes log ${verb}`)),
     ),
-  // They look and change nothing.
+  // These commands are read-only.
   doctor: () => Promise.resolve(),
   backups: () => Promise.resolve(),
 };
 
-/** Several logs, or `--all` that need it, one after the other: each has a journal of its own here. */
+/**
+ * Runs the command for each named log in turn, or with `--all` for each log that needs it. In the simulation, each log
+ * gets its own journal.
+ */
 async function ofLogs(
   world: World,
   typist: Typist,

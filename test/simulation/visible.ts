@@ -4,15 +4,15 @@ import type { Observation } from '../../src/core/evidence.ts';
 import type { LogId, LogletId, ServerId, StoreId } from '../../src/core/ids.ts';
 import type { LogletState } from '../../src/core/logletState.ts';
 
-/** A loglet that something observed mentions, or one that nobody saw. */
+/** A loglet that the observation mentions, or a hypothetical one that was not observed. */
 export interface Loglet {
   readonly logletId: LogletId;
   readonly predecessor: LogletId | undefined;
   readonly nodeset: readonly NodesetMember[];
   readonly durability: Durability;
-  /** What its successor may be; `undefined`: nobody knows. */
+  /** The rules that its successor must satisfy, or `undefined` if they are unknown. */
   readonly rules: readonly SuccessorRule[] | undefined;
-  /** Stores that were there when it was provisioned. */
+  /** The stores that existed when the loglet was provisioned. */
   readonly stores: readonly StoreId[];
   readonly copies: readonly {
     readonly serverId: ServerId;
@@ -20,19 +20,22 @@ export interface Loglet {
     readonly activated: boolean;
   }[];
   readonly chainVersion?: number;
-  /** Something shows that it was in the register. */
+  /** Whether the evidence shows that the loglet was in the register. */
   readonly installed: boolean;
-  /** A snapshot lists it. */
+  /** Whether a snapshot lists the loglet. */
   readonly listed: boolean;
-  /** A close record names it: it was active on a commit quorum. */
+  /** Whether a close record names the loglet as the successor, which shows that it was active on a commit quorum. */
   readonly closedInFavour: boolean;
-  /** Its activation waits for a required snapshot in the repository that was read. */
+  /** Whether its activation waits for a required snapshot in the repository that was read. */
   readonly bound: boolean;
-  /** So does its successor's. */
+  /** Whether the activation of its successor waits for such a snapshot. */
   readonly bindsNext: boolean;
 }
 
-/** Why the evidence lies outside of what is enumerated: one control plane that no recovery has touched, nothing damaged. */
+/**
+ * Returns the reason why the enumeration cannot judge this evidence, if there is one. The enumeration covers only a
+ * single control plane with no earlier recovery and no damage.
+ */
 export function unjudged(observation: Observation, logId: LogId): string | undefined {
   if (observation.rejected.length > 0) return 'rejected evidence';
   if (observation.servers.length > 6) return 'a large universe';
@@ -125,8 +128,11 @@ export function visibleLoglets(observation: Observation, logId: LogId): Map<Logl
 }
 
 /**
- * Something that the repository should list and does not: it lost or never got what was required of it, so its silence
- * proves nothing. What waits for its snapshot takes no entry, and neither it nor what binds its successor is ended before.
+ * Whether the repository lacks a loglet that it should list. If so, it lost or never received a required snapshot, and
+ * the absence of a snapshot proves nothing.
+ *
+ * A loglet that waits for its snapshot accepts no entries until it is listed. Neither such a loglet nor one with
+ * `bindsNext` is ended before it is listed.
  */
 export function brokenPromise(loglets: ReadonlyMap<LogletId, Loglet>): boolean {
   return [...loglets.values()].some((one) => {
@@ -136,7 +142,7 @@ export function brokenPromise(loglets: ReadonlyMap<LogletId, Loglet>): boolean {
   });
 }
 
-/** No successor is made of it before a snapshot lists it. */
+/** Whether a snapshot must list this loglet before a successor can be created. */
 export function mustBeListed({ bound, bindsNext, listed }: Loglet): boolean {
   return (bound || bindsNext) && !listed;
 }

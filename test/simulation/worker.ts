@@ -4,7 +4,7 @@ import { runSeed } from './run.ts';
 import type { Scenario } from './scenario.ts';
 import type { RunReport } from './tally.ts';
 
-/** A share of the seeds: every `stride`-th from `offset` on. */
+/** One worker's share of the seeds: every `stride`-th seed, starting at `offset`. */
 export interface Share {
   readonly profiles: readonly string[];
   readonly start: number;
@@ -12,16 +12,16 @@ export interface Share {
   readonly offset: number;
   readonly stride: number;
   readonly off: readonly string[];
-  /** The operator of every profile does what `assess` proposes. */
+  /** Makes the operator follow the advice of `assess` in every profile. */
   readonly advised?: boolean;
 }
 
-/** Runs a share; nobody may forget a rejected promise, and one that was forgotten is a violation of that run. */
+/** Runs a share of the seeds. An unhandled promise rejection counts as a violation in the run in which it occurs. */
 export async function runShare(
   share: Share,
   tell: (run: RunReport) => boolean | Promise<boolean>,
 ): Promise<void> {
-  // Thousands of expected time-outs are made in a run; a replay has the stacks.
+  // A run creates thousands of expected timeout errors, so stack traces are turned off. Replay the seed to see them.
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   const forgotten: string[] = [];

@@ -9,10 +9,10 @@ import type { SimProcess } from './sim/simProcess.ts';
 import { CLUSTER_ID, type World } from './sim/world.ts';
 import { tailRounds } from './tails.ts';
 
-/** Clients of one control plane. */
+/** The state shared by the clients of one control plane. */
 export interface Plane {
   readonly metaStore: string;
-  /** Tells the clients to come to an end. */
+  /** Tells the clients to stop. */
   stopped: boolean;
 }
 
@@ -28,12 +28,13 @@ export interface Load {
   readonly collectors?: number;
 }
 
-/** Chains that clients read, as a cache on their disk would keep them. */
+/** The chains that clients have read, as an on-disk cache would store them. */
 export type Caches = Map<LogId, Chain>;
 
 /**
- * False where a log cannot be created: of an earlier try that was killed only one copy is left, and who had the others has
- * new disks. Nobody can show then that it never took an entry, and a new log of that name could hide an old one.
+ * Returns false if a log cannot be created. This happens when an earlier attempt was killed, only one of its copies is
+ * left, and the servers with the other copies have new disks. It is then impossible to prove that the loglet never
+ * accepted an entry, and a new log with the same name could hide an old one.
  */
 export async function createLogs(world: World): Promise<boolean> {
   for (const [turn, log] of world.logIds.entries()) {
@@ -180,7 +181,10 @@ async function reconfigurer(
   }
 }
 
-/** Whatever is on its way into the register must never be taken for an orphan. */
+/**
+ * Collects orphans during reconfigurations. A loglet that is about to enter the register must never be mistaken for an
+ * orphan.
+ */
 async function collector(actor: Actor, plane: Plane, load: Load): Promise<void> {
   const { world, rng } = actor;
   const client = clientOf(actor, plane, false);
@@ -190,7 +194,7 @@ async function collector(actor: Actor, plane: Plane, load: Load): Promise<void> 
   }
 }
 
-/** This client alone does not reach some server: racers hear different survivors. */
+/** Cuts off only this client from one or two servers, so that racing clients reach different survivors. */
 function loseSight({ world, process, rng }: Actor): () => void {
   const lost = rng.some(world.serverList(), rng.between(1, 2)).map((server) => server.serverId);
   for (const id of lost) world.network.cut(process.name, id);
@@ -201,12 +205,12 @@ function loseSight({ world, process, rng }: Actor): () => void {
 
 const RACE_MS = 300;
 
-/** Until the next moment at which everybody begins. */
+/** Returns the time until the next moment at which all racing clients start together. */
 function untilRace(world: World): number {
   return RACE_MS - (world.scheduler.elapsed % RACE_MS);
 }
 
-/** Asks for the tail, and tells the oracle what was answered. */
+/** Queries the tail and reports the result to the oracle. */
 export async function tail(
   { world, log }: Pick<Actor, 'world' | 'log'>,
   client: VirtualLog,
@@ -240,13 +244,13 @@ async function trimmer(actor: Actor, plane: Plane, load: Load): Promise<void> {
     await pause(world, 200 + rng.next() * 500);
     await expected(world, async () => {
       const { tail: known } = await client.checkTail();
-      // Now and then further than anything is determined: that must be refused.
+      // Occasionally tries to trim beyond the known tail, which must be refused.
       if (known > 0n) await client.trim(BigInt(rng.below(Number(known) + 1) + (rng.chance(0.2) ? 3 : 0)));
     });
   }
 }
 
-/** Reads a whole log through a new client; what it says is recorded as served. */
+/** Reads a whole log through a new client, and records each entry as served. */
 export async function readAll(
   world: World,
   log: LogId,
@@ -261,7 +265,7 @@ export async function readAll(
   return into;
 }
 
-/** Clients meet errors; only those that the product explains are expected. */
+/** Runs client work that may fail. Only a `DrError` is expected and returned; any other error is rethrown. */
 export async function expected(world: World, work: () => Promise<unknown>): Promise<DrError | undefined> {
   try {
     await work();

@@ -16,21 +16,21 @@ interface Scene {
   readonly sandbox: CliSandbox;
   readonly operator: Operator;
   readonly cluster: Cluster;
-  /** Drawn for this accident. */
+  /** `server` and `log` are chosen at random for this accident. */
   readonly server: string;
   readonly log: string;
   readonly random: Random;
 }
 
 interface Accident {
-  /** Where it can happen; everywhere when absent. */
+  /** Whether the accident can happen in this cluster. If omitted, it always can. */
   readonly can?: (cluster: Cluster, operator: Operator) => boolean;
   readonly happen: (scene: Scene) => Promise<unknown>;
 }
 
 const hasRepository = ({ repository }: Cluster): boolean => repository !== undefined;
 
-/** What may happen to a cluster, in any order and number. */
+/** The accidents that can happen to a cluster, in any order and any number of times. */
 const ACCIDENTS: Readonly<Record<string, Accident>> = {
   'a restart': {
     happen: async ({ sandbox, server }) => {
@@ -66,12 +66,12 @@ const ACCIDENTS: Readonly<Record<string, Accident>> = {
     happen: ({ sandbox, random }) => sandbox.must(0, 'sandbox', 'kill', '--zone', `z${random.below(3) + 1}`),
   },
   'damaged entries': {
-    // Refused where the server has no entry of that log.
+    // The command is refused if the server has no entry of that log.
     happen: ({ sandbox, server, log, random }) =>
       sandbox.run(['sandbox', 'corrupt', server, '--log', log, '--entries', String(random.below(8) + 1)]),
   },
   'a reconfiguration that died': {
-    // Refused where there is no register, or too few servers answer.
+    // The command is refused if there is no register, or if too few servers answer.
     happen: ({ sandbox, log }) => sandbox.run(['sandbox', 'strand', '--log', log]),
   },
   'the MetaStore lost': { happen: ({ sandbox }) => sandbox.must(0, 'sandbox', 'lose-metastore') },
@@ -108,7 +108,7 @@ const ACCIDENTS: Readonly<Record<string, Accident>> = {
     happen: async ({ sandbox }) => {
       await sandbox.must(0, 'sandbox', 'lose-metastore');
       const plans = [sandbox.file(`plan-${Date.now()}-a`), sandbox.file(`plan-${Date.now()}-b`)];
-      // Refused where something must be consented to.
+      // These commands are refused if the plan needs consent.
       for (const plan of plans)
         await sandbox.run(['rebuild-metastore', '--from-loglets', '--plan-out', plan]);
       for (const plan of plans) await sandbox.run(['apply', plan, '--yes']);
@@ -116,7 +116,7 @@ const ACCIDENTS: Readonly<Record<string, Accident>> = {
   },
 };
 
-/** Copies that are old when somebody restores them. */
+/** Copies the MetaStore and the repository, so that a later accident can restore stale versions of them. */
 export async function copyAside(sandbox: CliSandbox, { isEtcd, repository }: Cluster): Promise<void> {
   if (!isEtcd) await sandbox.must(0, 'sandbox', 'copy-metastore');
   if (repository === undefined) return;
@@ -124,7 +124,7 @@ export async function copyAside(sandbox: CliSandbox, { isEtcd, repository }: Clu
   await cp(`${sandbox.dir}.repo`, `${sandbox.dir}.repo.old`, { recursive: true });
 }
 
-/** So many accidents, with clients that go on between them where they can. */
+/** Causes `count` random accidents. After each one, clients append more entries if they can. */
 export async function strike(count: number, scene: Omit<Scene, 'server' | 'log'>): Promise<void> {
   const { sandbox, cluster, operator, random } = scene;
   for (let n = 0; n < count; n += 1) {

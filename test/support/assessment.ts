@@ -4,7 +4,7 @@ import { logId } from '../../src/core/ids.ts';
 import type { Assessment } from '../../src/verbs/assess/result.ts';
 import { assessText, nextAfterAssess } from '../../src/verbs/assess/text.ts';
 
-/** An assessment that says this text in every place where one can say something of others. */
+/** Returns an assessment that has this text in every field that can hold text from an external source. */
 export function saying(text: string): Assessment {
   const backup = { lastVersion: 7, behind: 1, ageSeconds: 60 };
   const found = {

@@ -4,7 +4,10 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type Browser, chromium, type Page } from 'playwright-core';
 
-/** Its own services talk to hosts of their own otherwise, which is what we want to see nobody do. */
+/**
+ * Turns off the browser's background services. They would contact their own hosts, and the tests check that no requests
+ * are made.
+ */
 const QUIET = [
   ...['--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run'],
   ...['--disable-background-networking', '--disable-component-update', '--disable-sync'],
@@ -12,23 +15,23 @@ const QUIET = [
 
 interface Found {
   readonly background: string;
-  /** Wider than its window: a reader would have to scroll the whole page sideways. */
+  /** Whether the page is wider than the window, so that a reader would have to scroll sideways. */
   readonly overflows: boolean;
-  /** Pictures without an area, or without words for those who do not see them. */
+  /** The number of figures that are collapsed or have no accessible label. */
   readonly brokenFigures: number;
   readonly figures: number;
-  /** Wider than their place: of a table, or of a name in it, only a part is seen. */
+  /** The elements that are wider than their box, so that only part of a table or a name is visible. */
   readonly cut: readonly string[];
 }
 
 export interface Seen extends Found {
-  /** Whatever the page asked for beside itself. */
+  /** The URLs that the page requested, other than its own. */
   readonly requests: readonly string[];
   readonly complaints: readonly string[];
   readonly screenshotBytes: number;
 }
 
-/** Runs in the browser: as text, for its world has other types than ours. */
+/** This code runs in the browser. It is a string because the browser's types are not available in this project. */
 const MEASURE = `(() => {
   const figures = [...document.querySelectorAll('[role=img]')];
   const isBroken = (figure) => figure.getBoundingClientRect().height < 20 || !figure.getAttribute('aria-label');
@@ -70,7 +73,7 @@ export class Reader {
     }
   }
 
-  /** Pages of A4 that a printer would get. */
+  /** Prints the page to a PDF in A4 format. */
   async print(html: string): Promise<Buffer> {
     const page = await this.#browser.newPage();
     try {

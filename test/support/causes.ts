@@ -1,6 +1,6 @@
 /**
- * Each entry names the one that its writer had seen, `log@position`, or nothing. Answers those that are there although what they name
- * is not: an effect without its cause.
+ * Finds effects without a cause. Each entry is either empty or names the entry that its writer had seen, as
+ * `log@position`. Returns the entries that are present although the entry they name is missing.
  */
 export function uncaused(logs: ReadonlyMap<string, readonly string[]>): string[] {
   return [...logs].flatMap(([log, entries]) =>

@@ -2,7 +2,7 @@ import type { Chain } from '../../src/core/chain.ts';
 import type { LogId } from '../../src/core/ids.ts';
 import type { ChainCache } from '../../src/log/MetaStore.ts';
 
-/** What a machine would keep on its disk. */
+/** An in-memory version of the chain cache that a machine keeps on disk. */
 export class MemoryChainCache implements ChainCache {
   readonly #saved = new Map<LogId, Chain>();
 

@@ -7,7 +7,9 @@ export const CLUSTER = clusterId('11111111-1111-4111-8111-111111111111');
 const STORE = storeId('22222222-2222-4222-8222-222222222222');
 const PROCESS = incarnation('33333333-3333-4333-8333-333333333333');
 
-/** A healthy chain of one server, one segment, version 1; each test states its difference. */
+/**
+ * Returns a healthy chain at version 1 with one server and one segment. Tests override the fields that they care about.
+ */
 export function aChain(difference: Partial<Chain> = {}): Chain {
   return {
     clusterId: CLUSTER,
@@ -24,14 +26,17 @@ export function aChain(difference: Partial<Chain> = {}): Chain {
   };
 }
 
-/** The next version: one more segment, which begins `entries` later. */
+/**
+ * Returns the next version of the chain, with a new segment that starts `entries` positions after the start of the last
+ * one.
+ */
 export function extended(chain: Chain, entries = 10n): Chain {
   const last = lastSegment(chain);
   const { nextRules, snapshots } = chain;
   return extendChain(chain, segment(last.index + 1, last.start + entries), { nextRules, snapshots });
 }
 
-/** Versions from the given chain on, it being the first. */
+/** Returns `count` consecutive versions of a chain, starting with `first`. */
 export function chainVersions(first: Chain, count: number): Chain[] {
   const versions = [first];
   while (versions.length < count) versions.push(extended(versions.at(-1) ?? first));

@@ -23,17 +23,20 @@ export interface CliOptions {
   readonly stdin?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
-  /** Kill -9 right after this many records of the run's journal are durable. */
+  /** Sends SIGKILL as soon as this many records of the run's journal are durable. */
   readonly killAtRecord?: number;
-  /** Held right after this many records of the run's journal are durable, until it is told to go on. */
+  /** Pauses the command as soon as this many records of the run's journal are durable, until `goOn` is called. */
   readonly holdAtRecord?: number;
-  /** Kill -9 right after the first answer of this many kinds of calls to servers, in their order. */
+  /**
+   * Sends SIGKILL right after the first reply to the n-th kind of server call, counting kinds in the order in which
+   * they occur.
+   */
   readonly killAtCall?: number;
 }
 
-/** A command that runs. */
+/** A running command. */
 export interface RunningCli {
-  /** Whether it came to the record that it was to be held at: false when it ended before. */
+  /** Resolves to true when the command pauses at `holdAtRecord`, or to false if it exits first. */
   readonly held: Promise<boolean>;
   goOn(): void;
   readonly ended: Promise<CliResult>;
@@ -88,7 +91,10 @@ export function startCli(args: readonly string[], options: CliOptions = {}): Run
   return { held, ended, goOn: () => void control.write('on') };
 }
 
-/** A `TMPDIR` for one command, so that a test can see what it leaves there. Which ports are taken stays known to all. */
+/**
+ * Creates a private `TMPDIR` for one command, so that a test can see which files it leaves behind. The directory of
+ * reserved ports stays shared.
+ */
 export async function ownTmpdir(): Promise<string> {
   const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-tmp-'));
   const ports = `vlog-dr-ports-${process.getuid?.() ?? 0}`;
@@ -97,7 +103,7 @@ export async function ownTmpdir(): Promise<string> {
   return dir;
 }
 
-/** A sandbox of real processes for one test, and commands on it. */
+/** A sandbox of real processes for one test, with helpers that run commands against it. */
 export class CliSandbox {
   readonly dir: string;
 
@@ -108,10 +114,10 @@ export class CliSandbox {
   static async up(...flags: string[]): Promise<CliSandbox> {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-test-'));
     const sandbox = new CliSandbox(dir);
-    // A repository of its own, inside the sandbox's directory's neighbour.
+    // Each sandbox has its own repository, in a directory next to the sandbox's directory.
     const repo = `file://${dir}.repo`;
     const given = flags.map((flag) => flag.replace('file:///REPO', repo));
-    // The same stories are told of every MetaStore (test/vitest.config.ts).
+    // The same tests run against every kind of MetaStore (test/vitest.config.ts).
     const kind = process.env.TEST_METASTORE;
     if (kind !== undefined && !flags.includes('--metastore')) given.push('--metastore', kind);
     await sandbox.must(0, 'sandbox', 'up', '--dir', dir, '--json', ...given);
@@ -119,21 +125,23 @@ export class CliSandbox {
   }
 
   /**
-   * A command on this cluster, whatever comes of it. In this process and from the sources, in a tenth of the time, unless
-   * what is asked for needs a process of its own: to be killed or held, another environment or directory.
+   * Runs a command against this cluster and returns the result, whatever the exit code. By default the command runs in
+   * this process from the sources, which takes a tenth of the time. It gets its own process if the options require one:
+   * to kill or pause it, or to set its environment or working directory.
    */
   async run(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
     const place = args[0] === 'sandbox' ? ['--dir', this.dir] : ['--config', join(this.dir, 'vlog-dr.yaml')];
     const all = args.includes('--dir') || args.includes('--config') ? args : [...args, ...place];
     const { stdin, ...forProcess } = options;
-    // Without a `stateDir`, as `init` writes it, all sandboxes would share one lock in the user's home.
+    // `init` writes no `stateDir`. Without this variable, all sandboxes with such a configuration would share one lock
+    // in the user's home directory.
     const env = { XDG_STATE_HOME: this.file('home'), ...options.env };
     if (Object.keys(forProcess).length > 0) return await runCli(all, { ...options, env });
     const result = await runMain(all, { env: { ...process.env, ...env }, stdin: stdin ?? '' });
     return { ...result, signal: null };
   }
 
-  /** A command that must end with this exit code. */
+  /** Runs a command, and throws unless it exits with this code. */
   async must(code: number, ...args: string[]): Promise<CliResult> {
     const result = await this.run(args);
     if (result.code !== code)
@@ -141,12 +149,12 @@ export class CliSandbox {
     return result;
   }
 
-  /** The `--json` result of a command that must end with this exit code. */
+  /** Runs a command that must exit with this code, and returns its `--json` result. */
   async json<T = Record<string, unknown>>(code: number, ...args: string[]): Promise<T> {
     return JSON.parse((await this.must(code, ...args, '--json')).stdout) as T;
   }
 
-  /** What a command prints that must end with this exit code. */
+  /** Runs a command that must exit with this code, and returns its standard output. */
   async here(code: number, args: readonly string[], stdin = ''): Promise<string> {
     const result = await this.run(args, { stdin });
     if (result.code !== code)
@@ -166,7 +174,9 @@ export class CliSandbox {
     return readFile(this.file(...path), 'utf8');
   }
 
-  /** Kills a member of etcd. The others take no writes until they have chosen a leader: that is waited for. */
+  /**
+   * Kills an etcd member, and waits until the others have elected a leader, because they accept no writes before that.
+   */
   async killMember(id: string): Promise<void> {
     await this.must(0, 'sandbox', 'kill', id);
     const health = async (): Promise<string> =>
@@ -174,7 +184,7 @@ export class CliSandbox {
     while ((await health()) !== 'degraded') await realClock.sleep(100);
   }
 
-  /** Starts a load that ends only when it is told to. */
+  /** Starts a load that runs until it is stopped. */
   startLoad(log: string): Load {
     return new Load(this.dir, log);
   }
@@ -208,7 +218,7 @@ export class Load {
     });
   }
 
-  /** Resolves once this many entries are on record as acknowledged. */
+  /** Resolves once this many entries have been recorded as acknowledged. */
   async acknowledged(wanted: number): Promise<void> {
     const ended = this.#closed.then((said) => {
       throw new Error(`the load ended: ${said}`);
@@ -227,7 +237,9 @@ export class Load {
   }
 }
 
-/** The next change of a file, or a moment later: a watcher may be set up after the change. */
+/**
+ * Waits briefly for a file to change. It uses a timer because a watcher could be set up after the change and miss it.
+ */
 function changeOf(path: string): Promise<unknown> {
   return new Promise((resolve) => setTimeout(resolve, 50, path));
 }

@@ -27,7 +27,10 @@ import { VirtualClock } from './virtualClock.ts';
 export const CLUSTER_ID = clusterId('00000000-0000-4000-8000-0000000000c1');
 export const LOG = logId('1');
 
-/** What a test wants different from the healthy world: five servers in three zones, nodesets of three, `all`. */
+/**
+ * Overrides for the default healthy cluster, which has five servers in three zones, nodesets of three and the
+ * durability policy `all`.
+ */
 export interface World {
   readonly servers?: number;
   readonly zones?: number;
@@ -36,13 +39,16 @@ export interface World {
   readonly nextRules?: readonly SuccessorRule[];
   readonly snapshots?: SnapshotPolicy['mode'];
   readonly seed?: number;
-  /** Of a cluster beside another one. */
+  /** Set this when a test needs a second cluster. */
   readonly clusterId?: ClusterId;
-  /** Shared with another cluster. */
+  /** A repository to share with another cluster. */
   readonly repository?: Repository;
 }
 
-/** A cluster in this process and in virtual time: the shipped servers and clients on the memory drivers. */
+/**
+ * A cluster that runs in this process and in virtual time, with the production servers and clients on the in-memory
+ * drivers.
+ */
 export class TestCluster {
   readonly clock = new VirtualClock();
   readonly random: SeededRandom;
@@ -52,7 +58,7 @@ export class TestCluster {
   readonly servers: ReadonlyMap<ServerId, MemoryLogServer>;
   readonly policy: LogletPolicy;
   readonly snapshots: LogSnapshots;
-  /** What clients warned of. */
+  /** The warnings that clients have reported. */
   readonly warnings: string[] = [];
 
   private constructor(world: World, repositoryId: string, random: SeededRandom) {
@@ -71,14 +77,14 @@ export class TestCluster {
     this.snapshots = this.#snapshots(repositoryId);
   }
 
-  /** With one log, `1`, that holds nothing yet. */
+  /** Starts a cluster with one empty log, named `1`. */
   static async start(world: World = {}): Promise<TestCluster> {
     const cluster = await TestCluster.empty(world);
     await cluster.client().create({ clusterId: CLUSTER_ID });
     return cluster;
   }
 
-  /** Without a log. */
+  /** Starts a cluster without any logs. */
   static async empty(world: World = {}): Promise<TestCluster> {
     const random = new SeededRandom(world.seed ?? 1);
     const repositoryId = random.uuid();
@@ -106,7 +112,7 @@ export class TestCluster {
     return server;
   }
 
-  /** The server whose process gives positions in the log's last loglet. */
+  /** Returns the server that runs the sequencer of the log's last loglet. */
   async sequencer(): Promise<MemoryLogServer> {
     const chain = await this.metaStore.get(LOG);
     return this.server(chain?.segments.at(-1)?.sequencer?.serverId ?? 'none');
@@ -118,7 +124,9 @@ export class TestCluster {
     return (chain?.segments.at(-1)?.nodeset ?? []).map((member) => this.server(member.serverId));
   }
 
-  /** An operator gives up what lies from there on, and the log has not gone on yet. */
+  /**
+   * Records that an operator has accepted the loss of all entries starting at `from`. The log is not reconfigured yet.
+   */
   async acceptLoss(from: Position): Promise<void> {
     const chain = await this.metaStore.get(LOG);
     if (chain === undefined) throw new Error('no chain');
@@ -198,7 +206,7 @@ export function payloads(...texts: string[]): Uint8Array[] {
   return texts.map((text) => new TextEncoder().encode(text));
 }
 
-/** Texts of what a log serves, in order; fails when positions are not consecutive. */
+/** Reads a log and returns its entries as text, in order. Throws if the positions are not consecutive. */
 export async function texts(
   log: VirtualLog,
   range: Parameters<VirtualLog['read']>[0] = {},
@@ -214,7 +222,7 @@ export async function texts(
   return read;
 }
 
-/** Servers as a client sees them through `change`, one by one. */
+/** Wraps each server with `change`, to alter how a client sees it. */
 export function seenThrough(
   servers: ReadonlyMap<ServerId, LogServer>,
   change: (server: LogServer) => LogServer,

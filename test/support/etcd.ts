@@ -17,7 +17,7 @@ interface Member {
 
 export interface EtcdTls {
   readonly ca: string;
-  /** Paths: authority, and a certificate and key that serve. */
+  /** The paths of the CA certificate, the server certificate and the server key. */
   readonly files: { readonly ca: string; readonly cert: string; readonly key: string };
   readonly client: { readonly cert: string; readonly key: string };
 }
@@ -87,7 +87,7 @@ export class Etcd {
     return this.#member(name).dataDir;
   }
 
-  /** What `etcdctl snapshot restore` must be told to make this member's directory. */
+  /** Returns the flags that `etcdctl snapshot restore` needs to create this member's data directory. */
   restoreFlags(name: string): string[] {
     const { peer, dataDir } = this.#member(name);
     return [
@@ -96,7 +96,7 @@ export class Etcd {
     ];
   }
 
-  /** A client; closed with the cluster. A prefix of its own unless one is given. */
+  /** Returns a client that is closed when the cluster stops. It gets a unique prefix unless one is given. */
   store(options: Partial<EtcdMetaStoreOptions> = {}): EtcdMetaStore {
     this.#prefixes += 1;
     const store = new EtcdMetaStore({
@@ -142,7 +142,7 @@ export class Etcd {
     }
   }
 
-  /** SIGKILL. */
+  /** Kills the members with SIGKILL. */
   async kill(...names: string[]): Promise<void> {
     await Promise.all(
       names.map(async (name) => {
@@ -160,7 +160,7 @@ export class Etcd {
     this.#processes.get(name)?.kill(signal);
   }
 
-  /** One call of the gateway, as another user of this etcd would make it. */
+  /** Calls the etcd gateway directly, as another user of this etcd would. */
   async call<T = unknown>(path: string, body: object, endpoint = this.endpoints[0] ?? ''): Promise<T> {
     const answer = await this.#agent.request({
       origin: endpoint,

@@ -4,19 +4,24 @@ import type { AddressInfo } from 'node:net';
 import { request } from 'undici';
 
 /**
- * What becomes of a request: answered; done and its answer lost; lost itself; or kept back until `release`, after its
- * sender was cut off; or refused as at the end of an election.
+ * What the proxy does with a request:
+ *
+ *   - `answer`: forwards it and returns the reply.
+ *   - `loseAnswer`: forwards it and drops the reply.
+ *   - `loseRequest`: drops it.
+ *   - `delay`: disconnects the sender and holds the request until `release`.
+ *   - `leaderChanged`: rejects it, as etcd does at the end of an election.
  */
 export type Fate = 'answer' | 'loseAnswer' | 'loseRequest' | 'delay' | 'leaderChanged';
 
-/** Between a client and one member of etcd. */
+/** A fault-injecting proxy between a client and one etcd member. */
 export class EtcdProxy {
   readonly url: string;
   readonly #server: Server;
   readonly #target: string;
   #delayed: (() => Promise<void>)[] = [];
   fateOf: (path: string, body: string) => Fate | Promise<Fate> = () => 'answer';
-  /** Called when a request was done and its answer is about to be lost. */
+  /** Called after etcd has executed a request whose reply is about to be dropped. */
   done: () => Promise<void> = async () => undefined;
 
   private constructor(server: Server, target: string) {
@@ -38,7 +43,7 @@ export class EtcdProxy {
     return proxy;
   }
 
-  /** The delayed requests arrive now, after all. */
+  /** Delivers the delayed requests. */
   async release(): Promise<void> {
     const delayed = this.#delayed;
     this.#delayed = [];
@@ -76,6 +81,6 @@ export class EtcdProxy {
   }
 }
 
-/** Whether a request writes a value, as against a probe or a read. */
+/** Whether a request writes a value, as opposed to a probe or a read. */
 export const isChange = (path: string, body: string): boolean =>
   path === '/v3/kv/txn' && body.includes('"request_put"') && !body.includes('"ignore_value"');

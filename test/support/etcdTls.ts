@@ -7,8 +7,8 @@ import type { EtcdTls } from './etcd.ts';
 const run = promisify(execFile);
 
 /**
- * An authority of its own in `dir`, a certificate that serves on 127.0.0.1, and one for a client. `expired`: one of
- * them was valid for a day, a week ago (needs `faketime`).
+ * Creates a CA in `dir`, a server certificate for 127.0.0.1 and a client certificate. `expired` selects a certificate
+ * that is issued a week ago and valid for one day, which requires `faketime`.
  */
 export async function makeCertificates(
   dir: string,

@@ -42,8 +42,8 @@ import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts'
 import { type Reconstruction, reconstructLog } from '../../src/core/reconstruct/reconstruct.ts';
 
 /**
- * A cluster of one log as it really is, moved by the steps of the protocol, and what a recovery sees of it. A test
- * tells the accident step by step; nothing here decides anything.
+ * A model of the true state of a cluster with one log, and of the evidence that a recovery would see. A test builds its
+ * failure scenario one protocol step at a time. The model makes no decisions of its own.
  */
 export const CLUSTER = clusterId('c1');
 export const LOG = logId('orders');
@@ -64,7 +64,7 @@ export interface Server {
   trim: LogTrim | undefined;
   reply: 'answers' | 'silent' | 'unadmitted' | 'other cluster' | 'offline';
   damaged: LogletId[];
-  /** Out of service: it tells what it holds, and takes and gives nothing. */
+  /** A retired server reports what it holds, but neither accepts nor serves entries. */
   retired?: true;
 }
 
@@ -92,7 +92,7 @@ export class World {
   readonly servers = new Map<string, Server>();
   readonly chains: ChainEvidence[] = [];
   repository: RepositoryEvidence | undefined;
-  /** What the register holds: the truth. */
+  /** The register's value, which is the true chain. */
   register: Chain | undefined;
 
   constructor(size = 3) {
@@ -115,7 +115,7 @@ export class World {
     return this.register;
   }
 
-  /** The loglet in which everything begins; provisioned only. */
+  /** Provisions the log's first loglet without installing it. */
   genesis(name = 'A', shape: Shape = {}): Descriptor {
     const on = shape.on ?? [...this.servers.keys()];
     return this.keep({
@@ -132,12 +132,14 @@ export class World {
     });
   }
 
-  /** A successor to what the register holds, or held; provisioned on every store of its nodeset. */
+  /**
+   * Creates a successor to the current chain, or to an earlier one, and provisions it on every store of its nodeset.
+   */
   successor(name: string, shape: Shape = {}, chain = this.chain): Descriptor {
     return this.keep(this.drafted(name, shape, chain));
   }
 
-  /** The same, before any store has it. */
+  /** Like `successor`, but does not provision the loglet on any store. */
   drafted(name: string, shape: Shape = {}, chain = this.chain): Descriptor {
     const start = shape.start ?? this.tailOf(lastSegment(chain).logletId);
     const on = shape.on ?? lastSegment(chain).nodeset.map((member) => member.serverId);
@@ -146,7 +148,7 @@ export class World {
     return successorDescriptor(chain, start, { ...chosen, ...retired });
   }
 
-  /** False when the store that the nodeset names is not there any more. */
+  /** Returns false if the store that the nodeset names no longer exists. */
   provision(descriptor: Descriptor, id: string): boolean {
     const server = this.server(id);
     const member = descriptor.nodeset.find((one) => one.serverId === id);
@@ -188,7 +190,7 @@ export class World {
     });
   }
 
-  /** Entries up to `tail` on these stores. Committed ones are also known as such. */
+  /** Stores entries up to `tail` on these stores. Use `acknowledge` to also mark them as committed. */
   store(name: string, tail: bigint, on?: Ids): void {
     this.each(name, on, (state) => {
       if (state.localTail < tail) state.localTail = tail;
@@ -220,7 +222,7 @@ export class World {
     });
   }
 
-  /** A whole reconfiguration in which nothing goes wrong. */
+  /** Performs a complete reconfiguration without any failure. */
   reconfigure(name: string, shape: Shape = {}): Descriptor {
     const before = lastSegment(this.chain).logletId;
     this.seal(before);
@@ -231,7 +233,7 @@ export class World {
     return next;
   }
 
-  /** What a recovery leaves in the register before it extends the chain. */
+  /** Writes the register as a recovery does before it extends the chain. */
   recover(number: number, chain: Partial<Chain> = {}): void {
     const version = this.chain.version + 1000;
     this.register = {
@@ -243,7 +245,7 @@ export class World {
     };
   }
 
-  /** What an operator leaves in the register who gives up whatever lies from there on. */
+  /** Writes the register as an operator does who accepts the loss of all entries starting at `from`. */
   acceptLoss(from: bigint): void {
     const { version, segments } = this.chain;
     const loss = { from, fencedOutside: [], reason: 'test' };
@@ -274,7 +276,7 @@ export class World {
     for (const id of ids) this.server(id).reply = reply;
   }
 
-  /** A new, empty disk in an old server, admitted. */
+  /** Gives an existing server a new, empty disk that is already admitted. */
   replaceDisk(id: string): void {
     const server = this.server(id);
     server.storeId = `${server.storeId}+`;
@@ -298,7 +300,7 @@ export class World {
     return found;
   }
 
-  /** Replaces one store's descriptor: not something the protocol does. */
+  /** Replaces the descriptor on one store, which the protocol never does. */
   forge(id: string, name: string, change: Partial<Descriptor>): void {
     const state = this.state(id, name);
     state.descriptor = { ...state.descriptor, ...change };

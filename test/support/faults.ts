@@ -1,14 +1,14 @@
-/** How a test makes the calls of a port go wrong: by name, before or after they had their effect. */
+/** Helpers that make the calls of a port fail, selected by name, either before or after they take effect. */
 type Call = (...args: unknown[]) => unknown;
 
-/** The client's process died: nobody catches this. */
+/** Simulates the death of the client's process. The code under test does not catch it. */
 export class Killed extends Error {
   constructor() {
     super('killed');
   }
 }
 
-/** The same object, with every call of a method led through `around`. */
+/** Returns a proxy of `target` that routes every method call through `lead`. */
 export function around<T extends object>(target: T, lead: (name: string, call: () => unknown) => unknown): T {
   return new Proxy(target, {
     get(object, name) {
@@ -20,8 +20,9 @@ export function around<T extends object>(target: T, lead: (name: string, call: (
 }
 
 /**
- * A life of so many calls over all the ports that share it. The last one happens or not, and from then on every call
- * dies: whatever was in flight, the process does nothing more.
+ * Simulates a process that dies after a fixed number of calls, counted across all ports that share this object.
+ * `lastHappens` decides whether the fatal call takes effect. Every later call fails, so the process does nothing more,
+ * whatever was in flight.
  */
 export class Life {
   #left: number;
@@ -52,7 +53,7 @@ export class Life {
   }
 }
 
-/** The same port, with every call failing. */
+/** Returns a proxy of the port on which every call fails with `error`. */
 export function failingWith<T extends object>(port: T, error: Error): T {
   return around(port, () => {
     const failed = died(error) as Promise<never>;
@@ -62,7 +63,7 @@ export function failingWith<T extends object>(port: T, error: Error): T {
   });
 }
 
-/** As a port's calls fail: a promise that rejects, which is an iterable that fails as well. */
+/** Returns a rejected promise that is also a failing async iterable, so that it fits both kinds of port method. */
 function died(error: Error = new Killed()): unknown {
   const rejected = Promise.reject(error);
   return Object.assign(rejected, { [Symbol.asyncIterator]: () => ({ next: () => rejected }) });

@@ -5,11 +5,11 @@ import { type FollowEvent, followEventSchema } from '../../src/verbs/backup/foll
 
 const BIN = new URL('../../bin/vlog-dr.js', import.meta.url).pathname;
 
-/** A `backup --follow` in a process of its own. */
+/** Runs `backup --follow` in a separate process. */
 export class FollowerProcess {
   readonly events: FollowEvent[] = [];
   stderr = '';
-  /** The code of the error that it ended with. */
+  /** The error code, if the process ended with an error. */
   failure: string | undefined;
   readonly #child: ChildProcessByStdio<null, Readable, Readable>;
   /** Its exit code, once it has ended. */
@@ -39,7 +39,7 @@ export class FollowerProcess {
     this.ended.then(() => this.#changed());
   }
 
-  /** Resolves with the first event that fits; fails when the process ends without it. */
+  /** Resolves with the first matching event, and rejects if the process ends without one. */
   async until<E extends FollowEvent['event']>(
     event: E,
     fits: (one: Extract<FollowEvent, { event: E }>) => boolean = () => true,
@@ -62,13 +62,13 @@ export class FollowerProcess {
     await this.until('snapshot', () => this.events.filter((one) => one.event === 'snapshot').length >= count);
   }
 
-  /** kill -9 */
+  /** Kills the process with SIGKILL. */
   async kill(): Promise<void> {
     this.#child.kill('SIGKILL');
     await this.ended;
   }
 
-  /** SIGTERM; answers with the exit code. */
+  /** Sends SIGTERM and returns the exit code. */
   async stop(): Promise<number | null> {
     this.#child.kill('SIGTERM');
     return await this.ended;

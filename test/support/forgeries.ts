@@ -15,7 +15,7 @@ import { MemoryRepository } from './memory/repository.ts';
 import { operationsOn, planned } from './recovery.ts';
 import { collect } from './snapshots.ts';
 
-/** The key that was revoked, and that a thief has; the one that is trusted now; one that never was. */
+/** `OLD` was stolen and has been revoked, `NEW` is trusted now, and `STRANGER` was never trusted. */
 export const OLD = PrivateKey.generate().key;
 export const NEW = PrivateKey.generate().key;
 export const STRANGER = PrivateKey.generate().key;
@@ -26,13 +26,14 @@ const PLACES = ['repository.json', 'clusters/', 'restore-points/', 'restate/'];
 
 export interface SignedWorld {
   readonly world: TestCluster;
-  /** The repository as it lies there: what an attacker can reach. */
+  /** The underlying repository without signature checks, as an attacker can access it. */
   readonly below: MemoryRepository;
 }
 
 /**
- * A cluster whose repository holds every kind of object, all signed with a key that was revoked since. Its MetaStore is lost, and its
- * silent servers could host a successor: that there is none follows from the repository alone.
+ * Creates a cluster whose repository holds every kind of object, all signed with a key that has since been revoked. Its
+ * MetaStore is lost and its unreachable servers could host a successor, so only the repository can prove that no
+ * successor exists.
  */
 export async function signedWorld(): Promise<SignedWorld> {
   const below = new MemoryRepository();
@@ -56,7 +57,9 @@ interface Said {
   readonly number: number;
 }
 
-/** Somebody with this software and all that the cluster knows writes lies of every kind. */
+/**
+ * Writes forged objects of every kind, as an attacker could who has this software and full knowledge of the cluster.
+ */
 export async function writeLies(world: TestCluster, repository: Repository): Promise<void> {
   const snapshots = snapshotsIn(world, repository);
   const chain = await world.metaStore.get(LOG);
@@ -71,7 +74,7 @@ export async function writeLies(world: TestCluster, repository: Repository): Pro
   await writeRest(world, repository, { says: 'forged', at: 2_000, number: 9_007_199_254_740_991 });
 }
 
-/** All but the chains. */
+/** Writes every kind of object except chain snapshots. */
 async function writeRest(
   world: TestCluster,
   repository: Repository,
@@ -113,7 +116,7 @@ function entriesThatSay(says: string): Entry[] {
   });
 }
 
-/** Everything that anybody would read from this repository, as text: verdicts, entries, addresses. */
+/** Returns, as text, everything that a reader would take from this repository: verdicts, entries and addresses. */
 export async function whatIsBelieved(world: TestCluster, repository: Repository): Promise<string> {
   const snapshots = snapshotsIn(world, repository);
   const into = new MemoryMetaStore();

@@ -11,7 +11,10 @@ export interface InProcessOptions {
   readonly signal?: AbortSignal;
 }
 
-/** Runs `main` in this process, from the sources: quicker than a process, and the same but for signals. */
+/**
+ * Runs `main` from the sources in this process. This is faster than a child process, and behaves the same except for
+ * signals.
+ */
 export async function runMain(
   args: readonly string[],
   options: InProcessOptions = {},
@@ -35,7 +38,7 @@ export async function runMain(
   return { code, stdout: out, stderr: err };
 }
 
-/** The document on stdout, held against the schema that `vlog-dr schema NAME` prints. */
+/** Parses the JSON on stdout and validates it against the schema that `vlog-dr schema NAME` prints. */
 export function validated<T = Record<string, unknown>>(name: string, stdout: string): T {
   const schema = RESULT_SCHEMAS[name];
   if (schema === undefined) throw new Error(`there is no schema ${name}`);

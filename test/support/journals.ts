@@ -4,12 +4,15 @@ import { seenThrough, type TestCluster } from './cluster.ts';
 import { Killed, Life } from './faults.ts';
 import { operationsOn } from './recovery.ts';
 
-/** A journal of a new run, in memory. */
+/** Returns an in-memory journal for a new run. */
 export function aJournal({ clock, random }: Cluster): Journal {
   return memoryJournal({ runId: random.ulid(), clock }).journal;
 }
 
-/** What one world comes to: given to a test to compare with the same world without a kill. */
+/**
+ * One operation from start to finish. `end` returns the final state, which a test compares with that of an
+ * uninterrupted run.
+ */
 export interface Story<Plan> {
   readonly start: () => Promise<TestCluster>;
   readonly plan: (ops: Cluster) => Promise<Plan>;
@@ -17,12 +20,12 @@ export interface Story<Plan> {
   readonly end: (cluster: TestCluster) => Promise<unknown>;
 }
 
-/** No operation here makes so many calls. */
+/** An upper bound on the number of calls that any tested operation makes. */
 const MANY = 600;
 
 /**
- * Kills an apply at each of its calls in turn, before the call reached anybody or after it was done, and resumes it
- * from its journal. Answers with the distinct ends, and how many calls an apply makes.
+ * Kills an apply at each of its calls in turn, either before the call is sent or after it takes effect, and resumes it
+ * from its journal. Returns the distinct final states and the number of calls that an apply makes.
  */
 export async function killedEverywhere<Plan>(
   story: Story<Plan>,
@@ -56,6 +59,6 @@ async function runDoomed<Plan>(
   await story.apply(doomed, plan, journal).catch((error: unknown) => {
     if (!(error instanceof Killed)) throw error;
   });
-  // The process died: what it wrote after its death it never wrote.
+  // A killed process could not have written a `failed` record, so drop it.
   return records.filter((record) => record.type !== 'failed');
 }

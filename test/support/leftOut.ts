@@ -4,7 +4,7 @@ import type { Reporter, TestModule } from 'vitest/node';
 
 const ROOT = new URL('..', import.meta.url).pathname;
 
-/** Says after `npm test` what it did not run: nobody should take a quick green run for the whole. */
+/** Reports which tests `npm test` did not run, so that a passing quick run is not mistaken for the full suite. */
 export default class LeftOut implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {
     const ran = new Set(modules.map(({ moduleId }) => relative(ROOT, moduleId)));

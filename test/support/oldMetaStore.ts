@@ -10,7 +10,7 @@ import { Etcd } from './etcd.ts';
 
 const run = promisify(execFile);
 
-/** A sandbox's MetaStore as it was at one moment: a copy of its data that answers while the original goes on. */
+/** A point-in-time copy of a sandbox's MetaStore. The copy serves requests while the original keeps running. */
 export class OldMetaStore {
   /** For `--from-metastore`. */
   readonly address: string;
@@ -37,7 +37,7 @@ export class OldMetaStore {
       : await copyOfFile(sandbox, cluster.id);
   }
 
-  /** A client's configuration that knows this one only. */
+  /** Returns a client configuration that uses only this copy as its MetaStore. */
   async configFor(sandbox: CliSandbox): Promise<string> {
     const config = parse(await sandbox.text('vlog-dr.yaml'));
     return stringify({ ...config, metaStore: this.#configured, stateDir: sandbox.file('old-state') });
@@ -64,7 +64,7 @@ async function copyOfFile(sandbox: CliSandbox, id: string): Promise<OldMetaStore
   });
 }
 
-/** As an operator would: a snapshot, restored somewhere else. */
+/** Copies etcd as an operator would, by taking a snapshot and restoring it elsewhere. */
 async function copyOfEtcd(sandbox: CliSandbox, id: string, endpoint: string): Promise<OldMetaStore> {
   const file = sandbox.file('old.db');
   const env = { ...process.env, ETCDCTL_API: '3' };

@@ -6,35 +6,40 @@ import type { CliResult, CliSandbox } from './cli.ts';
 
 const MOST_LOOKS = 40;
 const MOST_IN_A_ROW = 12;
-/** Of the commands that change something, one in so many is killed in the middle: he looks again, and goes on. */
+/**
+ * On average, one in this many `--apply` commands is killed partway. The operator then assesses again and continues.
+ */
 const ONE_IS_KILLED_OF = 6;
-/** How often the same may be proposed again: a server may have been slow. */
+/** The limit on how often the same advice may repeat. A repeat is tolerated because a server may have been slow. */
 const PATIENCE = 2;
-/** They tell more of what is wrong, or ask questions, and change nothing. */
+/** Read-only commands, which only give more detail or ask questions. */
 const LOOKS_ONLY =
   /^vlog-dr (doctor|verify|backups verify|keys list|assess|runs list|playbook)\b(?!.*--apply)/;
 const ACCEPTS = /--accept-|--choose-side|--old-metastore-destroyed|--repository-destroyed/;
 
-/** What is true of the disaster, and stands on no server. */
+/** Facts about the disaster that the operator knows and that no server can report. */
 export interface Known {
-  /** More than half of an etcd is gone with its disks. */
+  /** A majority of the etcd members is lost, including their disks. */
   majorityGone: boolean;
-  /** What it was to the logs. */
+  /** If the repository is lost, the snapshot mode with which the logs used it. */
   repositoryGone: 'required' | 'best-effort' | undefined;
   /** Servers that will never answer again. */
   readonly gone: Set<string>;
 }
 
-/** Types what is printed, as it is, until nothing is. Keeps what was stated as lost. */
+/**
+ * A simulated operator who runs the suggested commands verbatim until there are no more, and records the losses that
+ * were reported.
+ */
 export class Operator {
   readonly known: Known = { majorityGone: false, repositoryGone: undefined, gone: new Set() };
-  /** All that happened, in order, for whoever reads a failure. */
+  /** Everything that happened, in order, to help debug a failure. */
   readonly story: string[] = [];
   #stated: Stated[] = [];
   readonly #recorded = new Set<string>();
   readonly #sandbox: CliSandbox;
   readonly #random: Random;
-  /** Whether he goes on without what may be lost, while servers are down that may return. */
+  /** Whether the operator accepts a possible loss while servers that may return are still down. */
   readonly #accepts: boolean;
 
   constructor(sandbox: CliSandbox, random: Random) {
@@ -43,7 +48,10 @@ export class Operator {
     this.#accepts = random.below(2) === 1;
   }
 
-  /** `isAll`: nobody will return any more, so whatever consent is asked for is given. */
+  /**
+   * Follows the advice of `assess`. `isAll` means that no more servers will return, so the operator gives every consent
+   * that is requested.
+   */
   async follow(isAll: boolean): Promise<void> {
     let before = '';
     let unchanged = 0;
@@ -59,7 +67,10 @@ export class Operator {
     throw new Error(`no end after ${MOST_LOOKS} looks`);
   }
 
-  /** Commands, and what they lead to. False when it is not for him to go on: somebody must return first. */
+  /**
+   * Runs the commands, and those that they suggest in turn. Returns false if the operator cannot continue until a
+   * server returns.
+   */
   async #type(lines: readonly string[], isAll: boolean): Promise<boolean> {
     const queue = [...lines];
     let typed = 0;
@@ -67,7 +78,7 @@ export class Operator {
       if (LOOKS_ONLY.test(line)) continue;
       if (ACCEPTS.test(line) && !(isAll || this.#accepts || this.#isTrue(line))) return false;
       const isApplied = line.includes('--apply');
-      // What it says now of what is lost is what he agrees to.
+      // The operator consents to the loss that is reported at this moment, so record it.
       if (isApplied && ACCEPTS.test(line)) await this.observe();
       const result = await this.#run(line.replace(/^vlog-dr /, ''));
       typed += 1;
@@ -76,7 +87,7 @@ export class Operator {
     return typed > 0;
   }
 
-  /** Nobody takes a server out of service that comes back. */
+  /** Returns false for a command that would retire a server that is going to come back. */
   #isGone(line = ''): boolean {
     const [, server] = /^vlog-dr retire (\S+)/.exec(line) ?? [];
     return server === undefined || this.known.gone.has(server);
@@ -106,7 +117,10 @@ export class Operator {
     return result;
   }
 
-  /** Some playbooks first ask what nobody but the operator knows; then they run these commands. */
+  /**
+   * Some playbooks first ask for facts that only the operator knows. This returns the commands that they would then
+   * run.
+   */
   #fromPlaybook({ stdout }: CliResult): string[] | undefined {
     const { known } = this;
     const [, playbook] = /\(playbook ([a-z-]+)\)\s*$/.exec(stdout) ?? [];
@@ -117,7 +131,7 @@ export class Operator {
     return [...release, 'vlog-dr backup'];
   }
 
-  /** The assessment; what it states as lost is kept. */
+  /** Runs `assess` and records the losses that it reports. */
   async observe(): Promise<Assessment> {
     const { stdout } = await this.#sandbox.run(['assess', '--json']);
     const found = JSON.parse(stdout) as Assessment;
@@ -125,7 +139,10 @@ export class Operator {
     return found;
   }
 
-  /** A loss that was accepted at the end of a loglet. Of an earlier round it excuses nothing that was written since. */
+  /**
+   * Returns the newly accepted losses at the end of a loglet. Each is returned only once, because a loss from an
+   * earlier round must not excuse entries that were written since.
+   */
   #newlyRecorded({ findings }: Assessment): Stated[] {
     return findings.flatMap(({ code, logId, logletId, message }) => {
       const [, from] = /acknowledged entries from position (\d+) on/.exec(message) ?? [];
@@ -137,7 +154,10 @@ export class Operator {
     });
   }
 
-  /** Nothing is wrong but what cannot be helped. The logs that are left: nobody knows of one whose register and disks are all gone. */
+  /**
+   * Throws if any problem remains that could be fixed. Returns the surviving logs: a log that lost its register and all
+   * its disks leaves no trace.
+   */
   async mustBeHealthy(): Promise<string[]> {
     const { findings, logs } = await this.observe();
     const left = logs.filter(({ segments }) => segments.length > 0).map(({ logId }) => String(logId));
@@ -154,7 +174,7 @@ export class Operator {
     return left;
   }
 
-  /** Damage shows only where somebody reads: everything is read, and what that leads to is done. */
+  /** Damage is detected only when data is read, so this reads everything and follows the resulting advice. */
   async verifyAll(): Promise<void> {
     const first = await this.#run('verify');
     if (first.code === 0) return;
@@ -164,7 +184,10 @@ export class Operator {
     if (again.code !== 0) throw new Error(`still: ${again.stdout}\n${again.stderr}`);
   }
 
-  /** Reads every acknowledged entry back. What was stated as lost is written off; anything else is a failure. */
+  /**
+   * Reads back every acknowledged entry. Entries that were reported as lost are removed from the record, and any other
+   * loss is a failure.
+   */
   async readBack(): Promise<void> {
     const acked = this.#sandbox.file('acked.jsonl');
     await this.observe();
@@ -190,7 +213,10 @@ export class Operator {
   }
 }
 
-/** `different`: the log went on at the place of what was given up. */
+/**
+ * Whether the loss of this entry was reported. The problem may be `different`, because the log reuses positions that
+ * were given up.
+ */
 function isStated({ logId, position, problem }: LostEntry, stated: readonly Stated[]): boolean {
   const at = BigInt(position);
   return (
@@ -217,12 +243,12 @@ function statedIn({ logs }: Assessment): Stated[] {
   );
 }
 
-/** Attention may be needed all the same. */
+/** Whether the command completed. Exit code 3 means that it did, but that the cluster still needs attention. */
 function isDone({ code }: CliResult): boolean {
   return code === 0 || code === 3;
 }
 
-/** What stands behind the last `Next:`, or behind the one of an error: all of it, in order. */
+/** Returns all commands, in order, from the last `Next:` line of the output or of the error. */
 function nextIn({ stdout, stderr }: CliResult): string[] {
   const text = /^next: /im.test(stdout) ? stdout : stderr;
   const last = text.split('\n').findLast((line) => /^next: /i.test(line)) ?? '';

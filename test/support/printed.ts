@@ -2,16 +2,16 @@ import { parseCommandLine } from '../../src/cli/program.ts';
 import { typedIn } from '../../src/cli/typed.ts';
 import { COMMAND_TABLE } from '../../src/commands.ts';
 
-/** What stands for something that only the reader knows: `LOG`, `NEW_DIRECTORY`, `ID…`. */
+/** Matches a placeholder that the reader must fill in, such as `LOG`, `NEW_DIRECTORY` or `ID…`. */
 const PLACEHOLDER = /^(?:\w+=)?[A-Z][A-Z_]+…?$/;
 
-/** The commands that a text names: between backticks, or alone in a line behind a prompt. */
+/** Returns the commands in a text, either between backticks or on their own line after a prompt. */
 export function commandsIn(text: string): string[] {
   const found = text.matchAll(/`(vlog-dr [^`]+)`|^\s*\$ (?:npx )?(vlog-dr .+?)(?: +# .*)?$/gm);
   return [...found].map(([, quoted, prompted]) => quoted ?? prompted ?? '');
 }
 
-/** Why the real parser does not take a command, as a shell would give it. */
+/** Splits a command as a shell would, and returns the reason why the real parser rejects it, if it does. */
 export function problemOf(command: string): string | undefined {
   if (problems.has(command)) return problems.get(command) ?? undefined;
   const problem = problemFound(command);
@@ -19,7 +19,7 @@ export function problemOf(command: string): string | undefined {
   return problem;
 }
 
-/** Most are printed again and again. */
+/** Caches the results, because most commands are printed many times. */
 const problems = new Map<string, string | null>();
 
 function problemFound(command: string): string | undefined {
@@ -35,8 +35,8 @@ function problemFound(command: string): string | undefined {
 }
 
 /**
- * Throws unless every command that was printed can be pasted: it parses, holds nothing that the reader must fill in, and names the
- * cluster as the command before it did.
+ * Throws unless every printed command can be pasted into a shell. It must parse, contain no placeholder, and select the
+ * cluster with the same flags as the command that printed it.
  */
 export function mustBePasteable(args: readonly string[], printed: string): void {
   if (args.includes('--help') || args[0] === 'completion') return;
@@ -63,7 +63,7 @@ export function mustBePasteable(args: readonly string[], printed: string): void 
   }
 }
 
-/** What reads as a command and is in no backticks: nothing adds the flags to it that name the cluster. */
+/** Returns the commands that are not in backticks. The flags that select the cluster are not added to such commands. */
 export function bareCommandsIn(text: string): string[] {
   return [...text.matchAll(/(?<![`"']|\$ |npx |Usage: )\bvlog-dr ([a-z-]+)\b.{0,40}/g)].flatMap(
     ([found, verb = '']) => (VERBS.has(verb) && !OF_NO_CLUSTER.test(found) ? [found] : []),
@@ -72,10 +72,10 @@ export function bareCommandsIn(text: string): string[] {
 
 const VERBS = new Set(COMMAND_TABLE.commands.map(({ path }) => path.split(' ')[0]));
 const OF_NO_CLUSTER = /^vlog-dr (?:sandbox|serve|init|schema|completion|drill|.*--help$)/;
-/** What nobody can know but the reader. */
+/** Commands that may contain a placeholder, because only the reader can know the value. */
 const OPEN: ReadonlySet<string> = new Set(['COMMAND --help']);
 
-/** A line as a shell cuts it into words: plain ones, and what stands between single quotes. */
+/** Splits a line into words as a shell does, handling plain words and single quotes. */
 function shellWords(line: string): string[] {
   const words = line.match(/(?:'[^']*'|\\.|[^\s'\\])+/g) ?? [];
   return words.map((word) => word.replace(/'([^']*)'|\\(.)/g, (_, quoted, escaped) => quoted ?? escaped));

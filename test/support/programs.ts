@@ -4,16 +4,16 @@ import { describe } from 'vitest';
 import { findGateway } from './s3/packages.ts';
 
 /**
- * Tests that need a program or a server from outside the repository ask for it here, by name.
- * With VLOG_DR_REQUIRE_ALL=1 (CI) a missing one fails the suite: a green run must not mean "skipped".
- * Elsewhere the tests that need it are skipped, and the reason is said.
+ * Tests that need an external program or server request it here by name. With VLOG_DR_REQUIRE_ALL=1 (set in CI), a
+ * missing program fails the suite, so that a passing run cannot hide skipped tests. Otherwise the tests that need it
+ * are skipped and the reason is printed.
  */
 interface External {
   find(): string | undefined;
   howToGet: string;
 }
 
-/** What is not simply an executable in PATH, or has a better hint than its own name. */
+/** Programs that need more than a PATH lookup, or that have a specific installation hint. */
 const known: Readonly<Record<string, External>> = {
   s3: { find: () => findGateway()?.root, howToGet: 'run .ci/install-s3 as root' },
   etcd: { find: () => inPath('etcd'), howToGet: 'apt-get install etcd-server' },
@@ -22,7 +22,9 @@ const known: Readonly<Record<string, External>> = {
 
 const warned = new Set<string>();
 
-/** Where the program is, or undefined if it is not here; throws instead when everything is required. */
+/**
+ * Returns the program's location, or undefined if it is missing. With VLOG_DR_REQUIRE_ALL=1, throws if it is missing.
+ */
 export function requireProgram(name: string): string | undefined {
   const external = known[name] ?? { find: () => inPath(name), howToGet: `install ${name}` };
   const found = external.find();
@@ -40,7 +42,10 @@ export function needs(name: string): boolean {
   return requireProgram(name) !== undefined;
 }
 
-/** A `describe` that runs only where every named program is; the skipped title names what is missing. */
+/**
+ * A `describe` that is skipped unless all the named programs are installed. If it is skipped, its title lists the
+ * missing programs.
+ */
 export function describeWith(names: string | readonly string[], title: string, body: () => void): void {
   const missing = [names].flat().filter((name) => !needs(name));
   if (missing.length === 0) describe(title, body);

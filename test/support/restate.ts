@@ -79,7 +79,7 @@ export class RestateSandbox {
     return this.state.logServers.map(({ id }) => id);
   }
 
-  /** A machine is gone for good, and an empty one with a new name takes its place. */
+  /** Replaces a permanently lost machine with an empty one that has a new name. */
   async replace(lost: string): Promise<void> {
     const last = Math.max(...this.names.map((name) => Number(name.slice(1))));
     await this.cli.must(0, 'sandbox', 'replace', lost, `n${last + 1}`);
@@ -138,21 +138,24 @@ export class RestateSandbox {
   }
 
   /**
-   * A new cluster moves each log's sequencer to where its partition is led. Without its store it would seal the log for that,
-   * and could not go on: then calls stop, and not by our doing.
+   * Waits until a new cluster has moved each log's sequencer to the leader of its partition. If the metadata store were
+   * lost before that, Restate would seal the log for the move and be unable to extend it. Calls would then stop for a
+   * reason unrelated to the test.
    */
   settled(): Promise<void> {
     return settle(this.cluster, realClock, AbortSignal.timeout(PATIENCE_MS));
   }
 
-  /** Ends the load; then nothing that was acknowledged is unapplied on any node. */
+  /** Stops the load, and waits until every node has applied all acknowledged records. */
   async applied(): Promise<void> {
     await this.stopLoad();
     await this.bank.drain();
     await awaitApplied(this.cluster, realClock, AbortSignal.timeout(PATIENCE_MS));
   }
 
-  /** Stopped as an operator stops them, and started again: what partitions applied is then on their disks. */
+  /**
+   * Shuts all nodes down cleanly and starts them again, so that the state that the partitions have applied is on disk.
+   */
   async restart(): Promise<void> {
     const { names } = this;
     for (const name of names) await this.stop(name);
@@ -168,7 +171,7 @@ export class RestateSandbox {
     await eventually(`the end of ${name}`, () => !isRunning(pid));
   }
 
-  /** A node listens before it answers. */
+  /** Waits until `count` nodes answer. A node listens on its port before it is ready to answer. */
   async answers(count: number): Promise<void> {
     await eventually(`answers of ${count} nodes`, async () => {
       const nodes = await this.cluster.observe();
@@ -181,13 +184,13 @@ export class RestateSandbox {
     for (const logId of logs.keys()) await this.cluster.findTail(logId);
   }
 
-  /** Below this LSN, on every node; of which no partition needs a record any more. */
+  /** Trims the log below this LSN on every node. No partition may still need those records. */
   async trim(logId: number, lsn: bigint): Promise<void> {
     const client = new RestateClient({ requestTimeoutMs: 5_000 });
     const [address = ''] = this.state.logServers.map(({ id }) => this.address(id));
     const request = { log_id: logId, trim_point: (lsn - 1n).toString() };
     const method = 'cluster_ctrl.ClusterCtrlSvc/TrimLog';
-    // Of a node that has just become the controller, the first is without effect on the chain.
+    // Retry, because the first request to a node that has just become the controller has no effect on the chain.
     await eventually(`a chain of log ${logId} without its head`, async () => {
       await client.ask(address, { method, request, changes: true });
       return (await this.chains()).logs.get(logId)?.[0]?.base !== 1n;
@@ -195,7 +198,10 @@ export class RestateSandbox {
     client.close();
   }
 
-  /** A new segment, as an operator would: on all nodes, its sequencer with the leader. Restate itself may be quicker. */
+  /**
+   * Adds a segment as an operator would, with all nodes in its nodeset and its sequencer on the partition's leader.
+   * Retries, because Restate may extend the chain first.
+   */
   async reconfigure(logId: number): Promise<void> {
     await eventually(`a new segment of log ${logId}`, () => isDone(this.#extend(logId)));
   }
@@ -207,12 +213,12 @@ export class RestateSandbox {
   async #extend(logId: number): Promise<void> {
     const [ids, leaders] = await Promise.all([this.idsByName(), this.#leaders()]);
     const nodeset = this.state.logServers.flatMap(({ id }) => ids.get(id) ?? []);
-    // Elsewhere Restate would move it at once, to where the partition is led.
+    // Restate would immediately move a sequencer on any other node to the partition's leader.
     const sequencer = leaders.get(logId) ?? nodeset[logId % nodeset.length] ?? 1;
     await this.cluster.sealAndExtend({ logId, replication: { node: 2 }, nodeset, sequencer });
   }
 
-  /** Node ids by partition, and so by log. */
+  /** Maps each partition id, which is also its log id, to the node id of its leader. */
   async #leaders(): Promise<ReadonlyMap<number, number>> {
     const partitions = (await this.cluster.partitions()) ?? [];
     return new Map(
@@ -222,7 +228,7 @@ export class RestateSandbox {
     );
   }
 
-  /** Which leads no partition: the others go on without it, as if nothing had happened. */
+  /** Returns a node that leads no partition, so that the other nodes are unaffected if it stops. */
   async followerOnly(): Promise<string> {
     const [ids, leaders] = await Promise.all([this.idsByName(), this.#leaders()]);
     const led = [...leaders.values()];
@@ -231,7 +237,7 @@ export class RestateSandbox {
     return found[0];
   }
 
-  /** Ids are given in the order of joining. */
+  /** Maps node names to ids. Restate assigns ids in the order in which the nodes join. */
   async idsByName(): Promise<ReadonlyMap<string, number>> {
     const register = await this.cluster.registers.get(NODES);
     const decoded = register && decodeNodes(register.bytes);
@@ -247,12 +253,12 @@ export class RestateSandbox {
     return this.bank.redeploy();
   }
 
-  /** What the nodes said since they were started: a panic is not to be overlooked. */
+  /** Returns the panics in the nodes' output since they were started. */
   panics(): Promise<string[]> {
     return this.said(/panicked|PANIC/);
   }
 
-  /** The last lines of each node that match. */
+  /** Returns the last matching lines of each node's output. */
   async said(pattern: RegExp): Promise<string[]> {
     const nodes = [...this.state.logServers, ...this.state.metaStore.members];
     const files = nodes.flatMap(({ id }) => [
@@ -268,14 +274,17 @@ export class RestateSandbox {
     );
   }
 
-  /** Deletes the nodes' parts of the built-in store under their feet: they go on with what they have in memory. */
+  /**
+   * Deletes these nodes' data of the built-in metadata store while they run. They continue with the state that they
+   * have in memory.
+   */
   async deleteMetadata(...nodes: string[]): Promise<void> {
     for (const id of nodes)
       await rm(join(this.cli.dir, 'data', id, id, METADATA_DIRECTORY), { recursive: true, force: true });
   }
 
   async down(): Promise<void> {
-    // Only the nodes can tell why they stopped or stood still, and their output goes with the cluster.
+    // Only the nodes' output shows why they stopped or stalled, and it is deleted with the cluster.
     if (TestRunner.getCurrentTest()?.result?.state === 'fail')
       console.error((await this.said(/\S/)).join('\n'));
     await this.stopLoad();
@@ -285,10 +294,12 @@ export class RestateSandbox {
   }
 }
 
-/** A bound against a hang, not an expectation: a test that waits in vain is to say for what. */
+/**
+ * Guards against a hang and is not an expected duration. A test that times out should report what it was waiting for.
+ */
 const PATIENCE_MS = 120_000;
 
-/** Whether the cluster did as it was told; when it did not it may be asked again. */
+/** Whether the request succeeded. If it did not, the caller may retry it. */
 export async function isDone(asked: Promise<unknown>): Promise<boolean> {
   try {
     await asked;
@@ -317,7 +328,10 @@ function isRunning(pid: number): boolean {
   }
 }
 
-/** All that was in the chains is there. Restate may have gone on: behind it, or in place of a last segment without a record. */
+/**
+ * Asserts that `after` contains every segment of `before`. Restate may have appended segments, or replaced a last
+ * segment that held no records.
+ */
 export function expectContinued(after: Chains, before: Chains): void {
   for (const [logId, segments] of before.logs) {
     const wanted = shapeOf(segments);
@@ -329,7 +343,7 @@ export function expectContinued(after: Chains, before: Chains): void {
   }
 }
 
-/** Base, index and kind of each segment: what two chains must agree in. */
+/** Returns the index, base and kind of each segment, which are the fields on which two chains must agree. */
 function shapeOf(segments: readonly Segment[] | undefined): string[] {
   return (segments ?? []).map(({ index, base, kind }) => `${index}@${base} ${kind}`);
 }

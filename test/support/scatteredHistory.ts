@@ -10,19 +10,19 @@ export const LOCATIONS = ['eu/a', 'eu/b', 'us/a', 'us/b'];
 export interface SealedLoglet {
   readonly system: QuorumSystem;
   readonly answers: readonly (ScatteredAnswer & { readonly sealed: boolean })[];
-  /** The tail that the seal decided which the chain took. */
+  /** The tail decided by the winning seal, which the chain records. */
   readonly tail: bigint;
-  /** Another seal ran at once, lost, and had completed records beyond that tail. */
+  /** Whether a concurrent seal lost the race after it had completed records beyond that tail. */
   readonly completedBeyond: boolean;
 }
 
-/** Draws from a list of numbers: a small deterministic dice. */
+/** Returns a deterministic die that takes its rolls from a list of numbers. */
 function dice(numbers: readonly number[]): (sides: number) => number {
   let next = 0;
   return (sides) => (numbers[next++ % numbers.length] ?? 0) % sides;
 }
 
-/** A Loglet that lives and is sealed as Bifrost does it, told step by step. */
+/** Simulates, step by step, how Bifrost writes and seals a loglet. */
 export function liveAndSeal(given: {
   readonly copies: ScopedCopies;
   readonly size: number;
@@ -44,23 +44,25 @@ export function liveAndSeal(given: {
   };
   const tailOf = (id: ServerId) =>
     [...(held.get(id) ?? [])].reduce((most, one) => (one >= most ? one + 1n : most), 1n);
-  // Acknowledged records, told to some; then one that reached a few nodes only.
+  // Write the acknowledged records, and tell some nodes that they are committed. Then write one record that reaches
+  // only some nodes.
   const acknowledged = BigInt(roll(5));
   for (let position = 1n; position <= acknowledged; position += 1n) {
     put(quorums[roll(quorums.length)] ?? [], position);
     for (const id of system.members) if (roll(2) === 0) known.set(id, position + 1n);
   }
   put(subsets[roll(subsets.length)] ?? [], acknowledged + 1n);
-  // The seal: on a seal quorum, the highest local tail among them, and what is below completed.
+  // Seal a seal quorum, take the highest local tail in it, and complete the records below that tail.
   const sealers = subsets.filter((set) => isSealQuorum(system, new Set(set)));
   const sealed = sealers[roll(sealers.length)] ?? [];
   const tail = sealed.map(tailOf).reduce((most, one) => (one > most ? one : most), 1n);
   for (let position = 1n; position < tail; position += 1n) put(quorums[roll(quorums.length)] ?? [], position);
   for (const id of sealed) if (roll(2) === 0) known.set(id, tail);
-  // Who was not sealed may still store what can never be acknowledged.
+  // Nodes that were not sealed may still store records that can never be acknowledged.
   for (const id of system.members)
     if (!sealed.includes(id) && roll(2) === 0) put([id], tail + BigInt(roll(2)));
-  // A second seal at once: it sees what the first did not, completes that, tells nobody, and loses.
+  // A concurrent second seal sees records that the first one missed. It completes them, tells no node, and loses the
+  // race.
   const losers = sealers[roll(sealers.length)] ?? [];
   const lostTail = losers.map(tailOf).reduce((most, one) => (one > most ? one : most), 1n);
   const completedBeyond = roll(3) === 0 && lostTail > tail;

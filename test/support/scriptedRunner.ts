@@ -9,7 +9,7 @@ import type { GuidedReply } from '../../src/system/ports.ts';
 import type { Assessment } from '../../src/verbs/assess/result.ts';
 import type { AnyPlan } from '../../src/verbs/runs/savedPlans.ts';
 
-/** One log on three servers, and these findings. */
+/** Returns an assessment of one log on three servers, with these findings. */
 export function seen(
   findings: readonly string[],
   { kind = 'file', engine = 'native' }: { kind?: string; engine?: 'native' | 'restate' } = {},
@@ -72,20 +72,20 @@ export function seen(
   };
 }
 
-/** A cluster on which commands only leave their traces: what was planned, applied and said. */
+/** A fake cluster on which commands have no effect. It only records what was planned, applied and printed. */
 export class ScriptedHands {
   sight: Assessment;
-  /** Without one, nobody can be asked. */
+  /** Answers the prompts. If it is undefined, the runner is not interactive. */
   person: ((message: string) => GuidedReply) | undefined;
   readonly planned: Planned[] = [];
   readonly applied: string[] = [];
   readonly ran: string[] = [];
   said = '';
-  /** Commands whose plans hold nothing to do. */
+  /** Commands whose plans have nothing to do. */
   readonly idle: string[] = [];
-  /** What the next plans say beside the usual. */
+  /** Fields that override the defaults in the next plans. */
   readonly plans: object[] = [];
-  /** Called in the place of the run of a plan. */
+  /** Called instead of running a plan. */
   onApply: (planId: string) => void = () => undefined;
 
   constructor(sight: Assessment) {
@@ -132,7 +132,10 @@ export class ScriptedHands {
     };
   }
 
-  /** Of one kind, whatever the command: the engine looks at nothing of it but whether it may be applied. */
+  /**
+   * Returns the same kind of plan for every command, because the playbook engine only checks whether a plan may be
+   * applied.
+   */
   #plan(command: readonly string[]): Planned {
     const planId = `plan ${this.planned.length + 1}`;
     const usual = { kind: 'fence', decision: 'apply', planId, needs: [], given: [] };
@@ -145,7 +148,7 @@ export class ScriptedHands {
 
 const USUAL: PlaybookOptions = { yes: true, dryRun: false };
 
-/** One process that walks a playbook, from where the events of those before it end. */
+/** Runs a playbook as one process would, resuming after the events that earlier processes recorded. */
 export async function walked(
   { playbook, runner, events }: { playbook: Playbook; runner: Runner; events: PlaybookEvent[] },
   options: Partial<PlaybookOptions> = {},

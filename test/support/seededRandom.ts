@@ -2,7 +2,7 @@ import type { Random } from '../../src/system/ports.ts';
 
 const ALPHABET = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
 
-/** The same numbers for the same seed (xorshift32); ids count up, so that two are never the same. */
+/** Produces the same numbers for the same seed (xorshift32). Ids come from a counter, so they are unique. */
 export class SeededRandom implements Random {
   #state: number;
   #ids = 0;

@@ -8,7 +8,7 @@ const BIN = new URL('../../bin/vlog-dr.js', import.meta.url).pathname;
 export class Served {
   static readonly #running = new Set<Served>();
   readonly url: string;
-  /** What it wrote to stderr, line by line. */
+  /** The lines that the server wrote to stderr. */
   readonly said: readonly string[];
   readonly #child: ChildProcess;
 
@@ -35,12 +35,12 @@ export class Served {
     return served;
   }
 
-  /** What a failed test left running. */
+  /** Kills any servers that a failed test left running. */
   static async killRest(): Promise<void> {
     await Promise.all([...Served.#running].map((served) => served.end('SIGKILL')));
   }
 
-  /** The lines of its audit, without what differs at each run. */
+  /** The parsed lines of the server's audit log. */
   get audit(): Record<string, unknown>[] {
     return this.said
       .filter((line) => line.startsWith('{"log":"audit"'))

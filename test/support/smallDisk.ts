@@ -1,6 +1,9 @@
 import { spawnSync } from 'node:child_process';
 
-/** Mounts a disk of this size on an empty directory. False where that is not allowed; a failure where everything is required. */
+/**
+ * Mounts a disk of this size on an empty directory. If mounting is not allowed, returns false, or throws with
+ * VLOG_DR_REQUIRE_ALL=1.
+ */
 export function mountSmallDisk(directory: string, size: string): boolean {
   const mount = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${size}`, 'tmpfs', directory]);
   if (mount.status === 0) return true;

@@ -1,6 +1,6 @@
 import { CLUSTER } from './chains.ts';
 
-/** What a `Snapshots` needs beside its repository: time stands still, and identities are counted. */
+/** The dependencies of `Snapshots` other than its repository: a frozen clock, and ids that come from a counter. */
 let drawn = 0;
 export const fixedParts = {
   clusterId: CLUSTER,

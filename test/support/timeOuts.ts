@@ -1,11 +1,11 @@
 import { onTestFinished, vi } from 'vitest';
 
-/** A time-out that no test lives to see, however slow the machine. */
+/** A timeout that never expires during a test, however slow the machine is. */
 export const LONG_MS = 3_600_000;
 
 /**
- * Lets a test say when the time-outs of `LONG_MS` run out. All other timers stay real: undici has one for the whole process,
- * and a fake one would stop it for the files that come later.
+ * Lets a test decide when the timeouts of `LONG_MS` expire. All other timers stay real, because undici has one timer
+ * for the whole process, and faking it would stop it for later test files.
  */
 export function holdTimeOuts() {
   const [set, clear] = [vi.spyOn(globalThis, 'setTimeout'), vi.spyOn(globalThis, 'clearTimeout')];

@@ -4,10 +4,10 @@ import { promisify } from 'node:util';
 
 const run = promisify(execFile);
 
-/** A bound against a hang, not an expectation: a test that waits in vain is to show the screen. */
+/** Guards against a hang and is not an expected duration. A test that times out should show the screen. */
 const PATIENCE_MS = 180_000;
 
-/** A terminal of 80 columns and 24 lines with a shell command in it, on a tmux server of its own. */
+/** Runs a shell command in an 80x24 terminal on a private tmux server. */
 export class TmuxTerminal {
   readonly #socket = `vlog-dr-test-${randomBytes(6).toString('hex')}`;
 
@@ -15,13 +15,13 @@ export class TmuxTerminal {
     const terminal = new TmuxTerminal();
     const settings = { LANG: 'C.UTF-8', TERM: 'screen', ...env };
     const words = Object.entries(settings).map(([name, value]) => `${name}=${value}`);
-    // The screen outlives the command, so that its last words can be read.
+    // The terminal stays open after the command exits, so that its final output can be read.
     const line = `env -u CI -u LC_ALL ${words.join(' ')} ${command}; echo "exit $?"; exec sleep 600`;
     await terminal.#tmux('-f', '/dev/null', 'new-session', '-d', '-x', '80', '-y', '24', line);
     return terminal;
   }
 
-  /** What stands on the screen and what was scrolled off it, in the lines in which it was written. */
+  /** Returns the screen and the scrollback, with wrapped lines joined. */
   async text(): Promise<string> {
     return await this.#tmux('capture-pane', '-p', '-J', '-S', '-2000');
   }
@@ -30,12 +30,15 @@ export class TmuxTerminal {
     return await this.#tmux('capture-pane', '-p');
   }
 
-  /** Resolves with the screen once it shows this. */
+  /** Resolves with the screen once it matches `expected`. */
   shows(expected: RegExp): Promise<string> {
     return this.#until(expected, () => this.screen());
   }
 
-  /** The same, of all that was ever on it: for what may be scrolled off before it is looked at. */
+  /**
+   * Like `shows`, but also searches the scrollback. Use it for text that may scroll off the screen before it is
+   * checked.
+   */
   showed(expected: RegExp): Promise<string> {
     return this.#until(expected, () => this.text());
   }
@@ -52,21 +55,21 @@ export class TmuxTerminal {
     }
   }
 
-  /** As a person does who has read a screen of a long text. */
+  /** Presses Enter if a long text is paused at the end of a screen, as a reader would. */
   async #readOn(): Promise<void> {
     const read = await this.screen();
     if (!/Enter goes on\W*$/.test(read)) return;
     await this.press('Enter');
-    // A second key would answer what comes next.
+    // Wait for the screen to change, because a second key press would answer the next prompt.
     while ((await this.screen()) === read) await run('sleep', ['0.1']);
   }
 
-  /** Keys by their tmux names: `Enter`, `Down`, `C-c`; anything else is typed. */
+  /** Presses keys by their tmux names, such as `Enter`, `Down` or `C-c`. Any other string is typed as text. */
   async press(...keys: readonly string[]): Promise<void> {
     for (const key of keys) await this.#tmux('send-keys', key);
   }
 
-  /** Types a line and sends it. */
+  /** Types a line and presses Enter. */
   async type(text: string): Promise<void> {
     await this.#tmux('send-keys', '-l', text);
     await this.press('Enter');

@@ -6,8 +6,8 @@ interface Sleeper {
 }
 
 /**
- * Virtual time: when all code in this process waits, the next sleeper's time has come. Nothing that runs on it may
- * wait for real I/O.
+ * A clock with virtual time. When all code in this process is blocked, time jumps forward to wake the next sleeper.
+ * Code that uses this clock must not wait for real I/O.
  */
 export class VirtualClock implements Clock {
   #now = 1_700_000_000_000;
@@ -32,7 +32,7 @@ export class VirtualClock implements Clock {
       this.#sleepers.push(sleeper);
       this.#sleepers.sort((a, b) => a.due - b.due);
       signal?.addEventListener('abort', abort, { once: true });
-      // Promises are all settled before an immediate runs: everybody waits.
+      // All pending promise callbacks run before an immediate does, so all code is blocked by then.
       setImmediate(() => this.#wakeNext());
     });
   }

@@ -1,37 +1,38 @@
 import type { Rng } from './rng.ts';
 
-/** Something that will happen at a moment of virtual time. */
+/** An event that is scheduled for a moment in virtual time. */
 export interface SimEvent {
   readonly due: number;
-  /** Drawn from the seed: which of two events of one moment comes first. */
+  /** Orders events that are due at the same moment. It is derived from the seed. */
   readonly rank: number;
   run: (() => void) | undefined;
 }
 
-/** The run waits for something that can never happen. */
+/** Thrown when a run cannot finish, because no event is left or the event limit is reached. */
 export class Stuck extends Error {}
 
-/** Virtual time begins here; milliseconds since 1970. */
+/** The start of virtual time, in milliseconds since 1970. */
 const EPOCH = 1_700_000_000_000;
 
 /**
- * One world's time and order. 1. all code runs until it waits; 2. the next event in (time, seeded rank) runs. No timer
- * and no I/O of the machine takes part, so a seed has one history.
+ * Controls time and the order of events in one simulated world. It lets all code run until it blocks, and then runs the
+ * next event in (time, seeded rank) order. No real timer or I/O is involved, so a seed always produces the same
+ * history.
  */
 export class Scheduler {
   readonly #rng: Rng;
   readonly #heap: SimEvent[] = [];
   #now = 0;
-  /** Events that ran. */
+  /** The number of events that have run. */
   events = 0;
-  /** Digest of the order in which they ran. */
+  /** A digest of the order in which the events ran. */
   fingerprint = 0;
 
   constructor(rng: Rng) {
     this.#rng = rng;
   }
 
-  /** Milliseconds since the run began; not whole. */
+  /** Milliseconds since the run began, including fractions. */
   get elapsed(): number {
     return this.#now;
   }
@@ -123,7 +124,10 @@ function before(a: SimEvent, b: SimEvent): boolean {
   return a.due < b.due || (a.due === b.due && a.rank < b.rank);
 }
 
-/** Node runs a tick only when the queue of promises is empty: everybody waits for an event then. */
+/**
+ * Resolves when all code is blocked on an event. This works because Node runs the tick only after the promise queue has
+ * drained.
+ */
 function everybodyWaits(): Promise<void> {
   return new Promise((resolve) => process.nextTick(resolve));
 }

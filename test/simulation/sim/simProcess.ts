@@ -3,31 +3,33 @@ import type { Clock, Random } from '../../../src/system/ports.ts';
 import { Rng, ulidAt, uuidFrom } from './rng.ts';
 import type { Scheduler } from './scheduler.ts';
 
-/** What a life that is spent means for the call that spent it. */
+/**
+ * The effect of a call on its process: the process survives, dies after the call is sent, or dies without sending it.
+ */
 export type Spent = 'lives' | 'diesAfter' | 'dead';
 
 /**
- * A client, an operator's run or a server: something that can be killed. After its death none of its calls is
- * answered and none of its sleeps ends, which is all that kill -9 looks like from inside.
+ * A simulated process that can be killed: a client, an operator's run or a server. After it dies, its calls never
+ * return and its sleeps never end. From inside the process, this is equivalent to kill -9.
  */
 export class SimProcess {
   readonly name: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly died: Promise<'died'>;
-  /** How far its clock is off. May jump. */
+  /** The offset of this process's clock. It may change abruptly. */
   skewMs = 0;
   #left = Number.POSITIVE_INFINITY;
   #lastHappens = false;
   #die: () => void = () => {};
   #dead = false;
-  /** Whether a fault may pick it: operators and servers have their own. */
+  /** Whether client faults may target this process. Operators and servers have separate faults. */
   isClient = false;
-  /** Calls that it made. */
+  /** The number of calls that this process has made. */
   calls = 0;
-  /** Whose seals it was told of, by loglet, in its last round of sealing. */
+  /** For each loglet, the servers that confirmed the seal in this process's last round of sealing. */
   readonly sealed = new Map<LogletId, { readonly asked: number; readonly servers: Set<ServerId> }>();
-  /** When the last reading or repairing of a copy failed. */
+  /** The last time that this process failed to read or repair a copy. */
   troubledAt = -1;
 
   constructor(name: string, scheduler: Scheduler, seed: number) {
@@ -56,13 +58,13 @@ export class SimProcess {
     this.#die();
   }
 
-  /** Dies with its `calls`-th call from now; `lastHappens`: that one still reaches whom it was sent to. */
+  /** Kills the process at its `calls`-th call from now. If `lastHappens` is set, that call still reaches its target. */
   killAtCall(calls: number, lastHappens: boolean): void {
     this.#left = calls;
     this.#lastHappens = lastHappens;
   }
 
-  /** One call more. */
+  /** Counts one call, and kills the process if `killAtCall` selected that call. */
   spend(): Spent {
     if (this.#dead) return 'dead';
     this.calls += 1;
@@ -72,7 +74,7 @@ export class SimProcess {
     return this.#lastHappens ? 'diesAfter' : 'dead';
   }
 
-  /** Runs until it is done or the process is dead. */
+  /** Waits until `work` finishes or the process dies. */
   whileAlive<T>(work: Promise<T>): Promise<T | 'died'> {
     return Promise.race([work, this.died]);
   }

@@ -1,6 +1,6 @@
 import type { Scheduler } from './scheduler.ts';
 
-/** What happened, line by line; silent unless somebody wants to read it. */
+/** A line-by-line trace of a run. It records nothing unless `told` is set. */
 export class Story {
   readonly lines: string[] = [];
   readonly #scheduler: Scheduler;
@@ -11,12 +11,12 @@ export class Story {
     this.#told = told;
   }
 
-  /** The text is made only when it is told: most runs have no reader. */
+  /** Takes a function so that the text is built only if tracing is on. Most runs are not traced. */
   tell(line: () => string): void {
     if (this.#told) this.lines.push(`${this.#scheduler.elapsed.toFixed(3).padStart(12)} ${line()}`);
   }
 
-  /** A value in a few words. */
+  /** Formats a value as a short string. */
   brief(value: unknown): string {
     const text = JSON.stringify(value, shorten) ?? 'done';
     return text.length > 160 ? `${text.slice(0, 157)}…` : text;

@@ -38,7 +38,7 @@ import { Story } from './story.ts';
 export const CLUSTER_ID = clusterId('00000000-0000-4000-8000-0000000000c1');
 const REPOSITORY_ID = '00000000-0000-4000-8000-0000000000f1';
 
-/** One simulated cluster: the shipped code on the memory drivers, and the oracle beside it. */
+/** One simulated cluster: the production code running on the in-memory drivers, and the oracle that observes it. */
 export class World {
   readonly seed: number;
   readonly scenario: Scenario;
@@ -51,24 +51,24 @@ export class World {
   readonly servers = new Map<ServerId, MemoryLogServer>();
   readonly logIds: readonly LogId[];
   readonly wiped = new Set<ServerId>();
-  /** Killed for good: never started again. */
+  /** Servers that were killed permanently and are never restarted. */
   readonly destroyed = new Set<ServerId>();
-  /** Silent servers that came back. */
+  /** Servers that were unreachable and have come back. */
   readonly answering = new Set<ServerId>();
   readonly operatorNames = new Set<string>();
-  /** Why the last look at a log failed. */
+  /** For each log, the error with which the final read failed, if any. */
   readonly finalErrors = new Map<LogId, DrError | undefined>();
-  /** What the last reader was told is lost. Whether it is, other checkers ask. */
+  /** The ranges that were reported to the final reader as lost. Other checkers verify that they really are lost. */
   readonly finalHoles = new Map<LogId, readonly { readonly from: Position; readonly to: Position }[]>();
-  /** The sides of forks that were not kept: the files, and the entries in them. */
+  /** The export files for the discarded sides of forks, with the entries in each file. */
   readonly files = new Map<string, ReadonlySet<string>>();
-  /** No accidents any more. */
+  /** Once this is set, no more faults are injected. */
   scenarioOver = false;
-  /** Of the machine at which the operator follows advice. */
+  /** The chain cache of the machine on which the operator follows advice. */
   readonly chainCache = new MemoryChainCache();
-  /** What recoveries saw, and what was planned from it without any consent. */
+  /** The observation of each recovery, and the plan that was made from it without any consent. */
   readonly observations: {
-    /** When the first server was asked. */
+    /** The time at which the first server was queried. */
     readonly from: number;
     readonly observation: Observation;
     readonly plan: RebuildPlan;
@@ -94,7 +94,7 @@ export class World {
     this.repository.onWrite = (key) => this.oracle.written(key);
   }
 
-  /** Only the way of the clients is slow: an operator stands beside it. */
+  /** Delays repository access for clients only. Operators are assumed to be close to the repository. */
   #repositoryDelay(from: SimProcess, rng: Rng): Promise<void> {
     const { repositoryDelayMs } = this.scenario;
     if (repositoryDelayMs === 0 || !from.isClient || this.scenarioOver) return Promise.resolve();
@@ -146,7 +146,10 @@ export class World {
     return store;
   }
 
-  /** Protocol §3.1: every copy that answered the seal holds all of the tail before the successor is installed. */
+  /**
+   * Protocol §3.1: every copy that answered the seal must hold all entries up to the tail before the successor is
+   * installed.
+   */
   #mustBeCompleted(chain: Chain, by: SimProcess): void {
     const [before, last] = chain.segments.slice(-2);
     const round = before && by.sealed.get(before.logletId);
@@ -156,7 +159,8 @@ export class World {
       id,
       held: this.#disk(id)?.loglets.get(before.logletId),
     }));
-    // What no copy that answered has can be given to none: a loss, and the plan's to tell.
+    // If no copy that answered is complete, the others cannot be completed from it. That is a loss, which the plan must
+    // report.
     if (!copies.some(({ held }) => held !== undefined && held.localTail >= last.start)) return;
     for (const { id, held } of copies) {
       if (held !== undefined && held.localTail < last.start)
@@ -173,7 +177,7 @@ export class World {
     return store;
   }
 
-  /** Clients that are alive. */
+  /** Returns the clients that are alive. */
   clients(): SimProcess[] {
     return [...this.#processes.values()].filter((one) => one.isClient && !one.dead);
   }
@@ -219,7 +223,7 @@ export class World {
     });
   }
 
-  /** A client of one log, in a process of its own or in one given. */
+  /** Creates a client of one log that runs in the given process. */
   client(
     log: LogId,
     options: {
@@ -277,7 +281,7 @@ export class World {
   }
 
   wipe(id: ServerId): void {
-    // Rot that nobody read yet is not known to anybody: such a copy still counts as one until it is read.
+    // Corruption is unknown until the entry is read, so a corrupt copy still counts as a copy here.
     const before = this.oracle.acked.filter(
       (one) => one.logletId && this.exists(one.logletId, one.position, true),
     );
@@ -290,18 +294,21 @@ export class World {
     }
   }
 
-  /** Since when no disk holds an entry: never by a trim, only by an accident. A copy that was on its way then has arrived since. */
+  /**
+   * Returns the time at which an accident (never a trim) destroyed the last copy of an entry. Returns undefined if a
+   * copy that was in flight at that time has arrived since.
+   */
   destroyedAt(logletId: LogletId, position: Position): number | undefined {
     const at = this.#lost.get(`${logletId}/${position}`);
     return at !== undefined && this.exists(logletId, position, true) ? undefined : at;
   }
 
-  /** Whether a sound copy of an entry is on any disk that was not thrown away. */
+  /** Whether any disk that has not been discarded holds an intact copy of the entry. */
   exists(logletId: LogletId, position: Position, rottenToo = false): boolean {
     return soundCopyExists(this.serverList(), logletId, position, rottenToo);
   }
 
-  /** Hooks for the oracle, and accidents between a batch and its answer. */
+  /** Installs the oracle's hooks on a disk, and injects crashes between a batch of writes and its reply. */
   watchDisk(id: ServerId): void {
     const server = this.server(id);
     const { disk } = server;
@@ -325,10 +332,10 @@ export class World {
     };
   }
 
-  /** Whoever takes a server out of service has to see first that nothing is on it alone. */
+  /** Checks that a server that was just retired did not hold the only copy of an acknowledged entry. */
   #retired(id: ServerId): void {
     const inForce = this.logIds.flatMap((log) => this.#chainInForce(log)?.segments ?? []);
-    // What lies beyond a segment's end, or beyond a loss that was accepted, is in no log.
+    // Entries beyond a segment's end, or beyond an accepted loss, do not belong to any log.
     const isInALog = (loglet: LogletId, position: Position) =>
       inForce.some(
         ({ logletId, end, loss }) =>
@@ -347,7 +354,10 @@ export class World {
     }
   }
 
-  /** Of several control planes, the register of the last recovery counts: an older one may list what was given up. */
+  /**
+   * If there are several control planes, the register of the latest recovery counts. An older register may still list
+   * data that was given up.
+   */
   #chainInForce(log: LogId): Chain | undefined {
     const chains = [...this.metaStores.keys()].flatMap((name) => this.oracle.registerAt(name, log) ?? []);
     return chains.reduce<Chain | undefined>(
@@ -369,7 +379,7 @@ export class World {
     });
   }
 
-  /** Servers that stay down until somebody starts them. */
+  /** Servers that stay down until they are started explicitly. */
   readonly kept = new Set<ServerId>();
 
   #disk(id: ServerId) {

@@ -16,7 +16,7 @@ import { CLUSTER, GENERATION, random } from '../../contract/logServerWorld.ts';
 export class HttpCluster {
   readonly clients = new Map<ServerId, HttpLogServer>();
   readonly running = new Map<ServerId, RunningLogServer>();
-  /** What the servers reported of themselves. */
+  /** The failures that the servers have reported. */
   readonly failures: unknown[] = [];
   readonly dir: string;
 
@@ -47,7 +47,7 @@ export class HttpCluster {
     };
   }
 
-  /** Starts a server with a newly formatted store, or the store it had. */
+  /** Starts a server on its existing store, or formats a new store if it has none. */
   async start(name: string, changes: Partial<LogServerOptions> = {}): Promise<HttpLogServer> {
     const server = await startLogServer(await this.options(name, changes));
     this.running.set(server.serverId, server);

@@ -15,7 +15,7 @@ export class LogServerProcess {
   static readonly #running = new Set<LogServerProcess>();
   readonly client: HttpLogServer;
   readonly #child: ChildProcess;
-  /** Of the server itself: the child may be what it was wrapped in. */
+  /** The pid of the server itself. The child process may be a wrapper around it. */
   readonly #pid: number;
 
   constructor(child: ChildProcess, pid: number, url: string) {
@@ -24,7 +24,7 @@ export class LogServerProcess {
     this.client = new HttpLogServer({ serverId: serverId('s1'), url });
   }
 
-  /** `wrap` is put before the command: `strace -f`, a shell that sets a limit. */
+  /** `wrap` is prepended to the command, for example `strace -f` or a shell that sets a limit. */
   static async start(file: string, dataDir: string, wrap: readonly string[] = []): Promise<LogServerProcess> {
     const [command = '', ...args] = [...wrap, process.execPath, file, dataDir, 's1', CLUSTER];
     const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] });
@@ -45,7 +45,7 @@ export class LogServerProcess {
     return server;
   }
 
-  /** What a failed test left running. */
+  /** Kills any servers that a failed test left running. */
   static async killRest(): Promise<void> {
     await Promise.all([...LogServerProcess.#running].map((server) => server.kill()));
   }

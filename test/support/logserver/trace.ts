@@ -1,8 +1,8 @@
-/** What `strace -f` saw of a LogServer, in the order in which calls ended. */
+/** The activity of a LogServer as traced by `strace -f`, in the order in which the system calls returned. */
 export interface Trace {
-  /** Answers to requests, and how many commits were complete when each was written to its socket. */
+  /** The replies to requests, each with the number of commits that were complete when it was written to its socket. */
   readonly replies: readonly { readonly text: string; readonly commits: number }[];
-  /** Answers written while data of the store was not flushed, or its root not written durably. */
+  /** The replies that were written while the store had unflushed data, or before its root page was durable. */
   readonly unflushed: readonly string[];
 }
 
@@ -12,8 +12,8 @@ interface Call {
 }
 
 /**
- * A commit of LMDB is: pages written to the data file, `fdatasync`, then the root page through a descriptor that was
- * opened with O_DSYNC. Between the first page and the root nothing may be answered.
+ * An LMDB commit writes pages to the data file, calls `fdatasync`, and then writes the root page through a descriptor
+ * that was opened with O_DSYNC. The server must not reply between the first page and the root page.
  */
 export function readTrace(text: string): Trace {
   const data = new Set<string>();
@@ -27,7 +27,7 @@ export function readTrace(text: string): Trace {
     if (name === 'openat' && args.includes('data.mdb"')) {
       const opened = / = (\d+)$/.exec(args)?.[1] ?? '';
       if (args.includes('O_DSYNC')) durable.add(opened);
-      // What only appends grows the file with zeros that nothing refers to.
+      // A descriptor opened for appending only grows the file with zeros that nothing refers to.
       else if (!args.includes('O_APPEND')) data.add(opened);
     } else if (name === 'fdatasync' && data.has(fd) && dirty === 'written') dirty = 'flushed';
     else if (name.includes('write') && durable.has(fd)) {
@@ -43,7 +43,10 @@ export function readTrace(text: string): Trace {
   return { replies, unflushed };
 }
 
-/** A call that another thread interrupted in the listing comes in two pieces, `unfinished` and `resumed`. */
+/**
+ * If another thread interrupts a call, strace lists the call in two pieces, `unfinished` and `resumed`. This function
+ * joins them.
+ */
 function* endedCalls(text: string): Iterable<Call> {
   const begun = new Map<string, Call>();
   for (const line of text.split('\n')) {

@@ -18,8 +18,8 @@ export interface MemoryLogServerOptions
 }
 
 /**
- * A LogServer in this process: the shipped node over a disk in memory. `kill` is kill -9, `restart` starts a new
- * process on the same disk, `wipe` replaces the disk by a new one.
+ * An in-process LogServer: the production node on an in-memory disk. `kill` simulates kill -9, `restart` starts a new
+ * process on the same disk, and `wipe` replaces the disk with a new one.
  */
 export class MemoryLogServer implements LogServer {
   readonly serverId: ServerId;
@@ -27,7 +27,7 @@ export class MemoryLogServer implements LogServer {
   #disk: MemoryDisk;
   #store: MemoryLogStore;
   #node: LogServerNode | undefined;
-  /** Ends a call that is under way when the process dies. */
+  /** Callbacks that fail the calls in flight when the process dies. */
   readonly #inFlight = new Set<() => void>();
 
   constructor(options: MemoryLogServerOptions) {
@@ -58,7 +58,7 @@ export class MemoryLogServer implements LogServer {
     this.#inFlight.clear();
   }
 
-  /** Ends as a process that was told to: what it had taken gets its outcome first. */
+  /** Shuts down gracefully. Requests that were already accepted get their outcome first. */
   async stop(): Promise<void> {
     await this.#node?.stop();
     this.#node = undefined;
@@ -79,7 +79,10 @@ export class MemoryLogServer implements LogServer {
     });
   }
 
-  /** Kills it and puts a newly formatted disk in: without a generation, it must be admitted after `restart`. */
+  /**
+   * Kills the server and gives it a newly formatted disk. The disk has no generation, so it must be admitted after
+   * `restart`.
+   */
   wipe(): void {
     this.kill();
     this.#disk = this.#format(undefined);

@@ -12,18 +12,18 @@ import {
   type Write,
 } from '../../../src/log/server/store.ts';
 
-/** What a disk holds. It outlives the process that writes to it; damage to it is done here. */
+/** The contents of a disk. It outlives the process that writes to it, and tests inject damage here. */
 export class MemoryDisk {
   server: ServerRecord;
   readonly trims = new Map<LogId, LogTrim>();
   readonly loglets = new Map<LogletId, LogletRecord>();
   readonly descriptors = new Map<LogletId, Descriptor>();
   readonly entries = new Map<string, Entry>();
-  /** `none`: entries are refused, everything else goes on. */
+  /** If this is `none`, writes of entries are refused and all other writes succeed. */
   room: Room | undefined;
-  /** Awaited before a batch reaches the disk; what it throws is how the commit fails. */
+  /** Awaited before a batch reaches the disk. If it throws, the commit fails with that error. */
   beforeCommit: (writes: readonly Write[]) => Promise<void> = async () => {};
-  /** Awaited when a batch is on the disk and nobody has been told. */
+  /** Awaited after a batch has reached the disk and before the commit returns. */
   afterCommit: (writes: readonly Write[]) => Promise<void> = async () => {};
 
   constructor(server: Omit<ServerRecord, 'retired' | 'pledged' | 'nextCopy'>) {
@@ -61,7 +61,7 @@ export class MemoryDisk {
   }
 }
 
-/** A process's handle on a disk. A commit happens whole or not at all; after `crash` nothing reaches the disk. */
+/** A process's handle on a disk. Commits are atomic, and nothing reaches the disk after `crash`. */
 export class MemoryLogStore implements LogStore {
   readonly #disk: MemoryDisk;
   #crashed = false;

@@ -4,11 +4,13 @@ import type { LogId } from '../../../src/core/ids.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../../src/log/MetaStore.ts';
 import { holds, indexAfter } from '../../../src/log/metastore/sameCluster.ts';
 
-/** Registers in this process. `lose` is the disaster: they are gone, and the store goes on, empty. */
+/**
+ * An in-memory MetaStore. `lose` simulates the disaster: all registers disappear, and the empty store keeps running.
+ */
 export class MemoryMetaStore implements MetaStore {
   readonly description = { kind: 'memory', endpoints: [] };
   #registers = new Map<LogId, Chain[]>();
-  /** How many values a register had when the last of them was damaged. */
+  /** For each damaged register, the number of values that it had when its latest value was damaged. */
   readonly #damaged = new Map<LogId, number>();
 
   async get(logId: LogId): Promise<Chain | undefined> {
@@ -60,7 +62,7 @@ export class MemoryMetaStore implements MetaStore {
     this.#registers = new Map();
   }
 
-  /** The value that a register has now fails its check from here on. */
+  /** Corrupts the register's current value, so that reading it fails from now on. */
   damage(logId: LogId): void {
     this.#damaged.set(logId, this.#values(logId).length);
   }

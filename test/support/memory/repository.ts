@@ -4,7 +4,7 @@ import {
   type RepositoryGuarantees,
 } from '../../../src/repository/Repository.ts';
 
-/** Objects in this process. */
+/** An in-memory repository. */
 export class MemoryRepository implements Repository {
   readonly url: string;
   readonly #objects = new Map<string, Uint8Array>();

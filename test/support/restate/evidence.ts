@@ -42,7 +42,10 @@ export function segment(logId: number, index: number, base: bigint): Segment {
   };
 }
 
-/** `sealed 2 100/90`: what one server says of segment 2: local tail 100, global tail 90. */
+/**
+ * Parses one server's state of a segment. For example, `sealed 100/90` is a sealed copy with local tail 100 and global
+ * tail 90.
+ */
 export function copy(logId: number, index: number, told: string): ScatteredCopy {
   const [, state, local, global, trim] = /^(open|sealed) (\d+)\/(\d+)(?: trim (\d+))?$/.exec(told) ?? [];
   if (state === undefined) throw new Error(told);
@@ -55,7 +58,10 @@ export function copy(logId: number, index: number, told: string): ScatteredCopy 
   };
 }
 
-/** The same answers from each of these nodes: `{0: ['sealed 10/10', 'open 3/2']}` for the segments of log 0. */
+/**
+ * Gives each of these nodes the same copies. For example, `{0: ['sealed 10/10', 'open 3/2']}` describes the two
+ * segments of log 0.
+ */
 export function everywhere(
   logs: Readonly<Record<number, readonly string[]>>,
   nodes: readonly number[] = [1, 2, 3],
@@ -80,7 +86,7 @@ export interface SetOptions {
   readonly only?: readonly string[];
 }
 
-/** A whole set as it is found at one place. */
+/** Returns a complete register set as found in one source. */
 export function found(source: FoundSet['source'], name: string, options: SetOptions = {}): FoundSet {
   const { version = 7, fingerprint = FINGERPRINT, epochs = source !== 'cache', schema = true } = options;
   const chains = options.chains ?? new Map([[0, [segment(0, 0, 1n)]]]);
@@ -128,7 +134,7 @@ export function found(source: FoundSet['source'], name: string, options: SetOpti
   };
 }
 
-/** A live node that has joined, and caches these versions. */
+/** A running node that has joined the cluster and has these register versions in its cache. */
 export function live(id: number, versions: Readonly<Record<string, number>>): ObservedNode {
   return {
     address: `http://n${id}/`,
@@ -144,7 +150,7 @@ export function live(id: number, versions: Readonly<Record<string, number>>): Ob
   };
 }
 
-/** A node that was restarted without its metadata: it has no cache and no id, but a directory. */
+/** A node that was restarted without its metadata. It has no cache and no id, but still has its data directory. */
 export function waiting(id: number, marker = true): ObservedNode {
   return {
     address: `http://n${id}/`,

@@ -8,10 +8,13 @@ interface Status {
   readonly metaStore: { readonly members: Members };
 }
 
-/** A node that finds epochs which do not fit its own dies within two seconds. What it says later is read at the end of a test. */
+/**
+ * A node that finds epochs inconsistent with its own dies within two seconds. Later panics are found in its output at
+ * the end of the test.
+ */
 const WATCHED_MS = 4_000;
 
-/** All that time every node runs. */
+/** Asserts that every node keeps running for `WATCHED_MS`. */
 export async function watchForPanics(cluster: RestateSandbox): Promise<void> {
   const end = realClock.now() + WATCHED_MS;
   while (realClock.now() < end) {
@@ -23,7 +26,9 @@ export async function watchForPanics(cluster: RestateSandbox): Promise<void> {
   }
 }
 
-/** Kills the node that leads a partition, waits for payments through another, and starts it again. */
+/**
+ * Kills a node that leads a partition, waits until payments succeed through another node, and restarts the killed node.
+ */
 export async function killALeader(cluster: RestateSandbox): Promise<void> {
   const partitions = await cluster.cluster.partitions();
   const leader = partitions?.find((one) => one.leader !== undefined)?.leader?.id;

@@ -1,7 +1,7 @@
 import { vi } from 'vitest';
 import { startS3 } from '../s3/s3.ts';
 
-/** Nodes that are started from now on keep snapshots of their partitions in a bucket of their own. Answers which one. */
+/** Makes nodes that start from now on store their partition snapshots in a new bucket. Returns the destination URL. */
 export async function keepSnapshotsInS3(): Promise<string> {
   const s3 = await startS3();
   const destination = `s3://${await s3.newBucket()}/partitions`;

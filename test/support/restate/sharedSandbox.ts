@@ -2,8 +2,9 @@ import { afterAll, afterEach, beforeEach } from 'vitest';
 import { RestateSandbox } from '../restate.ts';
 
 /**
- * One cluster for the tests of a file, made with the first of them. None inherits a ruin: whatever comes after a try that failed,
- * its own second one included, begins on a new cluster. `begin` hands it out, and may do what all tests need.
+ * Shares one cluster among the tests of a file, and creates it before the first test. After a failure, the next test or
+ * retry gets a new cluster, so that it does not inherit a broken one. `begin` receives each new cluster and may do the
+ * common setup.
  */
 export function shareSandbox(
   flags: Parameters<typeof RestateSandbox.up>,

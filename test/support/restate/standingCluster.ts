@@ -9,20 +9,20 @@ import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/e
 import { copy, FINGERPRINT, node, REPLICATION, segment } from './evidence.ts';
 
 export interface Standing {
-  /** What each node holds of the one loglet; a node that is not named here is silent. */
+  /** The records that each node holds of the only loglet. A node that is not listed here is unreachable. */
   readonly held: Readonly<Record<number, readonly DigestRange[]>>;
   /** Exclusive. */
   readonly tail: bigint;
-  /** Of the loglet, on every node; the chain does not say so. */
+  /** The state of the loglet on every node. It is not reflected in the chain. */
   readonly state?: 'open' | 'sealed';
   readonly store?: 'serves' | 'lost';
-  /** What is left in its etcd, where it fills. */
+  /** The space left in the cluster's etcd, if it is filling up. */
   readonly room?: 'little' | 'none';
-  /** What new segments are to have. */
+  /** The replication of new segments. */
   readonly replication?: Replication;
-  /** A node that was given up. */
+  /** A node that was declared lost. */
   readonly lost?: number;
-  /** Nodes that answer, and have not joined. */
+  /** Nodes that answer but have not joined the cluster. */
   readonly waiting?: readonly number[];
   readonly registers?: RegisterSet;
   readonly signsOfLife?: readonly SignOfLife[];
@@ -31,7 +31,7 @@ export interface Standing {
 const IDS = [1, 2, 3];
 const addressOf = (id: number) => `http://n${id}/`;
 
-/** Registers of a cluster of three with one log of one loglet. */
+/** Returns the registers of a three-node cluster that has one log with one loglet. */
 export function registersOfThree(replication: Replication = REPLICATION, lost?: number): RegisterSet {
   const nodes = {
     version: 7,
@@ -47,7 +47,7 @@ export function registersOfThree(replication: Replication = REPLICATION, lost?: 
   ]);
 }
 
-/** A cluster that stands still, for what reads only. */
+/** A fake cluster whose state never changes, for testing read-only code. */
 export function standingCluster({
   held,
   tail,

@@ -7,12 +7,18 @@ import type { GatewayPackages } from './packages.ts';
 
 const run = promisify(execFile);
 
-/** RGW 16 names its threads through /proc and aborts without one; RGW 20 does not, and chroot asks fewer rights. */
+/**
+ * RGW 16 names its threads through /proc and aborts if it is not mounted. RGW 20 does not, so it can use chroot, which
+ * needs fewer privileges.
+ */
 function enter({ root, suite }: GatewayPackages): [string, ...string[]] {
   return suite === 'bookworm' ? ['unshare', '--mount-proc', `--root=${root}`] : ['chroot', root];
 }
 
-/** Runs a program of the private root to its end. Throws, with what it wrote, if it fails or takes a minute. */
+/**
+ * Runs a program in the private root until it exits. Throws an error with the program's output if it fails or runs for
+ * more than a minute.
+ */
 export async function runConfined(packages: GatewayPackages, command: readonly string[]): Promise<void> {
   const [program, ...args] = [...enter(packages), ...command] as [string, ...string[]];
   await run(program, args, { timeout: 60_000, killSignal: 'SIGKILL' });
@@ -21,7 +27,7 @@ export async function runConfined(packages: GatewayPackages, command: readonly s
 export class Daemon {
   readonly #child: ChildProcess;
 
-  /** `dir`, on the host's side, receives what the daemon prints. */
+  /** The daemon's output is written to `dir`, which is a path on the host. */
   constructor(packages: GatewayPackages, dir: string, command: readonly [string, ...string[]]) {
     const output = openSync(join(dir, `${command[0]}.out`), 'w');
     // The kernel kills the daemon when this process ends, however that happens: an interrupted or killed test run

@@ -3,18 +3,18 @@ import { createServer, type IncomingMessage, request, type Server, type ServerRe
 import type { AddressInfo } from 'node:net';
 import { SeededRandom } from '../seededRandom.ts';
 
-/** What becomes of one request. Of a write, `lost` and `failed` were done, and nobody knows. */
+/** What the proxy does with a request. With `lost` and `failed`, a write takes effect but the client is not told so. */
 export type Fate = 'through' | 'refused' | 'lost' | 'failed';
 
-/** Stands in front of an S3 server and makes a share of all requests fail, each in one of three ways. */
+/** A proxy for an S3 server that makes a fraction of the requests fail, each in one of three ways. */
 export class FaultProxy {
   readonly endpoint: string;
-  /** How many of 100 requests fail. */
+  /** The percentage of requests that fail. */
   percent = 0;
-  /** Of the writes alone, counted from 1: those whose answer is lost. */
+  /** The writes whose reply is dropped. Only writes are counted, starting at 1. */
   lostWrites: readonly number[] = [];
   writes = 0;
-  /** Requests whose address has this in it are refused. */
+  /** Requests whose URL contains this string are refused. */
   refusing: string | undefined;
   faults = 0;
   requests = 0;
@@ -52,7 +52,7 @@ export class FaultProxy {
     return (['refused', 'lost', 'failed'] as const)[this.#random.below(3)] ?? 'lost';
   }
 
-  /** The signature covers the Host header: it is left as the client wrote it. */
+  /** Forwards the Host header unchanged, because the signature covers it. */
   #pass(incoming: IncomingMessage, outgoing: ServerResponse): void {
     const fate = this.#fate(incoming);
     if (fate === 'refused') {

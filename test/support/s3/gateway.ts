@@ -8,25 +8,26 @@ import { Daemon, runConfined } from './confined.ts';
 import { logTails, sweep } from './leftovers.ts';
 import { findGateway, type GatewayPackages, type Suite } from './packages.ts';
 
-/** How to reach a gateway; plain data, so that it can travel between the test run and its workers. */
+/** How to reach a gateway. This is plain data, so that it can be passed from the test run to its workers. */
 export interface Connection {
   endpoint: string;
   region: string;
   accessKeyId: string;
   secretAccessKey: string;
-  /** `bookworm` is RGW 16, whose conditional writes are not to be trusted; `forky` is RGW 20. */
+  /** `bookworm` is RGW 16, whose conditional writes are unreliable. `forky` is RGW 20. */
   suite: Suite;
 }
 
 export interface Gateway {
   connection: Connection;
-  /** Kills the server and forgets all it stored. */
+  /** Kills the server and deletes all its data. */
   stop(): Promise<void>;
 }
 
 /**
- * Starts a Ceph gateway of the caller's own, empty, in about a second. Most tests share one through `startS3`; one
- * that stops its server, or wants the old gateway, asks here. Throws, with the end of the logs, if it does not come up.
+ * Starts a private, empty Ceph gateway in about a second. Most tests share a gateway through `startS3`; use this
+ * function if a test stops its server or needs the old gateway. If the gateway does not start, the error includes the
+ * end of its logs.
  */
 export async function launchGateway(suite?: Suite): Promise<Gateway> {
   const packages = findGateway(suite && [suite]);
@@ -37,7 +38,7 @@ export async function launchGateway(suite?: Suite): Promise<Gateway> {
     );
   }
   await sweep(join(packages.root, 's'));
-  // A free port may be taken between finding and binding it: once more, with others.
+  // Another process may take a free port before the gateway binds it, so retry once with new ports.
   return launch(packages).catch(() => launch(packages));
 }
 
@@ -50,7 +51,7 @@ async function launch(packages: GatewayPackages): Promise<Gateway> {
     await Promise.all(daemons.map((daemon) => daemon.kill()));
     await rm(dir, { recursive: true, force: true });
   };
-  // A test worker outlives a killed test run until its test ends; its server must not.
+  // If the test run is killed, a worker keeps running until its test ends. Its server must stop at once.
   process.once('disconnect', stop);
   try {
     return { connection: await bringUp(packages, { name, dir, daemons }), stop };
@@ -66,7 +67,7 @@ async function launch(packages: GatewayPackages): Promise<Gateway> {
 
 interface Run {
   name: string;
-  /** Seen from the host; inside the root it is /s/<name>. */
+  /** The path on the host. Inside the root it is /s/<name>. */
   dir: string;
   daemons: Daemon[];
 }

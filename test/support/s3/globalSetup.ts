@@ -11,11 +11,11 @@ declare module 'vitest' {
 }
 
 /**
- * One S3 server for the whole run, owned by the run's main process, where teardown is sure to happen.
- * It starts when the first test file asks, so a run without S3 tests pays nothing.
+ * Provides one S3 server for the whole test run. The main process owns it, because teardown is guaranteed there. The
+ * server starts when a test file first asks for it, so a run without S3 tests has no overhead.
  */
 export default async function setup(project: TestProject): Promise<(() => Promise<void>) | undefined> {
-  // Every project inherits this file from the root, and what the root provides.
+  // Every project inherits this file from the root project, along with the values that the root provides.
   if (!project.isRootProject()) return undefined;
   let gateway: Promise<Gateway> | undefined;
   const broker = createServer((_request, response) => {

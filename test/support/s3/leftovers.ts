@@ -1,7 +1,10 @@
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** Removes the folders of killed runs, named <pid>-<random>. An hour of grace: an owner in another container has no pid here. */
+/**
+ * Removes the folders of killed runs, which are named <pid>-<random>. A folder is kept for an hour, because its owner
+ * may run in another container, where its pid is not visible.
+ */
 export async function sweep(runs: string): Promise<void> {
   for (const name of await readdir(runs)) {
     const dir = join(runs, name);
@@ -20,7 +23,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** The last lines of every log of a run, for the error that says it did not start. */
+/** Returns the last lines of every log file of a run, for the error message when the server does not start. */
 export async function logTails(dir: string): Promise<string> {
   const names = (await readdir(dir).catch(() => [])).filter((name) => /\.(log|out)$/.test(name));
   const tails = names.map(async (name) => {

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 
-/** The Debian suites whose gateway .ci/install-s3 can unpack, the trustworthy one first. */
+/** The Debian suites whose gateway .ci/install-s3 can unpack, with the reliable one first. */
 const suites = ['forky', 'bookworm'] as const;
 export type Suite = (typeof suites)[number];
 
@@ -12,7 +12,7 @@ export interface GatewayPackages {
   suite: Suite;
 }
 
-/** Undefined where nothing is unpacked, and for a user who may not chroot into it. */
+/** Returns undefined if no gateway is unpacked, or if the user is not allowed to chroot into it. */
 export function findGateway(wanted: readonly Suite[] = suites): GatewayPackages | undefined {
   if (process.getuid?.() !== 0) return undefined;
   const cache = process.env.XDG_CACHE_HOME || join(homedir(), '.cache');

@@ -8,13 +8,14 @@ export interface S3 extends Connection {
   newBucket(options?: { objectLock?: boolean }): Promise<string>;
   /** An SDK client set up for this server; the caller destroys it. */
   newClient(credentials?: { accessKeyId: string; secretAccessKey: string }): S3Client;
-  /** Lets go of the server. The run's shared one goes on until the run ends. */
+  /** Releases the server. The shared server keeps running until the test run ends. */
   stop(): Promise<void>;
 }
 
 /**
- * The run's shared S3 server: call it in each test file, under `describeWith('s3', …)`. Where vitest was configured
- * without ./globalSetup.ts, the file gets a server of its own, which ends with `stop` or with the worker.
+ * Returns the test run's shared S3 server. Call it in each test file, under `describeWith('s3', …)`. If vitest is
+ * configured without ./globalSetup.ts, the file gets its own server, which runs until `stop` is called or the worker
+ * exits.
  */
 export async function startS3(): Promise<S3> {
   const broker = inject('s3Broker');
