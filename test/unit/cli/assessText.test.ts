@@ -25,7 +25,7 @@ async function grown(segments: number, servers = 5) {
   return { cluster, ops: operationsOn(cluster) };
 }
 
-it('a healthy cluster, a long chain abridged', async () => {
+it('reports a healthy cluster and abridges a long chain', async () => {
   const { ops } = await grown(9);
   expect(printedAssessment(await assess(ops))).toMatchInlineSnapshot(`
     "test: OK. Log 1 takes appends, and positions 0 to 18 can be read.
@@ -50,7 +50,7 @@ it('a healthy cluster, a long chain abridged', async () => {
   expect(assessLine(await assess(ops))).toMatch(/^\d\d:\d\d:\d\d OK test 1@18$/);
 });
 
-it('a lost MetaStore and a dead server: the worst first, the next command last', async () => {
+it('lists the worst finding first and the next command last when the MetaStore is lost and a server is down', async () => {
   const { cluster, ops } = await grown(3);
   cluster.metaStore.lose();
   cluster.server('s2').kill();
@@ -94,7 +94,7 @@ it('a lost MetaStore and a dead server: the worst first, the next command last',
   expect(text.split('\n').filter((line) => line.length > 80)).toEqual([]);
 });
 
-it('on a terminal it fits the screen: the first sentence stays, and the next command', async () => {
+it('fits the report to the terminal, keeping the first sentence and the next command', async () => {
   const { cluster, ops } = await grown(3);
   cluster.metaStore.lose();
   for (const name of ['s2', 's4']) cluster.server(name).kill();
@@ -110,7 +110,7 @@ it('on a terminal it fits the screen: the first sentence stays, and the next com
   };
   for (const rows of [16, 20, 24, 30]) {
     const lines = shown(rows);
-    // The prompt takes the last one.
+    // The shell prompt takes the last row.
     expect(lines.length).toBeLessThan(rows);
     expect(lines[0]).toContain('test: CRITICAL.');
     expect(lines.join('\n')).toMatch(/All of it: `vlog-dr assess --verbose`\nNext: `vlog-dr [^`]+`/);
@@ -119,7 +119,7 @@ it('on a terminal it fits the screen: the first sentence stays, and the next com
   expect(shown(100).join('\n')).toContain('Log 1: takes no appends');
 });
 
-it('a MetaStore that does not answer may only be stopped: that is asked first', async () => {
+it('asks whether an unreachable MetaStore is only stopped', async () => {
   const { ops } = await grown(1);
   const silent = () => Promise.reject(new PortError('unavailable', { subject: 'list', message: 'refused' }));
   const { description } = ops.metaStore;
@@ -129,7 +129,7 @@ it('a MetaStore that does not answer may only be stopped: that is asked first', 
   expect(text).toMatch(/^MetaStore {3}CRITICAL {2}memory, generation 1, does not answer$/m);
 });
 
-it('what was read back, and what is wrong with it', async () => {
+it('reports how much verify read, the damage it found and the repair plan', async () => {
   const { cluster, ops } = await grown(2);
   const [segment] = (await cluster.client().chain()).segments;
   const [member] = segment?.nodeset ?? [];
@@ -157,7 +157,7 @@ it('what was read back, and what is wrong with it', async () => {
   `);
 });
 
-it('what only silent servers can mend is asked of them, and copies of the rest are made meanwhile', async () => {
+it('asks for unreachable servers to be brought back, and suggests a repair in the meantime', async () => {
   const { cluster, ops } = await grown(4, 7);
   for (const name of ['s1', 's2', 's3']) cluster.server(name).kill();
   await cluster.client().reconfigure();
@@ -168,7 +168,7 @@ it('what only silent servers can mend is asked of them, and copies of the rest a
   );
 });
 
-it('a server that is gone for good is not waited for for ever: the command that says so is named', async () => {
+it('suggests retire in case an unreachable server is permanently gone', async () => {
   const { cluster, ops } = await grown(1);
   const { nodeset = [] } = (await cluster.client().chain()).segments[0] ?? {};
   const spare = [...ops.logServers.keys()].find((id) => !nodeset.some(({ serverId }) => serverId === id));

@@ -13,7 +13,7 @@ const CASES: [part: Part, failure: PortFailure, code: string][] = [
   ['metaStore', 'outcomeUnknown', 'E_OUTCOME_UNKNOWN'],
 ];
 
-test.each(CASES)('%s that is %s: %s, also from the middle of a stream', async (part, failure, code) => {
+test.each(CASES)('maps a %s failure of kind %s to %s, even in the middle of a stream', async (part, failure, code) => {
   const thrown = () => new PortError(failure, { subject: 'get 1', message: 'no' });
   const port = from(part, {
     ask: () => Promise.reject(thrown()),
@@ -28,7 +28,7 @@ test.each(CASES)('%s that is %s: %s, also from the middle of a stream', async (p
   expect(streamed).toMatchObject({ code });
 });
 
-test('a port keeps its own state behind the watch', async () => {
+test('a wrapped port keeps its private state', async () => {
   class Counter {
     #count = 0;
     async next(): Promise<number> {
@@ -40,14 +40,14 @@ test('a port keeps its own state behind the watch', async () => {
   expect([await counter.next(), await counter.next()]).toEqual([1, 2]);
 });
 
-test('what nobody expected is said to be that, and is safe to run again', () => {
+test('maps an unexpected error, an abort and a full disk to their own error codes', () => {
   expect(toDrError(new TypeError('x is undefined'))).toMatchObject({ code: 'E_UNEXPECTED' });
   expect(toDrError(new DOMException('stop', 'AbortError'))).toMatchObject({ code: 'E_INTERRUPTED' });
   const full = Object.assign(new Error('no space'), { code: 'ENOSPC', syscall: 'write', path: '/x' });
   expect(toDrError(full)).toMatchObject({ code: 'E_DISK', context: { reason: 'ENOSPC' } });
 });
 
-test('a call that an older engine lacks asks for a later version', () => {
+test('reports E_VERSION_TOO_OLD when an older engine lacks a call', () => {
   const missing = new NotOffered({
     subject: 'restate TriggerCompaction',
     message: 'this node lacks the call',

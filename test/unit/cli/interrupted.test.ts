@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
 import { orInterrupted } from '../../../src/cli/app.ts';
 
-test('work that ended leaves no listener behind, and an interrupt ends what runs', async () => {
+test('removes its listener when the work ends, and rejects pending work on an interrupt', async () => {
   const stop = new AbortController();
   const { signal } = stop;
   expect(await orInterrupted({ signal }, Promise.resolve(7))).toBe(7);

@@ -4,7 +4,7 @@ import { createJournal, memoryJournal } from '../../../src/plans/runs/journal.ts
 const clock = { now: () => 7, sleep: async () => {} };
 const asPosition = (stored: unknown) => BigInt(stored as string);
 
-test('a step is written down before it is begun and after it is done', async () => {
+test('records a step before it starts and after it finishes', async () => {
   const { journal, records } = memoryJournal({ runId: 'r', clock });
   let seen: string[] = [];
   await journal.step('install', async () => {
@@ -31,7 +31,7 @@ test('a resumed run does not repeat a finished step and gets its result back', a
   expect(second.journal.report()).toMatchObject([{ step: 'seal', outcome: 'done', skipped: true }]);
 });
 
-test('a step that was only begun is done again', async () => {
+test('reruns a step that started but did not finish', async () => {
   const second = memoryJournal({ runId: 'r', clock, earlier: [{ type: 'begin', step: 'seal', at: 1 }] });
   let ran = 0;
   await second.journal.step('seal', async () => {
@@ -40,7 +40,7 @@ test('a step that was only begun is done again', async () => {
   expect(ran).toBe(1);
 });
 
-test('a failed step is recorded, its error is thrown on, and a resume tries it again', async () => {
+test('records a failed step, rethrows its error, and retries it on resume', async () => {
   const first = memoryJournal({ runId: 'r', clock });
   await expect(
     first.journal.step('seal', async () => Promise.reject(new Error('no answer'))),
@@ -51,7 +51,7 @@ test('a failed step is recorded, its error is thrown on, and a resume tries it a
   expect(second.journal.report()).toMatchObject([{ outcome: 'done' }]);
 });
 
-test('a step does not run when its beginning cannot be written down', async () => {
+test('does not run a step if its start cannot be recorded', async () => {
   const sink = { append: async () => Promise.reject(new Error('disk full')) };
   let ran = false;
   await expect(
@@ -62,7 +62,7 @@ test('a step does not run when its beginning cannot be written down', async () =
   expect(ran).toBe(false);
 });
 
-test('a stored result that cannot be decoded stops the resume and says that the step was done', async () => {
+test('fails with E_BAD_JOURNAL on resume if a stored result cannot be decoded', async () => {
   const first = memoryJournal({ runId: 'r', clock });
   await first.journal.step('seal', async () => 'twelve', String);
   const second = memoryJournal({ runId: 'r', clock, earlier: first.records });

@@ -7,10 +7,10 @@ import { saying } from '../../support/assessment.ts';
 
 const tagsOf = (page: string) => [...page.matchAll(/<\/?([a-z0-9]+)/gi)].map(([tag]) => tag);
 
-describe('a page', () => {
+describe('an HTML page', () => {
   const plain = tagsOf(assessmentPage(saying('plain')));
 
-  it('has no script, and a policy that lets nothing be loaded', () => {
+  it('has no script, and its security policy blocks all external resources', () => {
     const page = assessmentPage(saying('plain'));
     expect(plain).not.toContain('<script');
     expect(page).toContain("default-src 'none'");
@@ -25,12 +25,12 @@ describe('a page', () => {
     '</title><i>',
     '\u001b[2J<b>',
     'a ` < ` b',
-  ])('no text becomes markup: %j', (text) => {
+  ])('escapes the text %j', (text) => {
     const withoutCode = (tags: readonly string[]) => tags.filter((tag) => !/code|title|wbr/.test(tag));
     expect(withoutCode(tagsOf(assessmentPage(saying(text))))).toEqual(withoutCode(plain));
   });
 
-  it('no text whatsoever becomes markup', () => {
+  it('escapes arbitrary text', () => {
     const known = new Set(plain);
     fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (text) => {
@@ -42,20 +42,20 @@ describe('a page', () => {
 });
 
 describe('markdown', () => {
-  it('no text becomes a heading, a row or markup', () => {
+  it('escapes text that would form a heading, a table row or markup', () => {
     const text = 'a | b\n# c <i> *d* _e_ [f](g) `h|i`';
     const page = report(text, section(text, list([text]), table([text], [[text]])));
     expect(page.split('\n').filter((line) => line.startsWith('#'))).toHaveLength(2);
     expect(page).not.toMatch(/(?<!\\)<i>|(?<!\\)\*d|(?<!\\)\[f/);
-    // One column: whatever the text holds, a row has as many cells as the head.
+    // The table has one column, so a pipe in the text must be escaped or it would add a cell.
     expect(page.split('\n').filter((line) => /^\| a (?!\\\|)/.test(line))).toEqual([]);
   });
 
-  it('a text with a fence does not end the fence', () => {
+  it('uses a longer code fence if the text contains one', () => {
     expect(fenced('before\n```\nafter')).toBe('````\nbefore\n```\nafter\n````');
   });
 
-  it('a section without content is left out', () => {
+  it('omits an empty section', () => {
     expect(report('title', section('nothing', list([]), table(['a'], [])))).toBe('# title\n');
   });
 });
@@ -71,7 +71,7 @@ describe('a long chain', () => {
     state: index === 39 ? ('active' as const) : index === 20 ? ('lost' as const) : ('sealed' as const),
   }));
 
-  it('is told by its ends and by what is not plainly sealed, without a gap', () => {
+  it('is abridged to its ends and its unusual segments, with no gap between the parts', () => {
     const parts = listParts({ segments });
     expect(parts.map(({ name, state }) => `${name} ${state}`)).toEqual([
       '0 sealed',

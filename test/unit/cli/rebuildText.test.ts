@@ -21,7 +21,7 @@ it('abridges a long chain to its ends, and says how much is left out', async () 
   expect(text).toMatch(/^ {2}19 {2}19 on {2}ACTIVE/m);
 });
 
-it('shows what may be lost, who would settle it, and the flags that accept it, without colour', async () => {
+it('shows in plain text what may be lost, which servers would settle it, and the consent flags', async () => {
   const cluster = await long();
   for (const member of await cluster.members()) member.kill();
   const text = rebuildText(await planned(operationsOn(cluster)));
@@ -31,7 +31,7 @@ it('shows what may be lost, who would settle it, and the flags that accept it, w
   expect(text).toMatch(/^ {2}Applied only with: .*--accept-/m);
 });
 
-it('what only silent servers hold is not called lost', async () => {
+it('says that entries held only by unreachable servers are lost unless the servers return', async () => {
   const cluster = await TestCluster.start({ servers: 7 });
   const client = cluster.client();
   await client.append(payloads('a', 'b'));

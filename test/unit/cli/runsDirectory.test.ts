@@ -17,7 +17,7 @@ let stateDir = '';
 beforeEach(async () => {
   stateDir = await mkdtemp(join(tmpdir(), 'vlog-dr-runs-'));
 });
-/** Runs that play dead. Their journals are open all the same. */
+/** Runs that a test abandons to simulate a crash. Their journals are still open and must be closed. */
 const unfinished: OpenRun[] = [];
 afterEach(async () => {
   for (const run of unfinished.splice(0)) await run.finish('interrupted');
@@ -30,7 +30,10 @@ const store = (id = 'c') =>
   new RunsDirectory({ stateDir, config: configOf(id), of: 'commands', clock: systemClock, random });
 const journalOf = (runId: string) => join(stateDir, 'runs', runId, 'journal.jsonl');
 
-/** A run that was killed after its first step: the lock of a process that is gone, and a journal without end. */
+/**
+ * Simulates a run that was killed after its first step: a dead process holds the lock, and the journal has no end
+ * record.
+ */
 async function killedRun(): Promise<string> {
   const run = await store().open(head, '{"plan":1}');
   unfinished.push(run);
@@ -49,7 +52,7 @@ function asPosition(stored: unknown): bigint {
   return BigInt(stored as string);
 }
 
-test('a run keeps its plan and its steps, and is listed as done', async () => {
+test('saves the plan and steps of a run, and lists the run as done', async () => {
   const run = await store().open(head, '{"plan":1}');
   await run.journal.step('seal', async () => {});
   await run.finish('done');
@@ -59,7 +62,7 @@ test('a run keeps its plan and its steps, and is listed as done', async () => {
   expect((await store().show(run.runId)).planJson).toBe('{"plan":1}');
 });
 
-test('a cluster that shares the directory neither sees the runs of another one nor goes on with them', async () => {
+test('a cluster cannot list, show or resume the runs of another cluster in the same directory', async () => {
   const run = await store().open(head, '{}');
   await run.finish('interrupted');
   const other = store('another');
@@ -69,7 +72,7 @@ test('a cluster that shares the directory neither sees the runs of another one n
   expect(await store().list()).toMatchObject([{ state: 'interrupted' }]);
 });
 
-test('while one run applies, another is refused and told which one', async () => {
+test('refuses a second run while one holds the lock, and names the holder', async () => {
   const run = await store().open(head, '{}');
   await expect(store().open(head, '{}')).rejects.toMatchObject({
     code: 'E_LOCKED',
@@ -79,13 +82,13 @@ test('while one run applies, another is refused and told which one', async () =>
   await (await store().open(head, '{}')).finish('done');
 });
 
-test('of many that start at once, one gets the lock', async () => {
+test('gives the lock to exactly one of many concurrent runs', async () => {
   const tries = await Promise.allSettled(Array.from({ length: 12 }, () => store().open(head, '{}')));
   unfinished.push(...tries.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])));
   expect(unfinished).toHaveLength(1);
 });
 
-test('the lock of a dead process is taken over, and its run goes on where it was', async () => {
+test('takes over the lock of a dead process and resumes its run', async () => {
   const runId = await killedRun();
   expect(await store().list()).toMatchObject([{ runId, state: 'killed', stepsDone: 1 }]);
   const resumed = await store().resume(runId);
@@ -94,7 +97,7 @@ test('the lock of a dead process is taken over, and its run goes on where it was
   expect(await store().list()).toMatchObject([{ runId, state: 'done' }]);
 });
 
-test('a process that was given the pid of a dead holder does not keep the lock', async () => {
+test('takes over the lock when another process has reused the pid of the dead holder', async () => {
   const run = await store().open(head, '{}');
   unfinished.push(run);
   const [lock = ''] = await readdir(join(stateDir, 'lock'));
@@ -104,11 +107,11 @@ test('a process that was given the pid of a dead holder does not keep the lock',
   await (await store().open(head, '{}')).finish('done');
 });
 
-test('of another machine nothing is known: its lock is respected', async () => {
+test('assumes that a process on another machine is alive', async () => {
   expect(await isAlive({ pid: 1, startedAt: 'x', host: 'another-machine' })).toBe(true);
 });
 
-test('a cut last line is dropped on resume, and the file is sound afterwards', async () => {
+test('drops a truncated last line on resume and leaves a valid journal', async () => {
   const runId = await killedRun();
   await appendFile(journalOf(runId), '{"type":"begin","ste');
   const resumed = await store().resume(runId);
@@ -125,7 +128,7 @@ test.each([
   ['a word', '"begin"', '"bogus"'],
   ['a digit of a result', '"result":"12"', '"result":"13"'],
   ['its checksum', '"crc":"', '"crc":"0'],
-])('a line in the middle with %s changed is refused, and says so', async (_, before, after) => {
+])('reports E_BAD_JOURNAL for a middle line with %s changed', async (_, before, after) => {
   const runId = await killedRun();
   await appendFile(journalOf(runId), encodeLine([{ type: 'resumed', at: 1 }]));
   const text = await readFile(journalOf(runId), 'utf8');
@@ -137,7 +140,7 @@ test.each([
   await (await store().open(head, '{}')).finish('done');
 });
 
-test('steps side by side share flushes, and a resumed run knows each of them', async () => {
+test('batches the journal writes of concurrent steps and records every step', async () => {
   const runId = await killedRun();
   const resumed = await store().resume(runId);
   const steps = Array.from({ length: 20 }, (_, log) => resumed.journal.step(`log ${log}`, async () => {}));
@@ -148,7 +151,7 @@ test('steps side by side share flushes, and a resumed run knows each of them', a
   expect(lines.length).toBeLessThan(20);
 });
 
-test('a state directory that cannot be written is an error before anything is applied', async () => {
+test('refuses to open a run if the state directory cannot be written', async () => {
   await mkdir(join(stateDir, 'lock'));
   await writeFile(join(stateDir, 'runs'), 'a file where the directory belongs');
   await expect(store().open(head, '{}')).rejects.toMatchObject({ code: 'E_DISK' });

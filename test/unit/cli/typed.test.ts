@@ -27,7 +27,7 @@ test.each([
     '--playbooks a --playbooks b',
   ],
   ['own playbooks, elsewhere', ['guide', '--playbooks', 'own', ...LAB], 'assess', LAB.join(' ')],
-])('the next command has the flags that were typed: %s', (_, argv, next, flags) => {
+])('carries the typed flags over to the next command: %s', (_, argv, next, flags) => {
   expect(pasteable(`Next: \`vlog-dr ${next}\``, typedIn(argv))).toBe(`Next: \`vlog-dr ${next} ${flags}\``);
 });
 
@@ -67,7 +67,7 @@ test('leaves a sentence unchanged if it marks no command', () => {
   expect(notes).toEqual([sentence]);
 });
 
-test('repeats a command of a group in a form that the parser accepts', () => {
+test('repeats a subcommand in a form that the parser accepts', () => {
   const typed = typedIn(['--config', 'lab.yaml', 'log', 'trim', '1', '--to', '5']);
   expect(problemOf(`${sameCommand(typed, '--apply')}`)).toBeUndefined();
 });

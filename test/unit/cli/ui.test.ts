@@ -17,11 +17,11 @@ const COLOUR: [isTerminal: boolean, env: Record<string, string>, colour: boolean
   [true, { TERM: 'dumb' }, false],
 ];
 
-test.each(COLOUR)('colour on a terminal=%s with %j: %s', (isTerminal, env, colour) => {
+test.each(COLOUR)('with isTerminal=%s and environment %j, colour is %s', (isTerminal, env, colour) => {
   expect(wantsColour(isTerminal, env)).toBe(colour);
 });
 
-test('nothing moves in a pipe, on a dumb terminal, or in CI', () => {
+test('disables animation in a pipe, on a dumb terminal and in CI', () => {
   const cases: [boolean, Record<string, string>][] = [
     [true, {}],
     [false, {}],
@@ -31,7 +31,7 @@ test('nothing moves in a pipe, on a dumb terminal, or in CI', () => {
   expect(cases.map(([isTerminal, env]) => wantsMotion(isTerminal, env))).toEqual([true, false, false, false]);
 });
 
-test('a question that nobody can be asked is an error that names the flag', async () => {
+test('a prompt fails in a non-interactive session and names the flag to pass', async () => {
   const prompter = createPrompter({
     interactive: false,
     asker: () => Promise.reject(new Error('the prompt was loaded')),
@@ -53,7 +53,7 @@ test('a question that nobody can be asked is an error that names the flag', asyn
 
 const notGuided = () => Promise.resolve({ kind: 'stop' } as const);
 
-test('only exactly the word is a yes', async () => {
+test('a typed confirmation accepts only the exact word, ignoring surrounding spaces', async () => {
   const typing = (text: string) =>
     createPrompter({
       interactive: true,
@@ -68,7 +68,7 @@ test('only exactly the word is a yes', async () => {
   ]).toEqual([true, true, false, false, false]);
 });
 
-test('a prompt that was closed is an interruption, never an answer', async () => {
+test('treats a closed prompt as an interruption', async () => {
   const closed = Object.assign(new Error('closed'), { name: 'ExitPromptError' });
   const prompter = createPrompter({
     interactive: true,
@@ -96,7 +96,7 @@ test('an error says what happened, what is true, and what to do next', () => {
   expect(failureDocument(error)).toMatchObject({ error: { code: 'E_UNSEALABLE', hint: 'Start s1.' } });
 });
 
-test('the next command after an error names the cluster as the failed one did', () => {
+test('the next command after an error repeats the --config of the failed command', () => {
   const error = new DrError('E_STALE_REGISTER', { message: 'It is old.' });
   const terminal = { isTerminal: false, hasColour: false, hasUnicode: true, columns: 200, write: () => {} };
   const told = { isVerbose: false, typed: typedIn(['assess', '--config', 'prod.yaml']) };
@@ -105,7 +105,7 @@ test('the next command after an error names the cluster as the failed one did', 
   );
 });
 
-test('without a terminal a stage is one line when it begins and one when it ends', () => {
+test('without a terminal, prints one line when a stage starts and one when it ends', () => {
   const lines: string[] = [];
   const reporter = lineReporter({
     isTerminal: false,
@@ -121,7 +121,7 @@ test('without a terminal a stage is one line when it begins and one when it ends
   expect(lines).toEqual(['… sealing\n', '✓ sealing: 3 of 3\n', '! s4 is silent\n']);
 });
 
-test('a table is plain columns without trailing space', () => {
+test('prints a table as plain columns without trailing spaces', () => {
   const terminal = { hasColour: false, isTerminal: false, columns: 80 };
   expect(
     textTable(
@@ -135,7 +135,7 @@ test('a table is plain columns without trailing space', () => {
   ).toBe('id   state\ns1   ok\ns10');
 });
 
-test('on a terminal the widest column of a table is folded, between words', () => {
+test('on a terminal, wraps the widest column of a table between words', () => {
   const terminal = { hasColour: false, isTerminal: true, columns: 40 };
   const table = textTable(
     terminal,

@@ -7,7 +7,7 @@ import { seenSince, watchTexts } from '../../../src/verbs/assess/watch.ts';
 import { payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
-test('who watches sees what came, what went, and how fast the log grows', async () => {
+test('--watch shows new findings, cleared findings and the append rate', async () => {
   const cluster = await TestCluster.start();
   const look = () => assess(operationsOn(cluster));
   let seen = seenSince(undefined, await look());
@@ -29,7 +29,7 @@ test('who watches sees what came, what went, and how fast the log grows', async 
   expect(seen.news[0]).toMatchObject({ event: 'cleared' });
 });
 
-test('a screen is drawn over the last one, and never scrolls; elsewhere each look is a line', () => {
+test('redraws the screen in place on a terminal, and otherwise prints one line per update', () => {
   const written = (terminal: object) => {
     const stdout = Object.assign(new PassThrough(), terminal);
     const out = createOutput(stdout, openTerminal(stdout, { LANG: 'C.UTF-8', NO_COLOR: '1' }), {
@@ -44,7 +44,7 @@ test('a screen is drawn over the last one, and never scrolls; elsewhere each loo
   };
   const [, first = '', second = ''] = written({ isTTY: true, columns: 20, rows: 6 }).split('\u001b[H');
   expect(second).toBe(first);
-  // Six rows: three of the beginning, the next command in two, and the one on which the cursor ends.
+  // The six rows are three for the start of the screen, two for the next command, and one for the cursor.
   expect(first.replaceAll('\u001b[K', '').split('\n').slice(0, 4)).toEqual([
     'x'.repeat(20),
     'row 0',

@@ -2,13 +2,13 @@ import { expect, test } from 'vitest';
 import { canonicalJson, digestOf, digestsOnce, sha256 } from '../../../src/core/canonical.ts';
 
 test.each([0.5, 2 ** 53, Number.NaN])(
-  '%s has no canonical form: not every reader would keep it',
+  'rejects the number %s, which not every JSON reader would preserve',
   (number) => {
     expect(() => canonicalJson({ number })).toThrow('not canonical');
   },
 );
 
-test('a document of several megabytes is digested in pieces, to the digest of the whole', () => {
+test('the digest of a multi-megabyte document equals the SHA-256 of its whole text', () => {
   const plan = { logs: ['a', 'b', 'c', 'd', 'e'].map((letter) => letter.repeat(600_000)) };
   expect(digestOf(plan)).toBe(sha256(JSON.stringify(plan)));
 });
@@ -24,21 +24,21 @@ function counted() {
   return { value, reads: () => reads };
 }
 
-test('a value is digested once', () => {
+test('computes the digest of a value only once', () => {
   const { value, reads } = counted();
   const { of } = digestsOnce();
   expect([of(value), of(value)]).toEqual([sha256('{"index":0}'), sha256('{"index":0}')]);
   expect(reads()).toBe(1);
 });
 
-test('a value whose digest is known is not read at all', () => {
+test('does not read a value whose digest is already known', () => {
   const { value, reads } = counted();
   const { of, know } = digestsOnce();
   know(value, 'known');
   expect([of(value), reads()]).toEqual(['known', 0]);
 });
 
-test('a part that several values share is read once', () => {
+test('reads a part that several values share only once', () => {
   const { value: part, reads } = counted();
   const { of } = digestsOnce<{ version: number; parts: object[] }>(({ parts }) => parts);
   for (const version of [1, 2])

@@ -30,14 +30,14 @@ const place = (...spans: [bigint, bigint][]) => ({
 const archived = (...spans: [bigint, bigint][]) => changed(1, { kind: 'archive', archive: place(...spans) });
 const elsewhere = [{ serverId: serverId('s2'), storeId: storeId('s2-disk'), location: 'r1/z2' }];
 
-describe('the form of a chain', () => {
+describe('chain validation', () => {
   test.each<[string, Chain]>([
     ['an empty segment', extended(extended(sound, 0n))],
     ['its first segment trimmed away', trimChain(sound, 10n)],
     ['an archive of a whole segment', archived([10n, 20n])],
     ['an archive with a hole', archived([10n, 12n], [15n, 20n])],
     ['a later copy of a segment that has ended', changed(1, { copies: elsewhere })],
-  ])('a chain with %s is well formed', (_, chain) => {
+  ])('accepts a chain with %s', (_, chain) => {
     expect(chainProblems(chain)).toEqual([]);
   });
 
@@ -55,7 +55,7 @@ describe('the form of a chain', () => {
     ['Segment 2 is an archive without an end.', changed(2, { kind: 'archive', archive: place() })],
     ['Segment 2 has later copies and no end.', changed(2, { copies: elsewhere })],
     ['Segment 1 names a store twice.', changed(1, { copies: lastSegment(sound).nodeset })],
-  ])('a malformed chain is told why: %s', (problem, chain) => {
+  ])('reports the problem: %s', (problem, chain) => {
     expect(chainProblems(chain)).toEqual([problem]);
   });
 
@@ -63,7 +63,7 @@ describe('the form of a chain', () => {
     ['begins before its segment', archived([9n, 12n], [15n, 20n])],
     ['ends behind its segment', archived([10n, 12n], [15n, 21n])],
     ['is empty', archived([15n, 15n])],
-  ])('an archive is refused if one of its spans %s', (_, chain) => {
+  ])('rejects an archive if one of its spans %s', (_, chain) => {
     expect(chainProblems(chain)).toEqual(['The archive of segment 1 holds other positions than its own.']);
   });
 });
@@ -73,7 +73,7 @@ test.each([
   [10n, [1, 2, 3]],
   [20n, [2, 3]],
   [21n, [3]],
-])('a trim to %s leaves segments %j: an empty one at the trim point stays', (trimPoint, left) => {
+])('trimming to %s leaves segments %j, and keeps an empty segment at the trim point', (trimPoint, left) => {
   const { segments } = trimChain(extended(sound, 0n), trimPoint);
   expect(segments.map(({ index }) => index)).toEqual(left);
 });
@@ -96,11 +96,11 @@ describe('a later version of a chain', () => {
     ['nodeset', { nodeset: elsewhere }],
     ['durability', { durability: { kind: 'majority' } }],
     ['sequencer', { sequencer: { serverId: serverId('s1'), incarnation: incarnation('another') } }],
-  ])('rewrites a segment if it gives it another %s', (_, change) => {
+  ])('counts as rewriting a segment if it changes its %s', (_, change) => {
     expect(rewrittenSegments(sound, changed(1, change))).toEqual([1]);
   });
 
-  test('rewrites a segment that it leaves out, unless a trim took it from the front', () => {
+  test('counts as rewriting a segment that it omits, unless the segment was trimmed from the front', () => {
     expect(rewrittenSegments(sound, { ...without(0), trimPoint: 9n })).toEqual([0]);
     expect(rewrittenSegments(sound, { ...without(2), trimPoint: 20n })).toEqual([2]);
   });

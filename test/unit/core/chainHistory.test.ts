@@ -11,7 +11,7 @@ const recovered = {
   version: 1_003,
   generationStart: 1_003,
 };
-/** Set back to version 3, and grown past version 6 with other segments. */
+/** A chain that was rolled back to version 3 and then grew past version 6 with different segments. */
 const fork = [1, 2, 3, 4, 5].reduce((chain) => extended(chain, 77n), at(3));
 
 test.each<[string, Chain | undefined, Chain | undefined, string]>([
@@ -28,11 +28,11 @@ test.each<[string, Chain | undefined, Chain | undefined, string]>([
   ['higher, with what was last trimmed away since', trimChain(at(6), 45n), at(2), 'newer'],
   ['of a recovery', recovered, at(6), 'newer'],
   ['of the generation before a recovery', at(6), recovered, 'older'],
-])('a register that is %s', (_, register, remembered, state) => {
+])('compares a register with the remembered chain: %s', (_, register, remembered, state) => {
   expect(registerState(register, remembered)).toBe(state);
 });
 
-test('versions behind are counted within a generation: a recovery lifts the version', () => {
+test('counts versions behind within a generation, and ignores the version jump of a recovery', () => {
   expect(versionsBehind(at(5), at(2))).toBe(3);
   expect(versionsBehind(at(5), undefined)).toBe(5);
   expect(versionsBehind(recovered, at(6))).toBe(1);

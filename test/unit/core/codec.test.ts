@@ -15,7 +15,7 @@ import { successorDescriptor } from '../../../src/core/descriptor.ts';
 import { logId, logletId } from '../../../src/core/ids.ts';
 import { aChain, extended } from '../../support/chains.ts';
 
-test('a position lies below 2^63', () => {
+test('rejects a position of 2^63, and accepts the one below it', () => {
   expect(decodeJson(positionSchema, '"9223372036854775807"')).toEqual({ ok: true, value: 2n ** 63n - 1n });
   expect(decodeJson(positionSchema, '"9223372036854775808"')).toEqual({
     ok: false,
@@ -23,12 +23,12 @@ test('a position lies below 2^63', () => {
   });
 });
 
-test('a replication names a scope', () => {
+test('rejects a replication policy that names no scope', () => {
   const isTaken = (copies: object) => durabilitySchema.safeParse({ kind: 'scopes', copies }).success;
   expect([isTaken({ zone: 2 }), isTaken({})]).toEqual([true, false]);
 });
 
-test('a document is cut between the elements of its arrays, and never inside an empty one', () => {
+test('splits a document between array elements, and the pieces join to the same JSON', () => {
   const plan = { logs: ['first', 'second'], risks: [] };
   const pieces = [...toJsonPieces(plan)];
   expect(pieces.filter((piece) => /first|second/.test(piece))).toHaveLength(2);
@@ -41,7 +41,7 @@ describe('a register', () => {
   const stored = (value: Chain, digest = chainDigest(value)) =>
     toJson({ schemaVersion: 1, digest, chain: value });
 
-  test('is stored with its digest, and read as it was', () => {
+  test('is stored with its digest and decodes to the same chain', () => {
     expect(encodeRegister(chain.logId, chain)).toBe(stored(chain));
     expect(decodeRegister(chain.logId, stored(chain))).toEqual({ ok: true, value: chain });
   });
@@ -55,17 +55,17 @@ describe('a register', () => {
     ],
     ['is malformed', stored(malformed), "Version 2 lies before its generation's first, 3."],
     ['belongs to another log', stored({ ...chain, logId: logId('2') }), 'It is the chain of log 2.'],
-  ])('is refused if it %s', (_, text, problem) => {
+  ])('is rejected if it %s', (_, text, problem) => {
     expect(decodeRegister(chain.logId, text)).toEqual({ ok: false, problem });
   });
 
-  test('is not written if nobody could read it', () => {
+  test('is not encoded if the chain is malformed or belongs to another log', () => {
     expect(() => encodeRegister(chain.logId, malformed)).toThrow('not a chain of log 1: Version 2 lies');
     expect(() => encodeRegister(logId('2'), chain)).toThrow('not a chain of log 2');
   });
 });
 
-describe('a copy of a loglet, as a server sends it', () => {
+describe('decoding a loglet copy that a server sends', () => {
   const chain = aChain();
   const { nodeset, durability, sequencer } = lastSegment(chain);
   if (sequencer === undefined) throw new Error('no sequencer');
@@ -86,14 +86,14 @@ describe('a copy of a loglet, as a server sends it', () => {
   const state = { descriptorDigest, firstHeld: 5n, localTail: 7n, sealed: false, knownCommitted: 6n };
   const text = (difference: object = {}) => toJson({ logletId: id, ...state, ...difference });
 
-  test('is one value for all servers that say the same', () => {
+  test('returns the same object for identical replies', () => {
     const descriptors = new Descriptors();
     const first = descriptors.copy(text(), bytes).state;
     expect(first).toEqual({ ...state, descriptor });
     expect(descriptors.copy(text(), bytes).state).toBe(first);
   });
 
-  test('does not borrow the sound descriptor of another server, and keeps the digest that it claimed', () => {
+  test('keeps the claimed digest and the received descriptor, even if another server sent one that matches the digest', () => {
     const descriptors = new Descriptors();
     descriptors.copy(text(), bytes);
     const other = { ...descriptor, start: 4n };
@@ -101,13 +101,13 @@ describe('a copy of a loglet, as a server sends it', () => {
     expect(found.state).toEqual({ ...state, descriptor: other });
   });
 
-  test('has no state if its descriptor is that of another loglet', () => {
+  test('returns no state if the descriptor belongs to another loglet', () => {
     const other = lastSegment(chain).logletId;
     const found = new Descriptors().copy(text({ logletId: other }), bytes);
     expect(found).toEqual({ logletId: other, descriptorDigest });
   });
 
-  test('has no state if its bytes match their digest and are no descriptor', () => {
+  test('returns no state if the bytes match their digest but are not a descriptor', () => {
     const claimed = { descriptorDigest: sha256('{}') };
     expect(new Descriptors().copy(text(claimed), Buffer.from('{}'))).toEqual({ logletId: id, ...claimed });
   });
@@ -119,19 +119,19 @@ describe('an exported entry', () => {
     exportedLine(entry(payload), { logletId: logletId('A'), acknowledged: 'perhaps' });
   const [words, binary] = [Buffer.from('ok'), Buffer.from([0xff, 0x00])];
 
-  test('is also shown as text, if it is text', () => {
+  test('also shows its payload as text if the payload is text', () => {
     expect([words, binary].map(entry).map(describeEntry)).toStrictEqual([
       { position: 7n, sha256: sha256(words), text: 'ok', base64: 'b2s=' },
       { position: 7n, sha256: sha256(binary), base64: '/wA=' },
     ]);
   });
 
-  test('gives back its payload, byte for byte', () => {
+  test('decodes to its payload, byte for byte', () => {
     for (const payload of [words, binary, Buffer.alloc(0)])
       expect(exportedPayload(Buffer.from(line(payload)))).toEqual(payload);
   });
 
-  test('gives nothing once it was changed or cut short', () => {
+  test('does not decode if it was modified or truncated', () => {
     expect(exportedPayload(Buffer.from(line(words).replace('b2s=', 'bm8=')))).toBeUndefined();
     expect(exportedPayload(Buffer.from(line(words).slice(0, -2)))).toBeUndefined();
   });

@@ -4,7 +4,7 @@ import { type LogletId, logId, logletId, type ServerId, serverId } from '../../.
 import { findCut, type PausedLog, type StateAfter } from '../../../src/core/restorePoint.ts';
 import { LOG, TestCluster } from '../../support/cluster.ts';
 
-/** A log on s1, s2 and s3 by majority that was paused at 5, and the same log gone on in another loglet. */
+/** A log on s1, s2 and s3 with majority durability that was paused at 5, and the same log continued in a new loglet. */
 async function scene() {
   const world = await TestCluster.start({ servers: 3, durability: { kind: 'majority' } });
   const chain = (await world.metaStore.get(LOG)) as Chain;
@@ -21,18 +21,18 @@ function after(chain: Chain, idle: readonly [LogletId, readonly string[]][] = []
   return { registers: new Map([[LOG, chain]]), idle: new Map(sets) };
 }
 
-test('a log that was paused, and still ends with the same loglet, stood still', async () => {
+test('finds a cut when a paused log still ends with the same loglet', async () => {
   const { chain, paused } = await scene();
   expect(findCut([paused], after(chain))).toEqual({ shown: true, ends: new Map([[LOG, 5n]]) });
 });
 
-test('a successor counts for nothing while a seal quorum of it was never activated', async () => {
+test('ignores a successor only if a seal quorum of it was never activated', async () => {
   const { paused, wentOn, successor } = await scene();
   expect(findCut([paused], after(wentOn, [[successor, ['s1', 's3']]]))).toMatchObject({ shown: true });
   expect(findCut([paused], after(wentOn, [[successor, ['s1']]]))).toMatchObject({ shown: false });
 });
 
-test('a log that nobody paused, or another recovery, leaves nothing shown', async () => {
+test('finds no cut if a log was not paused, the generation changed, or the tail is unknown', async () => {
   const { chain, paused } = await scene();
   const look = after(chain);
   const created = new Map([...look.registers, [logId('new'), { ...chain, logId: logId('new') }]]);
@@ -42,7 +42,7 @@ test('a log that nobody paused, or another recovery, leaves nothing shown', asyn
   expect(findCut([{ ...paused, tail: undefined }], look)).toMatchObject({ shown: false });
 });
 
-test('a chain that no longer has the loglet that was paused leaves nothing shown', async () => {
+test('finds no cut if the chain no longer contains the paused loglet', async () => {
   const { paused, wentOn } = await scene();
   expect(findCut([paused], after({ ...wentOn, segments: wentOn.segments.slice(1) }))).toEqual({
     shown: false,

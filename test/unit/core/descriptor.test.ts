@@ -7,7 +7,7 @@ const descriptor = new World(3).genesis('A');
 const [member] = descriptor.nodeset;
 if (member === undefined) throw new Error('an empty nodeset');
 
-test('a segment is what its descriptor says, whatever the chain says of it beside that', () => {
+test('matches a segment to its descriptor, ignoring the fields that only the chain records', () => {
   const segment: Segment = {
     ...toSegment(descriptor),
     end: 9n,

@@ -35,11 +35,11 @@ test.each([
   '{rack: 2}',
   '{zone: 2, rack: 3}',
   '{zone: 2, zone: 3}',
-])('%s is no policy', (text) => {
+])('rejects %s as a policy', (text) => {
   expect(parseDurability(text)).toBeUndefined();
 });
 
-test('a nodeset may have 64 servers, and a policy 256 quorums', () => {
+test('accepts a nodeset of 64 servers and a policy of 256 quorums', () => {
   expect(durabilityProblems(anyOf(256), nodeset(64))).toEqual([]);
 });
 
@@ -48,11 +48,11 @@ test.each<[string, Durability, number]>([
   ['At most 256 quorums, not 257.', anyOf(257), 3],
   ['A replication names at least one scope.', { kind: 'scopes', copies: {} }, 3],
   ['A replication asks for at least one zone.', { kind: 'scopes', copies: { node: 2, zone: 0 } }, 3],
-])('a policy is refused with its reason: %s', (problem, policy, size) => {
+])('rejects a policy with the reason: %s', (problem, policy, size) => {
   expect(durabilityProblems(policy, nodeset(size))).toEqual([problem]);
 });
 
-test('a rule names its zones only if it asks for several', () => {
+test('the description of a rule mentions zones only if it requires more than one', () => {
   expect([0, 1, 2].map((zones) => describeRule(rule(3, { kind: 'majority' }, zones)))).toEqual([
     'majority on at least 3 servers',
     'majority on at least 3 servers',
@@ -60,12 +60,12 @@ test('a rule names its zones only if it asks for several', () => {
   ]);
 });
 
-test('no loss makes a loglet unsealable that can never commit', () => {
+test('reports no number of losses until unsealable for a loglet that can never commit', () => {
   const system = quorumSystem({ kind: 'count', copies: 4 }, nodeset(3));
   expect(lossesUntilUnsealable(system, new Set(system.members))).toBeUndefined();
 });
 
-test('of the billions of sets that would seal a large nodeset, 64 are listed', () => {
+test('lists only 64 of the billions of seal quorums of a large nodeset', () => {
   const system = quorumSystem({ kind: 'majority' }, nodeset(41));
   const sets = setsThatWouldSeal(system, new Set());
   expect(new Set(sets.map(String)).size).toBe(64);

@@ -11,13 +11,13 @@ import {
 
 const call = { subject: 's3 seal', message: 'no answer' };
 
-test('an error has the title of its code, and its hint unless a better one is given', () => {
+test('an error takes its title and default hint from its code, and the hint can be overridden', () => {
   const { title, hint } = ERROR_CATALOGUE.E_CONFIG;
   expect(new DrError('E_CONFIG', { message: 'No servers.' })).toMatchObject({ title, hint });
   expect(new DrError('E_CONFIG', { message: 'No servers.', hint: 'Name one.' }).hint).toBe('Name one.');
 });
 
-test('an error says of which kind it is, and keeps its cause', () => {
+test('an error prints its class name and keeps its cause', () => {
   const cause = new Error('ECONNRESET');
   const errors = [
     new DrError('E_CONFIG', { message: 'No servers.', cause }),
@@ -34,12 +34,12 @@ test.each<[PortFailure, boolean]>([
   ['conflict', false],
   ['denied', false],
   ['corrupt', false],
-])('a call that failed as %s is worth another try: %s, unless its driver knows better', (failure, is) => {
+])('a failure of kind %s has isTransient=%s unless the driver overrides it', (failure, is) => {
   expect(new PortError(failure, call).isTransient).toBe(is);
   expect(new PortError(failure, { ...call, isTransient: !is }).isTransient).toBe(!is);
 });
 
-test('whatever was thrown has a message', () => {
+test('messageOf returns a message for any thrown value', () => {
   expect([new Error('full'), 'full', 28].map(messageOf)).toEqual(['full', 'full', '28']);
 });
 
@@ -50,11 +50,11 @@ test.each<[string, unknown, string]>([
   ['a long message', new Error('x'.repeat(1_000)), `${'x'.repeat(300)}.`],
   ['an error without a message', new RangeError(), 'RangeError.'],
   ['what is no error', 503, '503.'],
-])('a cause is one sentence on one line, also of %s', (_, thrown, sentence) => {
+])('causeOf returns one sentence on one line for %s', (_, thrown, sentence) => {
   expect(causeOf(thrown)).toBe(sentence);
 });
 
-test('a reason is the cause without the call that failed', () => {
+test('reasonOf returns the cause without the name of the failed call', () => {
   const failed = new PortError('unavailable', call);
   expect([causeOf(failed), reasonOf(failed)]).toEqual(['s3 seal: no answer.', 'no answer.']);
   expect(reasonOf(new Error('ENOSPC: no space left'))).toBe('ENOSPC: no space left.');

@@ -6,7 +6,7 @@ import { generationsSeen, storesNamed, storesRetired } from '../../../src/core/m
 import { generation, healthyWorld, LOG, World } from '../../support/evidence.ts';
 
 describe('the generation of a cluster', () => {
-  test('is the greatest that anybody tells; the registers lag behind a recovery that did not finish', () => {
+  test('is the highest one reported, even if the registers lag behind an unfinished recovery', () => {
     const world = healthyWorld();
     world.recover(2);
     world.snapshot('register');
@@ -19,7 +19,7 @@ describe('the generation of a cluster', () => {
     });
   });
 
-  test('is told by a snapshot, too', () => {
+  test('can come from a snapshot', () => {
     const world = healthyWorld();
     world.recover(2);
     world.snapshot();
@@ -30,7 +30,7 @@ describe('the generation of a cluster', () => {
   });
 
   test.each(['silent', 'offline', 'other cluster'] as const)(
-    'is not told by a server that is: %s',
+    'is not taken from a server whose reply is: %s',
     (reply) => {
       const world = new World(1);
       world.answerAs(reply, 's1');
@@ -38,7 +38,7 @@ describe('the generation of a cluster', () => {
     },
   );
 
-  test('is written with the id of its recovery, once there was one', () => {
+  test('is printed with its recovery id after a recovery', () => {
     expect([FIRST_GENERATION, generation(2)].map(describeGeneration)).toEqual(['1', '2/r2']);
   });
 });
@@ -48,7 +48,7 @@ describe('the stores of a server', () => {
   const remembers = (world: World, segment: Partial<Segment>) =>
     world.snapshot('snapshot', { ...world.chain, segments: [{ ...lastSegment(world.chain), ...segment }] });
 
-  test('include the one that it answers with, admitted or not', () => {
+  test('include the store that it answers with, whether admitted or not', () => {
     const world = new World();
     world.answerAs('unadmitted', 's2');
     world.silence('s3');
@@ -72,7 +72,7 @@ describe('the stores of a server', () => {
   });
 });
 
-test('a store is retired if any chain or any descriptor says so', () => {
+test('a store is retired if any chain or descriptor lists it as retired', () => {
   const world = healthyWorld({ retired: ['in-a-descriptor'] });
   world.snapshot('snapshot', { ...world.chain, retired: [storeId('in-a-chain')] });
   expect(storesRetired(world.observe())).toEqual(new Set(['in-a-chain', 'in-a-descriptor']));

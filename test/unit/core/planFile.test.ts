@@ -16,7 +16,7 @@ import { observeSeal } from '../../../src/verbs/seal/native/observe.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn, planned } from '../../support/recovery.ts';
 
-/** One plan of every kind, of a cluster that has something to do. */
+/** Returns one plan of each kind, for a cluster in which there is work to do. */
 async function everyKind() {
   const world = await TestCluster.start();
   await world.client().append(payloads('a', 'b'));
@@ -39,7 +39,7 @@ async function everyKind() {
   return plans.map((plan) => ({ plan, evidence }));
 }
 
-it('gives back every kind of plan as it was, with its evidence', async () => {
+it('round-trips every kind of plan with its evidence', async () => {
   for (const kept of await everyKind()) expect(decodePlanFile('a file', encodePlanFile(kept))).toEqual(kept);
 });
 
@@ -57,7 +57,7 @@ it('reads a rebuild plan that has a conditional step', async () => {
   expect(decodePlanFile('a file', encodePlanFile(kept))).toEqual(kept);
 });
 
-it('refuses a plan in which any value was changed', async () => {
+it('rejects a plan in which any value was changed', async () => {
   for (const kept of await everyKind()) {
     const text = encodePlanFile(kept);
     const values = [...text.matchAll(/: ("[^"]*"|\d+|true|false)/g)];
@@ -74,7 +74,7 @@ it('refuses a plan in which any value was changed', async () => {
   }
 });
 
-it('refuses what is no plan, and one with something added', async () => {
+it('rejects text that is not a plan, and a plan with an extra field', async () => {
   const [kept] = await everyKind();
   if (kept === undefined) throw new Error('no plan');
   const more = JSON.stringify({ ...JSON.parse(encodePlanFile(kept)), more: 1 });

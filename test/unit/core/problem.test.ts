@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { firstProblem, UNTIL_FIRST_PROBLEM } from '../../../src/core/codec/common.ts';
 
-test('a problem is said in one line, and what is missing is called so', () => {
+test('describes a problem in one line, and says when a field is missing', () => {
   const schema = z.strictObject({ log: z.strictObject({ id: z.string(), version: z.number() }) });
   const said = (value: unknown) => {
     const { error } = schema.safeParse(value);
@@ -13,7 +13,7 @@ test('a problem is said in one line, and what is missing is called so', () => {
   expect(said('x')).toMatch(/^It: .*string\.$/);
 });
 
-test('nothing is looked at behind the first problem: a list of a million wrong elements costs no more than one', () => {
+test('stops validating a list at its first invalid element', () => {
   let seen = 0;
   const element = z.custom(() => {
     seen += 1;

@@ -6,7 +6,7 @@ const value = (version: number, text: string) => ({ version, bytes: Buffer.from(
 const set = (registers: Record<string, ReturnType<typeof value>>): RegisterSet =>
   new Map(Object.entries(registers));
 
-/** Of each value, the places of those that equal it in a second list, built apart. */
+/** For each value, returns the indexes of the equal values in a second list that is built separately. */
 function equals<T>(build: () => T[], same: (one: T, other: T) => boolean): number[][] {
   return build().map((one) => build().flatMap((other, index) => (same(one, other) ? [index] : [])));
 }
@@ -20,16 +20,16 @@ const sets = () => [
   set({ logs: value(1, 'a'), nodes: value(2, 'a') }),
 ];
 
-test('two registers are the same if version and bytes are, or if both are absent', () => {
+test('two registers are equal if their versions and bytes are equal, or if both are absent', () => {
   const registers = () => [undefined, value(1, 'a'), value(2, 'a'), value(1, 'b')];
   expect(equals(registers, sameRegister)).toEqual([[0], [1], [2], [3]]);
 });
 
-test('two sets are the same if they have the same registers under the same names', () => {
+test('two sets are equal if they have the same registers under the same names', () => {
   expect(equals(sets, sameSet)).toEqual([[0], [1], [2], [3], [4], [5]]);
 });
 
-test('the digest of a set covers names, versions and bytes, in the order of names: stored sets depend on it', () => {
+test('the digest of a set covers names, versions and bytes in name order, in the format that stored sets rely on', () => {
   const digest = registerSetDigest(set({ nodes: value(12, 'xyz'), logs: value(7, 'a') }));
   expect(digest).toBe(sha256('4:logs7:1:a5:nodes12:3:xyz'));
 });

@@ -9,7 +9,7 @@ const repositoryUrl = 's3://backups';
 const SILENT: RejectedEvidence = { source: 'snapshot', name: repositoryUrl, problem: 'Connection refused.' };
 const BROKEN: RejectedEvidence = { source: 'snapshot', name: 'orders/1/7', problem: 'Its digest is wrong.' };
 
-test('that no repository is configured is worth knowing once there is a log', () => {
+test('reports a missing repository as info, and only if a log exists', () => {
   const world = healthyWorld();
   expect(foundAs('BACKUP_MISSING', world).map(severityOf)).toEqual(['info']);
   world.register = undefined;
@@ -17,7 +17,7 @@ test('that no repository is configured is worth knowing once there is a log', ()
   expect(found(world)).toEqual([]);
 });
 
-test('a repository that does not answer is not called empty', () => {
+test('reports an unreachable repository as unreachable, not as a missing backup', () => {
   const world = healthyWorld();
   const base = look(world);
   const problem = 'repository: connection refused.';
@@ -27,7 +27,7 @@ test('a repository that does not answer is not called empty', () => {
   expect(wrong(world, { repositoryUrl: 's3://backups' })).toEqual(['BACKUP_MISSING']);
 });
 
-test('a damaged snapshot does not make its repository unreachable', () => {
+test('does not report a repository as unreachable because of a damaged snapshot', () => {
   const world = healthyWorld();
   world.snapshot();
   expect(wrong(world, { repositoryUrl, ...observing(world, { rejected: [BROKEN] }) })).toEqual([
@@ -35,7 +35,7 @@ test('a damaged snapshot does not make its repository unreachable', () => {
   ]);
 });
 
-test('the first unsigned object is named, and the others are counted', () => {
+test('names the first unsigned object and counts the others', () => {
   const said = (...names: string[]) =>
     unsignedText(
       names.map((name) => ({ name })),
@@ -45,16 +45,16 @@ test('the first unsigned object is named, and the others are counted', () => {
   expect(said('a', 'b', 'c')).toContain('signed a and 2 more in s3://backups.');
 });
 
-describe('a log that requires snapshots', () => {
+describe('WRONG_REPOSITORY for a log that requires snapshots', () => {
   const said = (world: World, seen: Partial<Observation>) =>
     saidAs('WRONG_REPOSITORY', world, { repositoryUrl, ...observing(world, seen) });
   const another = { ...FENCEABLE, repositoryId: 'another' };
 
-  test('is content with the repository that it names', () => {
+  test('is not reported if the repository is the one that the log names', () => {
     expect(said(healthyWorld({ snapshots: REQUIRED }), { repository: FENCEABLE })).toEqual([]);
   });
 
-  test('misses its repository when none is configured', () => {
+  test('is reported if no repository is configured', () => {
     expect(saidAs('WRONG_REPOSITORY', healthyWorld({ snapshots: REQUIRED }))).toEqual([
       expect.stringContaining('in repository repository-1, and no repository is configured.'),
     ]);
@@ -64,13 +64,13 @@ describe('a log that requires snapshots', () => {
     ['nothing', {}, 'is no repository yet'],
     ['another one', { repository: another }, 'is another one'],
     ['another one with a damaged snapshot', { repository: another, rejected: [BROKEN] }, 'is another one'],
-  ])('misses its repository when %s is at the address', (_, seen, there) => {
+  ])('is reported if %s is at the address of the repository', (_, seen, there) => {
     expect(said(healthyWorld({ snapshots: REQUIRED }), seen)).toEqual([
       expect.stringContaining(`and at s3://backups ${there}.`),
     ]);
   });
 
-  test('misses a silent repository only once it takes no appends', () => {
+  test('is reported for an unreachable repository only once the log accepts no appends', () => {
     const world = healthyWorld({ snapshots: REQUIRED });
     expect(said(world, { rejected: [SILENT] })).toEqual([]);
     world.seal('A');
@@ -80,7 +80,7 @@ describe('a log that requires snapshots', () => {
   });
 });
 
-test('a log that does not require snapshots misses no repository, though it names one', () => {
+test('does not report WRONG_REPOSITORY for a log that names a repository but does not require snapshots', () => {
   const world = healthyWorld({ snapshots: { ...REQUIRED, mode: 'off' } });
   expect(saidAs('WRONG_REPOSITORY', world)).toEqual([]);
 });

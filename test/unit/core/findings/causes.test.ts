@@ -13,7 +13,7 @@ const reported = (difference: Partial<Reported>): Reported => ({
   ...difference,
 });
 
-test('findings of one code and one severity are one cause, with all that they touch', () => {
+test('groups findings with the same code and severity into one cause that lists their logs and servers', () => {
   const advice = { playbook: 'entries-corrupt', next: nextCommand('repair') };
   const causes = groupByCause([
     reported({ severity: 'critical', logId: '7' }),
@@ -93,7 +93,7 @@ describe('the command of a cause', () => {
     expect(groupByCause(findings)).toMatchObject([{ next }]);
   });
 
-  test('has a verb to share only where it is about the log of its finding', () => {
+  test('shares a verb only if the command targets the log of its finding', () => {
     const next = nextCommand('seal', 'undefined');
     expect(verbFor({ next, logId: 'undefined' })).toBe('seal');
     expect(verbFor({ next, logId: 'orders' })).toBeUndefined();

@@ -9,7 +9,7 @@ import { logletId } from '../../../../src/core/ids.ts';
 import { FENCEABLE, healthyWorld, REQUIRED, type World } from '../../../support/evidence.ts';
 import { look } from './look.ts';
 
-describe('a loglet that is installed, and sealed before its required snapshot is written', () => {
+describe('a loglet that is installed and then sealed before its required snapshot is written', () => {
   function unlisted(): World {
     const world = healthyWorld({ snapshots: REQUIRED });
     world.repository = FENCEABLE;
@@ -20,11 +20,11 @@ describe('a loglet that is installed, and sealed before its required snapshot is
     return world;
   }
 
-  test('is the last one while the register lives', () => {
+  test('is the last loglet while the register exists', () => {
     expect(deriveState(look(unlisted())).logs.map(({ last }) => last?.info.logletId)).toEqual(['B']);
   });
 
-  test('is left out by the repository’s fence once the register is lost, as was foreseen', () => {
+  test('is excluded by the repository fence once the register is lost, as withoutMetaStore predicts', () => {
     const world = unlisted();
     const state = deriveState(look(world));
     const foreseen = state.logs.map((log) => withoutMetaStore(state, log));
@@ -36,7 +36,7 @@ describe('a loglet that is installed, and sealed before its required snapshot is
   });
 });
 
-test('the members that answer with a loglet are told apart from its later copies', () => {
+test('lists the responding members of a loglet separately from its later copies', () => {
   const world = healthyWorld({ size: 5 });
   world.reconfigure('B');
   const name = logletId('A');

@@ -4,7 +4,7 @@ import type { NextCommand } from '../../../../src/core/commandLine.ts';
 import { EXPLAINED } from '../../../../src/core/findings/finding.ts';
 
 it.each(Object.entries(EXPLAINED).filter(([, { next }]) => next !== undefined))(
-  '%s names a command that there is, with flags that it has',
+  '%s suggests an existing command with valid flags',
   (_, { next }) => {
     const { verb: path, args } = typeof next === 'function' ? next({}) : (next as NextCommand);
     const flags = args.filter((word) => word.startsWith('--'));

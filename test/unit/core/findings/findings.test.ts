@@ -6,13 +6,13 @@ import { logId } from '../../../../src/core/ids.ts';
 import { healthyWorld, LOG, type World } from '../../../support/evidence.ts';
 import { look, observing, wrong } from './look.ts';
 
-test('a healthy world has nothing wrong with it', () => {
+test('reports no problems for a healthy cluster', () => {
   const world = healthyWorld();
   world.reconfigure('B');
   expect(wrong(world)).toEqual([]);
 });
 
-test('findings are listed by their own severity, then in the order of the catalogue', () => {
+test('sorts findings by severity, then in catalogue order', () => {
   const ordered: Pick<Finding, 'code' | 'severity'>[] = [
     { code: 'FORK' },
     { code: 'SEGMENT_LOST' },
@@ -41,17 +41,17 @@ describe('work on the data of a log', () => {
     'FORK',
     'CONTRADICTION',
     'DESCRIPTORS_DIFFER',
-  ] as const)('is barred by %s, which is given as the reason', (code) => {
+  ] as const)('is blocked by %s, which is given as the reason', (code) => {
     const findings = [about('SEGMENT_LOST'), about(code)];
     expect(usable(healthyWorld(), findings)).toEqual([false]);
     expect(barred(deriveState(look(healthyWorld())), findings)).toEqual([`${code} of orders.`]);
   });
 
-  test('is barred neither by lost entries nor by the fork of another log', () => {
+  test('is not blocked by lost entries or by a fork of another log', () => {
     expect(usable(healthyWorld(), [about('SEGMENT_LOST'), about('FORK', logId('payments'))])).toEqual([true]);
   });
 
-  test('is barred while the MetaStore does not answer', () => {
+  test('is blocked while the MetaStore is unreachable', () => {
     const world = healthyWorld();
     world.register = undefined;
     const state = deriveState(look(world, observing(world, { registerReadable: false })));

@@ -8,13 +8,13 @@ import { found, foundAs, look, observing, saidAs, wrong } from './look.ts';
 
 const MAJORITY = { kind: 'majority' } as const;
 
-test('a log that ended with an accepted loss takes no appends, though everybody is back and open', () => {
+test('reports LOG_STUCK_SEALED after an accepted loss, even if all servers are back and unsealed', () => {
   const world = healthyWorld();
   world.acceptLoss(4n);
   expect(wrong(world)).toContain('LOG_STUCK_SEALED');
 });
 
-test('a log whose next loglet the servers that are left could not hold', () => {
+test('reports SUCCESSOR_IMPOSSIBLE when too few servers remain for the next loglet', () => {
   const world = healthyWorld();
   const few = world.register && {
     ...world.register,
@@ -30,7 +30,7 @@ test('a log whose next loglet the servers that are left could not hold', () => {
   );
 });
 
-test('a silent server is a place for the next loglet; a retired one is not, nor one without an address', () => {
+test('counts an unreachable server as a host for the next loglet, but not a retired or unconfigured one', () => {
   const world = healthyWorld({ size: 5, nextRules: [rule(4)] });
   world.silence('s3');
   world.server('s4').retired = true;
@@ -44,7 +44,7 @@ test.each([
   { silent: ['s3'], needed: 3, outlook: 'It can be sealed, and go on in a new loglet.' },
   { silent: ['s3'], needed: 4, outlook: 'It can be sealed, and has no place to go on.' },
   { silent: ['s1', 's2', 's3'], needed: 3, outlook: 'It cannot be sealed either.' },
-])('a log without a commit quorum is told its way out: $outlook', ({ silent, needed, outlook }) => {
+])('explains the options for a log without a commit quorum: $outlook', ({ silent, needed, outlook }) => {
   const world = healthyWorld({ nextRules: [rule(needed)] });
   world.silence(...silent);
   expect(foundAs('LOG_NOT_WRITABLE', world)).toMatchObject([
@@ -52,7 +52,7 @@ test.each([
   ]);
 });
 
-test('a loglet is called not activated only if those who may return would not make it active', () => {
+test('reports LOG_NOT_ACTIVATED only if the unreachable servers could not complete an activated quorum', () => {
   const world = healthyWorld({ durability: MAJORITY });
   delete world.state('s1', 'A').activatedAt;
   world.silence('s3');
@@ -62,13 +62,13 @@ test('a loglet is called not activated only if those who may return would not ma
 });
 
 describe('the sequencer of a loglet that is open on a commit quorum', () => {
-  test('is gone with its server', () => {
+  test('is reported as gone when its server is unreachable', () => {
     const world = healthyWorld({ durability: MAJORITY });
     world.silence('s1');
     expect(saidAs('SEQUENCER_GONE', world)).toEqual([expect.stringContaining('on s1, is gone.')]);
   });
 
-  test('ends at one sealed copy', () => {
+  test('cannot continue once one copy is sealed', () => {
     const world = healthyWorld({ durability: MAJORITY });
     world.seal('A', ['s3']);
     expect(saidAs('SEQUENCER_GONE', world)).toEqual([
@@ -76,7 +76,7 @@ describe('the sequencer of a loglet that is open on a commit quorum', () => {
     ]);
   });
 
-  test('has ended if it refuses for this very loglet, though its process lives', () => {
+  test('needs replacing if it refuses this loglet, even though its process is alive', () => {
     const taking = (refused: string) =>
       withRefused(deriveState(look(healthyWorld())), new Set([logletId(refused)])).logs.map(
         ({ last }) => last?.taking,
@@ -90,7 +90,7 @@ describe('a loglet that one loss would make unsealable', () => {
   const margin = (world: World) =>
     foundAs('LOGLET_ONE_LOSS_FROM_UNSEALABLE', world).map((one) => [severityOf(one), one.message]);
 
-  test('is only worth knowing where its policy wants it so', () => {
+  test('is reported as info if the policy itself allows no more', () => {
     expect(margin(healthyWorld({ on: ['s1'] }))).toEqual([
       [
         'info',
@@ -99,7 +99,7 @@ describe('a loglet that one loss would make unsealable', () => {
     ]);
   });
 
-  test('is a warning once a member is missing', () => {
+  test('is reported as a warning if a member is already missing', () => {
     const world = healthyWorld({ durability: MAJORITY });
     world.silence('s3');
     expect(margin(world)).toEqual([
@@ -109,7 +109,7 @@ describe('a loglet that one loss would make unsealable', () => {
 });
 
 describe('a loglet that cannot be sealed', () => {
-  /** The second loglet of its log, under `majority`. */
+  /** Makes the given servers unreachable in a log whose second loglet uses `majority`. */
   function without(...silent: string[]): World {
     const world = healthyWorld({ durability: MAJORITY });
     world.reconfigure('B', { durability: MAJORITY });
@@ -120,17 +120,17 @@ describe('a loglet that cannot be sealed', () => {
   test.each([
     { silent: ['s2', 's3'], said: /: s2 and s3 do not answer .* settle it: s2, or s3\.$/ },
     { silent: ['s1', 's2', 's3'], said: /settle it: s1\+s2, or s1\+s3, or s2\+s3\.$/ },
-  ])('without $silent names those whose return would settle it', ({ silent, said }) => {
+  ])('names the servers whose return would make it sealable when $silent are unreachable', ({ silent, said }) => {
     expect(saidAs('LOGLET_UNSEALABLE', without(...silent))).toEqual([expect.stringMatching(said)]);
   });
 
-  test('may lack one server only, where one copy commits', () => {
+  test('is reported with only one server unreachable if a single copy commits an entry', () => {
     const world = healthyWorld({ durability: { kind: 'count', copies: 1 } });
     world.silence('s3');
     expect(saidAs('LOGLET_UNSEALABLE', world)).toEqual([expect.stringContaining(': s3 does not answer')]);
   });
 
-  test('is left to `seal` only while a copy and the register are there', () => {
+  test('has seal as its next command only if a copy is reachable and the register exists', () => {
     const next = (world: World) => foundAs('LOGLET_UNSEALABLE', world).map((one) => one.next);
     const world = without('s2', 's3');
     expect(next(world)).toEqual([nextCommand('seal', 'orders')]);
@@ -139,7 +139,7 @@ describe('a loglet that cannot be sealed', () => {
     expect(next(without('s1', 's2', 's3'))).toEqual([undefined]);
   });
 
-  test('lacks only a successor once its loss is accepted', () => {
+  test('is reported as LOG_STUCK_SEALED once its loss is accepted', () => {
     const world = without('s2', 's3');
     world.acceptLoss(10n);
     expect(wrong(world)).toContain('LOG_STUCK_SEALED');
@@ -147,7 +147,7 @@ describe('a loglet that cannot be sealed', () => {
   });
 });
 
-test('nothing is said of a last loglet that only a close record names: nobody knows its policy', () => {
+test('derives no state for a last loglet that only a close record names, because its policy is unknown', () => {
   const world = healthyWorld({ size: 6 });
   world.reconfigure('B', { on: ['s4', 's5', 's6'] });
   world.silence('s4', 's5', 's6');

@@ -4,7 +4,7 @@ import type { FindingCode } from '../../../../src/core/findings/finding.ts';
 import { runChecks, severityOf } from '../../../../src/core/findings/findings.ts';
 import { LOG, type World } from '../../../support/evidence.ts';
 
-/** The world as `assess` sees it: with its register, and whatever the test states. */
+/** Returns the world as `assess` observes it, including its register. `difference` overrides fields of the result. */
 export function look(world: World, difference: Partial<ClusterObservation> = {}): ClusterObservation {
   const observation = world.observe();
   const chain = world.register;
@@ -25,7 +25,7 @@ export function look(world: World, difference: Partial<ClusterObservation> = {})
 export const found = (world: World, difference: Partial<ClusterObservation> = {}) =>
   runChecks(deriveState(look(world, difference)));
 
-/** Codes that are more than worth knowing. */
+/** Returns the codes of the findings that are more severe than `info`. */
 export const wrong = (world: World, difference: Partial<ClusterObservation> = {}) =>
   found(world, difference)
     .filter((one) => severityOf(one) !== 'info')
@@ -34,11 +34,11 @@ export const wrong = (world: World, difference: Partial<ClusterObservation> = {}
 export const foundAs = (code: FindingCode, world: World, difference: Partial<ClusterObservation> = {}) =>
   found(world, difference).filter((one) => one.code === code);
 
-/** What the operator reads under one code. */
+/** Returns the messages of the findings with the given code. */
 export const saidAs = (code: FindingCode, world: World, difference: Partial<ClusterObservation> = {}) =>
   foundAs(code, world, difference).map((one) => one.message);
 
-/** The difference to a look in which something is observed that a `World` cannot tell. */
+/** Builds a `difference` for `look` that adds observations which a `World` cannot model. */
 export const observing = (world: World, seen: Partial<Observation>): Partial<ClusterObservation> => ({
   observation: { ...look(world).observation, ...seen },
 });

@@ -5,7 +5,7 @@ import { FENCEABLE, healthyWorld, LOG, REQUIRED, type World } from '../../../sup
 import { found, foundAs, look, observing, saidAs, wrong } from './look.ts';
 
 describe('the MetaStore', () => {
-  test('with members missing is degraded', () => {
+  test('is degraded when a member is unreachable', () => {
     const members = [
       { id: 'm1', endpoint: 'a', state: 'ok' as const },
       { id: 'm2', endpoint: 'b', state: 'unreachable' as const },
@@ -17,12 +17,12 @@ describe('the MetaStore', () => {
     ]);
   });
 
-  test('that answered one read and failed another is not called healthy', () => {
+  test('is degraded when it answers one read and fails another', () => {
     const metaStore = { kind: 'etcd', health: 'lost' as const, members: [] };
     expect(wrong(healthyWorld(), { metaStore })).toEqual(['METASTORE_DEGRADED']);
   });
 
-  test('with little room, or none, is said to fill, and how to make room', () => {
+  test('is reported as filling when it is low on space or full, with advice on freeing space', () => {
     const said = (kind: string, room: 'little' | 'none') => {
       const members = [{ id: 'm1', endpoint: 'a', state: 'ok' as const, room }];
       const [finding] = found(healthyWorld(), { metaStore: { kind, health: 'ok' as const, members } });
@@ -46,12 +46,12 @@ describe('the MetaStore', () => {
     expect(wrong(world)).toContain('METASTORE_STALE');
   });
 
-  test('is not stale, nor the chain cut, when the repository lags behind a living register', () => {
+  test('is not stale, and the chain is not shortened, when the repository lags behind the register', () => {
     const world = healthyWorld({ snapshots: REQUIRED, size: 6 });
     world.repository = FENCEABLE;
     world.snapshot();
     world.seal('A');
-    // Installed, and its snapshot not written yet: a recovery without the register would leave it out.
+    // B is installed, but its snapshot is not written yet. A recovery without the register would omit B.
     world.install(world.successor('B', { snapshots: REQUIRED, on: ['s4', 's5', 's6'] }));
     world.silence('s4', 's5', 's6');
     const log = deriveState(look(world)).logs[0];
@@ -59,7 +59,7 @@ describe('the MetaStore', () => {
     expect(wrong(world)).not.toContain('METASTORE_STALE');
   });
 
-  test('with an empty register and nothing ever installed has lost nothing', () => {
+  test('is not lost when the register is empty and no loglet was ever installed', () => {
     const world = healthyWorld();
     world.register = undefined;
     for (const id of ['s1', 's2', 's3']) {
@@ -72,7 +72,7 @@ describe('the MetaStore', () => {
   });
 });
 
-test('an empty register is told with how many segments there are', () => {
+test('reports how many segments exist when the register is empty', () => {
   const said = (...later: string[]) => {
     const world = healthyWorld();
     for (const name of later) world.reconfigure(name);
@@ -84,7 +84,7 @@ test('an empty register is told with how many segments there are', () => {
 });
 
 describe('registers that cannot be read', () => {
-  /** Two logs; if there is a backup, it is of one of them. */
+  /** Creates two logs. If `isBackedUp` is set, only one of them has a backup. */
   function twoLogs(isBackedUp: boolean): World {
     const world = healthyWorld();
     world.snapshot('cache', { ...world.chain, logId: logId('payments') });
@@ -103,20 +103,20 @@ describe('registers that cannot be read', () => {
     { kind: 'file', isBackedUp: false, playbook: 'metastore-lost' },
     { kind: 'etcd', isBackedUp: true, playbook: undefined },
   ])(
-    'in a silent $kind store (backup: $isBackedUp) ask for the playbook that fits',
+    'in an unreachable $kind store (backup: $isBackedUp) get the matching playbook, if any',
     ({ kind, isBackedUp, playbook }) => {
       expect(unreachable(twoLogs(isBackedUp), { kind }).map((one) => one.playbook)).toEqual([playbook]);
     },
   );
 
-  test('are told with why the MetaStore is silent, where that is known', () => {
+  test('are reported with the reason why the MetaStore is unreachable, if it is known', () => {
     expect(unreachable(twoLogs(false), { kind: 'etcd' })[0]?.message).toContain('does not answer. ');
     expect(unreachable(twoLogs(false), { kind: 'etcd', problem: 'timeout' })[0]?.message).toContain(
       'does not answer (timeout). ',
     );
   });
 
-  test('in a MetaStore that answers ask for the playbook with backups only if there is one', () => {
+  test('in a reachable MetaStore get the backup playbook only if a backup exists', () => {
     const unreadable = new Map([[LOG, 'not JSON']]);
     const playbooks = (world: World) =>
       foundAs('REGISTER_UNREADABLE', world, { unreadable }).map((one) => one.playbook);
@@ -125,7 +125,7 @@ describe('registers that cannot be read', () => {
   });
 });
 
-describe('a log of which only the trim point is left', () => {
+describe('a log of which only the trim point remains', () => {
   function trimmed(to = 5n): World {
     const world = healthyWorld();
     world.trim(to);
@@ -134,7 +134,7 @@ describe('a log of which only the trim point is left', () => {
     return world;
   }
 
-  test('is lost when all servers answer, and no command helps', () => {
+  test('is reported as lost, with no next command, when all servers answer', () => {
     expect(found(trimmed())[0]).toMatchObject({
       code: 'SEGMENT_LOST',
       next: null,
@@ -145,7 +145,7 @@ describe('a log of which only the trim point is left', () => {
   test.each([
     { silent: ['s3'], said: 's3 may have more: do not wipe it.' },
     { silent: ['s2', 's3'], said: 's2 and s3 may have more: do not wipe them.' },
-  ])('may be on the silent $silent', ({ silent, said }) => {
+  ])('may still exist on the unreachable servers $silent', ({ silent, said }) => {
     const world = trimmed();
     world.silence(...silent);
     expect(found(world)[0]).toMatchObject({
@@ -155,34 +155,34 @@ describe('a log of which only the trim point is left', () => {
     });
   });
 
-  test('may be on a server whose address leads to another cluster', () => {
+  test('may still exist on a server whose address leads to another cluster', () => {
     const world = trimmed();
     world.answerAs('other cluster', 's3');
     expect(foundAs('SEGMENT_UNREADABLE', world)).toMatchObject([{ serverIds: ['s3'] }]);
   });
 
-  test('is not called lost while its register cannot be read', () => {
+  test('is not reported as lost while its register cannot be read', () => {
     const world = trimmed();
     expect(wrong(world, observing(world, { registerReadable: false }))).toEqual(['METASTORE_UNREACHABLE']);
     expect(wrong(world, { unreadable: new Map([[LOG, 'not JSON']]) })).toEqual(['REGISTER_UNREADABLE']);
   });
 
-  test('has lost nothing if that point is 0', () => {
+  test('has lost nothing if the trim point is 0', () => {
     expect(wrong(trimmed(0n))).toEqual([]);
   });
 });
 
-test('a trimmed log that has its loglets lacks only its register', () => {
+test('reports only METASTORE_LOST for a trimmed log that still has its loglets', () => {
   const world = healthyWorld();
   world.trim(5n);
   world.register = undefined;
   expect(wrong(world)).toEqual(['METASTORE_LOST']);
 });
 
-describe('a register is outdated', () => {
+describe('METASTORE_STALE', () => {
   const stale = (world: World) => saidAs('METASTORE_STALE', world);
 
-  test('by a later loglet that stores have marked, which is named before any chain that lists it', () => {
+  test('names a later loglet that stores have marked, in preference to a chain that lists it', () => {
     const world = healthyWorld();
     const before = world.chain;
     world.reconfigure('B');
@@ -196,7 +196,7 @@ describe('a register is outdated', () => {
   test.each([
     ['snapshot', 'the repository'],
     ['cache', 'cache 1/2'],
-  ] as const)('by a later version in a %s, though no store has marked its loglet', (source, who) => {
+  ] as const)('is reported for a later version in a %s, even if no store has marked its loglet', (source, who) => {
     const world = healthyWorld();
     const before = world.chain;
     world.seal('A');
@@ -206,7 +206,7 @@ describe('a register is outdated', () => {
     expect(stale(world)).toEqual([expect.stringContaining(`version 1, and ${who} has version 2 of it.`)]);
   });
 
-  test('by a remembered chain that it does not continue', () => {
+  test('is reported if the register does not continue a remembered chain', () => {
     const world = healthyWorld();
     world.snapshot('snapshot', { ...world.chain, trimPoint: 5n });
     expect(stale(world)).toEqual([
@@ -214,13 +214,13 @@ describe('a register is outdated', () => {
     ]);
   });
 
-  test('by no chain of another log', () => {
+  test('is not reported because of the chain of another log', () => {
     const world = healthyWorld();
     world.snapshot('snapshot', { ...world.chain, logId: logId('payments'), version: 7 });
     expect(stale(world)).toEqual([]);
   });
 
-  test('by neither side of a fork, which is told as a fork', () => {
+  test('is not reported for either side of a fork, which is reported as FORK', () => {
     for (const sides of [
       ['B', 'C'],
       ['C', 'B'],

@@ -12,14 +12,14 @@ describe('two chains', () => {
     return world;
   }
 
-  test('of one generation are a fork, and worse than anything else', () => {
+  test('of the same generation are reported as a fork, ahead of all other findings', () => {
     const world = twoPlanes();
     world.install(world.successor('C', { on: ['s7', 's8', 's9'], start: 10n }));
     world.activate('C');
     expect(wrong(world)[0]).toBe('FORK');
   });
 
-  test('of two generations: the later is the chain, the other is abandoned, and no fork', () => {
+  test('of different generations are not a fork, and the loglet of the older one is abandoned', () => {
     const world = twoPlanes();
     world.recover(2);
     for (const server of world.servers.values()) server.generation = generation(2);
@@ -29,7 +29,7 @@ describe('two chains', () => {
     expect(wrong(world)).not.toContain('FORK');
   });
 
-  test('of a fork are told with where they part, and with what each side holds', () => {
+  test('that fork are reported with the loglets where they diverge and the entries on each side', () => {
     const world = twoPlanes();
     world.acknowledge('B', 30n);
     world.install(world.successor('C', { on: ['s7', 's8', 's9'], start: 10n }));
@@ -42,7 +42,7 @@ describe('two chains', () => {
 });
 
 describe('a loglet that a recovery left out', () => {
-  /** The log went on in B with entries up to 30; a recovery that did not know of it went on from A. */
+  /** The log continued in B, with entries up to 30. A recovery that did not know about B continued from A. */
   function leftOut(loss?: bigint): World {
     const world = healthyWorld({ size: 6 });
     const before = world.chain;
@@ -58,34 +58,34 @@ describe('a loglet that a recovery left out', () => {
   }
   const finding = (world: World) => found(world).find((one) => one.code === 'ABANDONED');
 
-  test('is critical when it returns with acknowledged entries that nobody gave up', () => {
+  test('is critical when it returns with acknowledged entries whose loss was not accepted', () => {
     const returned = finding(leftOut());
     expect(returned && severityOf(returned)).toBe('critical');
     expect(returned?.message).toContain('10 to 30 acknowledged, on s4, s5, s6');
     expect(returned?.message).toContain('log export orders --loglet B');
   });
 
-  test('is a warning where the loss was accepted', () => {
+  test('is a warning if the loss was accepted', () => {
     const returned = finding(leftOut(10n));
     expect(returned && severityOf(returned)).toBe('warning');
   });
 
-  test('is not called abandoned once the repository shows that another recovery overtook that one', () => {
+  test('is not reported as abandoned if the repository shows that a later recovery superseded that one', () => {
     const world = leftOut();
     world.repository = { ...FENCEABLE, greatestClaim: generation(3) };
     expect(finding(world)).toBeUndefined();
     expect(wrong(world)).toContain('METASTORE_STALE');
   });
 
-  test('stays a warning when the log has gone on after that loss', () => {
+  test('stays a warning when the log is reconfigured after the accepted loss', () => {
     const world = leftOut(10n);
     world.reconfigure('C');
     expect(foundAs('ABANDONED', world).map(severityOf)).toEqual(['warning']);
   });
 });
 
-describe('what stores know against the chain', () => {
-  test('acknowledged entries above a boundary are a contradiction', () => {
+describe('comparing the stores with the chain', () => {
+  test('reports acknowledged entries beyond the end of a segment as a contradiction', () => {
     const world = healthyWorld();
     world.seal('A');
     world.install(world.successor('B', { start: 5n }));
@@ -93,7 +93,7 @@ describe('what stores know against the chain', () => {
     expect(wrong(world)).toContain('CONTRADICTION');
   });
 
-  test('another descriptor on one store is reported and not used', () => {
+  test('reports a store that holds a different descriptor', () => {
     const world = healthyWorld();
     world.reconfigure('B');
     world.forge('s2', 'A', { start: 5n });
@@ -101,7 +101,7 @@ describe('what stores know against the chain', () => {
     expect(finding?.message).toContain('A on s2');
   });
 
-  test('records that failed their digest are named with their server', () => {
+  test('names the server whose records fail their digest check', () => {
     const world = healthyWorld();
     world.server('s3').damaged.push(world.chain.segments[0]?.logletId ?? ('A' as never));
     expect(found(world)).toContainEqual(
@@ -109,7 +109,7 @@ describe('what stores know against the chain', () => {
     );
   });
 
-  test('a loglet that lost its race is an orphan, and nothing to worry about', () => {
+  test('reports a loglet that lost a reconfiguration race as a harmless orphan', () => {
     const world = healthyWorld({ size: 6 });
     const before = world.chain;
     world.reconfigure('B');
@@ -119,8 +119,10 @@ describe('what stores know against the chain', () => {
   });
 });
 
-describe('a server that was silent when the log went on at 10', () => {
-  /** s3 is back, knows entries up to `committed` as such, and was not told the end. */
+describe('a server that was unreachable when the log continued at 10', () => {
+  /**
+   * s3 is back. It knows that the entries up to `committed` are committed, but has not learned where the segment ends.
+   */
   function returned(committed: bigint, { isLoss = true } = {}): World {
     const world = healthyWorld();
     if (isLoss) world.acceptLoss(10n);
@@ -132,7 +134,7 @@ describe('a server that was silent when the log went on at 10', () => {
     return world;
   }
 
-  test('serves what was given up until it knows the end', () => {
+  test('is reported as serving given-up entries until it learns where the segment ends', () => {
     const world = returned(11n);
     expect(foundAs('GIVEN_UP_SERVED', world)).toMatchObject([
       {
@@ -145,11 +147,11 @@ describe('a server that was silent when the log went on at 10', () => {
     expect(foundAs('GIVEN_UP_SERVED', world)).toEqual([]);
   });
 
-  test('does no harm if it has nothing beyond that end', () => {
+  test('is not reported if it has no committed entries beyond the end of the segment', () => {
     expect(foundAs('GIVEN_UP_SERVED', returned(10n))).toEqual([]);
   });
 
-  test('contradicts the chain if it has more, and no loss was accepted', () => {
+  test('contradicts the chain if it has committed entries beyond the end and no loss was accepted', () => {
     expect(wrong(returned(11n, { isLoss: false }))).toEqual(['CONTRADICTION']);
   });
 });

@@ -12,7 +12,7 @@ import { look } from './look.ts';
 const namesOf = (all: readonly { readonly serverId: string }[]) => all.map((one) => one.serverId);
 const span = (from: bigint, to: bigint): Span => ({ from, to });
 
-/** The plan for each ended segment, with servers by their names. */
+/** Returns the plan for each ended segment, with servers reduced to their names. */
 function planned(world: World, replace: Ids = []) {
   const state = deriveState(look(world));
   const segments = state.logs.flatMap((log) => planRedundancy(state, log, new Set(replace.map(serverId))));
@@ -29,7 +29,7 @@ function planned(world: World, replace: Ids = []) {
   }));
 }
 
-/** A holds [0, 10) on s1, s2 and s3, and is closed; the log goes on in B on s4, s5 and s6. */
+/** A holds [0, 10) on s1, s2 and s3, and is closed. The log continues in B on s4, s5 and s6. */
 function moved(): World {
   const world = healthyWorld({ size: 6 });
   world.reconfigure('B', { on: ['s4', 's5', 's6'] });
@@ -40,13 +40,13 @@ function retire(world: World, ...ids: Ids): void {
   for (const id of ids) world.server(id).retired = true;
 }
 
-/** Changes what the register says of A. */
+/** Changes segment A in the register. */
 function amend(world: World, change: Partial<Segment>): void {
   const segments = world.chain.segments.map((one) => (one.logletId === 'A' ? { ...one, ...change } : one));
   world.register = { ...world.chain, segments };
 }
 
-/** A later copy of A, made from that of s1. The chain does not name it yet. */
+/** Creates a later copy of A from the copy on s1. The chain does not list it yet. */
 function copyTo(world: World, id: string, difference: Partial<State> = {}): NodesetMember {
   const { activatedAt: _, ...state } = world.state('s1', 'A');
   const server = world.server(id);
@@ -54,10 +54,10 @@ function copyTo(world: World, id: string, difference: Partial<State> = {}): Node
   return { serverId: serverId(id), storeId: storeId(server.storeId), location: server.location };
 }
 
-describe('a segment is planned', () => {
+describe('a segment', () => {
   const loglets = (world: World) => planned(world).map(({ loglet }) => loglet);
 
-  test('once a later one is active on a commit quorum', () => {
+  test('is planned once a later segment is active on a commit quorum', () => {
     const world = healthyWorld();
     world.seal('A');
     world.install(world.successor('B'));
@@ -69,13 +69,13 @@ describe('a segment is planned', () => {
     expect(loglets(world)).toEqual(['A', 'B']);
   });
 
-  test('once a copy was closed, though its successor is silent', () => {
+  test('is planned once a copy is closed, even if its successor is unreachable', () => {
     const world = moved();
     world.silence('s4', 's5', 's6');
     expect(loglets(world)).toEqual(['A']);
   });
 
-  test('not while nobody who answers knows whether the next one is active', () => {
+  test('is not planned while no reachable server knows whether its successor is active', () => {
     const world = healthyWorld({ size: 4 });
     world.seal('A');
     world.install(world.successor('B', { on: ['s4'] }));
@@ -84,7 +84,7 @@ describe('a segment is planned', () => {
     expect(loglets(world)).toEqual([]);
   });
 
-  test('only with a register', () => {
+  test('is not planned without a register', () => {
     const world = moved();
     world.register = undefined;
     expect(loglets(world)).toEqual([]);
@@ -93,7 +93,7 @@ describe('a segment is planned', () => {
   test.each([
     [4n, [span(4n, 10n), span(10n, 10n), span(10n, 20n)]],
     [10n, [span(10n, 10n), span(10n, 20n)]],
-  ])('from the trim point %s on, and also when it is empty', (trimPoint, spans) => {
+  ])('is planned from trim point %s onward, even if it is empty', (trimPoint, spans) => {
     const world = moved();
     world.reconfigure('C');
     world.acknowledge('C', 20n);
@@ -128,14 +128,14 @@ describe('a copy is completed', () => {
     expect(planned(world)[0]?.completions).toEqual(completions.map((one) => ({ on: 's1', ...one })));
   });
 
-  test('from below the trim point if it is a member, which cannot begin again', () => {
+  test('from below the trim point if it is a nodeset member, which cannot start over', () => {
     const world = moved();
     world.state('s1', 'A').localTail = 3n;
     world.register = { ...world.chain, trimPoint: 4n };
     expect(planned(world)).toMatchObject([{ completions: [{ on: 's1', missing: span(3n, 10n) }], short: 0 }]);
   });
 
-  test('no further than the end that it was closed at, so another server takes its place', () => {
+  test('only up to the end in its close record, so another server gets a new copy', () => {
     const world = healthyWorld({ size: 4 });
     world.seal('A');
     const leftOut = world.drafted('X', { start: 10n });
@@ -173,13 +173,13 @@ describe('a new copy', () => {
     expect(planned(world, ['s3'])).toMatchObject([{ newCopies: ['s6'] }]);
   });
 
-  test('is not made of an empty segment', () => {
+  test('is not made for an empty segment', () => {
     const world = moved();
     world.reconfigure('C');
     expect(planned(world, ['s4'])[1]).toMatchObject({ loglet: 'B', newCopies: [] });
   });
 
-  test('is one of as many as the nodeset of its own segment has members', () => {
+  test('is made until the segment has as many copies as its own nodeset has members', () => {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s3', 's4'] });
     world.acknowledge('B', 20n);
@@ -187,7 +187,7 @@ describe('a new copy', () => {
     expect(planned(world, ['s3']).map(({ newCopies }) => newCopies.length)).toEqual([1, 1]);
   });
 
-  test('goes into the zone that has the fewest', () => {
+  test('goes to the zone with the fewest copies', () => {
     const world = healthyWorld();
     const zones = { s4: 'eu/z1/r2', s5: 'eu/z5/r1', s6: 'eu/z5/r2', s7: 'eu/z7' };
     for (const [id, location] of Object.entries(zones)) world.add(id, location);
@@ -195,7 +195,7 @@ describe('a new copy', () => {
     expect(planned(world, ['s2', 's3'])).toMatchObject([{ newCopies: ['s5', 's7'] }]);
   });
 
-  test('goes to the server that has the fewest, counting those that are planned', () => {
+  test('goes to the server with the fewest copies, including planned ones', () => {
     const world = moved();
     for (const name of ['C', 'D', 'E', 'F']) {
       const { logletId: last, start } = lastSegment(world.chain);
@@ -203,7 +203,7 @@ describe('a new copy', () => {
       world.reconfigure(name, { on: ['s1', 's2', 's3'] });
     }
     world.add('s7', 'eu/z7');
-    // s4, s5 and s6 have B already, which lacks nothing.
+    // s4, s5 and s6 already hold B, which needs no new copy.
     expect(planned(world, ['s3']).map(({ newCopies }) => newCopies)).toEqual([
       ['s7'],
       [],
@@ -213,7 +213,7 @@ describe('a new copy', () => {
     ]);
   });
 
-  test('is made without an entry that nobody has only once that loss is accepted', () => {
+  test('omits an entry that no server has only if that loss is accepted', () => {
     const world = moved();
     const lost = [span(2n, 3n), span(5n, 6n)];
     retire(world, 's3');
@@ -225,15 +225,15 @@ describe('a new copy', () => {
   });
 });
 
-describe('the chain names', () => {
-  test('whole later copies beside new ones, in the order of their servers', () => {
+describe('the planned chain lists', () => {
+  test('complete later copies together with new ones, sorted by server', () => {
     const world = moved();
     copyTo(world, 's5');
     retire(world, 's1', 's2', 's3');
     expect(planned(world)).toMatchObject([{ newCopies: ['s4', 's6'], laterCopies: ['s4', 's5', 's6'] }]);
   });
 
-  test('a later copy that is silent, and waits for it', () => {
+  test('an unreachable later copy, which is not replaced', () => {
     const world = moved();
     amend(world, { copies: [copyTo(world, 's5')] });
     retire(world, 's3');
@@ -241,7 +241,7 @@ describe('the chain names', () => {
     expect(planned(world)).toMatchObject([{ newCopies: [], laterCopies: ['s5'], short: 1 }]);
   });
 
-  test('a later copy that cannot be made whole only if it did so before', () => {
+  test('a later copy that cannot be completed only if the chain already listed it', () => {
     const world = moved();
     for (const id of ['s1', 's2', 's3']) world.state(id, 'A').corrupt = [span(2n, 3n)];
     copyTo(world, 's4');
@@ -267,7 +267,7 @@ describe('the close record', () => {
     successor: { logletId: successor, chainVersion },
   });
 
-  /** Nobody closed A. B, on s4 alone, was installed by version 2, and C by version 3. */
+  /** A has no close record. Version 2 installed B, on s4 only, and version 3 installed C. */
   function unclosed(): World {
     const world = healthyWorld({ size: 5 });
     world.seal('A');
@@ -276,11 +276,11 @@ describe('the close record', () => {
     return world;
   }
 
-  test('is made from the descriptor of the successor', () => {
+  test('is built from the descriptor of the successor', () => {
     expect(planned(unclosed())[0]?.record).toMatchObject(recordOfA('B', 2));
   });
 
-  test('says whether a loss was accepted at the end of this very segment', () => {
+  test('marks an accepted loss only for the segment that ended with it', () => {
     const world = healthyWorld();
     world.acceptLoss(10n);
     world.reconfigure('B');
@@ -288,19 +288,19 @@ describe('the close record', () => {
     expect(planned(world).map(({ record }) => record?.lossAccepted)).toEqual([true, undefined]);
   });
 
-  test('is taken from a closed copy while the successor is silent', () => {
+  test('is taken from a closed copy while the successor is unreachable', () => {
     const world = moved();
     world.silence('s4', 's5', 's6');
     expect(planned(world)[0]?.record).toMatchObject(recordOfA('B', 2));
   });
 
-  test('is waited for while only a silent server knows the successor, and so are new copies', () => {
+  test('is postponed, together with new copies, while only an unreachable server knows the successor', () => {
     const world = unclosed();
     world.silence('s4');
     expect(planned(world, ['s3'])[0]).toMatchObject({ record: undefined, newCopies: [], short: 1 });
   });
 
-  test('names the version of the register once the successor is gone with its disks', () => {
+  test('uses the version of the register if the disks that held the successor are lost', () => {
     const world = unclosed();
     world.replaceDisk('s4');
     expect(planned(world)[0]?.record).toMatchObject(recordOfA('B', 3));
@@ -310,7 +310,7 @@ describe('the close record', () => {
 test.each([
   [LIMITS.corruptPerCopy, ['s4']],
   [LIMITS.corruptPerCopy + 1, []],
-])('a new copy is made without %i lost spans only if a store can list them', (count, newCopies) => {
+])('plans a new copy with %i lost spans only if a store can record that many', (count, newCopies) => {
   const world = healthyWorld({ size: 4, on: ['s1'] });
   const lost = Array.from({ length: count }, (_, index) => span(BigInt(2 * index), BigInt(2 * index + 1)));
   world.acknowledge('A', 2n * BigInt(count));

@@ -8,7 +8,7 @@ import { planRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { CLUSTER, generation, healthyWorld, type World } from '../../../support/evidence.ts';
 import { found, foundAs, look, saidAs, wrong } from './look.ts';
 
-test('the command that accepts losses names the logs that lost something, and no other', () => {
+test('the command that accepts losses names only the logs that lost entries', () => {
   const world = healthyWorld({ size: 6 });
   const [healthy] = deriveState(look(world)).logs;
   world.reconfigure('B', { on: ['s4', 's5', 's6'] });
@@ -19,9 +19,9 @@ test('the command that accepts losses names the logs that lost something, and no
   expect(acceptingLosses(logs)).toEqual(nextCommand('verify', '--apply', '--accept-loss', 'orders'));
 });
 
-test('what copies hold behind the end that they were closed at is given to nobody: it is lost, and no repair is proposed', () => {
+test('treats entries beyond the end at which a copy was closed as lost, and plans no repair from them', () => {
   const world = healthyWorld();
-  // The successor from 4 on was left out by a recovery that knew s1 alone, and went on at 10.
+  // B started at 4. A recovery that knew only s1 omitted B and continued the log at 10.
   const before = world.chain;
   world.close('A', world.successor('B', { start: 4n }), ['s2', 's3']);
   world.register = before;
@@ -40,7 +40,7 @@ test('what copies hold behind the end that they were closed at is given to nobod
   expect(plan.logs).toEqual([]);
 });
 
-test('damage on a server that was retired is nothing to mend: nothing is written there any more', () => {
+test('does not report damaged entries on a retired server', () => {
   const world = healthyWorld({ size: 6 });
   world.reconfigure('B', { on: ['s4', 's5', 's6'] });
   world.state('s1', 'A').corrupt = [spanAt(2n)];
@@ -52,7 +52,7 @@ test('damage on a server that was retired is nothing to mend: nothing is written
 });
 
 describe('damaged entries of a segment that ends at 10', () => {
-  /** On s1; `everywhere` are damaged on all its servers. */
+  /** Damages `positions` on s1 and `everywhere` on s2 and s3, and returns the first ENTRIES_CORRUPT message. */
   function said(positions: bigint[], everywhere: bigint[] = []) {
     const world = healthyWorld();
     world.reconfigure('B');
@@ -62,7 +62,7 @@ describe('damaged entries of a segment that ends at 10', () => {
     return saidAs('ENTRIES_CORRUPT', world)[0];
   }
 
-  test('are counted below that end only', () => {
+  test('are counted only below the end of the segment', () => {
     expect(said([2n, 9n])).toContain(
       's1 holds 2 damaged entries of segment 0 of log orders, the first at 2.',
     );
@@ -70,15 +70,18 @@ describe('damaged entries of a segment that ends at 10', () => {
     expect(said([10n])).toBeUndefined();
   });
 
-  test('are told with how many of them nobody else has', () => {
+  test('are reported with the number that no other server has', () => {
     expect(said([2n, 4n])).toContain('They are not served; other copies are.');
     expect(said([2n, 4n], [4n])).toContain('No other server that answers has 1 of them.');
     expect(said([2n, 4n], [2n, 4n])).toContain('No other server that answers has them.');
   });
 });
 
-describe('positions that only silent servers held', () => {
-  /** Segment 0 on s1 to s3, the log now on s4 to s6 with their stores out of service as far as told. */
+describe('positions that only unreachable servers held', () => {
+  /**
+   * Segment 0 is on s1 to s3, which are unreachable. The log continues on s4 to s6, and the stores of `retired` are
+   * retired.
+   */
   function held(retired: readonly string[]): World {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s4', 's5', 's6'], retired: retired.map((id) => `${id}-disk`) });
@@ -86,26 +89,26 @@ describe('positions that only silent servers held', () => {
     return world;
   }
 
-  test('may come back while one of them is in service, and it alone is named', () => {
+  test('are unreadable, not lost, while one of the servers is in service, and only that server is named', () => {
     const gap = found(held(['s1', 's3'])).find((one) => one.code === 'SEGMENT_UNREADABLE');
     expect(gap?.serverIds).toEqual(['s2']);
     expect(wrong(held(['s1', 's3']))).not.toContain('SEGMENT_LOST');
   });
 
-  test('are not lost where their addresses lead to another cluster', () => {
+  test('are not lost if the addresses of the servers lead to another cluster', () => {
     const world = held([]);
     world.answerAs('other cluster', 's1', 's2', 's3');
     expect(wrong(world)).toContain('SEGMENT_UNREADABLE');
     expect(wrong(world)).not.toContain('SEGMENT_LOST');
   });
 
-  test('are lost once all of them are retired', () => {
+  test('are lost once all of the servers are retired', () => {
     const codes = wrong(held(['s1', 's2', 's3']));
     expect(codes[0]).toBe('SEGMENT_LOST');
     expect(codes).not.toContain('SEGMENT_UNREADABLE');
   });
 
-  test('are a reason not to wipe those in service', () => {
+  test('produce a warning not to wipe the servers that are still in service', () => {
     expect(saidAs('SEGMENT_UNREADABLE', held(['s1', 's3']))).toEqual([
       expect.stringContaining('s2 may have them: do not wipe it.'),
     ]);
@@ -114,7 +117,7 @@ describe('positions that only silent servers held', () => {
     ]);
   });
 
-  test('can be given up only where a register records it', () => {
+  test('can be accepted as lost only if there is a register to record the loss', () => {
     const world = held(['s1', 's2', 's3']);
     expect(foundAs('SEGMENT_LOST', world)).toMatchObject([
       { next: nextCommand('verify', '--apply', '--accept-loss', 'orders') },
@@ -124,7 +127,7 @@ describe('positions that only silent servers held', () => {
   });
 });
 
-/** So many ended segments of ten entries each on s1 to s3, the first of them A; the log goes on on s1. */
+/** Creates `count` ended segments of ten entries each on s1 to s3, starting with A. The log continues on s1. */
 function ended(count: number, size = 3): World {
   const world = healthyWorld({ size });
   for (let index = 1; index < count; index += 1) {
@@ -140,7 +143,7 @@ describe('lost positions', () => {
     [1, 'segment 0'],
     [4, 'segments 0, 1, 2, 3'],
     [5, 'segments 0, 1, 2, 3 and 1 more'],
-  ])('of %i segments in a row are told as one run, in %s', (count, segments) => {
+  ])('of %i consecutive segments are reported as one range, in %s', (count, segments) => {
     const world = ended(count);
     for (const { logletId: name } of world.chain.segments.slice(0, -1)) world.drop(name);
     expect(saidAs('SEGMENT_LOST', world)).toEqual([
@@ -150,7 +153,7 @@ describe('lost positions', () => {
     ]);
   });
 
-  test('are told apart from those of the same segment that were given up', () => {
+  test('are reported separately from accepted losses in the same segment', () => {
     const world = ended(1);
     world.drop('A');
     const segments = world.chain.segments.map((one) =>
@@ -169,13 +172,13 @@ describe('segments with too few copies', () => {
     [1, 'Segment 0 of log orders has'],
     [6, 'Segments 0, 1, 2, 3, 4, 5 of log orders have'],
     [7, 'Segments 0, 1, 2, 3, 4, 5, … of log orders have'],
-  ])('are one finding for the log, which names at most six: %i', (count, said) => {
+  ])('produce one finding per log, which names at most six of the %i segments', (count, said) => {
     const world = ended(count);
     world.silence('s3');
     expect(thin(world)).toMatchObject([{ message: expect.stringContaining(said) }]);
   });
 
-  test('are left to a plain repair where a new disk can take the copy', () => {
+  test('need only a plain repair if a new disk can take the copy', () => {
     const world = ended(1);
     world.replaceDisk('s3');
     expect(thin(world).map(({ next, message }) => [next, message])).toEqual([
@@ -186,7 +189,7 @@ describe('segments with too few copies', () => {
   test.each([
     { silent: ['s3'], said: 'If s3 does not return soon' },
     { silent: ['s2', 's3'], said: 'If s2 and s3 do not return soon' },
-  ])('are copied elsewhere only if the silent $silent are named', ({ silent, said }) => {
+  ])('get a repair command that replaces the unreachable servers $silent', ({ silent, said }) => {
     const world = ended(1, 5);
     world.silence(...silent);
     expect(thin(world)).toMatchObject([
@@ -194,7 +197,7 @@ describe('segments with too few copies', () => {
     ]);
   });
 
-  test('do not make a silent server one to replace whose own segments have all their copies', () => {
+  test('do not lead to replacing an unreachable server whose own segments have enough copies', () => {
     const world = ended(1, 5);
     world.acknowledge('last', 20n);
     world.reconfigure('C', { on: ['s1', 's4'] });
@@ -205,7 +208,7 @@ describe('segments with too few copies', () => {
     expect(thin(world)).toMatchObject([{ next: nextCommand('repair', '--replace', 's3') }]);
   });
 
-  test('are helped by no command while no other server can take a copy', () => {
+  test('get no next command while no other server can take a copy', () => {
     const world = ended(1);
     world.silence('s3');
     expect(thin(world)).toMatchObject([
@@ -213,7 +216,7 @@ describe('segments with too few copies', () => {
     ]);
   });
 
-  test('get no advice without a register, by which copies are planned', () => {
+  test('get no advice without a register, which is needed to plan copies', () => {
     const world = ended(1, 5);
     world.silence('s3');
     world.register = undefined;

@@ -8,7 +8,7 @@ import { generation, healthyWorld, type World } from '../../../support/evidence.
 import { foundAs, look, observing, saidAs, wrong } from './look.ts';
 
 describe('servers', () => {
-  test('whose only disk was retired are not missed', () => {
+  test('whose only disk is retired are not reported as unreachable', () => {
     const world = healthyWorld({ size: 4 });
     world.reconfigure('B', { on: ['s1', 's2', 's4'] });
     world.reconfigure('C', { on: ['s1', 's2', 's4'], retired: ['s3-disk'] });
@@ -17,27 +17,27 @@ describe('servers', () => {
     expect(wrong(world)).not.toContain('SERVER_UNREACHABLE');
   });
 
-  test('read from a stopped server’s directory are evidence, and still unreachable', () => {
+  test("that are read from a stopped server's directory still count as unreachable", () => {
     const world = healthyWorld();
     world.answerAs('offline', 's3');
     expect(wrong(world)).toContain('SERVER_UNREACHABLE');
     expect(wrong(world)).toContain('LOG_NOT_WRITABLE');
   });
 
-  test('with a replaced disk leave the last loglet without a member, not sealed', () => {
+  test('with a replaced disk make the last loglet unwritable, not sealed', () => {
     const world = healthyWorld();
     world.replaceDisk('s3');
     expect(wrong(world)).toContain('LOG_NOT_WRITABLE');
     expect(wrong(world)).not.toContain('LOG_STUCK_SEALED');
   });
 
-  test('that say themselves that they are retired are called so', () => {
+  test('that report themselves as retired have the state retired', () => {
     const world = healthyWorld({ size: 4 });
     world.server('s4').retired = true;
     expect(deriveState(look(world)).servers.get(serverId('s4'))?.state).toBe('retired');
   });
 
-  test('are missed while one of their disks is not retired', () => {
+  test('are reported as unreachable if one of their disks is not retired', () => {
     const world = healthyWorld({ size: 4 });
     world.replaceDisk('s3');
     world.reconfigure('B', { on: ['s1', 's2', 's4'], retired: ['s3-disk'] });
@@ -45,7 +45,7 @@ describe('servers', () => {
     expect(wrong(world)).toContain('SERVER_UNREACHABLE');
   });
 
-  test('are stale under an earlier generation than a register, though no server has a later one', () => {
+  test('are stale if the register has a later generation, even if no server has it', () => {
     const world = healthyWorld();
     world.recover(2);
     expect(saidAs('SERVER_STALE', world)).toEqual(
@@ -55,7 +55,7 @@ describe('servers', () => {
     );
   });
 
-  test('of another cluster are told as such, not as silent', () => {
+  test('of another cluster are reported as WRONG_CLUSTER, not as unreachable', () => {
     const world = healthyWorld({ size: 4 });
     world.answerAs('other cluster', 's4');
     expect(wrong(world)).toEqual(['WRONG_CLUSTER']);
@@ -64,7 +64,7 @@ describe('servers', () => {
   test.each([
     ['little', 'The disk of s1 has little room left.'],
     ['none', 'The disk of s1 is full,'],
-  ] as const)('tell when the room on their disks is %s', (room, said) => {
+  ] as const)('are reported as DISK_FILLING when their free space is %s', (room, said) => {
     const world = healthyWorld({ size: 1, on: ['s1'] });
     const servers = world.observe().servers.map(({ answer, ...server }) => ({
       ...server,
@@ -81,14 +81,14 @@ describe('an unreachable server', () => {
     ['s1', 'It has copies of 2 segments; it serves the last loglet of log orders.'],
     ['s3', 'It has copies of 1 segment.'],
     ['s4', 'No segment is known to lie on it.'],
-  ])('is told with what hangs on it: %s', (id, said) => {
+  ])('is reported with the segments that depend on it: %s', (id, said) => {
     const world = healthyWorld({ size: 4 });
     world.reconfigure('B', { on: ['s1', 's2'] });
     world.silence(id);
     expect(saidAs('SERVER_UNREACHABLE', world)).toEqual([`${id} does not answer (does not answer). ${said}`]);
   });
 
-  test('is not said to serve a last loglet of which only a close record tells', () => {
+  test('is not said to serve a last loglet that only a close record names', () => {
     const world = healthyWorld({ size: 4 });
     world.reconfigure('B', { on: ['s4'] });
     world.register = undefined;
@@ -107,17 +107,17 @@ describe('a server with a new, empty disk', () => {
     return foundAs('SERVER_UNADMITTED', world).map((one) => [severityOf(one), one.next, one.message]);
   }
 
-  test('waits to be admitted', () => {
+  test('is reported as waiting to be admitted', () => {
     expect(formatted([])).toEqual([['warning', undefined, expect.stringContaining('until it is admitted')]]);
   });
 
-  test('cannot join again if its old disk was retired, and is not waited for', () => {
+  test('cannot rejoin if its old disk is retired, which is reported as info', () => {
     expect(formatted(['s3-disk'])).toEqual([['info', null, expect.stringContaining('cannot join again')]]);
   });
 });
 
 describe('a damaged descriptor on s3', () => {
-  /** The store leaves the copy out, and tells the digest that its descriptor had. */
+  /** The store omits the copy from its reply, and reports the digest that the descriptor had. */
   function damaged(world: World): Partial<ClusterObservation> {
     const record = {
       logletId: logletId('A'),
@@ -139,7 +139,7 @@ describe('a damaged descriptor on s3', () => {
       sources,
     ]);
 
-  test('is healed by a repair, from the servers that hold the same one', () => {
+  test('is repaired from the servers that hold the same descriptor', () => {
     const world = healthyWorld();
     expect(healing(world)).toEqual([['s3', ['s1', 's2']]]);
     expect(foundAs('RECORDS_DAMAGED', world, damaged(world))).toMatchObject([
@@ -147,13 +147,13 @@ describe('a damaged descriptor on s3', () => {
     ]);
   });
 
-  test('is healed from servers that have other damage themselves', () => {
+  test('is repaired from servers that have other damaged records', () => {
     const world = healthyWorld();
     for (const id of ['s1', 's2']) world.server(id).damaged = [logletId('B')];
     expect(healing(world)).toEqual([['s3', ['s1', 's2']]]);
   });
 
-  test('is healed neither from a silent server nor from the directory of a stopped one', () => {
+  test('is not repaired from an unreachable server or from the directory of a stopped one', () => {
     const world = healthyWorld();
     world.silence('s1');
     world.answerAs('offline', 's2');
@@ -163,7 +163,7 @@ describe('a damaged descriptor on s3', () => {
     ]);
   });
 
-  test('is not healed before its server is fenced', () => {
+  test('is not repaired until its server is fenced', () => {
     const world = healthyWorld();
     world.server('s1').generation = generation(2);
     expect(healing(world)).toEqual([]);
@@ -173,7 +173,7 @@ describe('a damaged descriptor on s3', () => {
   });
 });
 
-test('damaged records are counted, and the first is named', () => {
+test('counts damaged records and names the first', () => {
   const said = (...names: string[]) => {
     const world = healthyWorld();
     world.server('s3').damaged = names.map(logletId);

@@ -6,7 +6,7 @@ import { look } from './look.ts';
 
 type Log = Partial<Served['logs'][number]>;
 
-/** What is said of logs 1, 2, …, each healthy but for what the test states. */
+/** Returns the service summary for logs 1, 2, …, each of which is healthy apart from the given overrides. */
 function said(logs: readonly Log[], difference: Partial<Served> = {}): string {
   return describeService({
     cluster: { engine: 'native' },
@@ -36,12 +36,12 @@ const gapsAt = (...positions: bigint[]): Log => ({
 });
 const READ = 'positions 2 to 10 can be read';
 
-test('a cluster that does not answer is not said to have no logs', () => {
+test('distinguishes an unreachable cluster from a cluster without logs', () => {
   expect(said([], { verdict: 'unreachable' })).toBe('Nothing answers: no server, and no MetaStore.');
   expect(said([])).toBe('No log is known.');
 });
 
-describe('one or two logs are told with their positions', () => {
+describe('the summary of one or two logs includes their positions', () => {
   const MORE = `Log 1 takes appends, and ${READ}. There may be more on silent servers.`;
 
   test.each<[string, Log, string]>([
@@ -62,7 +62,7 @@ describe('one or two logs are told with their positions', () => {
     expect(said([log])).toBe(text);
   });
 
-  test('only the forked log is said to have entries on another side', () => {
+  test('mentions the other side of a fork only for the forked log', () => {
     const findings = [
       { code: 'LOGLET_UNSEALABLE', logId: '1' },
       { code: 'FORK', logId: '2' },
@@ -81,7 +81,7 @@ test.each<[Log[], string]>([
     'Log 3 takes no appends; the other 2 do. Parts of logs 1 and 3 cannot be read; everything else can.',
   ],
   [[DARK, DARK, DARK], 'None of the 3 logs takes appends. Parts of logs 1–3 cannot be read.'],
-])('more logs are summed up (%#)', (logs, text) => {
+])('summarizes three or more logs together (%#)', (logs, text) => {
   expect(said(logs)).toBe(text);
 });
 
@@ -90,11 +90,11 @@ test.each<[Log[], string]>([
   [[STUCK], 'Log 1 takes no appends.'],
   [[WELL, WELL], 'Both logs take appends.'],
   [[STUCK, STUCK], 'Neither log takes appends.'],
-])('of Restate only appends are told (%#)', (logs, text) => {
+])('reports only whether logs accept appends for a Restate cluster (%#)', (logs, text) => {
   expect(said(logs, { cluster: { engine: 'restate' }, findings: [{ code: 'METASTORE_LOST' }] })).toBe(text);
 });
 
-describe('a client that starts now', () => {
+describe('the note about newly started clients', () => {
   const NO_LOG = ' This holds for clients that are already running. A client that starts now finds no log.';
   const added = (logs: readonly Log[], code: string) =>
     said(logs, { findings: [{ code: 'ORPHAN' }, { code }] }).replace(said(logs), '');
@@ -108,22 +108,22 @@ describe('a client that starts now', () => {
       ' A client that starts now is given an old chain, and may not see the newest entries.',
     ],
     ['METASTORE_DEGRADED', ''],
-  ])('is told what %s means for it', (code, text) => {
+  ])('describes the effect of %s', (code, text) => {
     expect(added([WELL], code)).toBe(text);
   });
 
-  test('is mentioned only while running clients can still read or append somewhere', () => {
+  test('appears only while running clients can still read or append to some log', () => {
     expect(added([DARK, STUCK], 'METASTORE_LOST')).toBe(NO_LOG);
     expect(added([DARK, EMPTY], 'METASTORE_LOST')).toBe(NO_LOG);
     expect(added([DARK, DARK], 'METASTORE_LOST')).toBe('');
   });
 });
 
-describe('what would be lost now', () => {
+describe('the current loss', () => {
   const lossIn = (world: World, known?: bigint) =>
     deriveState(look(world)).logs.map((log) => lossNow(log, known));
 
-  test('a gap is possibly lost while a holder may return, and lost once none can', () => {
+  test('counts a gap as possibly lost while a holder may return, and as lost once none can', () => {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });
     const gap = { from: 0n, to: 10n };
@@ -141,7 +141,7 @@ describe('what would be lost now', () => {
     [8n, [{ from: 10n, to: 14n }]],
     [13n, [{ from: 13n, to: 14n }]],
     [14n, []],
-  ])('no outcome is unknown below what is known to be acknowledged: %s', (known, unknownOutcomeResolved) => {
+  ])('counts no position as of unknown outcome below the known acknowledged tail: %s', (known, unknownOutcomeResolved) => {
     const world = healthyWorld();
     world.store('A', 14n);
     world.seal('A');

@@ -5,8 +5,8 @@ import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
 import { reconstructLog } from '../../../../src/core/reconstruct/reconstruct.ts';
 import { generation, healthyWorld, ids, kinds, LOG, rule, World } from '../../../support/evidence.ts';
 
-describe('which loglets are the chain', () => {
-  test('one loglet, active: the chain is that loglet', () => {
+describe('choosing the loglets of the chain', () => {
+  test('rebuilds a chain of one active loglet', () => {
     const rebuilt = healthyWorld().rebuild();
     expect(rebuilt.verdict).toBe('proven');
     expect(rebuilt.chain?.segments.map((one) => [one.index, one.logletId, one.start, one.end])).toEqual([
@@ -14,7 +14,7 @@ describe('which loglets are the chain', () => {
     ]);
   });
 
-  test('nothing is known to be installed: nothing is installed, and nothing is proven', () => {
+  test('returns no chain and an unproven verdict if no loglet is known to be installed', () => {
     const world = new World(3);
     world.genesis();
     const rebuilt = world.rebuild();
@@ -24,7 +24,7 @@ describe('which loglets are the chain', () => {
     expect(rebuilt.loss.possiblyLost).toEqual([{ from: 0n }]);
   });
 
-  test('a lineage names an unmarked, installed middle segment: it stays, with its acknowledged successors', () => {
+  test('keeps an unmarked middle segment that a lineage names, along with its acknowledged successor', () => {
     const world = healthyWorld({ size: 9 });
     world.seal('A');
     world.install(world.successor('B', { on: ['s4', 's5', 's6'] }));
@@ -38,7 +38,7 @@ describe('which loglets are the chain', () => {
     expect(ids(rebuilt.segments)).toEqual(['A', 'B', 'C']);
   });
 
-  test('an unmarked loglet proves that its predecessor was installed', () => {
+  test('treats an unmarked loglet as proof that its predecessor was installed', () => {
     const world = healthyWorld({ size: 6 });
     world.seal('A');
     world.install(world.successor('B', { on: ['s4', 's5', 's6'] }));
@@ -49,7 +49,7 @@ describe('which loglets are the chain', () => {
     expect(ids(rebuilt.end?.dropped ?? [])).toEqual(['C']);
   });
 
-  test('a boundary is where the successor starts, not the tail that survivors show now', () => {
+  test('ends a segment at the start of its successor, not at the tail of the surviving copies', () => {
     const world = healthyWorld();
     world.store('A', 14n, ['s1', 's2']);
     world.reconfigure('B', { start: 10n });
@@ -58,8 +58,8 @@ describe('which loglets are the chain', () => {
   });
 });
 
-describe('segments that nobody has any more', () => {
-  test('a lost middle segment has the bounds that its neighbours give', () => {
+describe('segments with missing entries', () => {
+  test('a lost middle segment takes its bounds from its neighbours', () => {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });
     world.acknowledge('B', 25n);
@@ -72,7 +72,7 @@ describe('segments that nobody has any more', () => {
     expect(rebuilt.segments[1]?.missing[0]?.wouldReturn).toEqual(['s4', 's5', 's6']);
   });
 
-  test('what only a store out of service holds is lost: it refuses every read', () => {
+  test('entries that only a retired store holds are lost, because it refuses reads', () => {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });
     for (const id of ['s1', 's2']) world.replaceDisk(id);
@@ -81,7 +81,7 @@ describe('segments that nobody has any more', () => {
     expect(world.rebuild().loss.lost).toEqual([{ from: 0n, to: 10n }]);
   });
 
-  test('a middle segment whose disks were replaced is not awaited', () => {
+  test('no server is expected to return with a middle segment whose disks were replaced', () => {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });
     world.acknowledge('B', 25n);
@@ -90,7 +90,7 @@ describe('segments that nobody has any more', () => {
     expect(world.rebuild().segments[1]?.missing[0]?.wouldReturn).toEqual([]);
   });
 
-  test('what some stores of a segment lack and a silent one may have is possibly lost', () => {
+  test('an entry is possibly lost if only an unreachable store may still have it intact', () => {
     const world = healthyWorld();
     world.reconfigure('B');
     for (const id of ['s1', 's2']) world.state(id, 'A').corrupt = [spanAt(3n), spanAt(7n)];
@@ -103,7 +103,7 @@ describe('segments that nobody has any more', () => {
     });
   });
 
-  test('a corrupt position outside a copy does not make the copy longer', () => {
+  test('a corrupt position beyond the tail of a copy does not extend the copy', () => {
     const world = healthyWorld();
     world.store('A', 12n, ['s3']);
     world.reconfigure('B');
@@ -112,7 +112,7 @@ describe('segments that nobody has any more', () => {
     expect(world.rebuild().loss.possiblyLost).toEqual([{ from: 10n, to: 12n }]);
   });
 
-  /** A chain in which only the first loglet and those after the lost ones are found. */
+  /** Builds a chain in which `count` consecutive loglets are lost. Only the first loglet and the last one remain. */
   function lostInARow(count: number): World {
     const world = healthyWorld({ size: 6 });
     for (let number = 1; number <= count; number += 1) {
@@ -124,14 +124,14 @@ describe('segments that nobody has any more', () => {
     return world;
   }
 
-  test('as many in a row as a lineage remembers are lost segments of a proven chain', () => {
+  test('the chain is proven if a lineage spans all consecutive lost segments', () => {
     const world = lostInARow(LIMITS.lineageLength - 1);
     const rebuilt = world.rebuild();
     expect(rebuilt.verdict).toBe('proven');
     expect(rebuilt.segments).toHaveLength(LIMITS.lineageLength + 1);
   });
 
-  test('more in a row: the end is in the upper piece, and what lies below is unknown', () => {
+  test('with a gap longer than a lineage, the end is found and the earlier segments are unknown', () => {
     const world = lostInARow(LIMITS.lineageLength + 2);
     const rebuilt = world.rebuild();
     expect(kinds(rebuilt)).toEqual(['segments unknown']);
@@ -139,12 +139,12 @@ describe('segments that nobody has any more', () => {
     expect(rebuilt.loss.possiblyLost).toEqual([{ from: 0n, to: 10n }]);
   });
 
-  test('more in a row: the lower piece is no rival of the chain, and is not called abandoned', () => {
+  test('with a gap longer than a lineage, the earlier part is neither a fork nor abandoned', () => {
     const { branching } = lostInARow(LIMITS.lineageLength + 2).rebuild();
     expect(branching).toMatchObject({ forks: [], abandoned: [] });
   });
 
-  test('more in a row, and a snapshot that lists them: nothing is unknown', () => {
+  test('with a gap longer than a lineage, a snapshot that lists the segments proves the chain', () => {
     const world = lostInARow(LIMITS.lineageLength + 2);
     world.snapshot();
     expect(world.rebuild().verdict).toBe('proven');
@@ -152,7 +152,7 @@ describe('segments that nobody has any more', () => {
 });
 
 describe('two installed siblings', () => {
-  /** A, then B in the register; another control plane goes on from A with C. */
+  /** The register has A and then B. A second control plane, of generation `number`, continues from A with C. */
   function twoPlanes(number: number): World {
     const world = healthyWorld({ size: 9 });
     const before = world.chain;
@@ -165,14 +165,14 @@ describe('two installed siblings', () => {
     return world;
   }
 
-  test('of one generation are a fork: nothing may be changed', () => {
+  test('of the same generation are a fork, and the verdict is contradiction', () => {
     const rebuilt = twoPlanes(1).rebuild();
     expect(rebuilt.verdict).toBe('contradiction');
     expect(kinds(rebuilt)).toEqual(['fork']);
     expect(rebuilt.branching.forks.map(ids)).toEqual([['B', 'C']]);
   });
 
-  test('of one generation: neither side is abandoned, and nothing from there on is called safe', () => {
+  test('of the same generation are both kept, and no position after the fork is safe', () => {
     const world = twoPlanes(1);
     world.reconfigure('D', { on: ['s4', 's5', 's6'] });
     const { branching, loss } = world.rebuild();
@@ -183,18 +183,18 @@ describe('two installed siblings', () => {
     expect(loss.possiblyLost).toEqual([{ from: 10n }]);
   });
 
-  test('of different generations: the later one is the chain, the other is abandoned', () => {
+  test('of different generations resolve to the later one, and the other is abandoned', () => {
     const rebuilt = twoPlanes(2).rebuild();
     expect(rebuilt.verdict).toBe('proven');
     expect(ids(rebuilt.segments)).toEqual(['A', 'C']);
     expect(ids(rebuilt.branching.abandoned)).toEqual(['B']);
   });
 
-  test('of different generations: no fork shows on the servers', () => {
+  test('of different generations do not count as a fork on the servers', () => {
     expect(twoPlanes(2).rebuild().isForkedOnServers).toBe(false);
   });
 
-  test('of one generation: a later register decides between them, and the servers still show the fork', () => {
+  test('of the same generation are resolved by a later register, but still count as a fork on the servers', () => {
     const world = twoPlanes(1);
     world.recover(2);
     world.snapshot('register');
@@ -203,7 +203,7 @@ describe('two installed siblings', () => {
     expect(rebuilt.isForkedOnServers).toBe(true);
   });
 
-  test('of one generation: the operator reads which ones they are', () => {
+  test('of the same generation are named in the problem message', () => {
     expect(twoPlanes(1).rebuild().problems[0]?.message).toBe(
       'Segment 1 was installed 2 times in generation 1: B and C. Two control planes ran.',
     );
@@ -218,7 +218,7 @@ describe('two installed siblings', () => {
     expect(ids(otherSides)).toEqual(['B']);
   });
 
-  test('whose later generation shows only further on than a lineage reaches', () => {
+  test('are resolved by a later generation that appears beyond the reach of a lineage', () => {
     const world = twoPlanes(1);
     for (let number = 1; number <= LIMITS.lineageLength; number += 1) world.reconfigure(`C${number}`);
     world.recover(2);
@@ -228,7 +228,7 @@ describe('two installed siblings', () => {
     expect(ids(rebuilt.branching.abandoned)).toEqual(['B']);
   });
 
-  test('whose later generation shows in a descendant only', () => {
+  test('are resolved by a later generation that appears only in a descendant', () => {
     const world = healthyWorld({ size: 9 });
     const before = world.chain;
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });
@@ -242,7 +242,7 @@ describe('two installed siblings', () => {
     expect(ids(rebuilt.branching.abandoned)).toEqual(['C']);
   });
 
-  test('in pieces that overlap are a fork, wherever each piece begins', () => {
+  test('are a fork if the surviving parts of their branches overlap, wherever each part starts', () => {
     const world = healthyWorld({ size: 6 });
     const grow = (prefix: string, count: number, on: string[]) => {
       for (let number = 1; number <= count; number += 1) world.reconfigure(`${prefix}${number}`, { on });
@@ -252,7 +252,7 @@ describe('two installed siblings', () => {
     grow('left', 10, ['s1', 's2', 's3']);
     world.register = fork;
     grow('right', 10, ['s4', 's5', 's6']);
-    // Of both, only the upper ends are left; the one remembers more than the other.
+    // Only the last loglets of each branch remain, and one branch's lineages reach further back than the other's.
     for (const [id, server] of world.servers)
       for (const name of [...server.loglets.keys()])
         if (!['left10', 'right9', 'right10'].includes(name)) world.drop(name, [id]);
@@ -261,7 +261,7 @@ describe('two installed siblings', () => {
 });
 
 describe('a recovery that decided where the chain ends', () => {
-  test('overrules older loglets behind that place: its own successor may be unseen', () => {
+  test('overrules older loglets after that point, because its own successor may be unreachable', () => {
     const world = healthyWorld({ size: 6, nextRules: [rule(2)] });
     const before = world.chain;
     world.reconfigure('B', { on: ['s1', 's2', 's3'] });
@@ -279,7 +279,7 @@ describe('a recovery that decided where the chain ends', () => {
     expect(ids(rebuilt.branching.abandoned)).toEqual(['B']);
   });
 
-  test('is known from an unmarked loglet of its generation, too', () => {
+  test('is also detected from an unmarked loglet of its generation', () => {
     const world = healthyWorld({ size: 6, nextRules: [rule(2)] });
     const before = world.chain;
     world.reconfigure('B', { on: ['s1', 's2', 's3'] });
@@ -294,7 +294,7 @@ describe('a recovery that decided where the chain ends', () => {
     expect(kinds(rebuilt)).toContain('successor undecided');
   });
 
-  /** Recovery 2 left B out, which never was activated on a commit quorum, and went on from A by A's own rules. */
+  /** Recovery 2 omitted B, which was never activated on a commit quorum, and continued from A under A's own rules. */
   function leftOut(): World {
     const world = healthyWorld({ size: 5, nextRules: [rule(1), rule(3)] });
     world.seal('A');
@@ -313,14 +313,14 @@ describe('a recovery that decided where the chain ends', () => {
     return world;
   }
 
-  test('shows in the generation of the servers alone: what it installed is asked for, too', () => {
+  test('is detected from the generation of the servers alone, so a successor that it installed may exist', () => {
     const rebuilt = leftOut().rebuild();
     expect(rebuilt.verdict).toBe('unproven');
     expect(rebuilt.problems).toMatchObject([{ kind: 'successor may exist', wouldSettle: [['s5']] }]);
     expect(rebuilt.problems[0]?.message).toContain('A successor of A');
   });
 
-  test('is not seen in the generation that this very recovery raised its fence with', () => {
+  test('is not inferred from the generation that the current recovery set with its own fence', () => {
     const world = leftOut();
     const verdictWhen = (stood: number) =>
       reconstructLog(world.observe(), LOG, NO_CONSENT, { stood: generation(stood) }).verdict;
@@ -328,7 +328,7 @@ describe('a recovery that decided where the chain ends', () => {
     expect(verdictWhen(1)).toBe('proven');
   });
 
-  test('overrules a close record of before, not one of its own successor', () => {
+  test('does not overrule a close record that names its own successor', () => {
     const world = healthyWorld({ size: 6 });
     world.recover(2);
     world.snapshot();

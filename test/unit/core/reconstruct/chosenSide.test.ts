@@ -4,7 +4,10 @@ import { logletId } from '../../../../src/core/ids.ts';
 import { listSides } from '../../../../src/core/reconstruct/holdings.ts';
 import { generation, healthyWorld, ids, kinds, LOG, type World } from '../../../support/evidence.ts';
 
-/** A, then B on s4 s5 s6; a second control plane went on from A with C on s6 s7 s8. They share s6. */
+/**
+ * A is followed by B on s4, s5 and s6. A second control plane continued from A with C on s6, s7 and s8. Both sides use
+ * s6.
+ */
 function forked({ left = 1, right = 1, apart = 0n } = {}): World {
   const world = healthyWorld({ size: 9 });
   const before = world.chain;
@@ -32,7 +35,9 @@ function forked({ left = 1, right = 1, apart = 0n } = {}): World {
 
 const chosen = (side: string) => ({ chosenSides: new Map([[LOG, logletId(side)]]) });
 
-/** What an apply does: the chain goes into the register of generation 2, and gets a last loglet of that generation. */
+/**
+ * Simulates an apply: stores the chain in the register under generation 2, and adds a last loglet of that generation.
+ */
 function applied(world: World, side: string): void {
   const { chain } = world.rebuild(chosen(side));
   if (chain === undefined) throw new Error('nothing to install');
@@ -42,7 +47,7 @@ function applied(world: World, side: string): void {
   world.reconfigure('last', { on: ['s1', 's2', 's9'] });
 }
 
-test('without a choice the sides are shown, with what each of them holds', () => {
+test('lists the sides of a fork and their entries when no side is chosen', () => {
   const { branching } = forked({ right: 2 }).rebuild();
   expect(listSides(branching)).toMatchObject([
     { logletId: 'B1', loglets: [{ logletId: 'B1', from: 10n, acknowledged: 15n, to: 15n }] },
@@ -53,7 +58,7 @@ test('without a choice the sides are shown, with what each of them holds', () =>
   ]);
 });
 
-test('what one side took in of the last common loglet, and the other did not, is that side’s alone', () => {
+test('attributes entries of the last common loglet to the only side that included them', () => {
   const [, right] = listSides(forked({ apart: 2n }).rebuild().branching);
   expect(right?.loglets[0]).toMatchObject({ logletId: 'A', from: 10n, acknowledged: 10n, to: 12n });
 });
@@ -61,8 +66,8 @@ test('what one side took in of the last common loglet, and the other did not, is
 describe.each([
   { side: 'B1', chain: ['A', 'B1'], other: ['C1'] },
   { side: 'C1', chain: ['A', 'C1'], other: ['B1'] },
-])('the side of $side is chosen', ({ side, chain, other }) => {
-  test('the log is that side, never proven, and the other one is named', () => {
+])('when the side of $side is chosen', ({ side, chain, other }) => {
+  test('the chain follows that side, is unproven, and lists the other side', () => {
     const rebuilt = forked().rebuild(chosen(side));
     expect(ids(rebuilt.segments)).toEqual(chain);
     expect(kinds(rebuilt)).toEqual(['side chosen']);
@@ -71,7 +76,7 @@ describe.each([
     expect(rebuilt.isForkedOnServers).toBe(true);
   });
 
-  test('the register is lost again: loglets alone give the same chain, whichever servers are silent', () => {
+  test('a second rebuild from loglets alone follows the same side, even with servers unreachable', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 12 }),
@@ -95,15 +100,15 @@ describe.each([
   });
 });
 
-test('that the other side closed the last common loglet further on is no contradiction', () => {
+test('it is not a contradiction if the other side closed the last common loglet at a later position', () => {
   expect(kinds(forked({ apart: 2n }).rebuild(chosen('B1')))).toEqual(['side chosen']);
 });
 
-test('a side is chosen by any of its loglets', () => {
+test('a side can be chosen by any of its loglets', () => {
   expect(ids(forked({ right: 2 }).rebuild(chosen('C2')).segments)).toEqual(['A', 'C1', 'C2']);
 });
 
-test('a chosen fork still shows on the servers, also beside a loglet that a recovery abandoned', () => {
+test('a fork remains visible on the servers after a choice, even next to an abandoned loglet', () => {
   const world = healthyWorld();
   const first = world.chain;
   world.reconfigure('abandoned');
@@ -118,7 +123,7 @@ test('a chosen fork still shows on the servers, also beside a loglet that a reco
   expect(rebuilt.isForkedOnServers).toBe(true);
 });
 
-test('a choice overrides no other contradiction, and nothing that a recovery has decided', () => {
+test('choosing a side overrides neither another contradiction nor the decision of a recovery', () => {
   const world = forked();
   world.acknowledge('A', 14n, ['s1']);
   expect(kinds(world.rebuild(chosen('B1')))).toContain('committed beyond the tail');

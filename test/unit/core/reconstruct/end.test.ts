@@ -4,8 +4,8 @@ import { healthyWorld, ids, kinds, LOG, rule, World } from '../../../support/evi
 
 const majority = { kind: 'majority' } as const;
 
-describe('a last loglet that still takes appends', () => {
-  test('is proven to be the last one when a commit quorum answers unsealed', () => {
+describe('a last loglet that still accepts appends', () => {
+  test('is proven to be the last when a commit quorum reports it unsealed', () => {
     const world = healthyWorld({ durability: majority });
     world.silence('s3');
     const rebuilt = world.rebuild();
@@ -15,20 +15,20 @@ describe('a last loglet that still takes appends', () => {
     expect(rebuilt.chain?.segments.at(-1)).not.toHaveProperty('end');
   });
 
-  test('is proven even where all silent servers together could host a successor', () => {
+  test('is proven even if the unreachable servers could host a successor', () => {
     const world = healthyWorld({ durability: majority, size: 6, nextRules: [rule(1)] });
     world.silence('s4', 's5', 's6');
     expect(world.rebuild().verdict).toBe('proven');
   });
 
-  test('has its activation completed when a member never got it', () => {
+  test('has its activation completed if a member missed it', () => {
     const world = new World(3);
     world.install(world.genesis());
     world.activate('A', ['s1', 's2']);
     expect(world.rebuild().end?.last).toEqual({ state: 'active', activate: true });
   });
 
-  test('is restored when a snapshot lists it and nobody ever activated it', () => {
+  test('is restored if a snapshot lists it, even though it was never activated', () => {
     const world = healthyWorld();
     world.seal('A');
     world.install(world.successor('B'));
@@ -39,20 +39,20 @@ describe('a last loglet that still takes appends', () => {
     expect(ids(rebuilt.segments)).toEqual(['A', 'B']);
   });
 
-  test('is not taken for active when one seal may have been enough', () => {
+  test('is treated as sealed if one sealed copy may be a seal quorum', () => {
     const world = healthyWorld();
     world.seal('A', ['s1']);
     expect(world.rebuild().end?.last.state).toBe('sealed');
   });
 
-  test('is not taken for active on the word of a stopped server: it can be neither fenced nor sealed', () => {
+  test('is treated as sealed if its quorum needs a stopped server, which cannot be fenced or sealed', () => {
     const world = healthyWorld();
     world.answerAs('offline', 's3');
     const { end } = world.rebuild();
     expect(end?.last.state).toBe('sealed');
   });
 
-  test('counts what silent servers may have acknowledged among themselves as possibly lost', () => {
+  test('counts entries that the unreachable servers alone could have acknowledged as possibly lost', () => {
     const world = healthyWorld({
       durability: { kind: 'count', copies: 2 },
       size: 4,
@@ -65,7 +65,7 @@ describe('a last loglet that still takes appends', () => {
     expect(rebuilt.loss).toMatchObject({ safe: [{ from: 0n, to: 10n }], possiblyLost: [{ from: 10n }] });
   });
 
-  test('tells which of its entries no copy has intact', () => {
+  test('reports entries that are corrupt on every copy as lost', () => {
     const world = healthyWorld();
     for (const id of ['s1', 's2', 's3']) world.state(id, 'A').corrupt = [spanAt(4n)];
     expect(world.rebuild().loss).toMatchObject({
@@ -74,7 +74,7 @@ describe('a last loglet that still takes appends', () => {
     });
   });
 
-  test('is not taken for active on a replaced disk', () => {
+  test('is not treated as active because of a copy on a replaced disk', () => {
     const world = healthyWorld({ durability: majority });
     world.silence('s3');
     world.state('s2', 'A');
@@ -84,7 +84,7 @@ describe('a last loglet that still takes appends', () => {
     expect(world.rebuild().end?.last.state).not.toBe('active');
   });
 
-  test('is not taken for active when a later generation provisioned a successor: loss was accepted there', () => {
+  test('is unproven if a later generation provisioned a successor, which implies an accepted loss', () => {
     const world = healthyWorld({ durability: majority, size: 6 });
     world.recover(2);
     world.successor('B', { on: ['s4', 's5', 's6'], durability: majority });
@@ -96,7 +96,7 @@ describe('a last loglet that still takes appends', () => {
 });
 
 describe('a sealed last loglet', () => {
-  test('ends at the inferred tail, not at the largest', () => {
+  test('ends at the inferred tail, not at the highest local tail', () => {
     const world = healthyWorld();
     world.store('A', 14n, ['s1']);
     world.seal('A');
@@ -106,7 +106,7 @@ describe('a sealed last loglet', () => {
     expect(rebuilt.segments.at(-1)?.end).toBe(10n);
   });
 
-  test('tells what was stored and may have been acknowledged', () => {
+  test('keeps and reports entries that were stored and may have been acknowledged', () => {
     const world = healthyWorld();
     world.store('A', 14n, ['s1', 's2']);
     world.seal('A');
@@ -117,7 +117,7 @@ describe('a sealed last loglet', () => {
     expect(loss.safe).toEqual([{ from: 0n, to: 14n }]);
   });
 
-  test('that cannot be sealed is unproven, with the servers that would settle it', () => {
+  test('that lacks a seal quorum is unproven, and the servers that would settle it are listed', () => {
     const world = healthyWorld({ durability: majority });
     world.silence('s1', 's2');
     const rebuilt = world.rebuild();
@@ -130,7 +130,7 @@ describe('a sealed last loglet', () => {
     expect(rebuilt.loss.possiblyLost).toEqual([{ from: 10n }]);
   });
 
-  test('that cannot be sealed goes on from the largest tail when the operator accepts loss', () => {
+  test('that lacks a seal quorum continues from the highest tail if the operator accepts the loss', () => {
     const world = healthyWorld({ durability: majority });
     world.silence('s1', 's2');
     const { chain, verdict } = world.rebuild({ acceptLoss: new Set([LOG]) });
@@ -138,7 +138,7 @@ describe('a sealed last loglet', () => {
     expect(chain?.segments.at(-1)?.loss).toMatchObject({ from: 10n, fencedOutside: ['s1', 's2'] });
   });
 
-  test('stopped servers give their entries, not their word about what is sealed', () => {
+  test('uses the entries of stopped servers, but does not count those servers towards a seal quorum', () => {
     const world = healthyWorld({ durability: majority });
     world.answerAs('offline', 's1', 's2');
     const rebuilt = world.rebuild();
@@ -146,7 +146,7 @@ describe('a sealed last loglet', () => {
     expect(rebuilt.segments[0]?.responders).toEqual(['s1', 's2', 's3']);
   });
 
-  test('knowing of acknowledged entries above the tail is a contradiction with bounds', () => {
+  test('is a contradiction, with the affected range, if acknowledged entries lie above its tail', () => {
     const world = healthyWorld();
     world.acknowledge('A', 20n);
     world.state('s2', 'A').localTail = 15n;
@@ -159,14 +159,14 @@ describe('a sealed last loglet', () => {
     expect(rebuilt.problems[0]?.message).toContain('s2 lacks entries 15 to 20 of segment 0.');
   });
 
-  test('has lost for good what was acknowledged and is on none of its members', () => {
+  test('reports acknowledged entries that no member holds as lost', () => {
     const world = healthyWorld();
     world.state('s2', 'A').knownCommitted = 15n;
     world.seal('A');
     expect(world.rebuild().loss).toMatchObject({ lost: [{ from: 10n, to: 15n }], possiblyLost: [] });
   });
 
-  test('loss that an operator accepted once is no contradiction when the store returns', () => {
+  test('is not a contradiction when a store returns with entries whose loss was accepted', () => {
     const world = healthyWorld({ size: 6, durability: majority });
     world.acknowledge('A', 20n, ['s1', 's2']);
     world.seal('A');
@@ -182,7 +182,10 @@ describe('a sealed last loglet', () => {
 });
 
 describe('acknowledged entries beyond the start of the successor', () => {
-  /** s1 and s2 know of entries of A up to 14 and 12. B starts at 10 all the same, and no close record says why. */
+  /**
+   * s1 and s2 know of acknowledged entries of A up to 14 and 12. B nevertheless starts at 10, and no close record
+   * explains why.
+   */
   function cutShort(before: (world: World) => void = () => {}): World {
     const world = healthyWorld();
     world.acknowledge('A', 14n, ['s1']);
@@ -197,13 +200,13 @@ describe('acknowledged entries beyond the start of the successor', () => {
   const LOST =
     's1 and s2 know of acknowledged entries up to 14 in segment 0, which ends at 10. Positions 10 to 14 are lost.';
 
-  test('are a contradiction that says who knows of them, and which positions are lost', () => {
+  test('are a contradiction that names the servers and the lost positions', () => {
     expect(cutShort().rebuild().problems).toEqual([
       { kind: 'committed beyond the tail', weighs: 'contradiction', message: LOST },
     ]);
   });
 
-  test('are told apart from what the last loglet lacks', () => {
+  test('are reported separately from entries that the last loglet lacks', () => {
     const world = cutShort();
     world.acknowledge('B', 20n, ['s1', 's2']);
     world.seal('B');
@@ -213,11 +216,11 @@ describe('acknowledged entries beyond the start of the successor', () => {
     ]);
   });
 
-  test('are no contradiction where a later recovery fixed that start', () => {
+  test('are not a contradiction if a later recovery chose that start', () => {
     expect(cutShort((world) => world.recover(2)).rebuild().problems).toEqual([]);
   });
 
-  test('are no contradiction where a chain says that the operator gave them up', () => {
+  test('are not a contradiction if a chain records that the operator accepted their loss', () => {
     const world = cutShort((one) => one.acceptLoss(10n));
     world.snapshot();
     expect(world.rebuild().problems).toEqual([]);
@@ -233,7 +236,7 @@ describe('close records', () => {
     expect(ids(rebuilt.segments)).toEqual(['A', 'B']);
   });
 
-  test('that name a successor which nobody has: it exists, its servers are named, nothing is proven', () => {
+  test('that name a missing successor leave the chain unproven, and its servers are named', () => {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });
     world.silence('s4', 's5', 's6');
@@ -244,7 +247,7 @@ describe('close records', () => {
     expect(rebuilt.chain).toBeUndefined();
   });
 
-  test('that name a successor which nobody has: with accepted loss the log goes on where it started', () => {
+  test('that name a missing successor let the log continue at its start if the loss is accepted', () => {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });
     world.silence('s4', 's5', 's6');
@@ -252,7 +255,7 @@ describe('close records', () => {
     expect(chain?.segments.map((one) => [one.logletId, one.loss?.from])).toEqual([['A', 10n]]);
   });
 
-  test('against the start of the successor that they name are a contradiction', () => {
+  test('that disagree with the start of their successor are a contradiction', () => {
     const world = healthyWorld();
     const next = world.reconfigure('B');
     world.close('A', { ...next, start: 7n }, ['s2']);
@@ -266,7 +269,7 @@ describe('close records', () => {
     ]);
   });
 
-  test('a successor that only a close record names is no loser to a marked sibling of its generation: a fork', () => {
+  test('reveal a fork if the successor that only they name has a marked sibling of the same generation', () => {
     const world = healthyWorld({ size: 7 });
     const before = world.chain;
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });
@@ -276,7 +279,7 @@ describe('close records', () => {
     expect(kinds(world.rebuild())).toContain('fork');
   });
 
-  test('of a branch that a recovery left do not contradict the branch that it chose', () => {
+  test('of an abandoned branch do not contradict the branch that the recovery chose', () => {
     const world = healthyWorld({ size: 6 });
     const before = world.chain;
     world.store('A', 14n, ['s1']);

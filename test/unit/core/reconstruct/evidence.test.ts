@@ -4,8 +4,8 @@ import { inOrder } from '../../../../src/core/reconstruct/order.ts';
 import { logsIn } from '../../../../src/core/reconstruct/reconstruct.ts';
 import { healthyWorld, ids, kinds, World } from '../../../support/evidence.ts';
 
-describe('descriptors of one loglet that differ', () => {
-  test('and nothing tells which is right: none is used, and nothing is proven', () => {
+describe('conflicting descriptors of one loglet', () => {
+  test('are all rejected, and the chain is unproven, if no evidence confirms one', () => {
     const world = healthyWorld();
     world.forge('s2', 'A', { createdAt: 7 });
     const rebuilt = world.rebuild();
@@ -14,7 +14,7 @@ describe('descriptors of one loglet that differ', () => {
     expect(rebuilt.rejected.map((one) => one.name)).toEqual(['A on s1', 'A on s2', 'A on s3']);
   });
 
-  test('and a successor’s lineage confirms one: that one is used, the other reported', () => {
+  test('are resolved by the lineage of a successor, and the wrong one is reported', () => {
     const world = healthyWorld();
     world.reconfigure('B');
     world.forge('s2', 'A', { start: 5n });
@@ -24,14 +24,14 @@ describe('descriptors of one loglet that differ', () => {
     expect(rebuilt.segments[0]?.responders).toEqual(['s1', 's3']);
   });
 
-  test('and a snapshot confirms one: that one is used', () => {
+  test('are resolved by a snapshot', () => {
     const world = healthyWorld();
     world.snapshot();
     world.forge('s2', 'A', { index: 4 });
     expect(world.rebuild().rejected.map((one) => one.name)).toEqual(['A on s2']);
   });
 
-  test('in one member of the nodeset: a snapshot confirms the one with all of its members', () => {
+  test('are resolved by a snapshot if they differ in only one member of the nodeset', () => {
     const world = healthyWorld({ size: 4 });
     world.reconfigure('B');
     world.snapshot();
@@ -40,7 +40,7 @@ describe('descriptors of one loglet that differ', () => {
     expect(world.rebuild().rejected.map((one) => one.name)).toEqual(['B on s2']);
   });
 
-  test('their servers are no witnesses while nothing tells which is right', () => {
+  test('disqualify their servers as witnesses until one is confirmed', () => {
     const world = healthyWorld();
     world.reconfigure('B');
     world.successor('C');
@@ -51,8 +51,8 @@ describe('descriptors of one loglet that differ', () => {
   });
 });
 
-describe('chains that were read from the register once', () => {
-  test('a cached chain is as good as a snapshot to show what was installed', () => {
+describe('chains from snapshots and caches', () => {
+  test('a cached chain proves that a loglet was installed, as a snapshot does', () => {
     const world = healthyWorld({ size: 6 });
     world.seal('A');
     world.install(world.successor('B', { on: ['s4', 's5', 's6'] }));
@@ -63,14 +63,14 @@ describe('chains that were read from the register once', () => {
     expect(kinds(rebuilt)).toContain('not sealable');
   });
 
-  test('an old one takes nothing away: a newer segment shows all the same', () => {
+  test('an old snapshot does not hide a newer segment', () => {
     const world = healthyWorld();
     world.snapshot();
     world.reconfigure('B');
     expect(ids(world.rebuild().segments)).toEqual(['A', 'B']);
   });
 
-  test('one that places a loglet elsewhere than its descriptor is a contradiction', () => {
+  test('a chain that disagrees with a descriptor about the start of a loglet is a contradiction', () => {
     const world = healthyWorld();
     world.reconfigure('B');
     const [first, second] = world.chain.segments;
@@ -85,7 +85,7 @@ describe('chains that were read from the register once', () => {
     expect(kinds(rebuilt)).toEqual(['disagreement']);
   });
 
-  test('the version to rise above is the largest that anything mentions, abandoned or not', () => {
+  test('versionSeen is the highest version in any evidence, including abandoned chains', () => {
     const world = healthyWorld();
     const before = world.chain;
     world.recover(2);
@@ -95,7 +95,7 @@ describe('chains that were read from the register once', () => {
     expect(world.rebuild().versionSeen).toBe(1001);
   });
 
-  test('a segment whose servers are all silent stays as a snapshot has it', () => {
+  test('a segment whose servers are all unreachable is taken from a snapshot', () => {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });
     world.snapshot();
@@ -103,7 +103,7 @@ describe('chains that were read from the register once', () => {
     expect(world.rebuild().chain?.segments).toEqual(world.chain.segments);
   });
 
-  test('without any server a snapshot gives the chain, and nothing of it is proven', () => {
+  test('a snapshot gives an unproven chain when no server is reachable', () => {
     const world = healthyWorld();
     world.reconfigure('B');
     world.snapshot();
@@ -115,7 +115,7 @@ describe('chains that were read from the register once', () => {
   });
 });
 
-test('a loss that was accepted after the last reconfiguration is on record in the rebuilt chain', () => {
+test('the rebuilt chain records a loss that was accepted after the last reconfiguration', () => {
   const world = healthyWorld();
   world.snapshot();
   world.acceptLoss(4n);
@@ -123,7 +123,7 @@ test('a loss that was accepted after the last reconfiguration is on record in th
   expect(world.rebuild().chain?.segments).toMatchObject([{ loss: { from: 4n } }]);
 });
 
-test('one copy that was told of an accepted loss speaks for those that know of more', () => {
+test('one close record with an accepted loss resolves the contradiction with copies that have more entries', () => {
   const world = healthyWorld();
   world.acceptLoss(4n);
   world.seal('A');
@@ -135,14 +135,14 @@ test('one copy that was told of an accepted loss speaks for those that know of m
   expect(world.rebuild()).toMatchObject({ verdict: 'proven', segments: [{ end: 4n }, { start: 4n }] });
 });
 
-test('a log that only a trim record mentions is a log', () => {
+test('finds a log that only a trim record mentions', () => {
   const world = healthyWorld();
   world.trim(3n, ['s1']);
   world.drop('A');
   expect(logsIn(world.observe())).toEqual(['orders']);
 });
 
-test('a copy on a store that the nodeset does not name gives evidence, not quorums', () => {
+test('a copy on a store outside the nodeset is evidence, but does not count towards a quorum', () => {
   const world = healthyWorld({ durability: { kind: 'majority' } });
   world.silence('s3');
   world.server('s2').storeId = storeId('restored from a backup');
@@ -157,7 +157,7 @@ test.each([
   { end: 10n, filled: 10n, path: ['A'] },
   { end: 0n, filled: 0n, path: [] },
 ])(
-  'half a restored log is no log: $filled of $end entries show the loglets $path',
+  'finds a restored loglet only if it is complete and not empty: $filled of $end entries give the path $path',
   ({ end, filled, path }) => {
     const world = new World(1);
     world.genesis();
@@ -167,7 +167,7 @@ test.each([
   },
 );
 
-test('what is worked out of an observation is worked out once, however many logs ask', () => {
+test('inOrder computes its result only once per observation', () => {
   const observation = healthyWorld().observe();
   expect(inOrder(observation)).toBe(inOrder(observation));
 });

@@ -9,7 +9,7 @@ import {
   type World,
 } from '../../../support/evidence.ts';
 
-/** Under `required`, with the snapshot of A in the repository; anybody could host a successor. */
+/** Snapshots are `required`, and the repository has the snapshot of A. Any single server could host a successor. */
 function required(): World {
   const world = healthyWorld({ size: 6, snapshots: REQUIRED, nextRules: [rule(1)] });
   world.repository = FENCEABLE;
@@ -19,7 +19,7 @@ function required(): World {
 }
 
 describe('the repository fence', () => {
-  test('proves the end whoever is silent, as long as the last listed loglet can be sealed', () => {
+  test('proves the end despite unreachable servers, if the last listed loglet can be sealed', () => {
     const world = required();
     world.silence('s3', 's4', 's5', 's6');
     const rebuilt = world.rebuild();
@@ -27,7 +27,7 @@ describe('the repository fence', () => {
     expect(rebuilt.end?.proof.kind).toBe('repository fence');
   });
 
-  test('keeps a loglet that is listed, though it was never activated', () => {
+  test('keeps a listed loglet even if it was never activated', () => {
     const world = required();
     world.install(world.successor('B', { on: ['s4', 's5'] }));
     world.snapshot();
@@ -35,7 +35,7 @@ describe('the repository fence', () => {
     expect(ids(world.rebuild().segments)).toEqual(['A', 'B']);
   });
 
-  test('drops a loglet that was installed and is not listed: it was never activated and never will be', () => {
+  test('drops an installed loglet that is not listed, because it can never be activated', () => {
     const world = required();
     world.install(world.successor('B', { on: ['s4', 's5'] }));
     world.snapshot('cache');
@@ -47,14 +47,14 @@ describe('the repository fence', () => {
     expect(ids(rebuilt.end?.dropped ?? [])).toEqual(['B']);
   });
 
-  test('outlives the register: the rebuilt segment still has to be listed before it is activated', () => {
+  test('keeps snapshotRequired on the rebuilt segment, so it must still be listed before activation', () => {
     const world = required();
     world.install(world.successor('B', { on: ['s4', 's5'] }));
     world.snapshot();
     expect(world.rebuild().chain?.segments.map((one) => one.snapshotRequired)).toEqual([undefined, true]);
   });
 
-  test('drops a candidate whose servers are silent', () => {
+  test('drops an unlisted candidate even if one of its servers is unreachable', () => {
     const world = required();
     world.install(world.successor('B', { on: ['s4', 's5'] }));
     world.silence('s5');
@@ -63,7 +63,7 @@ describe('the repository fence', () => {
     expect(rebuilt.end?.proof).toEqual({ kind: 'repository fence', notListed: ['B'] });
   });
 
-  test('is not used when an activated loglet is not listed: the repository broke its promise', () => {
+  test('is not used if an activated loglet is not listed', () => {
     const world = required();
     world.install(world.successor('B', { on: ['s4', 's5'] }));
     world.activate('B', ['s4']);
@@ -80,8 +80,11 @@ describe('the repository fence', () => {
     expect(world.rebuild().verdict).toBe('unproven');
   });
 
-  describe('is not used when the repository is an older copy of the one that was in use', () => {
-    /** The log went on in B on s4 to s6, with its snapshot; then the repository was put back to before. */
+  describe('is not used if the repository was rolled back', () => {
+    /**
+     * The log continued in B on s4 to s6, and its snapshot was written. The repository was then rolled back to before
+     * that snapshot.
+     */
     function putBack(): World {
       const world = required();
       world.reconfigure('B', { on: ['s4', 's5', 's6'], snapshots: REQUIRED, nextRules: [rule(1)] });
@@ -89,7 +92,7 @@ describe('the repository fence', () => {
       return world;
     }
 
-    test('and a cached chain names the loglet that it lacks', () => {
+    test('and a cached chain names a loglet that the repository lacks', () => {
       const world = putBack();
       world.snapshot('cache');
       world.silence('s4', 's5', 's6');
@@ -98,7 +101,7 @@ describe('the repository fence', () => {
       expect(rebuilt.end?.staleRepository).toContain('does not list loglet B');
     });
 
-    test('and the descriptor of a later one does: B was listed before anybody extended it', () => {
+    test('and a later descriptor names a loglet that the repository lacks', () => {
       const world = putBack();
       world.seal('B');
       world.successor('C', { on: ['s1', 's2'] });
@@ -109,7 +112,7 @@ describe('the repository fence', () => {
     test.each([
       { sign: 'was activated', leave: (world: World) => world.activate('B', ['s4']) },
       { sign: 'was extended', leave: (world: World) => world.successor('C') },
-    ])('and a loglet that it lacks $sign, though all of its servers answer', ({ leave }) => {
+    ])('and a loglet that the repository lacks $sign, even if all of its servers answer', ({ leave }) => {
       const world = required();
       world.install(world.successor('B', { on: ['s4', 's5'] }));
       world.snapshot('cache');
@@ -120,14 +123,14 @@ describe('the repository fence', () => {
       expect(ids(rebuilt.segments)).toEqual(['A', 'B']);
     });
 
-    test('and a cached chain is of a generation that it has never heard of', () => {
+    test('and a cached chain has a generation that the repository does not know', () => {
       const world = required();
       world.recover(2);
       world.snapshot('cache');
       expect(world.rebuild().end?.staleRepository).toContain('no recovery after generation 1');
     });
 
-    test('and servers stand under a generation that it has never heard of', () => {
+    test('and servers have a generation that the repository does not know', () => {
       const world = putBack();
       world.recover(2);
       for (const id of ['s1', 's2']) world.server(id).generation = generation(2);
@@ -140,7 +143,7 @@ describe('the repository fence', () => {
     });
   });
 
-  test('is not used where the mode is best-effort', () => {
+  test('is not used in best-effort mode', () => {
     const world = healthyWorld({
       size: 4,
       snapshots: { ...REQUIRED, mode: 'best-effort' },
@@ -153,21 +156,21 @@ describe('the repository fence', () => {
     expect(world.rebuild().verdict).toBe('unproven');
   });
 
-  test('is not used with another repository than the descriptors name', () => {
+  test('is not used if the descriptors name a different repository', () => {
     const world = required();
     world.repository = { ...FENCEABLE, repositoryId: 'a copy' };
     world.silence('s4');
     expect(world.rebuild().verdict).toBe('unproven');
   });
 
-  test('is not used where put-if-absent is not enforced', () => {
+  test('is not used if the repository does not enforce put-if-absent', () => {
     const world = required();
     world.repository = { ...FENCEABLE, canFence: false };
     world.silence('s4');
     expect(world.rebuild().verdict).toBe('unproven');
   });
 
-  test('is not used on the word of a cached chain', () => {
+  test('is not used if only a cached chain lists the loglet', () => {
     const world = required();
     world.chains.splice(0);
     world.snapshot('cache');

@@ -8,24 +8,24 @@ import {
 } from '../../../../src/core/reconstruct/holdings.ts';
 import { healthyWorld, ids, type World } from '../../../support/evidence.ts';
 
-describe('what servers hold of a loglet', () => {
+describe('the holdings of a loglet', () => {
   const held = (world: World) => listHoldings(world.rebuild().branching.path);
 
-  test('was acknowledged as far as a commit quorum stored it, though no store was told', () => {
+  test('count as acknowledged as far as a commit quorum stored them, even if no store knows it', () => {
     const world = healthyWorld();
     world.store('A', 12n);
     world.store('A', 14n, ['s1']);
     expect(held(world)).toMatchObject([{ from: 0n, acknowledged: 12n, to: 14n }]);
   });
 
-  test('begins at the first entry that is left, on the servers that have any', () => {
+  test('start at the first untrimmed entry, and list only servers that still have entries', () => {
     const world = healthyWorld();
     world.trim(4n);
     world.trim(10n, ['s3']);
     expect(held(world)).toMatchObject([{ from: 4n, to: 10n, servers: ['s1', 's2'] }]);
   });
 
-  test('is what the stores of its nodeset hold, and no other store', () => {
+  test('include only the stores of its nodeset', () => {
     const world = healthyWorld();
     world.server('s3').storeId = 'restored from a backup';
     world.store('A', 14n, ['s3']);
@@ -33,10 +33,10 @@ describe('what servers hold of a loglet', () => {
   });
 });
 
-describe('what came back beyond an accepted loss', () => {
+describe('entries that return after their loss was accepted', () => {
   const givenUp = (world: World) => world.rebuild().branching.path.flatMap((facts) => givenUpIn(facts) ?? []);
 
-  /** The loss is accepted at 10, where s3 ends; s1 and s2 have more. */
+  /** s3 ends at 10, where the tests accept the loss. s1 and s2 have more entries. */
   function returned(): World {
     const world = healthyWorld({ durability: { kind: 'majority' } });
     world.acknowledge('A', 13n, ['s1', 's2']);
@@ -44,7 +44,7 @@ describe('what came back beyond an accepted loss', () => {
     return world;
   }
 
-  test('is told with its positions and its servers', () => {
+  test('are reported with their positions and servers', () => {
     const world = returned();
     world.acceptLoss(10n);
     world.snapshot();
@@ -53,14 +53,14 @@ describe('what came back beyond an accepted loss', () => {
     ]);
   });
 
-  test('is known from a close record alone, which no longer tells how much was acknowledged', () => {
+  test('are found from a close record alone, but are then no longer known to be acknowledged', () => {
     const world = returned();
     world.acceptLoss(10n);
     world.reconfigure('B', { start: 10n });
     expect(givenUp(world)).toMatchObject([{ logletId: 'A', from: 10n, acknowledged: 10n, to: 15n }]);
   });
 
-  test('is nothing while those who have more are silent', () => {
+  test('are not reported while the servers that hold them are unreachable', () => {
     const world = returned();
     world.acceptLoss(10n);
     world.snapshot();
@@ -68,12 +68,12 @@ describe('what came back beyond an accepted loss', () => {
     expect(givenUp(world)).toEqual([]);
   });
 
-  test('is nothing where no loss was accepted', () => {
+  test('are not reported if no loss was accepted', () => {
     expect(givenUp(returned())).toEqual([]);
   });
 });
 
-test('the log lacks what an abandoned loglet acknowledged, until somebody dismisses it', () => {
+test('reports an abandoned loglet with acknowledged entries as lost until it is dismissed', () => {
   const world = healthyWorld();
   const before = world.chain;
   world.reconfigure('B');
@@ -93,6 +93,6 @@ test.each([
   [40n, 80n, 80n, '40 to 80 acknowledged'],
   [40n, 40n, 80n, '40 to 80 perhaps acknowledged'],
   [40n, 78n, 80n, '40 to 78 acknowledged, 78 to 80 perhaps acknowledged'],
-])('from %s, acknowledged below %s, held below %s reads "%s"', (from, acknowledged, to, text) => {
+])('describes entries from %s, acknowledged below %s and held below %s as "%s"', (from, acknowledged, to, text) => {
   expect(positionsText({ from, acknowledged, to })).toBe(text);
 });

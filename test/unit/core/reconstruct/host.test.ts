@@ -4,7 +4,10 @@ import { ALL, healthyWorld, ids, kinds, rule, World } from '../../../support/evi
 
 const majority = { kind: 'majority' } as const;
 
-/** A on s1, s2, s3, sealed; a successor may be as small as two. s4 and s5 were there when A was provisioned. */
+/**
+ * A is sealed on s1, s2 and s3. By default a successor needs only two servers. s4 and s5 existed when A was
+ * provisioned.
+ */
 function sealed(rules = [rule(2)]): World {
   const world = healthyWorld({ size: 5, nextRules: rules });
   world.seal('A');
@@ -18,8 +21,8 @@ const nonWitnesses = (world: World): string[] => {
     : [];
 };
 
-describe('could the servers that did not witness host a successor?', () => {
-  test('one silent server cannot, where two are asked for: proven', () => {
+describe('whether the non-witnesses could host a successor', () => {
+  test('the chain is proven if one server is unreachable and a successor needs two', () => {
     const world = sealed();
     world.silence('s5');
     const rebuilt = world.rebuild();
@@ -28,7 +31,7 @@ describe('could the servers that did not witness host a successor?', () => {
     expect(nonWitnesses(world)).toEqual(['s5: silent']);
   });
 
-  test('two can: unproven, and each of them would settle it', () => {
+  test('the chain is unproven if two servers are unreachable, and either one would settle it', () => {
     const world = sealed();
     world.silence('s4', 's5');
     const rebuilt = world.rebuild();
@@ -36,7 +39,7 @@ describe('could the servers that did not witness host a successor?', () => {
     expect(rebuilt.problems[0]?.wouldSettle).toEqual([['s4'], ['s5']]);
   });
 
-  test('in such a doubt nothing above what is known to be committed is called safe', () => {
+  test('no position above the known committed tail is safe while a successor may exist', () => {
     const world = sealed();
     world.store('A', 13n);
     world.silence('s4', 's5');
@@ -46,20 +49,20 @@ describe('could the servers that did not witness host a successor?', () => {
     });
   });
 
-  test('two in one zone cannot, where the successor must span two', () => {
+  test('two unreachable servers in one zone cannot host a successor that must span two zones', () => {
     const world = sealed([rule(2, ALL, 2)]);
     world.add('s6', 'eu/z5');
     world.silence('s5', 's6');
     expect(world.rebuild().verdict).toBe('proven');
   });
 
-  test('a smaller successor that any of the rules admits counts, not today’s size', () => {
+  test('the smallest successor that any rule allows counts, not the current nodeset size', () => {
     const world = sealed([rule(3), rule(1, majority)]);
     world.silence('s5');
     expect(world.rebuild().verdict).toBe('unproven');
   });
 
-  test('a server that answers with a new disk is no witness: bring s0 back was answered by an empty s0', () => {
+  test('a server that answers with a new disk is not a witness', () => {
     const world = sealed();
     world.silence('s5');
     world.replaceDisk('s4');
@@ -67,7 +70,7 @@ describe('could the servers that did not witness host a successor?', () => {
     expect(world.rebuild().verdict).toBe('unproven');
   });
 
-  test('a formatted, unadmitted disk is no witness', () => {
+  test('a formatted, unadmitted disk is not a witness', () => {
     const world = sealed();
     world.silence('s5');
     world.replaceDisk('s4');
@@ -75,13 +78,13 @@ describe('could the servers that did not witness host a successor?', () => {
     expect(nonWitnesses(world)).toEqual(['s4: new store', 's5: silent']);
   });
 
-  test('a server of another cluster is no witness', () => {
+  test('a server of another cluster is not a witness', () => {
     const world = sealed();
     world.answerAs('other cluster', 's4', 's5');
     expect(world.rebuild().verdict).toBe('unproven');
   });
 
-  test('a server with a record that it cannot read is no witness', () => {
+  test('a server with a damaged record is not a witness', () => {
     const world = sealed();
     world.silence('s5');
     world.server('s4').damaged.push(logletId('?'));
@@ -96,7 +99,7 @@ describe('could the servers that did not witness host a successor?', () => {
     expect(nonWitnesses(world)).toEqual(['s5: silent', 's6: store of unknown age']);
   });
 
-  test('a store is old enough when an earlier loglet names it', () => {
+  test('a store is old enough to be a witness if an earlier loglet names it', () => {
     const world = healthyWorld({ size: 5, nextRules: [rule(2)] });
     world.reconfigure('B', { on: ['s4', 's5'], nextRules: [rule(2)] });
     world.seal('B');
@@ -104,20 +107,20 @@ describe('could the servers that did not witness host a successor?', () => {
     expect(nonWitnesses(world)).toEqual(['s5: silent']);
   });
 
-  test('a nodeset shows the age of its stores, though no descriptor lists them as having answered', () => {
+  test('membership of a nodeset proves the age of a store, even if no descriptor lists it in stores', () => {
     const world = sealed();
     for (const id of ['s1', 's2', 's3']) world.forge(id, 'A', { stores: [] });
     expect(nonWitnesses(world)).toEqual(['s4: store of unknown age', 's5: store of unknown age']);
   });
 
-  test('descriptors that differ cost the word of their own servers only', () => {
+  test('conflicting descriptors disqualify only the servers that hold them', () => {
     const world = sealed();
     world.successor('B', { on: ['s4', 's5'] });
     world.forge('s4', 'B', { createdAt: 7 });
     expect(nonWitnesses(world)).toEqual(['s4: damaged records', 's5: damaged records']);
   });
 
-  test('a stopped server whose directory was read is a witness of what was', () => {
+  test('a stopped server is a witness if its directory was read', () => {
     const world = sealed();
     world.silence('s5');
     world.answerAs('offline', 's4');
@@ -126,7 +129,7 @@ describe('could the servers that did not witness host a successor?', () => {
 });
 
 describe('retired stores', () => {
-  test('a silent server whose every store is retired can host nothing', () => {
+  test('an unreachable server whose stores are all retired cannot host a successor', () => {
     const world = healthyWorld({ size: 5, nextRules: [rule(2)] });
     world.reconfigure('B', { on: ['s1', 's2', 's3'], nextRules: [rule(2)], retired: ['s5-disk'] });
     world.seal('B');
@@ -135,7 +138,7 @@ describe('retired stores', () => {
     expect(world.rebuild().verdict).toBe('proven');
   });
 
-  test('destroyed but not recorded leaves the verdict unproven', () => {
+  test('a destroyed store that is not recorded as retired leaves the verdict unproven', () => {
     const world = healthyWorld({ size: 5, nextRules: [rule(2)] });
     world.reconfigure('B', { on: ['s1', 's2', 's3'], nextRules: [rule(2)] });
     world.seal('B');
@@ -143,7 +146,7 @@ describe('retired stores', () => {
     expect(world.rebuild().verdict).toBe('unproven');
   });
 
-  test('a server that came back with another disk counts again, though only an orphan shows it', () => {
+  test('a server that returned with a new disk is a possible host again, even if only an orphan names the disk', () => {
     const world = healthyWorld({ size: 5, nextRules: [rule(2)] });
     const before = world.chain;
     world.replaceDisk('s5');
@@ -157,7 +160,7 @@ describe('retired stores', () => {
     expect(nonWitnesses(world)).toContain('s5: silent');
   });
 
-  test('a server that left before the log was made is known to be retired by the nodeset of another log', () => {
+  test('the nodeset of another log can show that a server which left before this log existed is retired', () => {
     const world = healthyWorld({ retired: ['s9-disk'] });
     world.seal('A');
     world.add('s9', 'eu/z9');
@@ -184,8 +187,8 @@ describe('retired stores', () => {
   });
 });
 
-describe('a loglet that was provisioned and bears no mark', () => {
-  test('never held an acknowledged entry when a seal quorum of it answers: dropped, proven', () => {
+describe('a loglet that was provisioned but has no mark', () => {
+  test('is dropped if a seal quorum of it answers, because it never held an acknowledged entry', () => {
     const world = sealed();
     world.successor('B', { on: ['s1', 's4'] });
     world.silence('s4');
@@ -194,7 +197,7 @@ describe('a loglet that was provisioned and bears no mark', () => {
     expect(ids(rebuilt.end?.dropped ?? [])).toEqual(['B']);
   });
 
-  test('is undecided when those who know are silent, and named', () => {
+  test('is undecided if the servers that could decide are unreachable, and those servers are named', () => {
     const world = sealed();
     world.successor('B', { on: ['s4', 's5'], durability: { kind: 'count', copies: 1 } });
     world.silence('s5');
@@ -204,7 +207,7 @@ describe('a loglet that was provisioned and bears no mark', () => {
     expect(rebuilt.loss.possiblyLost).toEqual([{ from: 10n }]);
   });
 
-  test('may have been sealed and extended under its own wider rules, by a successor that nobody here has', () => {
+  test('may have been sealed and extended onto an unreachable server under its own looser rules', () => {
     const world = sealed([rule(3)]);
     world.install(world.successor('B', { on: ['s1', 's2', 's3'], nextRules: [rule(1)] }));
     world.seal('B', ['s2']);
@@ -226,7 +229,7 @@ describe('a loglet that was provisioned and bears no mark', () => {
     expect(world.rebuild().verdict).toBe('proven');
   });
 
-  test('was never installed when a store of its nodeset answers without it', () => {
+  test('was never installed if a store of its nodeset answers without it', () => {
     const world = sealed();
     const few = { kind: 'count', copies: 1 } as const;
     world.successor('B', { on: ['s3', 's4', 's5'], durability: few, nextRules: [rule(1)] });
@@ -236,7 +239,7 @@ describe('a loglet that was provisioned and bears no mark', () => {
     expect(world.rebuild().verdict).toBe('proven');
   });
 
-  test('may have been dropped by a store that trimmed so far', () => {
+  test('stays undecided if the store that lacks it may have trimmed it away', () => {
     const world = sealed();
     const few = { kind: 'count', copies: 1 } as const;
     world.successor('B', { on: ['s3', 's4', 's5'], durability: few, nextRules: [rule(1)] });
@@ -246,7 +249,7 @@ describe('a loglet that was provisioned and bears no mark', () => {
     expect(kinds(world.rebuild())).toContain('successor undecided');
   });
 
-  test('cannot have been dropped by a trim to position 0', () => {
+  test('cannot have been removed by a trim to position 0', () => {
     const world = new World(3);
     world.install(world.genesis('A', { on: ['s1'], nextRules: [rule(2)] }));
     world.activate('A');
@@ -258,7 +261,7 @@ describe('a loglet that was provisioned and bears no mark', () => {
     expect(world.rebuild().verdict).toBe('proven');
   });
 
-  test('lost, if the register ended with its predecessor at its version or later: a trim came first', () => {
+  test('is an orphan if a chain of its version or later still ends with its predecessor', () => {
     const world = sealed();
     world.successor('orphan', { on: ['s4', 's5'], durability: { kind: 'count', copies: 1 } });
     world.snapshot('cache', { ...world.chain, version: world.chain.version + 1, trimPoint: 3n });
@@ -268,7 +271,7 @@ describe('a loglet that was provisioned and bears no mark', () => {
     expect(ids(rebuilt.branching.orphans)).toEqual(['orphan']);
   });
 
-  test('beside an installed sibling of its generation it is an orphan: proven whoever is silent', () => {
+  test('is an orphan if a sibling of its generation was installed, even with a server unreachable', () => {
     const world = sealed();
     const before = world.chain;
     world.reconfigure('B', { on: ['s1', 's2', 's3'] });

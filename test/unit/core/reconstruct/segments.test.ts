@@ -20,7 +20,7 @@ import { subsetsOf } from '../../../support/subsets.ts';
 
 const span = (from: bigint, to: bigint): Span => ({ from, to });
 
-/** A below 10, B from 10 to 20, C active; all on s1, s2, s3. */
+/** A holds the positions below 10, B holds 10 to 20, and C is active. All three are on s1, s2 and s3. */
 function ended(): World {
   const world = healthyWorld({ size: 6 });
   world.reconfigure('B');
@@ -29,7 +29,7 @@ function ended(): World {
   return world;
 }
 
-/** A snapshot of the next version, in which only this is said of B beside what it was installed with. */
+/** Takes a snapshot of the next version, in which B has only its original fields plus those in `said`. */
 function snapshotWith(world: World, said: Partial<Segment>): void {
   world.register = { ...world.chain, version: world.chain.version + 1 };
   const segments = world.chain.segments.map((one) => (one.logletId === 'B' ? { ...one, ...said } : one));
@@ -38,7 +38,7 @@ function snapshotWith(world: World, said: Partial<Segment>): void {
 
 const rebuiltB = (world: World) => world.rebuild().chain?.segments.find((one) => one.logletId === 'B');
 
-/** What is known of B when the chains come in oldest first, and when they come newest first. */
+/** Returns the merged information about B twice: with the chains read oldest first, and newest first. */
 const inBothOrders = ({ chains }: World) =>
   [chains, [...chains].reverse()].map((all) =>
     [...mergeLoglets([], all).loglets.values()].find((one) => one.logletId === 'B'),
@@ -58,14 +58,14 @@ describe('an archive', () => {
     return world;
   }
 
-  test('outlives the register, and what it holds is not lost', () => {
+  test('survives the loss of the register, and its entries are not lost', () => {
     const archive = archiveOf(span(10n, 20n));
     const world = archived(archive);
     expect(rebuiltB(world)).toMatchObject({ kind: 'archive', archive });
     expect(world.rebuild().loss).toMatchObject({ lost: [], safe: [{ from: 0n }] });
   });
 
-  test('of a part leaves the rest missing, and a silent member may have that', () => {
+  test('of part of a segment leaves the rest possibly lost while a member is unreachable', () => {
     const world = archived(archiveOf(span(10n, 16n)));
     world.silence('s3');
     const { segments, loss } = world.rebuild();
@@ -76,11 +76,11 @@ describe('an archive', () => {
   test.each([
     { where: 'below its start', spans: [span(9n, 12n), span(14n, 20n)] },
     { where: 'beyond its end', spans: [span(10n, 12n), span(14n, 21n)] },
-  ])('that holds positions $where is not the segment’s', ({ spans }) => {
+  ])('is ignored if it holds positions $where', ({ spans }) => {
     expect(rebuiltB(archived(archiveOf(...spans)))?.kind).toBe('native');
   });
 
-  test('is where the latest chain says, in whatever order the chains are read', () => {
+  test('is taken from the latest chain, regardless of the order in which chains are read', () => {
     const world = archived(archiveOf(span(10n, 16n)));
     const archive = archiveOf(span(10n, 20n));
     snapshotWith(world, { kind: 'archive', archive });
@@ -96,13 +96,13 @@ describe('later copies', () => {
 
   const members = (world: World, ...on: string[]) => world.drafted('any', { on }).nodeset;
 
-  test('outlive the register: each says itself that it is one', () => {
+  test('survive the loss of the register, because each is marked as a later copy', () => {
     const world = ended();
     copyB(world, 's4');
     expect(rebuiltB(world)?.copies).toEqual(members(world, 's4'));
   });
 
-  test('are named only when they hold all that is not trimmed', () => {
+  test('are listed only if they hold every untrimmed entry', () => {
     const world = ended();
     copyB(world, 's4', { firstHeld: 12n });
     copyB(world, 's5', { localTail: 19n });
@@ -112,7 +112,7 @@ describe('later copies', () => {
     expect(rebuiltB(world)?.copies).toEqual(members(world, 's4'));
   });
 
-  test('are believed to be where a chain saw them while the server is silent, not when it answers without', () => {
+  test('that a chain lists are kept while the server is unreachable, and dropped if it answers without them', () => {
     const world = ended();
     snapshotWith(world, { copies: members(world, 's4', 's6') });
     copyB(world, 's5');
@@ -120,7 +120,7 @@ describe('later copies', () => {
     expect(rebuiltB(world)?.copies).toEqual(members(world, 's4', 's5'));
   });
 
-  test('are not named in the last segment: it has no end any more, once its successor is given up', () => {
+  test('are not listed for a segment that becomes the last one when its successor is given up', () => {
     const world = healthyWorld({ size: 5 });
     world.reconfigure('B');
     world.acknowledge('B', 20n);
@@ -132,14 +132,14 @@ describe('later copies', () => {
     expect(last).not.toHaveProperty('copies');
   });
 
-  test('are nowhere when the latest chain names none, in whatever order the chains are read', () => {
+  test('are dropped if the latest chain lists none, regardless of the order in which chains are read', () => {
     const world = ended();
     snapshotWith(world, { copies: members(world, 's4') });
     snapshotWith(world, {});
     for (const facts of inBothOrders(world)) expect(facts).not.toHaveProperty('laterCopies');
   });
 
-  test('give entries back as members do: not from a stopped server, nor from a store out of service', () => {
+  test('serve entries as members do, except from a stopped server or a retired store', () => {
     const world = ended();
     for (const id of ['s4', 's5', 's6']) copyB(world, id);
     world.answerAs('offline', 's2', 's5');
@@ -152,7 +152,7 @@ describe('later copies', () => {
 });
 
 describe('missing positions', () => {
-  test('that an operator gave up stay on record, by all chains together, and are told apart from new ones', () => {
+  test('that an operator gave up are merged from all chains and kept separate from new losses', () => {
     const world = ended();
     world.drop('B');
     snapshotWith(world, { lost: [span(10n, 12n)] });
@@ -164,7 +164,7 @@ describe('missing positions', () => {
     ]);
   });
 
-  test('in several segments leave safe exactly what lies between them', () => {
+  test('in several segments leave exactly the other positions safe', () => {
     const world = ended();
     for (const id of ['s1', 's2', 's3']) {
       world.state(id, 'A').corrupt = [spanAt(3n), spanAt(6n)];
@@ -173,7 +173,7 @@ describe('missing positions', () => {
     expect(world.rebuild().loss.safe).toEqual([span(0n, 3n), span(4n, 6n), span(7n, 15n), { from: 16n }]);
   });
 
-  test('are the longest runs that no copy holds intact, whatever is damaged on two copies', () => {
+  test('are the maximal ranges that no copy holds intact, for various damage to two copies', () => {
     const positions = [0n, 1n, 2n, 3n, 4n];
     const asked = span(1n, 3n);
     for (const first of subsetsOf(positions))
@@ -188,29 +188,29 @@ describe('missing positions', () => {
   });
 });
 
-describe('as many copies are wanted as the nodeset has members, but no more than servers are in service', () => {
+describe('the number of copies wanted is the nodeset size, capped at the servers in service', () => {
   const wanted = (world: World) => world.rebuild().segments[0]?.copiesWanted;
 
-  /** A on s1, s2, s3, and no other server; then the store of s3 is retired. */
+  /** A is on s1, s2 and s3, which are the only servers. The store of s3 is then retired. */
   function shrunk(): World {
     const world = healthyWorld();
     world.reconfigure('B', { on: ['s1', 's2'], retired: ['s3-disk'] });
     return world;
   }
 
-  test('a server that says that it is retired is not', () => {
+  test('a server that reports itself as retired does not count', () => {
     const world = shrunk();
     world.server('s3').retired = true;
     expect(wanted(world)).toBe(2);
   });
 
-  test('a silent server whose every store is retired is not', () => {
+  test('an unreachable server whose stores are all retired does not count', () => {
     const world = shrunk();
     world.silence('s3');
     expect(wanted(world)).toBe(2);
   });
 
-  test('a silent server that has had another store since is', () => {
+  test('an unreachable server that has since had a new store counts', () => {
     const world = shrunk();
     world.replaceDisk('s3');
     world.reconfigure('C');
@@ -218,7 +218,7 @@ describe('as many copies are wanted as the nodeset has members, but no more than
     expect(wanted(world)).toBe(3);
   });
 
-  test('a silent server that no loglet names is', () => {
+  test('an unreachable server that no loglet names counts', () => {
     const world = shrunk();
     world.add('s4', 'eu/z4');
     world.silence('s3', 's4');
@@ -226,8 +226,8 @@ describe('as many copies are wanted as the nodeset has members, but no more than
   });
 });
 
-describe('what binds the successor of the rebuilt chain', () => {
-  test('the stores that descriptors call retired stay retired', () => {
+describe('the constraints on the successor of the rebuilt chain', () => {
+  test('stores that descriptors list as retired stay retired', () => {
     expect(healthyWorld({ retired: ['s9-disk'] }).rebuild().chain?.retired).toEqual(['s9-disk']);
   });
 
@@ -240,7 +240,7 @@ describe('what binds the successor of the rebuilt chain', () => {
     expect(world.rebuild().chain?.snapshots).toEqual(OFF);
   });
 
-  test('where nobody knows the rules of the last loglet, it is its own policy on as many servers', () => {
+  test('default to the policy and nodeset size of the last loglet if its rules are unknown', () => {
     const world = healthyWorld({ size: 4, nextRules: [rule(1)] });
     world.seal('A');
     world.successor('B', { on: ['s4'] });

@@ -6,28 +6,31 @@ import { generation, healthyWorld, ids, type World } from '../../../support/evid
 const parent = { lastIn: { generation: generation(4), version: 2004 }, generationFrom: 2002 } as LogletInfo;
 const child = { chainVersion: 1008 } as LogletInfo;
 
-test('a register of a later recovery that ends with the parent decides against what an earlier one made', () => {
+test('a register of a later recovery that ends with the parent overrules a child of an earlier generation', () => {
   expect(isOverruled(child, generation(3), { parent, latest: generation(4) })).toBe(true);
   expect(isOverruled(child, undefined, { parent, latest: generation(4) })).toBe(true);
   expect(isOverruled(child, generation(5), { parent, latest: generation(5) })).toBe(false);
 });
 
-test('one that was overtaken, of a generation behind that of the servers, decides nothing', () => {
+test('a register overrules nothing if the servers have a later generation', () => {
   expect(isOverruled(child, generation(3), { parent, latest: generation(5) })).toBe(false);
 });
 
-test('a register decides nothing against a loglet of its own generation', () => {
+test('a register does not overrule a loglet of its own generation', () => {
   expect(isOverruled(child, generation(4), { parent, latest: generation(4) })).toBe(false);
 });
 
-test('where the generation of a loglet is unknown, a recovery decides against it below its own first version', () => {
+test('a recovery overrules a loglet of unknown generation only if its version predates the recovery', () => {
   const overruled = (chainVersion: number) =>
     isOverruled({ ...child, chainVersion }, undefined, { parent, latest: generation(4) });
   expect([2001, 2002].map(overruled)).toEqual([true, false]);
 });
 
 describe('B and C both succeed A', () => {
-  /** The register holds the side of C. `ahead`: by how many versions each side had moved on before its loglet. */
+  /**
+   * The register holds the side of C. `ahead` is the number of versions that each side advanced before it added its
+   * loglet.
+   */
   function split(world: World, ahead: { B?: number; C?: number } = {}): void {
     const common = world.chain;
     world.register = { ...common, version: common.version + (ahead.B ?? 0) };
@@ -50,7 +53,7 @@ describe('B and C both succeed A', () => {
   const FORK = { forks: [['B', 'C']], abandoned: [] };
   const B_ABANDONED = { forks: [], abandoned: ['B'] };
 
-  test('generations decide, not versions: the old control plane may have counted further', () => {
+  test('the later generation wins even if the old control plane reached a higher version', () => {
     const world = healthyWorld({ size: 5 });
     split(world, { B: 5000 });
     recoverFromC(world);
@@ -58,7 +61,7 @@ describe('B and C both succeed A', () => {
   });
 
   describe('and only a close record names B', () => {
-    test('it is abandoned where a recovery went on from C under a later version', () => {
+    test('B is abandoned if a recovery continued from C at a later version', () => {
       const world = healthyWorld({ size: 5 });
       split(world);
       recoverFromC(world);
@@ -66,7 +69,7 @@ describe('B and C both succeed A', () => {
       expect(outcome(world)).toEqual(B_ABANDONED);
     });
 
-    test('it is a fork where its version is so late that it may come of a recovery, too', () => {
+    test('it is a fork if the version of B is high enough to come from a recovery too', () => {
       const world = healthyWorld({ size: 5 });
       split(world, { B: 5000 });
       recoverFromC(world);
@@ -74,7 +77,7 @@ describe('B and C both succeed A', () => {
       expect(outcome(world)).toEqual(FORK);
     });
 
-    test('it is a fork where both have the same version after a recovery', () => {
+    test('it is a fork if both have the same version after a recovery', () => {
       const world = healthyWorld({ size: 5 });
       world.recover(2);
       split(world);
@@ -82,14 +85,14 @@ describe('B and C both succeed A', () => {
       expect(outcome(world)).toEqual(FORK);
     });
 
-    test('it is a fork where the side of C had only counted further, as a trim does', () => {
+    test('it is a fork if the side of C merely has a higher version, as after a trim', () => {
       const world = healthyWorld({ size: 5 });
       split(world, { C: 1 });
       world.silence('s4');
       expect(outcome(world)).toEqual(FORK);
     });
 
-    test('so it is after a recovery, where a snapshot tells that B came after it', () => {
+    test('it is a fork if C has a higher version and a snapshot shows that B came after the recovery', () => {
       const world = healthyWorld({ size: 5 });
       world.recover(2);
       world.snapshot();
@@ -98,7 +101,7 @@ describe('B and C both succeed A', () => {
       expect(outcome(world)).toEqual(FORK);
     });
 
-    test('it is a fork where C has the later version, and a recovery raised its fence but chose no side', () => {
+    test('it is a fork if C has a higher version and a recovery fenced a server but chose no side', () => {
       const world = healthyWorld({ size: 5 });
       split(world, { C: 1 });
       world.server('s1').generation = generation(2);

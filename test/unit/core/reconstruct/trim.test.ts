@@ -3,7 +3,7 @@ import { FIRST_GENERATION } from '../../../../src/core/generation.ts';
 import { trustedTrim } from '../../../../src/verbs/rebuild-metastore/native/consent.ts';
 import { healthyWorld, ids, kinds, LOG, type World } from '../../../support/evidence.ts';
 
-/** A below 10, B below 20, C active with entries to 30. */
+/** A holds the positions below 10, B holds 10 to 20, and C is active with entries up to 30. */
 function threeSegments(): World {
   const world = healthyWorld({ size: 6 });
   world.reconfigure('B', { on: ['s4', 's5', 's6'] });
@@ -13,8 +13,8 @@ function threeSegments(): World {
   return world;
 }
 
-describe('a trimmed head', () => {
-  test('is not missing: a walk back that reaches the trim point is complete', () => {
+describe('a log with a trimmed head', () => {
+  test('is complete if the chain can be traced back to the trim point', () => {
     const world = threeSegments();
     world.trim(20n);
     world.drop('A');
@@ -27,7 +27,7 @@ describe('a trimmed head', () => {
     expect(rebuilt.loss.safe).toEqual([{ from: 20n }]);
   });
 
-  test('without a trim point is missing: segments below are unknown', () => {
+  test('has unknown earlier segments if no trim point is recorded', () => {
     const world = threeSegments();
     world.drop('A');
     world.drop('B');
@@ -35,7 +35,7 @@ describe('a trimmed head', () => {
     expect(kinds(world.rebuild())).toEqual(['segments unknown']);
   });
 
-  test('a lost segment below the trim point is trimmed, not lost', () => {
+  test('reports a missing segment below the trim point as trimmed, not lost', () => {
     const world = threeSegments();
     world.trim(20n);
     world.silence('s4', 's5', 's6');
@@ -44,42 +44,42 @@ describe('a trimmed head', () => {
     expect(loss.lost).toEqual([]);
   });
 
-  test('a lost segment that the trim point cuts is lost above it only', () => {
+  test('reports only the part of a missing segment above the trim point as lost', () => {
     const world = threeSegments();
     world.trim(15n);
     world.silence('s4', 's5', 's6');
     expect(world.rebuild().loss.lost).toEqual([{ from: 15n, to: 20n }]);
   });
 
-  test('the largest trim point holds, though one store alone heard of it', () => {
+  test('uses the highest trim point, even if only one store knows it', () => {
     const world = threeSegments();
     world.trim(12n, ['s1', 's2']);
     world.trim(17n, ['s3']);
     expect(world.rebuild().trimPoint).toBe(17n);
   });
 
-  test('a member of the old MetaStore confirms it', () => {
+  test('accepts a trim point from a member of the old MetaStore', () => {
     const world = threeSegments();
     world.snapshot('metastore', { ...world.chain, trimPoint: 12n });
     expect(world.rebuild().trimPoint).toBe(12n);
   });
 });
 
-describe('a trim point that a snapshot alone tells of', () => {
+describe('a trim point that only a snapshot records', () => {
   const claimed = (trimPoint: bigint): World => {
     const world = threeSegments();
     world.snapshot('snapshot', { ...world.chain, trimPoint });
     return world;
   };
 
-  test('hides nothing that servers hold', () => {
+  test('does not hide entries that servers hold', () => {
     const rebuilt = claimed(25n).rebuild();
     expect(rebuilt.chain?.trimPoint).toBe(0n);
     expect(rebuilt.verdict).toBe('proven');
     expect(rebuilt.loss.safe).toEqual([{ from: 0n }]);
   });
 
-  test('hides nothing that silent servers may hold, and what they hold is not called lost', () => {
+  test('does not hide entries that unreachable servers may hold, or mark them as possibly lost', () => {
     const world = claimed(12n);
     world.silence('s1', 's2', 's3');
     const rebuilt = world.rebuild({ acceptLoss: new Set([LOG]) });
@@ -87,14 +87,14 @@ describe('a trim point that a snapshot alone tells of', () => {
     expect(rebuilt.loss.possiblyLost).not.toContainEqual(expect.objectContaining({ from: 0n }));
   });
 
-  test('takes nothing back of what servers know to be trimmed', () => {
+  test('does not lower a trim point that servers know', () => {
     const world = claimed(12n);
     world.trim(5n, ['s4']);
     world.silence('s1', 's2', 's3');
     expect(world.rebuild({ acceptLoss: new Set([LOG]) }).chain?.trimPoint).toBe(5n);
   });
 
-  test('is told of for what no server that answers has: whoever accepts the plan knows why it is not called lost', () => {
+  test('is explained in the plan if it covers entries that no reachable server has', () => {
     const world = claimed(10n);
     world.silence('s1');
     world.drop('A');
@@ -105,7 +105,7 @@ describe('a trim point that a snapshot alone tells of', () => {
     ]);
   });
 
-  test('stands for what nobody has any more: it was trimmed', () => {
+  test('is accepted for entries that no server has any more', () => {
     const world = claimed(10n);
     world.drop('A');
     const rebuilt = world.rebuild();
@@ -113,7 +113,7 @@ describe('a trim point that a snapshot alone tells of', () => {
     expect(rebuilt.loss).toMatchObject({ lost: [], possiblyLost: [], safe: [{ from: 10n }] });
   });
 
-  test('above the tail, where nothing can follow, is unproven, and forbids nothing', () => {
+  test('is unproven, not a contradiction, if it lies above the tail and no successor can exist', () => {
     const world = claimed(40n);
     world.seal('C');
     const rebuilt = world.rebuild();
@@ -121,7 +121,7 @@ describe('a trim point that a snapshot alone tells of', () => {
     expect(rebuilt.verdict).toBe('unproven');
   });
 
-  test('above a tail up to which stores confirm it: who says so is named, and no position is given twice', () => {
+  test('is reported with its source if stores confirm it only up to the tail, and the log continues from it', () => {
     const world = claimed(40n);
     world.trim(30n);
     world.seal('C');
@@ -137,7 +137,7 @@ describe('a trim point that a snapshot alone tells of', () => {
     { claim: 15n, begins: 15n },
     { claim: 22n, begins: 22n },
     { claim: 25n, begins: 23n },
-  ])('of $claim, where the first intact entry is 23: the log begins at $begins', ({ claim, begins }) => {
+  ])('at $claim makes the log start at $begins if the first intact entry is 23', ({ claim, begins }) => {
     const world = claimed(claim);
     world.drop('A');
     world.drop('B');
@@ -149,7 +149,7 @@ describe('a trim point that a snapshot alone tells of', () => {
     { claim: 5n, begins: 5n },
     { claim: 15n, begins: 10n },
   ])(
-    'of $claim, where the last loglet starts at 10 and no entry is intact: the log begins at $begins',
+    'at $claim makes the log start at $begins if the last loglet starts at 10 and no entry is intact',
     ({ claim, begins }) => {
       const world = healthyWorld();
       world.reconfigure('B');
@@ -161,7 +161,7 @@ describe('a trim point that a snapshot alone tells of', () => {
     },
   );
 
-  test('does not wait for a silent member of a segment that is trimmed for certain', () => {
+  test('is accepted despite an unreachable member of a segment that is known to be trimmed', () => {
     const world = claimed(15n);
     world.trim(10n);
     world.drop('B');
@@ -170,8 +170,8 @@ describe('a trim point that a snapshot alone tells of', () => {
   });
 });
 
-describe('a trim point of a generation that a recovery left', () => {
-  /** A recovery goes on from A at 10 with N; the old control plane has trimmed its own B to 18. */
+describe('a trim point from a generation that a recovery superseded', () => {
+  /** A recovery continues from A at 10 with N. The old control plane has trimmed its own loglet B to 18. */
   function recovered(): World {
     const world = healthyWorld({ size: 9 });
     const before = world.chain;
@@ -186,20 +186,20 @@ describe('a trim point of a generation that a recovery left', () => {
     return world;
   }
 
-  test('above what the recovery wrote is ignored: nothing is born trimmed', () => {
+  test("is ignored if it lies above the start of the recovery's loglet", () => {
     const rebuilt = recovered().rebuild();
     expect(rebuilt.trimPoint).toBe(0n);
     expect(rebuilt.verdict).toBe('proven');
   });
 
-  test('is listed as ignored only where it says more than what holds', () => {
+  test('is listed as ignored only if it exceeds the accepted trim point', () => {
     const world = recovered();
     expect(world.rebuild().trim.ignored).toMatchObject([{ by: 's4', trimPoint: 18n }]);
     world.trim(18n, ['s7']);
     expect(world.rebuild().trim.ignored).toEqual([]);
   });
 
-  test('is ignored where the recovery’s own loglet has no descriptor left', () => {
+  test("is ignored even if no descriptor of the recovery's loglet is reachable", () => {
     const world = recovered();
     world.reconfigure('O', { on: ['s1', 's2', 's3'] });
     world.silence('s7', 's8', 's9');
@@ -208,7 +208,7 @@ describe('a trim point of a generation that a recovery left', () => {
     expect(rebuilt.loss.lost).toEqual([{ from: 10n, to: 20n }]);
   });
 
-  test('below what the recovery wrote holds', () => {
+  test("is accepted if it lies below the start of the recovery's loglet", () => {
     const world = recovered();
     world.trim(7n, ['s4'], FIRST_GENERATION);
     expect(world.rebuild().trimPoint).toBe(7n);
@@ -216,7 +216,7 @@ describe('a trim point of a generation that a recovery left', () => {
 });
 
 describe('a trim point in the last segment', () => {
-  test('above what stores know to be committed is normal: they learn late', () => {
+  test('may lie above the commit point that stores know, because they learn it late', () => {
     const world = healthyWorld();
     world.store('A', 14n);
     world.trim(14n);
@@ -225,7 +225,7 @@ describe('a trim point in the last segment', () => {
     expect(world.rebuild().verdict).toBe('proven');
   });
 
-  test('above the tail, where nothing can follow, is a contradiction', () => {
+  test('is a contradiction if it lies above the tail and no successor can exist', () => {
     const world = healthyWorld();
     world.trim(14n);
     world.seal('A');
@@ -234,7 +234,7 @@ describe('a trim point in the last segment', () => {
     expect(kinds(rebuilt)).toEqual(['trim beyond the tail']);
   });
 
-  test('above the tail stays a contradiction where a snapshot of the same generation ends with that loglet', () => {
+  test('above the tail is still a contradiction if a snapshot of the same generation ends with that loglet', () => {
     const world = healthyWorld();
     world.trim(14n);
     world.seal('A');
@@ -247,7 +247,7 @@ describe('a trim point in the last segment', () => {
     ]);
   });
 
-  test('above the tail where an earlier recovery ended the log is its decision: it holds nobody up', () => {
+  test('above the tail is only unproven if an earlier recovery ended the log there', () => {
     const world = healthyWorld();
     world.trim(14n);
     world.seal('A');
@@ -258,7 +258,7 @@ describe('a trim point in the last segment', () => {
     expect(rebuilt.verdict).toBe('unproven');
   });
 
-  test('above the tail, where a successor may be unseen, shows that there is one', () => {
+  test('above the tail is only unproven if a successor may exist on unreachable servers', () => {
     const world = healthyWorld({ size: 6 });
     const next = world.reconfigure('B', { on: ['s4', 's5', 's6'] });
     for (const id of ['s1', 's2', 's3']) {

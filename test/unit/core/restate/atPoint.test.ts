@@ -17,11 +17,11 @@ import { encodeChains, patchChains } from '../../../../src/engines/restate/forma
 import { copy, evidence, found, node, segment } from '../../../support/restate/evidence.ts';
 import { seal } from './rebuilt.ts';
 
-/** Log 0 at the point: records 1 to 10 and 11 to 20, as [1, 11) and [11, 21). */
+/** Log 0 at the restore point has two segments, [1, 11) and [11, 21). */
 const chain: readonly Segment[] = [segment(0, 0, 1n), segment(0, 1, 11n), seal(1, 21n)];
 const chains = { version: 9, logs: new Map([[0, chain]]) };
 
-/** A copy of one loglet that holds these offsets; `to` exclusive. */
+/** Returns a copy of one loglet that holds the given ranges of offsets. `to` is exclusive. */
 function held(index: number, ...ranges: readonly [from: bigint, to: bigint][]): StoredLoglet {
   return {
     logletId: makeLogletId(0, index),
@@ -33,7 +33,7 @@ function held(index: number, ...ranges: readonly [from: bigint, to: bigint][]): 
   };
 }
 
-/** `copies`: of N1, N2 and so on. */
+/** `copies` lists the stored loglets of N1, N2 and so on. */
 function look(copies: readonly (readonly StoredLoglet[])[], from = 1n, at = chains) {
   const stored = new Map(copies.map((copy, index) => [index + 1, copy]));
   const nodes = [1, 2, 3, 4, 5].map((id) => node(id));
@@ -42,28 +42,28 @@ function look(copies: readonly (readonly StoredLoglet[])[], from = 1n, at = chai
   return log;
 }
 
-test('copies hold a log together; what none of them holds is named', () => {
+test('combines the copies of a log, and reports the records that none of them holds', () => {
   const first = held(0, [1n, 11n]);
   expect(look([[first, held(1, [1n, 6n])], [held(1, [6n, 11n])]]).missing).toEqual([]);
   expect(look([[first, held(1, [1n, 6n])], [held(1, [8n, 11n])]]).missing).toEqual([{ from: 16n, to: 18n }]);
   expect(look([[first]]).missing).toEqual([{ from: 11n, to: 21n }]);
 });
 
-test('records behind the end do not count, those before a partition’s snapshot are not needed', () => {
+test("ignores records beyond the end of the log, and does not need those before a partition's snapshot", () => {
   expect(look([[held(0, [1n, 11n]), held(1, [1n, 14n])]]).missing).toEqual([]);
   expect(look([[held(1, [3n, 11n])]], 13n).missing).toEqual([]);
   expect(look([[held(1, [3n, 11n])]], 12n).missing).toEqual([{ from: 12n, to: 13n }]);
 });
 
-test('a log whose head the chain does not tell of any more lacks it, unless a snapshot reaches so far', () => {
+test('reports a head that was trimmed from the chain as missing, unless a snapshot covers it', () => {
   const trimmed = { version: 9, logs: new Map([[0, chain.slice(1)]]) };
   const missing = (from: bigint) => look([[held(1, [1n, 11n])]], from, trimmed).missing;
   expect(missing(1n)).toEqual([{ from: 1n, to: 11n }]);
   expect(missing(11n)).toEqual([]);
 });
 
-test('a log goes on where it ended, in a segment that no copy has anything of', () => {
-  // Of a segment that never was, a server answers as of an empty one.
+test('continues a log at its end, with a segment index that no copy has used', () => {
+  // A server reports a segment that never existed in the same way as an empty one.
   const others = [held(4, [1n, 3n]), copy(0, 7, 'open 1/1')];
   const log = look([[held(0, [1n, 11n]), held(1, [1n, 11n]), held(2, [1n, 4n])], others]);
   expect(log).toMatchObject({ end: 21n, later: 5n, unused: 5 });
@@ -77,7 +77,7 @@ test('a log goes on where it ended, in a segment that no copy has anything of', 
   });
 });
 
-test('a log that was empty at the point goes on like the others', () => {
+test('continues a log that was empty at the restore point like any other', () => {
   const logs = new Map([...chains.logs, [1, [seal(0, 1n)]]]);
   const goingOn = new Map([0, 1].map((logId) => [logId, { unused: 2, thin: [] }]));
   expect(goneOnAt({ version: 9, logs }, goingOn).get(1)).toEqual([segment(1, 2, 1n)]);
@@ -86,18 +86,18 @@ test('a log that was empty at the point goes on like the others', () => {
 test.each([
   ['does not end with a seal', [segment(0, 0, 1n)], 'log 0 does not stand still'],
   ['has nothing to make a new segment like', [seal(0, 1n)], 'no log has a replicated segment'],
-])('a chain that %s cannot go on', (_, segments, why) => {
+])('refuses to continue a chain that %s', (_, segments, why) => {
   const logs = new Map([[0, segments]]);
   expect(() => goneOnAt({ version: 9, logs }, new Map([[0, { unused: 2, thin: [] }]]))).toThrow(why);
 });
 
-test('a segment of an unknown kind is not looked for in the copies', () => {
+test('does not look for a segment of an unknown kind in the copies', () => {
   const other: Segment = { kind: 'other', index: 0, base: 1n, name: 'local' };
   const logs = new Map([[0, [other, ...chain.slice(1)]]]);
   expect(look([[held(1, [1n, 11n])]], 1n, { version: 9, logs }).missing).toEqual([]);
 });
 
-test('where two of three copies end too soon, the chain says that one copy is all there is', () => {
+test('lowers the replication of a segment to one copy if two of its three copies are incomplete', () => {
   const [first, whole] = [held(0, [1n, 11n]), held(1, [1n, 11n])];
   const copies = [[first], [first, held(1, [1n, 10n])], [first, whole]];
   const logs = goneOnAt(chains, new Map([[0, look(copies)]]));
@@ -111,7 +111,7 @@ test('where two of three copies end too soon, the chain says that one copy is al
   expect(look([[first], [first, whole], [first, whole]]).thin).toEqual([]);
 });
 
-test('whichever f-majority of the copies answers first, a reader gets to the end of a segment', () => {
+test('every f-majority of the copies lets a reader reach the end of a segment', () => {
   const nodeset = [1, 2, 3, 4, 5];
   const nodes = nodeset.map((id) => node(id));
   const tails = fc.array(fc.constantFrom(1n, 10n, 11n, 12n), { minLength: 1, maxLength: 5 });
@@ -135,7 +135,7 @@ test('whichever f-majority of the copies answers first, a reader gets to the end
   );
 });
 
-test('a cluster begins again above all that it was: partitions apply their logs anew, and keep to the newest services', () => {
+test('the restored registers continue the chains, raise the epochs, lift the schema and copy the rules', () => {
   const point = found('backup', 'the point', { chains: chains.logs });
   const rules = { version: 2, bytes: Buffer.from('rules') };
   const sets = [{ ...point, registers: new Map([...point.registers, [RULES, rules]]) }];
@@ -151,7 +151,7 @@ test('a cluster begins again above all that it was: partitions apply their logs 
   expect(contentOf(RULES)).toEqual({ kind: 'copy', value: rules });
 });
 
-test('a point needs chains, but neither services nor rules', () => {
+test('a restore point needs chains, but neither services nor rules', () => {
   const keysOf = (only: readonly string[]) => {
     const sets = [found('backup', 'the point', { chains: chains.logs, only })];
     return registersAtPoint(evidence({ sets }), new Map([[0, { unused: 5, thin: [] }]])).map(

@@ -17,15 +17,18 @@ const register = (epoch: bigint, version: number): PartitionEpoch => ({
 const rebuilt = (given: Partial<EpochEvidence>) =>
   rebuildEpoch({ partitionId: 0, nodes: NODES, guessed: guessedVersion(undefined), ...given });
 
-/** What a disaster leaves: nothing, the first backup, or a newer one. Then the cluster goes on for so many leaders. */
+/**
+ * One disaster, which leaves no backup, the first backup or the newest one. After the recovery, the cluster elects
+ * `leaders` more leaders.
+ */
 const disaster = fc.record({
   backup: fc.constantFrom('none' as const, 'first' as const, 'newest' as const),
   leaders: fc.integer({ min: 1, max: 20 }),
   seconds: fc.integer({ min: 21, max: 10_000 }),
 });
 
-describe('disaster after disaster', () => {
-  test('each recovery begins above every epoch that the cluster reached before', () => {
+describe('repeated disasters', () => {
+  test('each recovery starts above every epoch that the cluster reached before', () => {
     fc.assert(
       fc.property(fc.array(disaster, { minLength: 1, maxLength: 10 }), (disasters) => {
         const first = register(2n, 2);
@@ -47,7 +50,7 @@ describe('disaster after disaster', () => {
   });
 
   test.each([false, true])(
-    'a replica set is put above moves that nodes missed; passed over: %s',
+    'the replica set gets a version above any change that nodes missed (isPassedOver: %s)',
     (isPassedOver) => {
       const observed = { partitionId: 0, leaderEpoch: 9n, currentVersion: 7, currentReplicaSet: [1, 2] };
       const guessed = guessedVersion(1_797_501_000);
@@ -56,7 +59,7 @@ describe('disaster after disaster', () => {
     },
   );
 
-  test('what nodes wrote into an emptied store is replaced, whoever they elect meanwhile; what a recovery wrote stays', () => {
+  test('replaces a register that nodes wrote into an emptied store, but keeps one that a recovery wrote', () => {
     const observed = { partitionId: 0, leaderEpoch: 2n, currentVersion: 2, currentReplicaSet: [1, 2] };
     const guessed = guessedVersion(1_797_501_000);
     const emptied = { observed, guessed, isBegunAnew: true };
@@ -67,7 +70,7 @@ describe('disaster after disaster', () => {
     }
   });
 
-  test('a register is put above one that an earlier recovery put ahead of the clock: the replica set shows it', () => {
+  test('raises the version above one that an earlier recovery set ahead of the clock, as the replica set shows', () => {
     const guessed = guessedVersion(1_797_501_000);
     const ahead = guessed + 900;
     const observed = { partitionId: 0, leaderEpoch: 9n, currentVersion: ahead, currentReplicaSet: [1, 2] };
@@ -76,7 +79,7 @@ describe('disaster after disaster', () => {
       expect(rebuilt({ observed, guessed, ...kept }).epoch.version).toBeGreaterThan(ahead + elections);
   });
 
-  test('a version that is put ahead of the clock is shown to the next recovery, as that of the replica set', () => {
+  test('copies a version that is ahead of the clock to the replica set, where the next recovery can see it', () => {
     const guessed = guessedVersion(1_797_501_000);
     const backup = { ...register(5n, guessed + 1), currentVersion: guessed - 3 };
     const observed = {
@@ -92,19 +95,19 @@ describe('disaster after disaster', () => {
     }
   });
 
-  test('what a recovery without a clock wrote into an emptied store stays, too', () => {
+  test('keeps a register that a recovery without a clock wrote into an emptied store', () => {
     const stored = register(BigInt(FIRST_GUESS), FIRST_GUESS);
     expect(rebuilt({ stored, isBegunAnew: true })).toEqual({ from: 'kept', epoch: stored });
   });
 
-  test('what a partition store has applied counts more than any clock', () => {
+  test('raises the epoch above the one that a partition store has applied, regardless of the clock', () => {
     const applied = 3_000_000_000n;
     for (const kept of [{}, { backup: register(5n, 5) }, { stored: register(5n, 5) }])
       expect(rebuilt({ applied, ...kept }).epoch.epoch).toBeGreaterThan(applied);
   });
 });
 
-describe('a leader whose records are passed over', () => {
+describe('a partition leader', () => {
   const observed = {
     partitionId: 0,
     leader: { id: 1, generation: 3 },
@@ -113,7 +116,7 @@ describe('a leader whose records are passed over', () => {
     currentReplicaSet: [1, 2],
   };
 
-  test('gives way to another with a later epoch, though the store names it', () => {
+  test('whose records are ignored is replaced under a later epoch', () => {
     const stored = register(1_000_001n, 1_000_001);
     const { epoch, from, passedOver } = rebuilt({
       stored,
@@ -126,7 +129,7 @@ describe('a leader whose records are passed over', () => {
     expect(epoch.leader).toBeUndefined();
   });
 
-  test('one that answers stays as it is', () => {
+  test('whose records are not ignored keeps its register', () => {
     const stored = register(1_000_001n, 1_000_001);
     expect(rebuilt({ stored, observed, applied: 1_000_001n })).toEqual({ from: 'kept', epoch: stored });
   });

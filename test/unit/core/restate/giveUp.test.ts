@@ -9,11 +9,11 @@ import { CHAINS, NODES, PARTITIONS, SCHEMA, type Segment } from '../../../../src
 import { copy, evidence, found, live, segment } from '../../../support/restate/evidence.ts';
 import { boundsIn, CACHED, judged, seal } from './rebuilt.ts';
 
-/** n2 and n3 are gone with their disks. */
+/** n2 and n3 are lost together with their disks. */
 const LOOKS = [live(1, CACHED), { address: 'http://n2/', name: 'n2' }, { address: 'http://n3/', name: 'n3' }];
 const TWO_LEFT = LOOKS.with(1, live(2, CACHED));
 
-/** What n1 has of one loglet: offsets of records, exclusive of `to`. */
+/** Returns n1's copy of one loglet, which holds the given ranges of record offsets. `to` is exclusive. */
 const held = (index: number, told: string, ...ranges: readonly [bigint, bigint][]): StoredLoglet => ({
   ...copy(0, index, told),
   held: ranges.map(([from, to]) => ({ from, to })),
@@ -26,7 +26,7 @@ const applied = (appliedLsn: bigint, id = 1): ReplicaStatus => ({
   appliedLsn,
 });
 
-/** Segments at LSN 1 and 11. */
+/** A chain with segments that start at LSN 1 and LSN 11. */
 const CHAIN = new Map([[0, [segment(0, 0, 1n), segment(0, 1, 11n)]]]);
 
 function goneOn(stored: readonly StoredLoglet[], given: Partial<SetEvidence> = {}) {
@@ -44,7 +44,7 @@ function goneOn(stored: readonly StoredLoglet[], given: Partial<SetEvidence> = {
 
 const WHOLE = held(0, 'sealed 11/11', [1n, 11n]);
 
-test('refuses to give up a node that shows a sign of life, and states no loss', () => {
+test('refuses to give up a node that shows a sign of life, and reports no loss', () => {
   const { set, says, verdict } = goneOn([WHOLE, held(1, 'open 9/7', [1n, 9n])], {
     signsOfLife: [{ nodeId: 3, sign: 'gossip' }],
   });
@@ -54,35 +54,35 @@ test('refuses to give up a node that shows a sign of life, and states no loss', 
   expect(set.nodes.map(({ storageState }) => storageState)).not.toContain('disabled');
 });
 
-describe('two of three nodes are gone for good', () => {
-  test('the log goes on behind what is known to be acknowledged, on the node that is left', () => {
+describe('when two of three nodes are permanently lost', () => {
+  test('the log continues on the remaining node, after the records known to be acknowledged', () => {
     const { last, set } = goneOn([WHOLE, held(1, 'open 9/7', [1n, 9n])]);
     expect(last).toMatchObject({ base: 17n, index: 2, nodeset: [1], replication: { node: 1 } });
     expect(set.logs[0]?.lost).toEqual([{ from: 17n }]);
     expect(set.nodes.map(({ storageState }) => storageState)).toEqual(['read-write', 'disabled', 'disabled']);
   });
 
-  test('a hole in an older segment ends it there, for a partition that has not applied it', () => {
+  test('the log is cut at a hole in an older segment if its partition has not applied that far', () => {
     const holed = [held(0, 'sealed 11/11', [1n, 4n], [5n, 11n]), held(1, 'open 9/7', [1n, 9n])];
     expect(goneOn(holed, { replicas: [applied(2n)] }).last).toMatchObject({ base: 4n, index: 2 });
-    // One that is past the hole needs nothing of it.
+    // A partition that is past the hole does not need the missing record.
     expect(goneOn(holed, { replicas: [applied(10n)] }).last).toMatchObject({ base: 17n });
   });
 
-  test('a partition without its state on any node that is left reads its log from the beginning', () => {
+  test('a partition with no state on any remaining node reads its log from the beginning', () => {
     const { last, says } = goneOn([WHOLE, held(1, 'open 9/7', [1n, 9n])], { replicas: [] });
     expect(last).toMatchObject({ base: 17n });
     expect(says).toContain('no node that is left shows a state');
   });
 
-  test('a partition is led by those that are left and have its state', () => {
+  test('the replica set of a partition is the remaining nodes that have its state', () => {
     const { registers } = goneOn([WHOLE], { observed: TWO_LEFT }).set;
     expect(registers.find(({ key }) => key === 'pp_epoch_0')?.content).toMatchObject({
       epoch: { replicaSet: [1] },
     });
   });
 
-  test('versions of a partition rise above what an earlier recovery put ahead of the clock', () => {
+  test('the versions of a partition rise above those that an earlier recovery set ahead of the clock', () => {
     const ahead = 2_000_000_000;
     const partitions = [
       { partitionId: 0, leaderEpoch: 9n, currentVersion: ahead, currentReplicaSet: [1, 2] },
@@ -93,7 +93,7 @@ describe('two of three nodes are gone for good', () => {
     expect(Math.min(content.epoch.version, content.epoch.currentVersion)).toBeGreaterThan(ahead);
   });
 
-  test('nodes that an earlier try has disabled already are as lost', () => {
+  test('nodes that an earlier attempt disabled are treated as lost', () => {
     const sets = [found('store', 'the store', { chains: CHAIN })];
     const nodes = sets[0]?.nodes;
     const disabled = nodes?.nodes.map((node) =>
@@ -107,12 +107,12 @@ describe('two of three nodes are gone for good', () => {
     expect([last?.base, verdict]).toEqual([17n, 'unproven']);
   });
 
-  test('where nobody shows what partitions applied, no end is made up', () => {
+  test('the verdict is contradiction if no node reports what the partitions have applied', () => {
     const all = evidence({ observed: LOOKS, sets: [found('cache', 'n1')], stated: { lost: [] } });
     expect(verdictOfSet(withoutLost(rebuildSet(all), all))).toBe('contradiction');
   });
 
-  test('a node that answers is not lost, and with two of three nothing has to be given up', () => {
+  test('refuses to give up a node that answers, and says that the logs can continue with two of three', () => {
     const { verdict, says } = goneOn([WHOLE], { observed: TWO_LEFT });
     expect(verdict).toBe('contradiction');
     expect(says).toContain('n2 answers: it is not lost.');
@@ -120,26 +120,26 @@ describe('two of three nodes are gone for good', () => {
   });
 });
 
-/** The cache of n1 with these chains, of log 0 and the following. */
+/** Returns the cache of n1 with the given chains, for logs 0, 1 and so on. */
 const cached = (...chains: Segment[][]) => [
   found('cache', 'the cache of n1', { chains: new Map(chains.entries()) }),
 ];
 const withOneCopy = (of: Segment, nodeset: number[]) => ({ ...of, nodeset, replication: { node: 1 } });
 
 describe('which logs are shortened', () => {
-  test('none, unless the operator gives nodes up', () => {
+  test('no log is shortened unless the operator gives up nodes', () => {
     const all = evidence({ observed: LOOKS, sets: cached([segment(0, 0, 1n)]) });
     expect(withoutLost(rebuildSet(all), all)).toEqual(rebuildSet(all));
   });
 
-  test('a log that never was on the lost nodes loses nothing', () => {
+  test('a log that was never on the lost nodes loses nothing', () => {
     const sets = cached([segment(0, 0, 1n)], [withOneCopy(segment(1, 0, 1n), [1])]);
     const { set, verdict } = goneOn([WHOLE], { sets });
     expect(set.logs.map(({ lost }) => lost)).toEqual([[{ from: 11n }], []]);
     expect(verdict).toBe('unproven');
   });
 
-  test('a log that has left the lost nodes loses nothing once its partition has applied all that they held', () => {
+  test('a log that has moved off the lost nodes loses nothing if its partition has applied all their records', () => {
     const sets = cached([segment(0, 0, 1n), withOneCopy(segment(0, 1, 11n), [1]), seal(1, 15n)]);
     const stored = [held(0, 'sealed 10/11', [1n, 10n]), held(1, 'sealed 5/5', [1n, 5n])];
     const lost = (lsn: bigint) => goneOn(stored, { sets, replicas: [applied(lsn)] }).set.logs[0]?.lost;
@@ -149,30 +149,30 @@ describe('which logs are shortened', () => {
 });
 
 describe('where a log is cut', () => {
-  test('the segment with the cut ends there, and the new one takes the place of a seal', () => {
+  test('the segment that contains the cut ends there, and a new segment replaces the seal', () => {
     const sets = cached([segment(0, 0, 1n), segment(0, 1, 11n), seal(1, 19n)]);
     const { set, says } = goneOn([WHOLE, held(1, 'sealed 7/9', [1n, 7n])], { sets });
     expect(boundsIn(set)).toEqual(['0@1..11', '1@11..17', '2@17..']);
     expect(says).toMatch(/^Log 0 goes on at 17\..* it has applied everything below 11\.$/);
   });
 
-  test('what a seal that lost has completed behind an applied segment is not read', () => {
+  test('ignores records that a losing seal completed beyond the end of an applied segment', () => {
     expect(goneOn([held(0, 'sealed 13/13', [1n, 13n])]).last).toMatchObject({ base: 11n });
   });
 
-  test('nor is it taken for records of the next segment by a partition that has not applied all', () => {
+  test('does not mistake those extra records for the next segment when the partition is behind', () => {
     const { last } = goneOn([held(0, 'sealed 13/13', [1n, 13n])], { replicas: [applied(9n)] });
     expect(last).toMatchObject({ base: 11n });
   });
 
-  test('neither other partitions nor lost nodes tell how far a partition has come', () => {
+  test('ignores other partitions and lost nodes when it determines how far a partition has applied', () => {
     const replicas = [applied(4n), { ...applied(30n), partitionId: 1 }, applied(20n, 2)];
     expect(goneOn([], { replicas }).last).toMatchObject({ base: 5n });
   });
 });
 
-describe('what is written', () => {
-  test('each register once, and what changes on top of its newest copy', () => {
+describe('the rebuilt registers', () => {
+  test('are each written once, with changes applied to the newest copy', () => {
     const cache = found('cache', 'the cache of n1', { chains: CHAIN });
     const { set } = goneOn([WHOLE], { sets: [cache] });
     expect(set.registers.map(({ key }) => key)).toEqual([NODES, CHAINS, PARTITIONS, 'pp_epoch_0', SCHEMA]);
@@ -180,19 +180,19 @@ describe('what is written', () => {
       expect(set.register(key)?.content).toMatchObject({ base: cache.registers.get(key) });
   });
 
-  test('a partition table of which no copy is left is guessed, as in any rebuild', () => {
+  test('include a guessed partition table if no copy of it remains', () => {
     const { set } = goneOn([WHOLE], { sets: [found('cache', 'n1', { only: [NODES, CHAINS] })] });
     expect(set.register(PARTITIONS)?.from).toBe('one partition for each log');
   });
 
-  test('new records keep their copies where enough nodes are left, and are written where the state is', () => {
+  test('use two copies if two nodes remain, and put the sequencer on the node with the partition state', () => {
     const sets = cached([withOneCopy(segment(0, 0, 1n), [1, 2, 3])]);
     const replicas = [applied(0n, 1), applied(10n, 2)];
     const { last } = goneOn([WHOLE], { sets, observed: TWO_LEFT, replicas });
     expect(last).toMatchObject({ nodeset: [1, 2], replication: { node: 2 }, sequencer: { id: 2 } });
   });
 
-  test('a partition whose state nobody has is given to all that are left', () => {
+  test('assign a partition to all remaining nodes if none has its state', () => {
     const { set } = goneOn([WHOLE], { observed: TWO_LEFT, replicas: [] });
     expect(set.register('pp_epoch_0')?.content).toMatchObject({ epoch: { replicaSet: [1, 2] } });
   });
@@ -202,13 +202,13 @@ describe('what is written', () => {
   test.each<[string, Partial<SetEvidence>]>([
     ['a register', { sets: [{ ...store, epochs: store.epochs.map((one) => ({ ...one, epoch: ahead })) }] }],
     ['a partition store', { replicas: [{ ...applied(10n), leaderEpoch: ahead }] }],
-  ])('an epoch above the one that %s shows', (_, given) => {
+  ])('have an epoch above the one that %s shows', (_, given) => {
     const content = goneOn([WHOLE], given).set.register('pp_epoch_0')?.content;
     expect(content?.kind === 'epoch' && content.epoch.epoch).toBeGreaterThan(ahead);
   });
 });
 
-test('whatever is left: the log never ends below what was applied, and nobody has to read a record that is gone', () => {
+test('the log never ends below the applied LSN, and the partition never has to read a missing record', () => {
   const offsets = fc.uniqueArray(fc.bigInt({ min: 1n, max: 10n }), { maxLength: 10 });
   const cases = fc.record({
     first: offsets,

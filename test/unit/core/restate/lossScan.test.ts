@@ -73,7 +73,7 @@ describe('the number of fillers', () => {
   });
 });
 
-test('the loss names the invocations of the partition that records mention after the cut', () => {
+test('the loss report lists the invocations of the partition that records mention after the cut', () => {
   const survey = begin();
   const [begunBefore, lostCallee, finished] = [idIn(0, 1n), idIn(0, 2n), idIn(0, 3n)];
   const pay = { service: 'account', key: 'a1', handler: 'pay' };

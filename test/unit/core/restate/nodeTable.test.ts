@@ -12,8 +12,8 @@ function saying({ ident, ...look }: ObservedNode, said: Partial<NodeIdent>): Obs
   return { ...look, ...(ident && { ident: { ...ident, ...said } }) };
 }
 
-describe('nodes that no configuration tells of', () => {
-  test('are listed by id, far above any earlier self, and serve in the roles that they tell', () => {
+describe('nodes that no configuration lists', () => {
+  test('are listed by id, with a much higher generation and the roles that they report', () => {
     const worker = saying(waiting(1), { roles: ['worker'] });
     expect(makeNodeTable([waiting(3), worker, waiting(2)])).toEqual({
       nodes: [
@@ -28,7 +28,7 @@ describe('nodes that no configuration tells of', () => {
   test.each([
     [waiting(2, false), 'The node id of n2 (http://n2/), which answers, is not known'],
     [{ address: 'http://n2/' }, 'The node id of http://n2/ is not known'],
-  ])('are not given an id that nobody tells (%#)', (look, words) => {
+  ])('are not given an id if no source reports one (%#)', (look, words) => {
     expect(makeNodeTable([look])).toEqual({
       nodes: [],
       problems: [{ weighs: 'contradiction', message: expect.stringContaining(words) }],
@@ -36,17 +36,17 @@ describe('nodes that no configuration tells of', () => {
   });
 });
 
-test('in a configuration from a backup a live node keeps its generation, and the others are put far above', () => {
+test('in a configuration from a backup, a live node keeps its generation and the others get a much higher one', () => {
   const nodes = [node(1, 2), node(2, 2)];
   const backup = { version: 7, clusterName: 'lab', fingerprint: FINGERPRINT, features: [], nodes };
   const looks = [waiting(1), saying(live(2, {}), { node: { id: 2, generation: 5 } })];
   expect(Object.fromEntries(generationsAfter(backup, looks))).toEqual({ 1: 1_002, 2: 5 });
 });
 
-describe('what names another cluster', () => {
+describe('evidence from another cluster', () => {
   const configured = { name: 'lab', fingerprint: 1n };
 
-  test('a directory does so by its name alone', () => {
+  test('is detected in a directory by the cluster name alone', () => {
     const markers = [{ place: 'the directory of n1', marker: { clusterName: 'shop' } }];
     expect(identify({ configured, sets: [], markers }).problems).toEqual([
       {
@@ -56,7 +56,7 @@ describe('what names another cluster', () => {
     ]);
   });
 
-  test('only a store is said to have been provisioned anew', () => {
+  test('is described as provisioned anew only if it comes from the store', () => {
     const sets = [found('backup', 'backup B'), found('store', 'the store')];
     const { problems } = identify(evidence({ configured, sets, markers: [] }));
     expect(problems.map(({ message }) => message.includes('provisioned anew'))).toEqual([false, true]);

@@ -7,10 +7,10 @@ import { copy, everywhere, found, waiting } from '../../../support/restate/evide
 import { registersOfThree } from '../../../support/restate/standingCluster.ts';
 import { rebuilt } from './rebuilt.ts';
 
-/** All nodes were restarted, and a backup of three nodes is left. */
+/** All nodes were restarted. The only remaining metadata is a backup that lists three nodes. */
 const backup = found('backup', 'the backup');
 
-/** Segment 1 was made once n4 had joined; its eight records are on n4, and on n3, which is silent. */
+/** Segment 1 was created after n4 joined. Its eight records are on n4 and on n3, which is unreachable. */
 const SINCE = new Map([
   ...everywhere({ 0: ['sealed 11/11', 'sealed 1/1', 'open 5/5'] }, [1, 2]),
   [
@@ -24,7 +24,7 @@ const SINCE = new Map([
 ]);
 const silent = { address: 'http://n3/', name: 'n3' };
 
-test('what a node acknowledged that joined after the backup is not cut off', () => {
+test('keeps the records that a node acknowledged if it joined after the backup', () => {
   const set = rebuilt({
     sets: [backup],
     stored: SINCE,
@@ -34,7 +34,7 @@ test('what a node acknowledged that joined after the backup is not cut off', () 
   expect(set.nodes.map(({ name }) => name)).toEqual(['n1', 'n2', 'n3', 'n4']);
 });
 
-test('it is in the configuration that is written, with the id of its directory', () => {
+test('adds a node that joined later to the written configuration, with the id from its directory', () => {
   const registers = registersOfThree();
   const observed = [waiting(1), waiting(2), silent, waiting(4)];
   const sets = [{ ...backup, registers }];
@@ -45,7 +45,7 @@ test('it is in the configuration that is written, with the id of its directory',
   ]);
 });
 
-test('where nobody tells its id, it is asked for; one that holds nothing may be new', () => {
+test('asks for the unknown id of a node that holds records, and ignores such a node if it holds none', () => {
   const observed = [waiting(1), waiting(2), silent, waiting(4, false)];
   const set = rebuilt({ sets: [backup], stored: SINCE, observed });
   expect(set.verdict).toBe('contradiction');
@@ -59,8 +59,8 @@ test('where nobody tells its id, it is asked for; one that holds nothing may be 
   expect([fresh.verdict, fresh.nodes.length]).toEqual(['proven', 3]);
 });
 
-test('nodes that came back at the addresses of others are known by their names', () => {
-  // n1 is where n2 was, n2 where n3 was, n3 somewhere new.
+test("identifies nodes by name when they return at each other's addresses", () => {
+  // n1 has the old address of n2, n2 has the old address of n3, and n3 has a new address.
   const observed = [2, 3, 4].map((at) => ({ ...waiting(at - 1, false), address: `http://n${at}/` }));
   const stored = new Map([
     ['http://n2/', [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'open 5/5')]],
@@ -72,7 +72,7 @@ test('nodes that came back at the addresses of others are known by their names',
   expect(set.logs[0]?.segments[0]?.observed?.sealedOn).toEqual(['N1', 'N2']);
 });
 
-test('the plan names the nodes that joined later; a silent one counts where the operator tells its id', () => {
+test('the plan names an unreachable node that joined later only if the operator gives its id', () => {
   const plan = (...more: ObservedNode[]) => {
     const set = rebuilt({ sets: [backup], observed: [waiting(1), waiting(2), waiting(3), ...more] });
     return [set.verdict, set.register(NODES)?.from];
@@ -82,7 +82,7 @@ test('the plan names the nodes that joined later; a silent one counts where the 
   expect(plan({ ...fourth, givenId: 4 })).toEqual(['proven', 'the backup, with n4, which joined later']);
 });
 
-test('a stopped one counts by its directory: with a silent node it may hold a later loglet', () => {
+test('counts a stopped node by its directory, since it and an unreachable node may hold a later loglet', () => {
   const { ident: _, ...stopped } = waiting(4);
   const stored = everywhere({ 0: ['sealed 11/11'] }, [1, 2]);
   const set = rebuilt({ sets: [backup], stored, observed: [waiting(1), waiting(2), silent, stopped] });

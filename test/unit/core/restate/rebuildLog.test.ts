@@ -6,7 +6,7 @@ import type { ClusterNode, Segment } from '../../../../src/core/restate/values.t
 import { copy, everywhere, evidence, found, node, segment } from '../../../support/restate/evidence.ts';
 import { boundsIn, rebuilt, seal } from './rebuilt.ts';
 
-/** Log 0 from the chain of a backup, and from what each of these nodes says of its loglets. */
+/** Rebuilds log 0 from the chain in a backup and from the loglet states that the answering nodes report. */
 function rebuiltFrom(chain: readonly Segment[], loglets: readonly string[], answering = [1, 2, 3]) {
   const sets = [found('backup', 'backup B', { chains: new Map([[0, chain]]) })];
   const set = rebuilt({ sets, stored: everywhere({ 0: loglets }, answering) });
@@ -17,11 +17,11 @@ const FIRST = segment(0, 0, 1n);
 const TWO = [FIRST, segment(0, 1, 11n)];
 const UNKNOWN_KIND: Segment = { kind: 'other', index: 0, base: 1n, name: 'local' };
 
-describe('an end that a register tells', () => {
+describe('a segment end that a register records', () => {
   test.each([
     ['sealed 8/8', 8n, 'hold it up to 8 only'],
     ['open 1/1', 1n, 'hold nothing of it'],
-  ])('shows what is lost where all log-servers say: %s', (told, from, words) => {
+  ])('reveals a loss if all log-servers report: %s', (told, from, words) => {
     const log = rebuiltFrom(TWO, [told, 'open 5/5']);
     expect(log.lost).toEqual([{ from, to: 11n }]);
     expect(log.problems).toStrictEqual([
@@ -36,11 +36,11 @@ describe('an end that a register tells', () => {
   test.each([
     ['the log-servers hold it to the last record', 'sealed 11/11', [1, 2, 3]],
     ['silent nodes could hold the rest', 'sealed 8/8', [1]],
-  ])('shows no loss where %s', (_, told, answering) => {
+  ])('reveals no loss if %s', (_, told, answering) => {
     expect(rebuiltFrom(TWO, [told, 'open 5/5'], answering).lost).toEqual([]);
   });
 
-  test('is held against the nodes of that segment, not against those of new ones', () => {
+  test('is compared with the nodeset of that segment, not with the nodesets of new segments', () => {
     const onTwo = { ...FIRST, nodeset: [2, 3] };
     const log = rebuiltFrom([onTwo, segment(0, 1, 11n)], ['sealed 11/11', 'open 5/5']);
     expect(log.segments?.map(({ observed }) => observed?.answering)).toEqual([
@@ -50,24 +50,24 @@ describe('an end that a register tells', () => {
   });
 });
 
-describe('a chain behind which loglets exist', () => {
-  test('has its last segment ended where the next begins', () => {
+describe('a chain that is followed by newer loglets', () => {
+  test('ends its last segment where the next one starts', () => {
     expect(rebuiltFrom([FIRST], ['sealed 11/11', 'open 5/5']).bounds).toEqual(['0@1..11', '1@11..']);
   });
 
-  test('goes on in place of its seal, whatever a seal that lost has told the log-servers', () => {
+  test('continues at its seal, even if a losing seal gave the log-servers a different tail', () => {
     const log = rebuiltFrom([FIRST, seal(0, 11n)], ['sealed 13/13', 'open 5/5']);
     expect(log).toMatchObject({ bounds: ['0@1..11', '1@11..'], verdict: 'proven' });
   });
 
-  test('loses a last segment that stayed empty: there is one segment for each base', () => {
+  test('drops a last segment that stayed empty, so that each base has one segment', () => {
     expect(rebuiltFrom(TWO, ['sealed 11/11', 'sealed 1/1', 'open 5/5'])).toMatchObject({
       bounds: ['0@1..11', '2@11..'],
       dropped: [{ logletId: makeLogletId(0, 1), because: 'empty' }],
     });
   });
 
-  test('leaves out a trimmed head, unless a register lists it', () => {
+  test('omits a trimmed head unless a register lists it', () => {
     const loglets = ['sealed 11/11 trim 10', 'open 5/5 trim 4'];
     expect(rebuiltFrom([], loglets)).toMatchObject({
       bounds: ['1@11..'],
@@ -76,7 +76,7 @@ describe('a chain behind which loglets exist', () => {
     expect(rebuiltFrom([FIRST], loglets)).toMatchObject({ bounds: ['0@1..11', '1@11..'], dropped: [] });
   });
 
-  test('says which end was taken where none is proven, and on whose word', () => {
+  test('reports which end was chosen, and from which nodes, if the end is not proven', () => {
     const log = rebuiltFrom(TWO, ['sealed 11/11', 'sealed 9/6', 'open 5/5'], [1, 2]);
     expect(log.problems).toStrictEqual([
       {
@@ -88,7 +88,7 @@ describe('a chain behind which loglets exist', () => {
     ]);
   });
 
-  test('cannot be completed behind a segment of an unknown kind', () => {
+  test('cannot be extended past a segment of an unknown kind', () => {
     expect(rebuiltFrom([UNKNOWN_KIND], ['open 1/1', 'open 5/5'])).toMatchObject({
       verdict: 'contradiction',
       bounds: ['0@1..'],
@@ -108,7 +108,7 @@ describe('the end of a log', () => {
     expect(rebuiltFrom([FIRST], [told], answering)).toMatchObject({ last, verdict });
   });
 
-  test('is open to the top while a write quorum is silent; either of its nodes would settle it', () => {
+  test('has an unbounded range at risk while a write quorum is unreachable, and either node would settle it', () => {
     const log = rebuiltFrom([FIRST], ['sealed 9/7'], [1]);
     expect(log.atRisk).toEqual({ from: 7n });
     expect(log.problems).toMatchObject([
@@ -116,31 +116,31 @@ describe('the end of a log', () => {
     ]);
   });
 
-  test('is not judged where its segment is of an unknown kind', () => {
+  test('is not judged if its segment is of an unknown kind', () => {
     expect(rebuiltFrom([UNKNOWN_KIND], [], [1])).toMatchObject({ last: 'unknown', problems: [] });
   });
 
-  test('has nothing at risk where the chain ends with a seal', () => {
+  test('has nothing at risk if the chain ends with a seal', () => {
     const log = rebuiltFrom([FIRST, seal(0, 7n)], ['sealed 9/7']);
     expect([log.last, log.atRisk]).toEqual(['sealed in the chain', undefined]);
   });
 });
 
-describe('loglets that no register tells of', () => {
+describe('loglets that no register lists', () => {
   const THREE = [node(1), node(2), node(3)];
 
-  /** Its settings do not say what new segments are like. */
+  /** Returns a backup with the given chains and no default settings for new segments. */
   const backupOf = (...chains: Segment[][]): FoundSet => ({
     ...found('backup', 'backup B'),
     chains: { version: 7, logs: new Map(chains.entries()) },
   });
 
-  test('are put in the order of their logs, whichever answer comes first', () => {
+  test('are sorted by log, regardless of the order of the replies', () => {
     const stored = new Map([['http://n1/', [2, 0, 1].map((logId) => copy(logId, 0, 'open 5/5'))]]);
     expect(rebuildChains(evidence({ stored }), THREE).logs.map(({ logId }) => logId)).toEqual([0, 1, 2]);
   });
 
-  test('lie on all log-servers that are not disabled', () => {
+  test('are placed on all log-servers that are not disabled', () => {
     const nodes: ClusterNode[] = [
       ...THREE,
       { ...node(4), storageState: 'disabled' },
@@ -150,7 +150,7 @@ describe('loglets that no register tells of', () => {
     expect(log?.segments[0]?.segment).toMatchObject({ nodeset: [1, 2, 3] });
   });
 
-  test('have the copies of a log that is open, where no setting tells', () => {
+  test('take their replication from an open log if no setting specifies it', () => {
     const sets = [backupOf([FIRST, seal(0, 11n)], [{ ...segment(1, 0, 1n), replication: { node: 3 } }])];
     const stored = everywhere({ 0: ['sealed 11/11', 'open 5/5'] });
     const { logs, problems } = rebuildChains(evidence({ sets, stored }), THREE);
