@@ -116,12 +116,15 @@ const ARGUMENTS: readonly (readonly [command: string, code: ErrorCode])[] = [
 ];
 
 describe('invalid input', () => {
-  it.each(CONFIGURATION)('in the configuration (%s) gives E_CONFIG and names the problem', async (file, problem) => {
-    const error = await failure(file, ['assess']);
-    expect(error.code).toBe('E_CONFIG');
-    expect(error.message).toMatch(problem);
-    expect(error.message).toMatch(TRUTH);
-  });
+  it.each(CONFIGURATION)(
+    'in the configuration (%s) gives E_CONFIG and names the problem',
+    async (file, problem) => {
+      const error = await failure(file, ['assess']);
+      expect(error.code).toBe('E_CONFIG');
+      expect(error.message).toMatch(problem);
+      expect(error.message).toMatch(TRUTH);
+    },
+  );
 
   it.each(OF_ANOTHER_CLUSTER)('in the cluster id stops `%s` before it changes anything', async (command) => {
     const error = await failure('wrong-cluster.yaml', command.split(' '));

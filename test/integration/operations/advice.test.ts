@@ -38,50 +38,53 @@ const CLUSTERS: readonly (Omit<Cluster, 'isEtcd'> & { readonly flags: readonly s
 ];
 
 describe('following the printed advice', () => {
-  it.each(Array.from({ length: STORIES }, (_, n) => FIRST + n))('leads to a healthy cluster with seed %i', async (seed) => {
-    const random = new SeededRandom(seed);
-    // Discard the first values, because they are similar for consecutive seeds.
-    for (let n = 0; n < 20; n += 1) random.below(2);
-    const drawn = CLUSTERS[seed % CLUSTERS.length] as (typeof CLUSTERS)[number];
-    const cluster = { ...drawn, isEtcd };
-    const sandbox = await CliSandbox.up(
-      ...['--servers', String(SERVERS.length), '--logs', String(cluster.logs)],
-      ...cluster.flags,
-    );
-    const operator = new Operator(sandbox, random);
-    const { story, known } = operator;
-    story.push(`${cluster.logs} logs ${cluster.flags.join(' ')}`);
-    try {
-      // About one in three clusters with several logs has an empty log.
-      let logs = logsOf(cluster.logs).slice(random.below(3) === 0 && cluster.logs > 1 ? 1 : 0);
-      for (let round = 0; round < ROUNDS; round += 1) {
-        await load(sandbox, logs, '--entries', '30', '--reconfigure-every', '12');
-        await copyAside(sandbox, cluster);
-        await load(sandbox, logs, '--entries', '30', '--reconfigure-every', '12');
-        await strike(2 + random.below(3), { sandbox, operator, cluster, random });
-        await operator.follow(false);
-        story.push('EVERYBODY IS BACK');
-        await sandbox.must(0, 'sandbox', 'start', ...SERVERS.filter((id) => !known.gone.has(id)));
-        if (!known.majorityGone)
-          await sandbox.must(0, 'sandbox', 'start', ...(isEtcd ? ['m1', 'm2', 'm3'] : ['m1']));
-        await operator.follow(true);
-        await operator.verifyAll();
-        logs = await operator.mustBeHealthy();
-        await operator.readBack();
-        story.push('HEALTHY');
-        await load(sandbox, logs, '--entries', '5');
-        await sandbox.must(0, 'reconfigure', ...logs, '--apply', '--yes');
-        await load(sandbox, logs, '--entries', '5');
-        await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
+  it.each(Array.from({ length: STORIES }, (_, n) => FIRST + n))(
+    'leads to a healthy cluster with seed %i',
+    async (seed) => {
+      const random = new SeededRandom(seed);
+      // Discard the first values, because they are similar for consecutive seeds.
+      for (let n = 0; n < 20; n += 1) random.below(2);
+      const drawn = CLUSTERS[seed % CLUSTERS.length] as (typeof CLUSTERS)[number];
+      const cluster = { ...drawn, isEtcd };
+      const sandbox = await CliSandbox.up(
+        ...['--servers', String(SERVERS.length), '--logs', String(cluster.logs)],
+        ...cluster.flags,
+      );
+      const operator = new Operator(sandbox, random);
+      const { story, known } = operator;
+      story.push(`${cluster.logs} logs ${cluster.flags.join(' ')}`);
+      try {
+        // About one in three clusters with several logs has an empty log.
+        let logs = logsOf(cluster.logs).slice(random.below(3) === 0 && cluster.logs > 1 ? 1 : 0);
+        for (let round = 0; round < ROUNDS; round += 1) {
+          await load(sandbox, logs, '--entries', '30', '--reconfigure-every', '12');
+          await copyAside(sandbox, cluster);
+          await load(sandbox, logs, '--entries', '30', '--reconfigure-every', '12');
+          await strike(2 + random.below(3), { sandbox, operator, cluster, random });
+          await operator.follow(false);
+          story.push('EVERYBODY IS BACK');
+          await sandbox.must(0, 'sandbox', 'start', ...SERVERS.filter((id) => !known.gone.has(id)));
+          if (!known.majorityGone)
+            await sandbox.must(0, 'sandbox', 'start', ...(isEtcd ? ['m1', 'm2', 'm3'] : ['m1']));
+          await operator.follow(true);
+          await operator.verifyAll();
+          logs = await operator.mustBeHealthy();
+          await operator.readBack();
+          story.push('HEALTHY');
+          await load(sandbox, logs, '--entries', '5');
+          await sandbox.must(0, 'reconfigure', ...logs, '--apply', '--yes');
+          await load(sandbox, logs, '--entries', '5');
+          await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
+        }
+        if (STORIES > 1) console.info(`${seed}: ${story.join('; ')}`);
+      } catch (error) {
+        const why = error instanceof Error ? error.message : String(error);
+        throw new Error(`ADVICE_SEED=${seed}: ${story.join('; ')}\n${why}`, { cause: error });
+      } finally {
+        await sandbox.down();
       }
-      if (STORIES > 1) console.info(`${seed}: ${story.join('; ')}`);
-    } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
-      throw new Error(`ADVICE_SEED=${seed}: ${story.join('; ')}\n${why}`, { cause: error });
-    } finally {
-      await sandbox.down();
-    }
-  });
+    },
+  );
 });
 
 function logsOf(count: number): string[] {

@@ -169,19 +169,22 @@ describe('a planned rebuild', () => {
     ['no repository was made there yet', undefined, {}],
     ['another claim is damaged', 3, {}],
     ['the repository is not to be used', undefined, { extra: { useRepository: false } }],
-  ])('succeeds after an interrupted run claimed a generation number, when %s', async (_, damaged, request) => {
-    const { cluster } = await grown(2);
-    const { clock, random } = cluster;
-    const repository = new MemoryRepository();
-    const parts = { repository, clusterId: CLUSTER_ID, clock, random, writtenBy: 'a test' };
-    const ops = operationsOn(cluster, { snapshots: new Snapshots(parts) });
-    await ops.snapshots?.claimGeneration(claimed);
-    if (damaged !== undefined) await repository.put(claimKey(CLUSTER_ID, damaged), new Uint8Array(3));
-    const into = new MemoryMetaStore();
-    const plan = await planned(ops, { into, ...request });
-    expect(plan.generation.number).toBe((damaged ?? 2) + 1);
-    expect(await applied(ops, plan, { into, ...request })).toMatchObject([{ writable: true }]);
-  });
+  ])(
+    'succeeds after an interrupted run claimed a generation number, when %s',
+    async (_, damaged, request) => {
+      const { cluster } = await grown(2);
+      const { clock, random } = cluster;
+      const repository = new MemoryRepository();
+      const parts = { repository, clusterId: CLUSTER_ID, clock, random, writtenBy: 'a test' };
+      const ops = operationsOn(cluster, { snapshots: new Snapshots(parts) });
+      await ops.snapshots?.claimGeneration(claimed);
+      if (damaged !== undefined) await repository.put(claimKey(CLUSTER_ID, damaged), new Uint8Array(3));
+      const into = new MemoryMetaStore();
+      const plan = await planned(ops, { into, ...request });
+      expect(plan.generation.number).toBe((damaged ?? 2) + 1);
+      expect(await applied(ops, plan, { into, ...request })).toMatchObject([{ writable: true }]);
+    },
+  );
 
   it('recovers the other logs when only the trim point of one log survives, and that log is reported as lost', async () => {
     const { cluster } = await grown(2);

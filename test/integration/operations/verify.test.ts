@@ -159,21 +159,24 @@ describe('a copy', () => {
     );
   });
 
-  it.each([2n, 6n])('that is trimmed to %i during the read is not reported as missing entries', async (trimPoint) => {
-    const cluster = await grown();
-    const trimmed = new Map<string, Promise<unknown>>();
-    const logServers = seenThrough(cluster.servers, (server) =>
-      around<LogServer>(server, (name, call) => {
-        if (name !== 'digest') return call();
-        if (trimmed.size === 0) trimmed.set(name, cluster.client().trim(trimPoint));
-        return trimmed.get(name)?.then(call);
-      }),
-    );
-    expect(await verify(operationsOn(cluster, { logServers }))).toMatchObject({
-      verdict: 'ok',
-      problems: [],
-    });
-  });
+  it.each([2n, 6n])(
+    'that is trimmed to %i during the read is not reported as missing entries',
+    async (trimPoint) => {
+      const cluster = await grown();
+      const trimmed = new Map<string, Promise<unknown>>();
+      const logServers = seenThrough(cluster.servers, (server) =>
+        around<LogServer>(server, (name, call) => {
+          if (name !== 'digest') return call();
+          if (trimmed.size === 0) trimmed.set(name, cluster.client().trim(trimPoint));
+          return trimmed.get(name)?.then(call);
+        }),
+      );
+      expect(await verify(operationsOn(cluster, { logServers }))).toMatchObject({
+        verdict: 'ok',
+        problems: [],
+      });
+    },
+  );
 
   it('that matches the others is compared by digest, without transferring its entries', async () => {
     const cluster = await grown();

@@ -13,20 +13,23 @@ const CASES: [part: Part, failure: PortFailure, code: string][] = [
   ['metaStore', 'outcomeUnknown', 'E_OUTCOME_UNKNOWN'],
 ];
 
-test.each(CASES)('maps a %s failure of kind %s to %s, even in the middle of a stream', async (part, failure, code) => {
-  const thrown = () => new PortError(failure, { subject: 'get 1', message: 'no' });
-  const port = from(part, {
-    ask: () => Promise.reject(thrown()),
-    stream: async function* () {
-      yield 1;
-      throw thrown();
-    },
-  });
-  const asked = await port.ask().catch((error: unknown) => toDrError(error));
-  expect(asked).toMatchObject({ code });
-  const streamed = await drain(port.stream()).catch((error: unknown) => toDrError(error));
-  expect(streamed).toMatchObject({ code });
-});
+test.each(CASES)(
+  'maps a %s failure of kind %s to %s, even in the middle of a stream',
+  async (part, failure, code) => {
+    const thrown = () => new PortError(failure, { subject: 'get 1', message: 'no' });
+    const port = from(part, {
+      ask: () => Promise.reject(thrown()),
+      stream: async function* () {
+        yield 1;
+        throw thrown();
+      },
+    });
+    const asked = await port.ask().catch((error: unknown) => toDrError(error));
+    expect(asked).toMatchObject({ code });
+    const streamed = await drain(port.stream()).catch((error: unknown) => toDrError(error));
+    expect(streamed).toMatchObject({ code });
+  },
+);
 
 test('a wrapped port keeps its private state', async () => {
   class Counter {

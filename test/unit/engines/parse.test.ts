@@ -171,13 +171,16 @@ test.each([
   [{ repository: 'ftp://backups' }, '--repository or VLOG_DR_REPOSITORY'],
   [{ requestTimeoutMs: 'soon' }, '--request-timeout or VLOG_DR_REQUEST_TIMEOUT'],
   [{ durability: 'some' }, 'VLOG_DR_DURABILITY'],
-])('attributes an invalid override to the command line or environment, not to the file: %j', (overrides, name) => {
-  const failure = expect.objectContaining({
-    message: expect.stringMatching(new RegExp(`^The command line or the environment .*\n  ${name}: `, 's')),
-    hint: expect.not.stringContaining(context.file),
-  });
-  expect(() => read(healthy, { overrides })).toThrow(failure);
-});
+])(
+  'attributes an invalid override to the command line or environment, not to the file: %j',
+  (overrides, name) => {
+    const failure = expect.objectContaining({
+      message: expect.stringMatching(new RegExp(`^The command line or the environment .*\n  ${name}: `, 's')),
+      hint: expect.not.stringContaining(context.file),
+    });
+    expect(() => read(healthy, { overrides })).toThrow(failure);
+  },
+);
 
 function indent(text: string): string {
   return text.replaceAll('\n', '\n    ');

@@ -78,31 +78,28 @@ const KINDS: readonly (readonly [kind: string, place: RegExp])[] = [
   ['the list of what an old key signed', /^kept\//],
 ];
 
-test.each(KINDS)(
-  'never uses forged or truncated content that replaces %s',
-  async (_, place) => {
-    const names = await collect(scene.below.list(''));
-    const name = names.find((one) => place.test(one)) ?? 'none';
-    const original = (await scene.below.get(name)) ?? new Uint8Array();
-    const other = (await scene.below.get(names.find((one) => one !== name) ?? '')) ?? new Uint8Array();
-    const lie = Buffer.from(Buffer.from(original).toString('latin1').replaceAll('true', 'FAKE'), 'latin1');
-    for (const content of [other, original.subarray(0, original.length - 1), original.subarray(0, 50), lie]) {
-      if (Buffer.compare(content, original) === 0) continue;
-      const below = await copyOf(scene.below);
-      await below.put(name, content);
-      const said = await whatIsBelieved(scene.world, trusting(below)).catch((error: Error) => error.message);
-      expect(said).not.toMatch(/FAKE/);
-      if (said.startsWith('{')) {
-        const [now, before] = [JSON.parse(said), JSON.parse(truth)];
-        // The damage may remove information, but must not change any.
-        expect(['proven', 'unproven', 'contradiction']).toContain(now.logs[0].verdict);
-        expect([before.config, undefined]).toContainEqual(now.config);
-        expect([before.entries, []]).toContainEqual(now.entries);
-        expect(now.logs[0].trimPoint).toBe('0');
-      }
+test.each(KINDS)('never uses forged or truncated content that replaces %s', async (_, place) => {
+  const names = await collect(scene.below.list(''));
+  const name = names.find((one) => place.test(one)) ?? 'none';
+  const original = (await scene.below.get(name)) ?? new Uint8Array();
+  const other = (await scene.below.get(names.find((one) => one !== name) ?? '')) ?? new Uint8Array();
+  const lie = Buffer.from(Buffer.from(original).toString('latin1').replaceAll('true', 'FAKE'), 'latin1');
+  for (const content of [other, original.subarray(0, original.length - 1), original.subarray(0, 50), lie]) {
+    if (Buffer.compare(content, original) === 0) continue;
+    const below = await copyOf(scene.below);
+    await below.put(name, content);
+    const said = await whatIsBelieved(scene.world, trusting(below)).catch((error: Error) => error.message);
+    expect(said).not.toMatch(/FAKE/);
+    if (said.startsWith('{')) {
+      const [now, before] = [JSON.parse(said), JSON.parse(truth)];
+      // The damage may remove information, but must not change any.
+      expect(['proven', 'unproven', 'contradiction']).toContain(now.logs[0].verdict);
+      expect([before.config, undefined]).toContainEqual(now.config);
+      expect([before.entries, []]).toContainEqual(now.entries);
+      expect(now.logs[0].trimPoint).toBe('0');
     }
-  },
-);
+  }
+});
 
 test('reports a forged object with an almost correct name, and still reads the real one', async () => {
   const below = await copyOf(scene.below);

@@ -36,26 +36,29 @@ async function putBack(cluster: TestCluster, chain: Chain): Promise<void> {
 describe('a register that a later recovery fenced', () => {
   const raised: Generation = { number: 3, recoveryId: recoveryId('01JZZZZZZZZZZZZZZZZZZZZZZZ') };
 
-  test.each(['all servers', 'one server'])('is reported as stale and fixed by a rebuild without consent when the fence reached %s', async (where) => {
-    const cluster = await TestCluster.start();
-    const ops = operationsOn(cluster);
-    await cluster.client().append(payloads('a'));
-    const servers = [...cluster.servers.values()];
-    for (const server of where === 'one server' ? servers.slice(0, 1) : servers) await server.adopt(raised);
-    await expect(observeReconfigure(ops, LOG, {})).rejects.toMatchObject({ code: 'E_STALE_GENERATION' });
-    const { findings } = await assess(ops);
-    expect(findings[0]).toMatchObject({
-      code: 'METASTORE_STALE',
-      severity: 'critical',
-      logId: '1',
-      next: nextCommand('rebuild-metastore', '--from-loglets'),
-    });
-    expect(await rebuild(ops)).toMatchObject([{ verdict: 'proven', writable: true }]);
-    expect(await codes(ops)).toEqual([]);
-    await cluster.client().reconfigure();
-    await cluster.client().append(payloads('b'));
-    expect(await texts(cluster.client())).toEqual(['a', 'b']);
-  });
+  test.each(['all servers', 'one server'])(
+    'is reported as stale and fixed by a rebuild without consent when the fence reached %s',
+    async (where) => {
+      const cluster = await TestCluster.start();
+      const ops = operationsOn(cluster);
+      await cluster.client().append(payloads('a'));
+      const servers = [...cluster.servers.values()];
+      for (const server of where === 'one server' ? servers.slice(0, 1) : servers) await server.adopt(raised);
+      await expect(observeReconfigure(ops, LOG, {})).rejects.toMatchObject({ code: 'E_STALE_GENERATION' });
+      const { findings } = await assess(ops);
+      expect(findings[0]).toMatchObject({
+        code: 'METASTORE_STALE',
+        severity: 'critical',
+        logId: '1',
+        next: nextCommand('rebuild-metastore', '--from-loglets'),
+      });
+      expect(await rebuild(ops)).toMatchObject([{ verdict: 'proven', writable: true }]);
+      expect(await codes(ops)).toEqual([]);
+      await cluster.client().reconfigure();
+      await cluster.client().append(payloads('b'));
+      expect(await texts(cluster.client())).toEqual(['a', 'b']);
+    },
+  );
 
   test('is reported as stale and fixed by a rebuild when that recovery has the same generation number', async () => {
     const cluster = await TestCluster.start();

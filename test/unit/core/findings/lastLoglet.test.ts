@@ -120,9 +120,12 @@ describe('a loglet that cannot be sealed', () => {
   test.each([
     { silent: ['s2', 's3'], said: /: s2 and s3 do not answer .* settle it: s2, or s3\.$/ },
     { silent: ['s1', 's2', 's3'], said: /settle it: s1\+s2, or s1\+s3, or s2\+s3\.$/ },
-  ])('names the servers whose return would make it sealable when $silent are unreachable', ({ silent, said }) => {
-    expect(saidAs('LOGLET_UNSEALABLE', without(...silent))).toEqual([expect.stringMatching(said)]);
-  });
+  ])(
+    'names the servers whose return would make it sealable when $silent are unreachable',
+    ({ silent, said }) => {
+      expect(saidAs('LOGLET_UNSEALABLE', without(...silent))).toEqual([expect.stringMatching(said)]);
+    },
+  );
 
   test('is reported with only one server unreachable if a single copy commits an entry', () => {
     const world = healthyWorld({ durability: { kind: 'count', copies: 1 } });

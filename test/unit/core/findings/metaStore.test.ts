@@ -196,15 +196,18 @@ describe('METASTORE_STALE', () => {
   test.each([
     ['snapshot', 'the repository'],
     ['cache', 'cache 1/2'],
-  ] as const)('is reported for a later version in a %s, even if no store has marked its loglet', (source, who) => {
-    const world = healthyWorld();
-    const before = world.chain;
-    world.seal('A');
-    world.install(world.successor('B'));
-    world.snapshot(source);
-    world.register = before;
-    expect(stale(world)).toEqual([expect.stringContaining(`version 1, and ${who} has version 2 of it.`)]);
-  });
+  ] as const)(
+    'is reported for a later version in a %s, even if no store has marked its loglet',
+    (source, who) => {
+      const world = healthyWorld();
+      const before = world.chain;
+      world.seal('A');
+      world.install(world.successor('B'));
+      world.snapshot(source);
+      world.register = before;
+      expect(stale(world)).toEqual([expect.stringContaining(`version 1, and ${who} has version 2 of it.`)]);
+    },
+  );
 
   test('is reported if the register does not continue a remembered chain', () => {
     const world = healthyWorld();

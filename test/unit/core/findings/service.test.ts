@@ -141,11 +141,14 @@ describe('the current loss', () => {
     [8n, [{ from: 10n, to: 14n }]],
     [13n, [{ from: 13n, to: 14n }]],
     [14n, []],
-  ])('counts no position as of unknown outcome below the known acknowledged tail: %s', (known, unknownOutcomeResolved) => {
-    const world = healthyWorld();
-    world.store('A', 14n);
-    world.seal('A');
-    world.silence('s3');
-    expect(lossIn(world, known)).toEqual([{ lost: [], possiblyLost: [], unknownOutcomeResolved }]);
-  });
+  ])(
+    'counts no position as of unknown outcome below the known acknowledged tail: %s',
+    (known, unknownOutcomeResolved) => {
+      const world = healthyWorld();
+      world.store('A', 14n);
+      world.seal('A');
+      world.silence('s3');
+      expect(lossIn(world, known)).toEqual([{ lost: [], possiblyLost: [], unknownOutcomeResolved }]);
+    },
+  );
 });

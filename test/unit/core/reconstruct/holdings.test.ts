@@ -93,6 +93,9 @@ test.each([
   [40n, 80n, 80n, '40 to 80 acknowledged'],
   [40n, 40n, 80n, '40 to 80 perhaps acknowledged'],
   [40n, 78n, 80n, '40 to 78 acknowledged, 78 to 80 perhaps acknowledged'],
-])('describes entries from %s, acknowledged below %s and held below %s as "%s"', (from, acknowledged, to, text) => {
-  expect(positionsText({ from, acknowledged, to })).toBe(text);
-});
+])(
+  'describes entries from %s, acknowledged below %s and held below %s as "%s"',
+  (from, acknowledged, to, text) => {
+    expect(positionsText({ from, acknowledged, to })).toBe(text);
+  },
+);

@@ -198,15 +198,18 @@ describe('partition snapshots', () => {
 test.each([
   [2, 'warning'],
   [1, 'info'],
-])('a single copy on three nodes that are configured for %i is reported with severity %s', async (copies, severity) => {
-  const settings = async () =>
-    [1, 2, 3].map((nodeId) => ({ nodeId, etcd: [], defaultReplication: { node: copies } }));
-  const { finding } = await assess({ replication: { node: 1 }, override: () => ({ settings }) });
-  expect(finding('REPLICATION_TOO_LOW')).toMatchObject({
-    severity,
-    next: "vlog-dr repair --replication '{node: 2}'",
-  });
-});
+])(
+  'a single copy on three nodes that are configured for %i is reported with severity %s',
+  async (copies, severity) => {
+    const settings = async () =>
+      [1, 2, 3].map((nodeId) => ({ nodeId, etcd: [], defaultReplication: { node: copies } }));
+    const { finding } = await assess({ replication: { node: 1 }, override: () => ({ settings }) });
+    expect(finding('REPLICATION_TOO_LOW')).toMatchObject({
+      severity,
+      next: "vlog-dr repair --replication '{node: 2}'",
+    });
+  },
+);
 
 test('a log on the local loglet is healthy if its partition responds, and is reported as not examined', async () => {
   const chain = [[1n, { index: 0n, kind: 'local', params: '7' }]];
