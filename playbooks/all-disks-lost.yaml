@@ -53,5 +53,7 @@ afterwards:
   - >-
     The logs are not restored yet. A restore needs a cluster with a new id, so that servers and clients of the lost cluster cannot
     mix with it. Write its configuration with `vlog-dr init --new --out new.yaml`, and give it the same repository and keys.
-  - Start the LogServers and the MetaStore on empty directories with the new id, and run `vlog-dr admit SERVER --apply --config new.yaml` for each server.
+  - >-
+    Start the LogServers and the MetaStore on empty directories with the new id, and admit each server.
+    `vlog-dr assess --config new.yaml` prints the commands for that.
   - Restore the point with `vlog-dr playbook run cluster-lost --config new.yaml`, or directly with `vlog-dr restore --to latest --apply --config new.yaml`.

@@ -18,11 +18,12 @@ interface Drill {
   readonly statedLoss: readonly unknown[];
 }
 
-/**
- * This playbook copies partitions through a snapshot repository, which drills lack. `restate/deadMajority.test.ts` runs
- * it.
- */
-const PLAYED_ELSEWHERE = ['restate-fewer-copies'];
+const PLAYED_ELSEWHERE = [
+  // It copies partitions through a snapshot repository, which drills lack. `restate/deadMajority.test.ts` runs it.
+  'restate-fewer-copies',
+  // It changes nothing, and hands over to `cluster-lost`, which has a drill. `playbook/allDisksLost.test.ts` runs it.
+  'all-disks-lost',
+];
 
 it('every bundled playbook has a drill', async () => {
   const { stdout } = await runMain(['playbook', 'list', '--json']);
