@@ -30,6 +30,15 @@ const ON_ETCD = [
   'test/cli/nonsense.test.ts',
 ];
 
+/** `npm run test:extended` runs these, and `npm run test:slow` does not: with them, CI would take over 30 minutes. */
+const EXTENDED = [
+  'test/integration/drill/every.test.ts',
+  'test/integration/playbook/killed.test.ts',
+  'test/integration/restate/{disasters,drills,playbooks,restorePoint}.test.ts',
+];
+const script = process.env.npm_lifecycle_event;
+const leftOut = script === 'test:slow' ? EXTENDED : [];
+
 const ON_RESTATE = ['test/integration/restate/*.test.ts'];
 
 /**
@@ -91,7 +100,7 @@ export default defineConfig({
         test: {
           name: 'rest',
           include: ['test/integration/**/*.test.ts'],
-          exclude: [...QUICK, ...ON_RESTATE],
+          exclude: [...QUICK, ...ON_RESTATE, ...leftOut],
         },
       },
       { extends: true, test: { name: 'long', include: NOT_QUICK } },
@@ -100,7 +109,8 @@ export default defineConfig({
         test: {
           name: 'restate',
           include: ON_RESTATE,
-          env: process.env.npm_lifecycle_event === 'restate:disasters' ? {} : IMPATIENT,
+          exclude: leftOut,
+          env: script === 'restate:disasters' ? {} : IMPATIENT,
           // Run these tests separately from the other projects, because nodes that get no CPU time consider each other
           // dead.
           sequence: { groupOrder: 1 },

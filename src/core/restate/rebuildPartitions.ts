@@ -214,6 +214,12 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
   if (observed !== undefined) {
     const { leader } = observed;
     const isRaised = evidence.isPassedOver === true || applied > observed.leaderEpoch;
+    // A node that has just started lists the partition without replicas. If that set were written while the placement
+    // is frozen, no node would ever run the partition.
+    const { replicaSet } =
+      observed.currentReplicaSet.length > 0
+        ? { replicaSet: observed.currentReplicaSet }
+        : (known ?? guess(evidence, version));
     return {
       from: isRaised ? 'raised' : 'live',
       ...(evidence.isPassedOver === true && leader !== undefined && { passedOver: leader }),
@@ -223,10 +229,10 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
         // Nodes keep holding elections while this is written, and the higher epoch wins.
         epoch: isRaised || isOfNodes ? highEpoch(evidence) : observed.leaderEpoch,
         ...(leader !== undefined && !isRaised && { leader }),
-        replicaSet: observed.currentReplicaSet,
+        replicaSet,
         // The log may record moves that this node missed, and nodes stop if one version names two replica sets.
         currentVersion: version,
-        replication: known?.replication ?? replicationFor(evidence, observed.currentReplicaSet.length),
+        replication: known?.replication ?? replicationFor(evidence, replicaSet.length),
       },
     };
   }

@@ -21,8 +21,7 @@ const LOGS_HELD = 17;
 async function place(sandbox: RestateSandbox, partition: number, names: string[]) {
   const ids = await sandbox.idsByName();
   const wanted = names.map((name) => ids.get(name)).sort();
-  await restatectl(
-    sandbox.address('n2'),
+  const set = [
     'partitions',
     'placement',
     'set',
@@ -31,6 +30,13 @@ async function place(sandbox: RestateSandbox, partition: number, names: string[]
     wanted.join(),
     '--freeze',
     'test',
+  ];
+  // The cluster controller refuses this until its scheduler has started.
+  await eventually(`a placement for partition ${partition}`, () =>
+    restatectl(sandbox.address('n2'), ...set).then(
+      () => true,
+      () => false,
+    ),
   );
   await eventually(`partition ${partition} on ${names}`, async () => {
     const own = ((await sandbox.cluster.replicas()) ?? []).filter(

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { HOLD_REASON } from '../../../../src/core/restate/inspection.ts';
 import { type EpochEvidence, rebuildEpoch } from '../../../../src/core/restate/rebuildPartitions.ts';
 import { FIRST_GUESS, guessedVersion } from '../../../../src/core/restate/sets.ts';
 import type { PartitionEpoch } from '../../../../src/core/restate/values.ts';
@@ -58,6 +59,15 @@ describe('repeated disasters', () => {
       expect(epoch).toMatchObject({ replicaSet: [1, 2], currentVersion: guessed });
     },
   );
+
+  test('keeps the stored replica set if the live nodes have not heard of any', () => {
+    const observed = { partitionId: 0, leaderEpoch: 0n, currentVersion: 0, currentReplicaSet: [] };
+    const stored = { ...register(3n, 9), replicaSet: [3], freeze: HOLD_REASON };
+    const { epoch } = rebuilt({ observed, stored });
+    expect(epoch.replicaSet).toEqual([3]);
+    expect(epoch.freeze).toBeUndefined();
+    expect(rebuilt({ observed }).epoch.replicaSet).toEqual([1, 2, 3]);
+  });
 
   test('replaces a register that nodes wrote into an emptied store, but keeps one that a recovery wrote', () => {
     const observed = { partitionId: 0, leaderEpoch: 2n, currentVersion: 2, currentReplicaSet: [1, 2] };
