@@ -105,7 +105,7 @@ describe('a trim point that only a snapshot records', () => {
     ]);
   });
 
-  test('is accepted for entries that no server has any more', () => {
+  test('is accepted for entries that are no longer on any server', () => {
     const world = claimed(10n);
     world.drop('A');
     const rebuilt = world.rebuild();
