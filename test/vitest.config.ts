@@ -32,6 +32,7 @@ const ON_ETCD = [
 
 /** `npm run test:extended` runs these, and `npm run test:slow` does not: with them, CI would take over 30 minutes. */
 const EXTENDED = [
+  'test/integration/**/*.extended.test.ts',
   'test/integration/drill/every.test.ts',
   'test/integration/playbook/killed.test.ts',
   'test/integration/restate/{disasters,drills,playbooks,restorePoint}.test.ts',
