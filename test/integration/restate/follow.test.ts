@@ -4,7 +4,8 @@ import { createInterface } from 'node:readline';
 import { expect, test } from 'vitest';
 import { isPortError } from '../../../src/core/errors.ts';
 import type { RegistersBackup } from '../../../src/engines/restate/backup.ts';
-import { type FollowEvent, followEventSchema } from '../../../src/verbs/backup/follow/status.ts';
+import { RESULT_SCHEMAS } from '../../../src/schemas.ts';
+import type { FollowEvent } from '../../../src/verbs/backup/follow/status.ts';
 import { realClock } from '../../support/realClock.ts';
 import { shareSandbox } from '../../support/restate/sharedSandbox.ts';
 import type { RestateSandbox } from '../../support/restate.ts';
@@ -68,7 +69,8 @@ class Follower {
       begin = resolve;
     });
     createInterface(this.#child.stdout).on('line', (line) => {
-      const event = followEventSchema.parse(JSON.parse(line));
+      // The published schema also covers the `set` events that are printed for programs written against dda11f9d.
+      const event = RESULT_SCHEMAS['backup-follow'].parse(JSON.parse(line)) as FollowEvent;
       if (event.event === 'alarm') this.failures.push(event.message);
       this.#events.push(event);
       if (event.event === 'registers') begin();
