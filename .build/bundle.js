@@ -3,6 +3,7 @@ import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from '
 import { basename, dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { separateSdks, writeSdks } from './sdks.js';
 
 /**
  * Puts the program and most of its packages into one file under `dist/bundle`, the client library into another: a command
@@ -54,7 +55,7 @@ const shared = {
   platform: 'node',
   target: 'node20.18',
   external: EXTERNAL,
-  plugins: [ownModules, replacements],
+  plugins: [ownModules, replacements, separateSdks],
   // Without `module`: packages that require each other come as CommonJS, which costs nothing until it is run.
   conditions: ['node'],
   minifyWhitespace: true,
@@ -93,6 +94,7 @@ const library = await build({
     js: "import { createRequire as bundledRequire } from 'node:module'; const require = bundledRequire(import.meta.url);",
   },
 });
+const sdks = await writeSdks(OUT);
 // For programs that still `require`: older releases of Node do not take a module this way.
 writeFileSync(
   join(OUT, 'client.cjs'),
@@ -109,14 +111,17 @@ writeFileSync(main, code.replace(/0{32}/, createHash('sha256').update(code).dige
 const outputs = { ...program.metafile.outputs, ...library.metafile.outputs };
 const contents = Object.entries(outputs)
   .filter(([path]) => !path.endsWith('.map'))
-  .map(([path, { inputs }]) => [basename(path), Object.keys(inputs).sort()]);
+  .map(([path, { inputs }]) => [basename(path), Object.keys(inputs).sort()])
+  .concat(Object.entries(sdks));
 writeFileSync(join(OUT, 'contents.json'), `${JSON.stringify(Object.fromEntries(contents), undefined, 1)}\n`);
 
 // Licenses ask that their text goes where the code goes. Many packages share one.
 const users = new Map();
-for (const path of Object.keys({ ...program.metafile.inputs, ...library.metafile.inputs })) {
-  const directory = /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0];
-  if (directory === undefined) continue;
+const bundled = Object.keys({ ...program.metafile.inputs, ...library.metafile.inputs }).concat(
+  ...Object.values(sdks),
+);
+const packageDirectory = (path) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? [];
+for (const directory of new Set(bundled.flatMap(packageDirectory))) {
   const { name, version, license } = JSON.parse(readFileSync(join(ROOT, directory, 'package.json'), 'utf8'));
   const files = readdirSync(join(ROOT, directory)).filter((file) => /^(licen[cs]e|notice)/i.test(file));
   const text = files.map((file) => readFileSync(join(ROOT, directory, file), 'utf8').trim()).join('\n\n');

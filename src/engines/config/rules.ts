@@ -8,6 +8,7 @@ import {
 import { storeId } from '../../core/ids.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
+import { REPOSITORY_FORMS, repositoryScheme } from '../../repository/backends.ts';
 import { isOverheard, parseSocketPath } from '../../system/network.ts';
 import type { MemberConfig } from '../MetaStoreAdmin.ts';
 import type { AnyConfig, Config, ConfigProblem, EtcdConfig } from './config.ts';
@@ -94,9 +95,9 @@ const COMMON_RULES: Readonly<Record<string, Rule<AnyConfig>>> = {
   },
   etcdIsComplete: ({ metaStore }) => (metaStore.kind === 'etcd' ? etcdProblems(metaStore) : []),
   repositoryIsKnown: ({ repository }) =>
-    repository === undefined || /^(s3|file):\/\//.test(repository.url)
+    repository === undefined || repositoryScheme(repository.url) !== undefined
       ? []
-      : problem('repository.url', 's3://bucket/prefix or file:///dir', repository.url),
+      : problem('repository.url', REPOSITORY_FORMS, repository.url),
   onlyS3EncryptsAndRetains: ({ repository }) =>
     repository === undefined || repository.url.startsWith('s3:')
       ? []

@@ -8,9 +8,9 @@ import type { Credentials } from '../../log/http/connection.ts';
 import type { LogServer } from '../../log/LogServer.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import { cacheOfCluster, evidenceOfCluster, ofCluster } from '../../log/metastore/sameCluster.ts';
+import { type BackendOptions, openBackend } from '../../repository/backends.ts';
 import { LogArchive } from '../../repository/data/LogArchive.ts';
 import type { Repository } from '../../repository/Repository.ts';
-import type { S3Options } from '../../repository/s3.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
 import { repositoryIdentity } from '../../repository/snapshots/identity.ts';
 import { Snapshots } from '../../repository/snapshots/Snapshots.ts';
@@ -174,7 +174,7 @@ export async function openConfiguredRepository(
   return repository && keyless(await openRepositoryAt({ ...repository, firstAnswerMs }, create, reporter));
 }
 
-type RepositoryToOpen = RepositoryConfig & Pick<S3Options, 'firstAnswerMs'>;
+type RepositoryToOpen = RepositoryConfig & Pick<BackendOptions, 'firstAnswerMs'>;
 
 export async function openRepositoryAt(
   config: RepositoryToOpen,
@@ -188,17 +188,12 @@ export async function openRepositoryAt(
 }
 
 async function openUnsigned(repository: RepositoryToOpen, create: boolean): Promise<Repository> {
-  if (repository.url.startsWith('file:')) {
-    const { openFileRepository } = await import('../../repository/file.ts');
-    try {
-      return from('repository', await openFileRepository(repository.url, { create }));
-    } catch (error) {
-      if (!isPortError(error, 'unavailable', 'denied')) throw error;
-      return from('repository', absentRepository(repository.url, error));
-    }
+  try {
+    return from('repository', await openBackend({ ...repository, create }));
+  } catch (error) {
+    if (!isPortError(error, 'unavailable', 'denied')) throw error;
+    return from('repository', absentRepository(repository.url, error));
   }
-  const { openS3Repository } = await import('../../repository/s3.ts');
-  return from('repository', await openS3Repository(repository.url, repository));
 }
 
 /**
