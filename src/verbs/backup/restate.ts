@@ -1,4 +1,5 @@
 import { listVersions } from '../../core/registerSet.ts';
+import { describeArchive } from '../../engines/restate/archive/summary.ts';
 import {
   logsIn,
   type SetBackupDeps,
@@ -7,6 +8,7 @@ import {
   theOnlyCluster,
 } from '../../engines/restate/backup.ts';
 import { idOf } from '../../repository/registerSets.ts';
+import { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
 import type { BackupResult, BackupsListResult } from './results.ts';
 
 /** Takes one backup of all of the cluster's registers. Idempotent: an unchanged set is not stored again. */
@@ -37,11 +39,13 @@ export async function listSets({ backups, expected }: SetBackupDeps): Promise<Ba
         : { ...head, state: 'sound', registers: listVersions(item.document.set) },
     );
   }
+  const archive = await describeArchive(new RecordArchive(backups.repository, fingerprint));
   return {
     repository: backups.repository.url,
     fingerprint: String(fingerprint),
     snapshots,
     fences: [],
     configSavedAt: null,
+    ...(archive && { archive }),
   };
 }

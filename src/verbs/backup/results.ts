@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { generationSchema, positionSchema } from '../../core/codec/common.ts';
 import { logDataBackupSchema } from '../../engines/native/backupData.ts';
+import { archiveReportSchema } from '../../engines/restate/archive/summary.ts';
 import { registersBackupSchema } from '../../engines/restate/backup.ts';
 
 /** Results of `backup` and `backups …`, as printed. An `id` names one snapshot: `<log>:<generation>-<recovery>:<version>`. */
@@ -63,6 +64,8 @@ export const backupsListResultSchema = z.object({
   fences: z.array(z.object({ ...snapshot, recovery: generationSchema })),
   /** When the cluster's configuration was saved last. */
   configSavedAt: z.number().nullable(),
+  /** Restate only, and only if records were archived. */
+  archive: archiveReportSchema.exactOptional(),
 });
 
 /** `document` is the stored object itself: see the format of snapshots. */

@@ -1,0 +1,85 @@
+import type { Span } from '../archive.ts';
+
+/** A committed record of a Restate log. Its keys and body are opaque. */
+export interface ArchivedRecord {
+  readonly lsn: bigint;
+  /** In nanoseconds since 1970, by the clock of the node that appended it. */
+  readonly createdAt: bigint;
+  /** The keys as Restate encodes them. */
+  readonly keys: Uint8Array;
+  readonly body: Uint8Array;
+}
+
+/** The part of one log that a history holds: the LSNs [from, next), without a hole. */
+export interface LogExtent {
+  readonly logId: number;
+  readonly from: bigint;
+  readonly next: bigint;
+  /** Identifies the record at `next` − 1, so that a follower can check that the cluster still has the same one. */
+  readonly last?: {
+    readonly createdAt: bigint;
+    readonly segmentIndex: number;
+    readonly segmentBase: bigint;
+  };
+}
+
+export interface Progress {
+  /**
+   * The history holds every record that any log committed before this time, in milliseconds by the follower's clock.
+   * It is absent until the follower has reached the tails of all logs.
+   */
+  readonly completeUntil?: number;
+  readonly logs: readonly LogExtent[];
+}
+
+export interface LogGap extends Span {
+  readonly logId: number;
+}
+
+export interface HistoryStart {
+  readonly at: number;
+  /**
+   * - `first`: no earlier history was ever complete.
+   * - `gap`: records were trimmed or lost before they were archived.
+   * - `diverged`: a recovery or a restore gave archived LSNs to other records, or moved the records to other segments.
+   */
+  readonly reason: 'first' | 'gap' | 'diverged';
+  /** The records after the previous history that could not be archived. */
+  readonly gaps: readonly LogGap[];
+}
+
+/**
+ * An unbroken run of the records of all logs of a cluster. An LSN names the same record throughout one history, and may
+ * name a different record in another, so records and snapshots of different histories must never be combined.
+ */
+export interface History extends Progress {
+  readonly number: number;
+  readonly start: HistoryStart;
+}
+
+/**
+ * Finds the history that the cluster was verified to be in at this time. A snapshot that was taken then can be
+ * continued with the records of that history.
+ */
+export function findHistoryAt<T extends History>(histories: readonly T[], at: number): T | undefined {
+  return histories.findLast(({ start, completeUntil = -1 }) => start.at <= at && at <= completeUntil);
+}
+
+export function findExtent({ logs }: Progress, logId: number): LogExtent | undefined {
+  return logs.find((log) => log.logId === logId);
+}
+
+/** Combines two states of the same history. */
+export function mergeProgress(one: Progress, other: Progress): Progress {
+  const logs = new Map(one.logs.map((log) => [log.logId, log]));
+  for (const log of other.logs) {
+    const known = logs.get(log.logId);
+    if (known === undefined || log.next > known.next)
+      logs.set(log.logId, { ...log, from: known?.from ?? log.from });
+  }
+  const completeUntil = Math.max(one.completeUntil ?? -1, other.completeUntil ?? -1);
+  return {
+    ...(completeUntil >= 0 && { completeUntil }),
+    logs: [...logs.values()].sort((a, b) => a.logId - b.logId),
+  };
+}

@@ -1,0 +1,66 @@
+import { z } from 'zod';
+import { positionSchema } from '../../../core/codec/common.ts';
+import type { ArchiveProblem } from '../../../repository/restateRecords/format.ts';
+import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+
+/** The LSNs [from, to) of one log. */
+export const logRangeSchema = z.object({ logId: z.string(), from: positionSchema, to: positionSchema });
+
+export const archiveProblemSchema = z.object({
+  /** The object's key, or the beginning of the key if the object is missing. */
+  key: z.string(),
+  state: z.enum(['damaged', 'missing']),
+  problem: z.string(),
+  /** The records that cannot be read as a result. */
+  records: logRangeSchema.exactOptional(),
+});
+
+/** The record archive of a Restate cluster, as commands print it. Times are in milliseconds since 1970. */
+export const archiveReportSchema = z.object({
+  /** Oldest first. A new history begins after a gap, and after a recovery that reuses LSNs. */
+  histories: z.array(
+    z.object({
+      number: z.number(),
+      startedAt: z.number(),
+      reason: z.enum(['first', 'gap', 'diverged']),
+      /** The records before this history that could not be archived. */
+      gaps: z.array(logRangeSchema),
+      /** All records that were committed before this time are archived. `null` until the follower has caught up. */
+      completeUntil: z.number().nullable(),
+      logs: z.array(logRangeSchema),
+    }),
+  ),
+  problems: z.array(archiveProblemSchema),
+});
+
+export type LogRange = z.output<typeof logRangeSchema>;
+export type ArchiveReport = z.output<typeof archiveReportSchema>;
+
+export function toLogRange({
+  logId,
+  from,
+  to,
+}: Omit<LogRange, 'logId'> & { readonly logId: number }): LogRange {
+  return { logId: String(logId), from, to };
+}
+
+export function toProblemReport({ records, ...problem }: ArchiveProblem): ArchiveReport['problems'][number] {
+  return { ...problem, ...(records && { records: toLogRange(records) }) };
+}
+
+/** Describes the archive without listing or downloading its chunks. Returns `undefined` if nothing was ever archived. */
+export async function describeArchive(archive: RecordArchive): Promise<ArchiveReport | undefined> {
+  const { histories, problems } = await archive.summarize();
+  if (histories.length === 0 && problems.length === 0) return undefined;
+  return {
+    histories: histories.map(({ number, start, completeUntil = null, logs }) => ({
+      number,
+      startedAt: start.at,
+      reason: start.reason,
+      gaps: start.gaps.map(toLogRange),
+      completeUntil,
+      logs: logs.map(({ logId, from, next }) => toLogRange({ logId, from, to: next })),
+    })),
+    problems: problems.map(toProblemReport),
+  };
+}

@@ -1,0 +1,148 @@
+import { sumBy } from '../../core/compare.ts';
+import { findExtent, type History, mergeProgress, type Progress } from '../../core/restate/history.ts';
+import { TaskPool } from '../../system/concurrency.ts';
+import { listed, type Repository } from '../Repository.ts';
+import { encodeCheckpoint, encodeRecordObject, readCheckpoint } from './format.ts';
+import { type HistoryKeys, parseBatchKey, parseNumberedKey } from './keys.ts';
+import type { LoadedHistory } from './load.ts';
+import { continueFrom, groupRuns, joinSpans, type Run } from './runs.ts';
+
+const CHUNK_BYTES = 4 * 1024 * 1024;
+const PARALLEL_WRITES = 4;
+const PARALLEL_DELETES = 4;
+
+/**
+ * Adds records to one history. `append` makes them durable at once, in one small batch for all logs. `compact` later
+ * copies them into large chunks of one log each, and `cleanUp` deletes the batches.
+ *
+ * Several writers may add to the same history without a lock. They archive the same records, readers tolerate overlaps,
+ * and a writer skips the records that another one's checkpoint covers. One `append` may run during one `compact`.
+ */
+export class HistoryWriter {
+  readonly #repository: Repository;
+  readonly #keys: HistoryKeys;
+  readonly #id: string;
+  #history: History;
+  #checkpoint: number;
+  #sequence = 0;
+  /** What the checkpoints that this writer wrote or adopted cover. */
+  #covered: Progress = { logs: [] };
+  /** For each log, the records after the newest checkpoint. */
+  readonly #pending: Map<number, readonly Run[]>;
+
+  /** `id` is alphanumeric and unique to this writer. */
+  constructor(
+    repository: Repository,
+    keys: HistoryKeys,
+    state: Omit<LoadedHistory, 'problems'> & { readonly history: History; readonly id: string },
+  ) {
+    this.#repository = repository;
+    this.#keys = keys;
+    this.#id = state.id;
+    this.#history = state.history;
+    this.#checkpoint = state.checkpoint;
+    this.#pending = new Map(state.recent);
+  }
+
+  /** Everything that is durable. */
+  get history(): History {
+    return this.#history;
+  }
+
+  /** The size of the records that stay in memory until the next compaction. */
+  get pendingBytes(): number {
+    return sumBy([...this.#pending.values()].flat(), ({ bytes }) => bytes.length);
+  }
+
+  /**
+   * Stores runs that continue their logs, and resolves once they are durable. `progress` describes the logs after them.
+   * If this fails, the writer is unchanged and the same records may be appended again. Returns the stored size.
+   */
+  async append(runs: readonly Run[], progress: Progress): Promise<number> {
+    const history = { ...this.#history, ...mergeProgress(this.#history, progress) };
+    for (const { logId, from, next } of history.logs) {
+      const before = findExtent(this.#history, logId)?.next ?? from;
+      const own = runs.filter((run) => run.logId === logId);
+      if ((continueFrom(own, before).at(-1)?.to ?? before) !== next)
+        throw new RangeError(`the records of log ${logId} do not lead from ${before} to ${next}`);
+    }
+    // A failed write may still succeed later, so its key is never used again.
+    this.#sequence += 1;
+    const key = this.#keys.batch({
+      checkpoint: this.#checkpoint,
+      writer: this.#id,
+      sequence: this.#sequence,
+    });
+    const { number: _number, start: _start, ...stored } = history;
+    const bytes = await encodeRecordObject(key, { runs, progress: stored });
+    await this.#repository.putIfAbsent(key, bytes);
+    for (const run of runs) this.#pending.set(run.logId, [...(this.#pending.get(run.logId) ?? []), run]);
+    this.#history = history;
+    return bytes.length;
+  }
+
+  /** Adopts the checkpoints of other writers. Readers look for batches only under the two newest checkpoints. */
+  async adoptCheckpoints(): Promise<void> {
+    const numbers = await listed(this.#repository, this.#keys.checkpoints, parseNumberedKey);
+    const newest = numbers.at(-1) ?? 0;
+    if (newest <= this.#checkpoint) return;
+    const found = await readCheckpoint(this.#repository, this.#keys, newest);
+    this.#checkpoint = Math.max(this.#checkpoint, newest);
+    if (!found?.ok) return;
+    this.#covered = mergeProgress(this.#covered, found.value);
+    this.#dropCovered();
+  }
+
+  /** Copies the pending records into chunks, and then writes a checkpoint that says so. */
+  async compact(): Promise<void> {
+    await this.adoptCheckpoints();
+    const history = this.#history;
+    this.#dropCovered();
+    const groups = [...this.#pending.values()].flatMap((runs) => groupRuns(runs, CHUNK_BYTES));
+    await TaskPool.each(groups, PARALLEL_WRITES, (runs) => this.#writeChunk(runs));
+    for (;;) {
+      // A checkpoint must cover all that the previous one does, even if another writer is ahead of this one.
+      const covered = mergeProgress(this.#covered, history);
+      const number = this.#checkpoint + 1;
+      const key = this.#keys.checkpoint(number);
+      if (
+        (await this.#repository.putIfAbsent(key, encodeCheckpoint(key, { ...history, ...covered }))) ===
+        'created'
+      ) {
+        this.#checkpoint = Math.max(this.#checkpoint, number);
+        this.#covered = mergeProgress(this.#covered, covered);
+        this.#dropCovered();
+        return;
+      }
+      await this.adoptCheckpoints();
+      this.#checkpoint = Math.max(this.#checkpoint, number);
+    }
+  }
+
+  /** Deletes the checkpoints and batches that readers no longer use. */
+  async cleanUp(): Promise<void> {
+    const oldestUsed = this.#checkpoint - 1;
+    const batches = await listed(this.#repository, this.#keys.batches, parseBatchKey);
+    const checkpoints = await listed(this.#repository, this.#keys.checkpoints, parseNumberedKey);
+    const keys = [
+      ...batches.filter(({ checkpoint }) => checkpoint < oldestUsed).map(({ key }) => key),
+      ...checkpoints.filter((number) => number < oldestUsed).map((number) => this.#keys.checkpoint(number)),
+    ];
+    await TaskPool.each(keys, PARALLEL_DELETES, (key) => this.#repository.delete(key));
+  }
+
+  #dropCovered(): void {
+    for (const { logId, next } of this.#covered.logs) {
+      const runs = this.#pending.get(logId) ?? [];
+      if (runs[0] !== undefined && runs[0].from < next) this.#pending.set(logId, continueFrom(runs, next));
+    }
+  }
+
+  async #writeChunk(runs: readonly Run[]): Promise<void> {
+    const logId = runs[0]?.logId ?? 0;
+    const { from, to, oldest, newest } = joinSpans(runs);
+    const run = { logId, from, to, oldest, newest, bytes: Buffer.concat(runs.map(({ bytes }) => bytes)) };
+    const key = this.#keys.chunk(logId, run);
+    await this.#repository.putIfAbsent(key, await encodeRecordObject(key, { runs: [run] }));
+  }
+}
