@@ -57,7 +57,22 @@ export interface Repository {
    */
   storedAt?(key: string): Promise<number | undefined>;
 
+  /** Reads a part of an object, if the engine can. Signed and encrypted repositories cannot. */
+  getRange?(
+    key: string,
+    range: { readonly from: number; readonly length: number },
+  ): Promise<Uint8Array | undefined>;
+
+  /** Like `put`, for an object that is too large for memory. Every part but the last must have at least 5 MiB. */
+  putInParts?(key: string, parts: readonly ObjectPart[]): Promise<void>;
+
   close(): Promise<void>;
+}
+
+/** A part of a large object, which is read only when it is sent. `digest` is its SHA-256. */
+export interface ObjectPart {
+  readonly digest: string;
+  read(): Promise<Uint8Array>;
 }
 
 /** An object that is stored among the evidence but was rejected as evidence. */

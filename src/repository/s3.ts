@@ -14,6 +14,7 @@ import { DrError, isPortError, PortError } from '../core/errors.ts';
 import { errorCodes } from '../system/network.ts';
 import {
   isRepositoryKey,
+  type ObjectPart,
   probeRepository,
   type Repository,
   type RepositoryGuarantees,
@@ -27,6 +28,7 @@ import {
   statusOf,
   translate,
 } from './s3Failures.ts';
+import { getS3Range, putS3Parts } from './s3Parts.ts';
 
 export interface S3Options extends Protection {
   readonly endpoint?: string;
@@ -92,6 +94,15 @@ class S3Repository implements Repository {
       if (isMissingKey(error)) return undefined;
       throw translate(`get ${key}`, error, { writes: false });
     }
+  }
+
+  getRange(key: string, range: { from: number; length: number }): Promise<Uint8Array | undefined> {
+    return getS3Range(this.#client, this.#object(key), range);
+  }
+
+  putInParts(key: string, parts: readonly ObjectPart[]): Promise<void> {
+    assertValidKey(key);
+    return putS3Parts(this.#client, this.#object(key), parts, this.#protection);
   }
 
   async *list(prefix: string): AsyncIterable<string> {

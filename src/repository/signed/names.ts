@@ -63,7 +63,7 @@ function hasDigestInKey(key: string): boolean {
 }
 
 export function digestInKey(key: string): string | undefined {
-  return /-([0-9a-f]{64})\.entries$/.exec(key)?.[1];
+  return /-([0-9a-f]{64})\.(?:entries|chunk)$/.exec(key)?.[1];
 }
 
 function nameStatement(key: string): string {

@@ -84,6 +84,11 @@ const restatePointSchema = z.strictObject({
       }),
     )
     .exactOptional(),
+  /**
+   * The base that holds this point's snapshots and records. It must be kept as long as the point. If it is absent, the
+   * point can only be restored from copies of the volumes.
+   */
+  base: z.strictObject({ id: pointIdSchema, at: z.number().int().min(0) }).exactOptional(),
 });
 
 /**

@@ -61,10 +61,11 @@ async function listPrefixes(config: AnyConfig, raw: Repository): Promise<string[
     return ['repository.json', `clusters/${id}/`, `restore-points/${id}/`];
   }
   const { fingerprint } = config.cluster;
-  if (fingerprint !== undefined) return [`restate/${fingerprint}/`, `restore-points/${fingerprint}/`];
+  if (fingerprint !== undefined)
+    return [`restate/${fingerprint}/`, `restate-bases/${fingerprint}/`, `restore-points/${fingerprint}/`];
   for await (const _ of raw.list('clusters/'))
     throw usageError('Other clusters use this repository: add the `fingerprint` of this one to `cluster`.');
-  return ['restate/', 'restore-points/'];
+  return ['restate/', 'restate-bases/', 'restore-points/'];
 }
 
 /**

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { sha256 } from '../../../core/canonical.ts';
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { firstProblem } from '../../../core/codec/common.ts';
 import type { Value } from '../../../core/restate/values.ts';
@@ -20,7 +21,7 @@ const latestSchema = z.looseObject({
 
 /** Decodes a partition's `latest.json`, which names the snapshot that Restate starts the partition from. */
 export function decodeNewest(bytes: Uint8Array): Decoded<PartitionSnapshot> {
-  const latest = read(bytes);
+  const latest = read(latestSchema, bytes);
   if (!latest.ok) return latest;
   const { snapshot_id: id, min_applied_lsn: lsn, path } = latest.value;
   return { ok: true, value: { id, lsn, path } };
@@ -28,7 +29,7 @@ export function decodeNewest(bytes: Uint8Array): Decoded<PartitionSnapshot> {
 
 /** Rewrites `latest.json` to what it was when this snapshot was the newest. */
 export function encodeAsNewest(bytes: Uint8Array, { id }: PartitionSnapshot): Decoded<Uint8Array> {
-  const latest = read(bytes);
+  const latest = read(latestSchema, bytes);
   if (!latest.ok) return latest;
   const { retained_snapshots: retained } = latest.value;
   const from = retained.findIndex((one) => one.snapshot_id === id);
@@ -39,9 +40,37 @@ export function encodeAsNewest(bytes: Uint8Array, { id }: PartitionSnapshot): De
   return { ok: true, value: new TextEncoder().encode(formatJson(changed as unknown as Value)) };
 }
 
-function read(bytes: Uint8Array): Decoded<z.infer<typeof latestSchema>> {
+/** A data file of a snapshot. */
+export interface SnapshotFile {
+  readonly name: string;
+  readonly bytes: number;
+  /** Equal for the same file in two snapshots. It covers the node, and the file's name, size, keys and sequence numbers. */
+  readonly identity: string;
+}
+
+const metadataSchema = z.looseObject({
+  node_name: z.string(),
+  files: z.array(
+    z.looseObject({ name: z.string().regex(/^\/?[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$/), size: z.bigint() }),
+  ),
+});
+
+/** Lists the files that a snapshot's `metadata.json` names. */
+export function decodeSnapshotFiles(bytes: Uint8Array): Decoded<SnapshotFile[]> {
+  const metadata = read(metadataSchema, bytes);
+  if (!metadata.ok) return metadata;
+  // The directory changes with every snapshot, and the level changes when RocksDB moves a file without rewriting it.
+  const value = metadata.value.files.map(({ directory: _directory, level: _level, ...file }) => ({
+    name: file.name.replace(/^\//, ''),
+    bytes: Number(file.size),
+    identity: sha256(Buffer.from(formatJson([metadata.value.node_name, file as Value]))),
+  }));
+  return { ok: true, value };
+}
+
+function read<T>(schema: z.ZodType<T>, bytes: Uint8Array): Decoded<T> {
   try {
-    const parsed = latestSchema.safeParse(parseJson(new TextDecoder('utf-8', { fatal: true }).decode(bytes)));
+    const parsed = schema.safeParse(parseJson(new TextDecoder('utf-8', { fatal: true }).decode(bytes)));
     return parsed.success
       ? { ok: true, value: parsed.data }
       : { ok: false, problem: firstProblem(parsed.error) };

@@ -1,0 +1,41 @@
+import type { Clock, Reporter } from './ports.ts';
+
+const MIB = 1024 * 1024;
+const UPDATE_MS = 1_000;
+
+export function bytesText(bytes: number): string {
+  if (bytes < MIB) return `${Math.ceil(bytes / 1024)} KiB`;
+  return bytes < 1024 * MIB ? `${(bytes / MIB).toFixed(1)} MiB` : `${(bytes / (1024 * MIB)).toFixed(2)} GiB`;
+}
+
+interface Work {
+  readonly title: string;
+  readonly total: number;
+  readonly unit: 'bytes' | 'records';
+}
+
+/** Runs `work` as a stage that shows the amount done and the rate. `work` reports each amount that it completes. */
+export async function withProgress<T>(
+  { reporter, clock }: { readonly reporter: Pick<Reporter, 'stage'>; readonly clock: Clock },
+  { title, total, unit }: Work,
+  work: (advance: (amount: number) => void) => Promise<T>,
+): Promise<T> {
+  const stage = reporter.stage(title);
+  const format = unit === 'bytes' ? bytesText : (count: number): string => `${Math.round(count)} records`;
+  const startedAt = clock.now();
+  let [done, shownAt] = [0, startedAt];
+  const rate = (): string => `${format((1_000 * done) / Math.max(1, clock.now() - startedAt))}/s`;
+  try {
+    const result = await work((amount) => {
+      done += amount;
+      if (clock.now() - shownAt < UPDATE_MS) return;
+      shownAt = clock.now();
+      stage.update(`${format(done)} of ${format(total)}, ${rate()}`);
+    });
+    stage.done(`${format(done)}, ${rate()}`);
+    return result;
+  } catch (error) {
+    stage.failed(`stopped after ${format(done)}`);
+    throw error;
+  }
+}
