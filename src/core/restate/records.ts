@@ -3,6 +3,9 @@ export interface StoredRecord {
   readonly offset: bigint;
   /** In milliseconds, by the clock of the node that appended it. */
   readonly createdAt: number;
+  readonly createdAtNs: bigint;
+  /** The keys as Restate encodes them. */
+  readonly keys: Uint8Array;
   readonly body: Uint8Array;
 }
 

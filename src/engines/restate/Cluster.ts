@@ -10,6 +10,7 @@ import type {
   ScatteredCopy,
   SequencerStatus,
 } from '../../core/restate/evidence.ts';
+import type { ArchivedRecord } from '../../core/restate/history.ts';
 import type { NewRecord, StoredRecord } from '../../core/restate/records.ts';
 import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
 import type { Loglet, Replication, Value } from '../../core/restate/values.ts';
@@ -47,6 +48,12 @@ export interface RecordAccess {
       readonly records: readonly NewRecord[];
       readonly createdAt: number;
     },
+  ): Promise<void>;
+  /** Like `store`, for records that keep their original creation times and keys. */
+  storeArchived(
+    address: string,
+    loglet: LogletWrite,
+    batch: { readonly firstOffset: bigint; readonly records: readonly Omit<ArchivedRecord, 'lsn'>[] },
   ): Promise<void>;
   seal(address: string, loglet: LogletWrite, tail: bigint): Promise<void>;
   /** Appends records to a partition's log through its leader, which must be the node at `address`. */

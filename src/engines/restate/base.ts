@@ -54,7 +54,7 @@ export async function takeBase(deps: BaseDeps, id: string): Promise<Base> {
       hint: 'Run `vlog-dr assess`.',
     });
   const bases = new Bases(deps.repository, owner.fingerprint);
-  const snapshots = await copySnapshots(deps, bases, partitions);
+  const snapshots = await copySnapshots(deps, bases, { partitions });
   const readTails = (): Promise<bigint[]> =>
     Promise.all(
       partitions.map(async ({ logId }) => (await retry(clock, RETRYING, () => cluster.findTail(logId))).lsn),
@@ -94,10 +94,14 @@ interface Copying {
   readonly signal: AbortSignal | undefined;
 }
 
-async function copySnapshots(
+/**
+ * Returns a copy of a snapshot of each partition, or none if Restate has no snapshot destination. With `reuseWithin`, an
+ * existing snapshot is used if it is at most that many records behind its log.
+ */
+export async function copySnapshots(
   deps: BaseDeps,
   bases: Bases,
-  partitions: PartitionTable['partitions'],
+  { partitions, reuseWithin }: { partitions: PartitionTable['partitions']; reuseWithin?: bigint },
 ): Promise<BaseSnapshot[]> {
   const { partitionSnapshots: source, cluster, clock, signal } = deps;
   if (source === undefined) return [];
@@ -106,8 +110,11 @@ async function copySnapshots(
   const files = previous !== undefined && 'base' in previous ? listFiles(previous.base) : [];
   const known = new Map(files.map((file) => [file.identity, file]));
   const stored = await bases.storedChunks();
-  const snapshots = await TaskPool.each(partitions, PARTITIONS_AT_A_TIME, async ({ id }) => {
-    await retry(clock, { ...RETRYING, signal }, () => cluster.snapshotPartition(id));
+  const snapshots = await TaskPool.each(partitions, PARTITIONS_AT_A_TIME, async ({ id, logId }) => {
+    const existing = reuseWithin === undefined ? undefined : await readNewest(source, id);
+    const tail = existing && (await retry(clock, RETRYING, () => cluster.findTail(logId))).lsn;
+    if (existing === undefined || (tail ?? 0n) - existing.lsn > (reuseWithin ?? 0n))
+      await retry(clock, { ...RETRYING, signal }, () => cluster.snapshotPartition(id));
     return await retry(clock, RETRYING, () => describeNewest(source, id), wasPruned);
   });
   const total = sumBy(snapshots, (snapshot) => sumBy(snapshot.files, ({ bytes }) => bytes));

@@ -71,12 +71,23 @@ async function createOfRestate(
       expected: config.cluster,
       id: random.ulid(),
       writtenBy: `vlog-dr ${app.version}`,
+      copying: {
+        cluster,
+        repository: points.repository,
+        partitionSnapshots,
+        expected: config.cluster,
+        clock,
+        reporter,
+        writtenBy: `vlog-dr ${app.version}`,
+        signal: app.signal,
+      },
       ...omitUndefined({ name, partitionSnapshots }),
     },
   );
   stage.done(`${created.logs.length} logs`);
-  reporter.note(
-    'Copies of the nodes’ volumes that are taken from now on, each at any time, can be brought back to this moment, as long as Restate retains the snapshots and records from before it.',
-  );
+  if (created.needsVolumes)
+    reporter.note(
+      'Copies of the nodes’ volumes that are taken from now on, each at any time, can be brought back to this moment, as long as Restate retains the snapshots and records from before it.',
+    );
   return created;
 }

@@ -56,6 +56,8 @@ export class Fabric implements RecordAccess {
           {
             offset: entry.number(0),
             createdAt: Number(record.number(1) / 1_000_000n),
+            createdAtNs: record.number(1),
+            keys: record.bytes(3),
             body: record.message(2).bytes(1),
           },
         ];
@@ -66,11 +68,22 @@ export class Fabric implements RecordAccess {
   async store(
     ...[address, loglet, { firstOffset, records, createdAt }]: Parameters<RecordAccess['store']>
   ): Promise<void> {
+    const stamped = records.map((record) => ({
+      createdAt: BigInt(createdAt) * 1_000_000n,
+      keys: encodeKey(record),
+      body: record.body,
+    }));
+    await this.storeArchived(address, loglet, { firstOffset, records: stamped });
+  }
+
+  async storeArchived(
+    ...[address, loglet, { firstOffset, records }]: Parameters<RecordAccess['storeArchived']>
+  ): Promise<void> {
     const encoded = records.map((record) =>
       lengthPrefixed(
         encodeMessage([
-          [1, BigInt(createdAt) * 1_000_000n],
-          [2, encodeKey(record)],
+          [1, record.createdAt],
+          [2, record.keys],
           [3, record.body],
         ]),
       ),

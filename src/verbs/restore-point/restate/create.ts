@@ -3,6 +3,7 @@ import { logId } from '../../../core/ids.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import { type ExpectedOwner, saveSet, takeSet } from '../../../engines/restate/backup.ts';
 import { type BarrierDeps, pauseLogs } from '../../../engines/restate/barrier.ts';
+import type { BaseDeps } from '../../../engines/restate/base.ts';
 import { decodeSet } from '../../../engines/restate/observeLogs.ts';
 import { readNewest } from '../../../engines/restate/partitionSnapshots.ts';
 import type { Repository } from '../../../repository/Repository.ts';
@@ -12,6 +13,7 @@ import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts
 import type { RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
 import type { UnwrittenPoint } from '../../restore/restate/copies.ts';
 import type { PointCreated } from '../results.ts';
+import { beginPointBase, orVolumesOnly } from './base.ts';
 import { checkSettings, findMissingRecords, missingRecordsError } from './restorable.ts';
 
 interface CreateRequest {
@@ -23,11 +25,14 @@ interface CreateRequest {
   readonly writtenBy: string;
   /** The configured location of Restate's partition snapshots. */
   readonly partitionSnapshots?: Repository;
+  /** The means to copy the point's data into the repository. */
+  readonly copying?: BaseDeps;
 }
 
 /**
- * Records one consistent moment of a Restate cluster in the repository. The records stay on the nodes' volumes. Every
- * later copy of the volumes contains them, because sealed segments do not change.
+ * Records one consistent moment of a Restate cluster in the repository. The snapshots are copied before the logs are
+ * paused, and the records between them and the point afterwards, so the pause does not depend on the size of the data.
+ * Every later copy of the volumes also contains the records, because sealed segments do not change.
  */
 export async function createRestatePoint(deps: BarrierDeps, request: CreateRequest): Promise<PointCreated> {
   const { points, backups, expected, id, name, writtenBy } = request;
@@ -42,9 +47,13 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
   const { set } = decodeSet('store', 'the store', taken.set);
   const settingWarnings = checkSettings(await cluster.settings(), set);
   const tryPoint = async () => {
-    const { partitionSnapshots, warnings } = await snapshotsBefore(deps, request, taken.set);
     // Back up first, so that an unwritable repository is detected before the logs are paused.
     await saveSet({ cluster, backups, expected }, taken);
+    const { copying } = request;
+    const partitions = set.table?.partitions ?? [];
+    const completeBase =
+      copying && (await orVolumesOnly(() => beginPointBase(copying, owner.fingerprint, partitions)));
+    const { partitionSnapshots, warnings } = await snapshotsBefore(deps, request, taken.set);
     const { at, ends, pauseMs, registers, tries } = await pauseLogs(deps);
     const point: UnwrittenPoint = {
       schemaVersion: 1,
@@ -60,7 +69,7 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
       registers: encodeRegisters(registers),
       ...(partitionSnapshots !== undefined && { partitionSnapshots }),
     };
-    return { point, tries, warnings, missing: await findMissingRecords(cluster, point) };
+    return { point, tries, warnings, completeBase, missing: await findMissingRecords(cluster, point) };
   };
   const hasSnapshots = request.partitionSnapshots !== undefined;
   let made = await tryPoint();
@@ -71,9 +80,13 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
     for (const partition of set.table?.partitions ?? []) await cluster.snapshotPartition(partition.id);
     made = await tryPoint();
   }
-  const { point, tries, warnings, missing } = made;
+  const { point, tries, warnings, completeBase, missing } = made;
   if (missing.length > 0) throw missingRecordsError(missing, hasSnapshots);
-  const { at } = await points.write(point);
+  const base =
+    typeof completeBase === 'function' ? await orVolumesOnly(() => completeBase(point)) : completeBase;
+  if (typeof base === 'string') warnings.push(base);
+  const hasBase = typeof base === 'object';
+  const { at } = await points.write({ ...point, ...(hasBase && { base: { id: base.id, at: base.at } }) });
   return {
     id,
     ...(name !== undefined && { name }),
@@ -81,6 +94,7 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
     pauseMs: point.pauseMs,
     logs: [...point.logs],
     tries,
+    needsVolumes: !hasBase,
     repository: points.repository.url,
     warnings: [...warnings, ...settingWarnings],
   };

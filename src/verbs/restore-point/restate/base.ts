@@ -1,0 +1,74 @@
+import { sumBy } from '../../../core/compare.ts';
+import { DrError, isPortError } from '../../../core/errors.ts';
+import type { PartitionTable } from '../../../core/restate/values.ts';
+import { type BaseDeps, copySnapshots } from '../../../engines/restate/base.ts';
+import { copyRecords } from '../../../engines/restate/pointRecords.ts';
+import { Bases } from '../../../repository/restateBases/Bases.ts';
+import type { Base, BaseSnapshot } from '../../../repository/restateBases/format.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { withProgress } from '../../../system/progress.ts';
+import { setOf, type UnwrittenPoint } from '../../restore/restate/copies.ts';
+
+/**
+ * A point reuses Restate's newest snapshot unless it is further behind than this. Each new snapshot makes Restate prune
+ * an old one, which a point that relies on volume copies may need.
+ */
+const REUSE_WITHIN = 50_000n;
+const LOGS_AT_A_TIME = 4;
+
+/** Copies the snapshots before the logs are paused, and returns the function that completes the base afterwards. */
+export async function beginPointBase(
+  deps: BaseDeps,
+  fingerprint: bigint,
+  partitions: PartitionTable['partitions'],
+): Promise<(point: UnwrittenPoint) => Promise<Base>> {
+  const bases = new Bases(deps.repository, fingerprint);
+  const snapshots = await copySnapshots(deps, bases, { partitions, reuseWithin: REUSE_WITHIN });
+  const byLog = new Map(partitions.map(({ logId }, index) => [logId, snapshots[index]]));
+  return (point) => completeBase(deps, bases, point, byLog);
+}
+
+async function completeBase(
+  deps: BaseDeps,
+  bases: Bases,
+  point: UnwrittenPoint,
+  snapshots: ReadonlyMap<number, BaseSnapshot | undefined>,
+): Promise<Base> {
+  const { cluster } = deps;
+  const { chains } = setOf(point);
+  const logServers = new Map(
+    (await cluster.observe()).flatMap(({ address, answer }) =>
+      answer.kind === 'answered' && answer.ident.node ? [[answer.ident.node.id, address] as const] : [],
+    ),
+  );
+  const spans = point.logs.map(({ logId, end }) => {
+    const snapshot = snapshots.get(Number(logId));
+    const from = (snapshot?.lsn ?? 0n) + 1n;
+    return { logId: Number(logId), from, settled: end, end, ...(snapshot && { snapshot }) };
+  });
+  const stored = await bases.storedChunks();
+  const total = sumBy(spans, ({ from, end }) => Number(end - from));
+  const logs = await withProgress(deps, { title: 'copying the records', total, unit: 'records' }, (advance) =>
+    TaskPool.each(spans, LOGS_AT_A_TIME, async (log) => {
+      const copying = { records: cluster.records, logServers, bases, stored, advance };
+      const segments = chains?.logs.get(log.logId) ?? [];
+      return { ...log, records: await copyRecords(copying, { ...log, segments }) };
+    }),
+  );
+  const { id, at, registers, writtenBy } = point;
+  const head = { schemaVersion: 1, kind: 'restate-base' } as const;
+  return await bases.write({ ...head, id, cluster: point.cluster, at, logs, registers, writtenBy });
+}
+
+/**
+ * A point without a base can still be restored from copies of the volumes, so a failure to copy becomes a warning.
+ * Returns the warning in place of the result.
+ */
+export async function orVolumesOnly<T>(copy: () => Promise<T>): Promise<T | string> {
+  try {
+    return await copy();
+  } catch (error) {
+    if (!isPortError(error) && !(error instanceof DrError && error.code !== 'E_INTERRUPTED')) throw error;
+    return `This point can be restored only from copies of the nodes’ volumes, because its data could not be copied into the repository: ${error.message}`;
+  }
+}
