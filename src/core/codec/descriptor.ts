@@ -4,9 +4,15 @@ import { type Descriptor, descriptorDigest, knowDescriptorDigest } from '../desc
 import { UnknownVersion } from '../errors.ts';
 import type { LogletId } from '../ids.ts';
 import { LIMITS } from '../limits.ts';
-import type { LogletState } from '../logletState.ts';
+import type { CloseRecord, LogletState } from '../logletState.ts';
 import { decodeJson, SHARED_PLACEMENT } from './chain.ts';
-import { generationSchema, logletIdSchema, snapshotPolicySchema, successorRulesSchema } from './common.ts';
+import {
+  generationSchema,
+  logletIdSchema,
+  sequencerSchema,
+  snapshotPolicySchema,
+  successorRulesSchema,
+} from './common.ts';
 import { compiled, shared, sharedById } from './remembered.ts';
 import {
   closeRecordSchema,
@@ -25,10 +31,11 @@ const NEIGHBOURS = 32_768;
 
 const { nodeset } = SHARED_PLACEMENT;
 
-const leanDescriptorSchema = descriptorSchema.extend({
+export const leanDescriptorSchema = descriptorSchema.extend({
   ...SHARED_PLACEMENT,
   nextRules: shared(successorRulesSchema),
   snapshots: shared(snapshotPolicySchema),
+  sequencer: shared(sequencerSchema),
   generation: shared(generationSchema),
   // Every loglet is in the lineage of the next eight.
   lineage: z
@@ -39,14 +46,11 @@ const leanDescriptorSchema = descriptorSchema.extend({
 });
 
 const { successor } = closeRecordSchema.shape;
-const leanStateSchema = sharedById(
-  z.strictObject({
-    ...logletStateSchema.omit({ descriptor: true }).shape,
-    close: closeRecordSchema.extend({ successor: successor.extend({ nodeset }) }).exactOptional(),
-    logletId: logletIdSchema,
-  }),
-  NEIGHBOURS,
-);
+const leanStateSchema = z.strictObject({
+  ...logletStateSchema.omit({ descriptor: true }).shape,
+  close: closeRecordSchema.extend({ successor: successor.extend({ nodeset }) }).exactOptional(),
+  logletId: logletIdSchema,
+});
 type LeanState = z.infer<typeof leanStateSchema>;
 
 /**
@@ -55,9 +59,21 @@ type LeanState = z.infer<typeof leanStateSchema>;
  * memory.
  */
 export class Descriptors {
-  /** Descriptors by digest, kept for as long as they are referenced elsewhere. */
-  readonly #descriptors = new Shared<Descriptor>();
-  readonly #copies = new WeakMap<LeanState, LogletState>();
+  /** The latest copy of each loglet by its descriptor's digest, for as long as the copy is referenced elsewhere. */
+  readonly #copies = new WeakCache<LogletState>();
+
+  /** Returns the copy that was decoded last among those whose descriptor has this digest. */
+  latest(digest: string): LogletState | undefined {
+    return this.#copies.get(digest);
+  }
+
+  /** Returns an equal copy that was decoded earlier, or else this one. The copy's digest must have been verified. */
+  share(state: LogletState): LogletState {
+    const before = this.#copies.get(state.descriptorDigest);
+    if (before !== undefined && isSameCopy(before, state)) return before;
+    this.#copies.set(state.descriptorDigest, state);
+    return state;
+  }
 
   /**
    * Decodes a copy from its state (`text`) and descriptor (`bytes`). Omits `state` if the descriptor is unreadable.
@@ -68,14 +84,12 @@ export class Descriptors {
     bytes: Uint8Array,
   ): { readonly logletId: LogletId; readonly descriptorDigest: string; readonly state?: LogletState } {
     const lean = compiled(leanStateSchema).parse(JSON.parse(text));
-    const { logletId, descriptorDigest } = lean;
-    const descriptor = this.#decode(bytes, descriptorDigest);
-    if (descriptor?.logletId !== logletId) return { logletId, descriptorDigest };
-    const before = this.#copies.get(lean);
-    if (before?.descriptor === descriptor) return { logletId, descriptorDigest, state: before };
+    const { logletId, descriptorDigest: digest } = lean;
+    const descriptor = this.#decode(bytes, digest);
+    if (descriptor?.logletId !== logletId) return { logletId, descriptorDigest: digest };
     const state = stateOf(lean, descriptor);
-    this.#copies.set(lean, state);
-    return { logletId, descriptorDigest, state };
+    const isVerified = descriptorDigest(descriptor) === digest;
+    return { logletId, descriptorDigest: digest, state: isVerified ? this.share(state) : state };
   }
 
   /**
@@ -85,7 +99,7 @@ export class Descriptors {
    */
   #decode(bytes: Uint8Array, digest: string): Descriptor | undefined {
     if (sha256(bytes) !== digest) return decoded(bytes);
-    const known = this.#descriptors.get(digest);
+    const known = this.#copies.get(digest)?.descriptor;
     if (known !== undefined) return known;
     const descriptor = decoded(bytes);
     // Bytes that match their digest and name a loglet are not damaged. They are a descriptor in a newer format.
@@ -93,7 +107,6 @@ export class Descriptors {
       throw new UnknownVersion('the descriptor of a loglet');
     if (descriptor === undefined) return undefined;
     knowDescriptorDigest(descriptor, digest);
-    this.#descriptors.add(digest, descriptor);
     return descriptor;
   }
 }
@@ -108,6 +121,34 @@ function stateOf({ logletId: _, ...lean }: LeanState, descriptor: Descriptor): L
   return { descriptor, ...lean, ...told };
 }
 
+/** Shared values are compared by identity. Two equal copies may therefore be kept apart, which only costs memory. */
+function isSameCopy(a: LogletState, b: LogletState): boolean {
+  return (
+    a.descriptor === b.descriptor &&
+    a.firstHeld === b.firstHeld &&
+    a.localTail === b.localTail &&
+    a.sealed === b.sealed &&
+    a.later === b.later &&
+    a.tailAtSeal === b.tailAtSeal &&
+    a.activatedAt === b.activatedAt &&
+    a.knownCommitted === b.knownCommitted &&
+    a.corrupt === b.corrupt &&
+    a.checkedTo === b.checkedTo &&
+    isSameClose(a.close, b.close)
+  );
+}
+
+function isSameClose(a: CloseRecord | undefined, b: CloseRecord | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b;
+  return (
+    a.end === b.end &&
+    a.lossAccepted === b.lossAccepted &&
+    a.successor.logletId === b.successor.logletId &&
+    a.successor.chainVersion === b.successor.chainVersion &&
+    a.successor.nodeset === b.successor.nodeset
+  );
+}
+
 const anyDescriptorSchema = z.looseObject({ logletId: logletIdSchema });
 
 const utf8 = new TextDecoder();
@@ -117,19 +158,23 @@ function decoded(bytes: Uint8Array): Descriptor | undefined {
   return found.ok ? found.value : undefined;
 }
 
-/** A weak cache that keeps one value for each key until the value is no longer referenced. */
-class Shared<T extends object> {
+const FIRST_SWEEP = 1_024;
+
+/** A cache that keeps one value for each key until the value is no longer referenced elsewhere. */
+class WeakCache<T extends object> {
   readonly #known = new Map<string, WeakRef<T>>();
-  readonly #gone = new FinalizationRegistry<string>((key) => {
-    if (this.#known.get(key)?.deref() === undefined) this.#known.delete(key);
-  });
+  #sweepAt = FIRST_SWEEP;
 
   get(key: string): T | undefined {
     return this.#known.get(key)?.deref();
   }
 
-  add(key: string, value: T): void {
+  set(key: string, value: T): void {
     this.#known.set(key, new WeakRef(value));
-    this.#gone.register(value, key);
+    if (this.#known.size < this.#sweepAt) return;
+    // Sweeping whenever the size has doubled takes less memory than registering a finalizer for each value.
+    for (const [known, reference] of this.#known)
+      if (reference.deref() === undefined) this.#known.delete(known);
+    this.#sweepAt = Math.max(FIRST_SWEEP, 2 * this.#known.size);
   }
 }

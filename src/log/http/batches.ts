@@ -1,3 +1,5 @@
+import { NotOffered } from '../../core/errors.ts';
+
 /** Describes how calls of one kind are batched into requests. */
 interface Sharing<Item, Result> {
   /** Sends all items in one request and returns their results in order. If it throws, every caller gets the error. */
@@ -98,6 +100,34 @@ export class Batcher<Item, Result> {
       });
     } catch (error) {
       for (const { reject } of batch) reject(error);
+    }
+  }
+}
+
+/** After this long, a refused call is tried again, because the server may have been upgraded in the meantime. */
+const RETRY_REFUSED_MS = 60_000;
+
+/** Tracks whether a server offers a call that earlier releases lack, so that few requests are wasted on an old server. */
+export class OptionalCall {
+  #refusedAt: number | undefined;
+
+  get isOffered(): boolean {
+    return this.#refusedAt === undefined || performance.now() - this.#refusedAt > RETRY_REFUSED_MS;
+  }
+
+  refused(): void {
+    this.#refusedAt = performance.now();
+  }
+
+  /** Runs `call`, or `fallback` if the server does not offer it. A server that throws `NotOffered` has done nothing. */
+  async use<T>(call: () => Promise<T>, fallback: () => Promise<T>): Promise<T> {
+    if (!this.isOffered) return await fallback();
+    try {
+      return await call();
+    } catch (error) {
+      if (!(error instanceof NotOffered)) throw error;
+      this.refused();
+      return await fallback();
     }
   }
 }

@@ -17,7 +17,7 @@ import type {
   PausedLoglet,
   SealedLoglet,
 } from '../LogServer.ts';
-import { decodeFrame, encodeFrame, FRAME_TYPE, INVENTORY_TYPE } from '../wire/frames.ts';
+import { decodeFrame, encodeFrame, FRAME_TYPE } from '../wire/frames.ts';
 import {
   appendOutcomeSchema,
   JSON_CALLS,
@@ -29,15 +29,8 @@ import {
 } from '../wire/logServer.ts';
 import { Batcher } from './batches.ts';
 import type { Call } from './connection.ts';
-import {
-  answerAlike,
-  broken,
-  decode,
-  decodeAnswer,
-  readInventory,
-  Transport,
-  type TransportOptions,
-} from './transport.ts';
+import { Inventories } from './inventories.ts';
+import { answerAlike, broken, decode, decodeAnswer, Transport, type TransportOptions } from './transport.ts';
 
 interface HttpLogServerOptions extends Omit<TransportOptions, 'requestTimeoutMs' | 'probePath'> {
   readonly serverId: ServerId;
@@ -58,7 +51,7 @@ const READS: ReadonlySet<JsonCall> = new Set<JsonCall>(['states', 'digest', 'rea
 export class HttpLogServer implements LogServer {
   readonly serverId: ServerId;
   readonly #transport: Transport;
-  readonly #descriptors: Descriptors;
+  readonly #inventories: Inventories;
   readonly #appendTimeoutMs: number;
   readonly #statuses = new Batcher<null, ServerStatus>({
     send: async (askers) => {
@@ -89,13 +82,13 @@ export class HttpLogServer implements LogServer {
       ...transport
     } = options;
     this.serverId = serverId;
-    this.#descriptors = descriptors ?? new Descriptors();
     this.#appendTimeoutMs = appendTimeoutMs ?? Math.max(15_000, requestTimeoutMs);
     this.#transport = new Transport({
       ...transport,
       requestTimeoutMs,
       ...(waitOnce === true && { probePath: '/v1/status' }),
     });
+    this.#inventories = new Inventories(serverId, this.#transport, descriptors ?? new Descriptors());
   }
 
   status(): Promise<ServerStatus> {
@@ -124,12 +117,7 @@ export class HttpLogServer implements LogServer {
   }
 
   inventory(query: Parameters<LogServer['inventory']>[0] = {}): AsyncIterable<InventoryItem> {
-    const asked = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
-    const call = {
-      ...this.#reading('inventory', `/v1/inventory?${asked.join('&')}`),
-      accept: INVENTORY_TYPE,
-    };
-    return readInventory(call, this.#transport, this.#descriptors);
+    return this.#inventories.read(query);
   }
 
   provision(generation: Generation, descriptor: Descriptor): Promise<Answer<LogletState>> {

@@ -1,20 +1,11 @@
 import { z } from 'zod';
 import { isUnsupportedCall, upgradeDamageLists } from '../../compat/formats/logServer.ts';
-import type { Descriptors } from '../../core/codec/descriptor.ts';
 import { compiled, SameText } from '../../core/codec/remembered.ts';
-import { isPortError, messageOf, NotOffered, PortError } from '../../core/errors.ts';
+import { messageOf, NotOffered, PortError } from '../../core/errors.ts';
 import { Semaphore } from '../../system/concurrency.ts';
-import type { Answer, InventoryItem } from '../LogServer.ts';
-import { decodeInventory, INVENTORY_TYPE } from '../wire/frames.ts';
-import { errorBodySchema, inventoryItemSchema, refusedSchema } from '../wire/logServer.ts';
-import {
-  type Call,
-  Connection,
-  type ConnectionOptions,
-  type Reply,
-  splitLines,
-  toFailure,
-} from './connection.ts';
+import type { Answer } from '../LogServer.ts';
+import { errorBodySchema, refusedSchema } from '../wire/logServer.ts';
+import { type Call, Connection, type ConnectionOptions, type Reply, toFailure } from './connection.ts';
 
 export interface TransportOptions
   extends Pick<ConnectionOptions, 'url' | 'requestTimeoutMs' | 'credentials'> {
@@ -227,7 +218,7 @@ export function decode<T>(call: Call, schema: z.ZodType<T>, reply: Reply): T {
   return decodeText(call, schema, reply.body.toString());
 }
 
-function decodeText<T>(call: Call, schema: z.ZodType<T>, text: string): T {
+export function decodeText<T>(call: Call, schema: z.ZodType<T>, text: string): T {
   try {
     return compiled(schema).parse(JSON.parse(upgradeDamageLists(text)));
   } catch (error) {
@@ -235,47 +226,8 @@ function decodeText<T>(call: Call, schema: z.ZodType<T>, text: string): T {
   }
 }
 
-function describeError(error: unknown): string {
+export function describeError(error: unknown): string {
   if (error instanceof z.ZodError)
     return `the server may run a newer version of vlog-dr. ${z.prettifyError(error)}`;
   return messageOf(error);
-}
-
-/** Yields a complete inventory or throws, because an incomplete inventory cannot prove that a loglet is absent. */
-export async function* readInventory(
-  call: Call,
-  transport: Transport,
-  descriptors: Descriptors,
-): AsyncIterable<InventoryItem> {
-  let loglets = 0;
-  let last: InventoryItem['item'] | undefined;
-  for await (const item of readItems(call, transport, descriptors)) {
-    if (last === undefined && item.item !== 'server') throw broken(call, 'it does not open with the server');
-    if (last === 'end') throw broken(call, 'it goes on after its end');
-    if (item.item === 'loglet' || item.item === 'damaged') loglets += 1;
-    if (item.item === 'end' && item.loglets !== loglets) throw broken(call, 'it was cut short');
-    last = item.item;
-    yield item;
-  }
-  if (last !== 'end') throw broken(call, 'it was cut short');
-}
-
-/** Room for a loglet with the largest descriptor. */
-const LINE_CHARS = 16 * 1024 * 1024;
-
-/** Reads the items of an inventory. Older servers send JSON lines instead of the binary format. */
-async function* readItems(
-  call: Call,
-  transport: Transport,
-  descriptors: Descriptors,
-): AsyncIterable<InventoryItem> {
-  const { contentType, chunks } = await transport.stream(call);
-  try {
-    if (contentType === INVENTORY_TYPE) yield* decodeInventory(chunks, descriptors);
-    else
-      for await (const line of splitLines(chunks, LINE_CHARS))
-        yield decodeText(call, inventoryItemSchema, line);
-  } catch (error) {
-    throw isPortError(error) && !isPortError(error, 'corrupt') ? error : broken(call, describeError(error));
-  }
 }

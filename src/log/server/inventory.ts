@@ -55,12 +55,13 @@ async function* listItems<Loglet>(
 ): AsyncIterable<InventoryItem | Loglet> {
   yield { item: 'server', status };
   yield* trims(store, query);
+  const budget = { bytes: CHUNK_BYTES };
   let loglets = 0;
   let after: LogletId | undefined;
   for (;;) {
     const page = store.logletIds({ ...query, ...(after !== undefined && { after }), limit: PAGE });
     for (const logletId of page) {
-      const item = yield* logletItem(store, logletId, { check, loglet });
+      const item = yield* logletItem(store, logletId, { check, budget, loglet });
       if (item !== undefined) {
         loglets += 1;
         yield item;
@@ -95,11 +96,15 @@ function* trims(store: LogStore, query: { readonly logId?: LogId }): Iterable<In
 async function* logletItem<Loglet>(
   store: LogStore,
   logletId: LogletId,
-  { check, loglet }: { check: EntryCheck | undefined; loglet: (record: CheckedRecord) => Loglet },
+  {
+    check,
+    budget,
+    loglet,
+  }: { check: EntryCheck | undefined; budget: Budget; loglet: (record: CheckedRecord) => Loglet },
 ): AsyncGenerator<InventoryItem, InventoryItem | Loglet | undefined> {
   try {
     const record =
-      check === undefined ? store.loglet(logletId) : yield* checkedRecord(store, logletId, check);
+      check === undefined ? store.loglet(logletId) : yield* checkedRecord(store, logletId, check, budget);
     return record && loglet(record);
   } catch (error) {
     if (!isPortError(error, 'corrupt')) throw error;
@@ -126,6 +131,11 @@ const CHUNK_BYTES = 1024 * 1024;
 /** The fixed cost of each entry, even an empty one: the lookup costs more than the bytes. */
 const ENTRY_COST_BYTES = 256;
 
+/** The amount that may still be read before the next heartbeat. It carries over from one loglet to the next. */
+interface Budget {
+  bytes: number;
+}
+
 /**
  * Verifies every entry of this copy. Yields heartbeats, then returns the record, or `undefined` if the loglet was
  * dropped.
@@ -134,13 +144,14 @@ async function* checkedRecord(
   store: LogStore,
   logletId: LogletId,
   check: EntryCheck,
+  budget: Budget,
 ): AsyncGenerator<InventoryItem, CheckedRecord | undefined> {
   const before = store.loglet(logletId);
   if (before === undefined) return undefined;
   const known = before.corrupt ?? [];
   const broken: Position[] = [];
   let isWhole = true;
-  let room = CHUNK_BYTES;
+  let hasYielded = false;
   for (let position = before.firstHeld; position < before.localTail; position += 1n) {
     const listed = known.find((span) => holds([span], position));
     if (listed !== undefined) {
@@ -152,15 +163,17 @@ async function* checkedRecord(
       broken.push(position);
       await check.note(logletId, position);
     }
-    room -= (entry?.payload.length ?? 0) + ENTRY_COST_BYTES;
+    budget.bytes -= (entry?.payload.length ?? 0) + ENTRY_COST_BYTES;
     // If the check stops at the damage limit or at the deadline, it says nothing about the remaining entries.
     isWhole = broken.length < LIMITS.corruptPerCopy && check.clock.now() < check.until;
     if (!isWhole) break;
-    if (room > 0) continue;
-    room = CHUNK_BYTES;
+    if (budget.bytes > 0) continue;
+    budget.bytes = CHUNK_BYTES;
+    hasYielded = true;
     yield { item: 'checking', logletId, upTo: position };
   }
-  const record = store.loglet(logletId);
+  // Other requests may have changed the record while the check was waiting.
+  const record = hasYielded || broken.length > 0 ? store.loglet(logletId) : before;
   if (record === undefined) return undefined;
   // Include damage that could not be recorded, but not positions that were trimmed in the meantime.
   const found = broken.filter((position) => position >= record.firstHeld);

@@ -3,6 +3,7 @@ import { upgradeDamageLists } from '../../compat/formats/logServer.ts';
 import type { Entry } from '../../core/chain.ts';
 import { crc32c, toJson } from '../../core/codec/common.ts';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
+import { compiled } from '../../core/codec/remembered.ts';
 import { PortError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
@@ -124,14 +125,14 @@ const RECORD_BYTES_LIMIT = 16 * 1024 * 1024;
 
 /** Any item but a loglet. */
 export function encodeInventoryItem(item: object): Buffer {
-  return record(ITEM, [Buffer.from(toJson(item))]);
+  return encodeRecord(ITEM, [Buffer.from(toJson(item))]);
 }
 
 export function encodeInventoryLoglet({ logletId, state, descriptor }: StoredLoglet): Buffer {
   const text = Buffer.from(toJson({ logletId, ...state }));
   const length = Buffer.allocUnsafe(4);
   length.writeUInt32BE(text.length);
-  return record(LOGLET, [length, text, descriptor]);
+  return encodeRecord(LOGLET, [length, text, descriptor]);
 }
 
 /** Throws `PortError` `corrupt` for an invalid record. A truncated final record is dropped. */
@@ -139,12 +140,24 @@ export async function* decodeInventory(
   chunks: AsyncIterable<Uint8Array>,
   descriptors: Descriptors,
 ): AsyncIterable<InventoryItem> {
+  for await (const record of splitRecords(chunks)) yield decodeItem(record, descriptors);
+}
+
+interface InventoryRecord {
+  readonly kind: number;
+  readonly body: Buffer;
+}
+
+/** Yields the records of a stream, after verifying their checksums. */
+export async function* splitRecords(chunks: AsyncIterable<Uint8Array>): AsyncIterable<InventoryRecord> {
   let rest = Buffer.alloc(0);
   for await (const chunk of chunks) {
     rest = rest.length === 0 ? Buffer.from(chunk) : Buffer.concat([rest, chunk]);
     let at = 0;
     for (let end = endOf(rest, at); end !== undefined && end <= rest.length; end = endOf(rest, at)) {
-      yield decodeRecord(rest.subarray(at, end), descriptors);
+      const body = rest.subarray(at + HEAD_BYTES, end);
+      if (crc32c(body) !== rest.readUInt32BE(at + 5)) throw brokenInventory('a record fails its checksum');
+      yield { kind: rest.readUInt8(at), body };
       at = end;
     }
     rest = rest.subarray(at);
@@ -159,11 +172,8 @@ function endOf(bytes: Buffer, at: number): number | undefined {
   return at + HEAD_BYTES + length;
 }
 
-function decodeRecord(bytes: Buffer, descriptors: Descriptors): InventoryItem {
-  const body = bytes.subarray(HEAD_BYTES);
-  if (crc32c(body) !== bytes.readUInt32BE(5)) throw brokenInventory('a record fails its checksum');
-  const kind = bytes.readUInt8(0);
-  if (kind === ITEM) return inventoryItemSchema.parse(JSON.parse(body.toString()));
+export function decodeItem({ kind, body }: InventoryRecord, descriptors: Descriptors): InventoryItem {
+  if (kind === ITEM) return compiled(inventoryItemSchema).parse(JSON.parse(body.toString()));
   if (kind !== LOGLET || body.length < 4) throw brokenInventory(`a record of the unknown kind ${kind}`);
   const split = 4 + body.readUInt32BE(0);
   const { state, logletId, descriptorDigest } = descriptors.copy(
@@ -176,7 +186,7 @@ function decodeRecord(bytes: Buffer, descriptors: Descriptors): InventoryItem {
     : { item: 'loglet', state };
 }
 
-function record(kind: number, parts: readonly Uint8Array[]): Buffer {
+export function encodeRecord(kind: number, parts: readonly Uint8Array[]): Buffer {
   const bytes = Buffer.concat([Buffer.alloc(HEAD_BYTES), ...parts]);
   const body = bytes.subarray(HEAD_BYTES);
   bytes.writeUInt8(kind, 0);
@@ -185,6 +195,6 @@ function record(kind: number, parts: readonly Uint8Array[]): Buffer {
   return bytes;
 }
 
-function brokenInventory(message: string): PortError {
+export function brokenInventory(message: string): PortError {
   return new PortError('corrupt', { subject: 'inventory', message });
 }

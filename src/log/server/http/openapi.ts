@@ -15,6 +15,7 @@ import {
 } from '../../../core/codec/shapes.ts';
 import type { Role } from '../../serving/access.ts';
 import { FRAME_TYPE, INVENTORY_TYPE } from '../../wire/frames.ts';
+import { inventoryRequestSchema, PAGED_INVENTORY_TYPE } from '../../wire/inventory/format.ts';
 import {
   appendOutcomeSchema,
   errorBodySchema,
@@ -126,6 +127,14 @@ export const ENDPOINTS = {
     // A client that accepts the binary format receives it instead of JSON lines.
     reply: { ...lines(inventoryItemSchema), [INVENTORY_TYPE]: bytes },
   },
+  pagedInventory: {
+    url: '/v1/inventory',
+    role: 'monitor',
+    summary:
+      'The inventory of all logs or of several, without repeated values and without the pages in `known`.',
+    body: json(inventoryRequestSchema),
+    reply: { [PAGED_INVENTORY_TYPE]: bytes },
+  },
   quarantine: {
     url: '/v1/quarantine',
     role: 'monitor',
@@ -154,10 +163,11 @@ export function openApiDocument(): object {
     return [id, { ...call, url: `/v1/${id}`, body: json(body), reply: json(reply) }] as const;
   });
   const all: (readonly [id: string, Endpoint])[] = [...jsonCalls, ...Object.entries(ENDPOINTS)];
-  const paths = all.map(([id, endpoint]) => [
-    endpoint.url.replace(':logletId', '{logletId}'),
-    { [endpoint.body === undefined ? 'get' : 'post']: describe(id, endpoint) },
-  ]);
+  const paths: Record<string, object> = {};
+  for (const [id, endpoint] of all) {
+    const path = endpoint.url.replace(':logletId', '{logletId}');
+    paths[path] = { ...paths[path], [endpoint.body === undefined ? 'get' : 'post']: describe(id, endpoint) };
+  }
   return {
     openapi: '3.1.0',
     info: {
@@ -165,7 +175,7 @@ export function openApiDocument(): object {
       version: '1',
       description: 'One LogServer of a Virtual Consensus cluster. Positions are decimal strings.',
     },
-    paths: Object.fromEntries(paths),
+    paths,
     components: {
       schemas: convert(NAMED),
       securitySchemes: { token: { type: 'http', scheme: 'bearer' }, certificate: { type: 'mutualTLS' } },

@@ -22,6 +22,7 @@ import {
   type Frame,
   INVENTORY_TYPE,
 } from '../../wire/frames.ts';
+import { inventoryRequestSchema, PAGED_INVENTORY_TYPE } from '../../wire/inventory/format.ts';
 import {
   generationQuerySchema,
   inventoryQuerySchema,
@@ -34,6 +35,7 @@ import {
 } from '../../wire/logServer.ts';
 import type { LogServerNode } from '../node.ts';
 import { ENDPOINTS, type Endpoint, openApiDocument } from './openapi.ts';
+import { pagedInventory } from './pagedInventory.ts';
 
 /** Registers every endpoint, with the URL and the role from its description. */
 export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Registry): void {
@@ -86,6 +88,10 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
       'item' in one ? encodeInventoryItem(one) : encodeInventoryLoglet(one),
     );
     return reply.type(INVENTORY_TYPE).send(Readable.from(records, { objectMode: false }));
+  });
+  on('pagedInventory', async ({ body }, reply) => {
+    const records = pagedInventory(node, parse(inventoryRequestSchema, 'body', body));
+    return reply.type(PAGED_INVENTORY_TYPE).send(Readable.from(records, { objectMode: false }));
   });
   on('quarantine', async ({ query }, reply) =>
     sendLines(reply, node.quarantine(parse(quarantineQuerySchema, 'query', query))),

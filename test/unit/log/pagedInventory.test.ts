@@ -1,0 +1,140 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { canonicalJson } from '../../../src/core/canonical.ts';
+import { toJson } from '../../../src/core/codec/common.ts';
+import { Descriptors } from '../../../src/core/codec/descriptor.ts';
+import { descriptorSchema, lineageEntrySchema } from '../../../src/core/codec/shapes.ts';
+import { type Descriptor, descriptorDigest } from '../../../src/core/descriptor.ts';
+import { isPortError } from '../../../src/core/errors.ts';
+import type { LogletState } from '../../../src/core/logletState.ts';
+import { encodeInventoryLoglet, encodeRecord, type StoredLoglet } from '../../../src/log/wire/frames.ts';
+import { decodePagedInventory, type Pages } from '../../../src/log/wire/inventory/decode.ts';
+import { PageEncoder } from '../../../src/log/wire/inventory/encode.ts';
+import { DESCRIPTOR_KEYS, LINEAGE_KEYS, PAGE } from '../../../src/log/wire/inventory/format.ts';
+import { TestCluster } from '../../support/cluster.ts';
+
+const cluster = await TestCluster.start({ servers: 3 });
+const client = cluster.client();
+await client.append([new TextEncoder().encode('one')]);
+for (let count = 0; count < 100; count += 1) await client.reconfigure();
+
+const STATES: LogletState[] = [];
+for await (const item of cluster.server('s1').inventory())
+  if (item.item === 'loglet') STATES.push(item.state);
+const LAST = STATES.at(-1) as LogletState;
+
+function stored({ descriptor, ...state }: LogletState): StoredLoglet {
+  return { logletId: descriptor.logletId, state, descriptor: Buffer.from(canonicalJson(descriptor)) };
+}
+
+function encode(loglets: readonly StoredLoglet[], known: Pages = new Map()): Buffer {
+  const encoder = new PageEncoder(known.keys());
+  return Buffer.concat([...loglets.flatMap((loglet) => encoder.add(loglet)), ...encoder.flush()]);
+}
+
+async function decode(bytes: Buffer, known: Pages = new Map(), descriptors = new Descriptors()) {
+  const chunks = async function* () {
+    for (let at = 0; at < bytes.length; at += 1_000) yield bytes.subarray(at, at + 1_000);
+  };
+  const received: Pages = new Map();
+  const states: LogletState[] = [];
+  for await (const item of decodePagedInventory(chunks(), { descriptors, known, received }))
+    if (item.item === 'loglet') states.push(item.state);
+  return { states, received };
+}
+
+function withDescriptor(state: LogletState, changes: Partial<Descriptor>): LogletState {
+  const descriptor = { ...state.descriptor, ...changes };
+  return { ...state, descriptor, descriptorDigest: descriptorDigest(descriptor) };
+}
+
+test('the format lists every member of a descriptor and of a lineage entry', () => {
+  expect(DESCRIPTOR_KEYS).toEqual(Object.keys(descriptorSchema.shape).sort());
+  expect(LINEAGE_KEYS).toEqual(Object.keys(lineageEntrySchema.shape).sort());
+});
+
+test('pages take less than a sixth of the bytes of plain records', () => {
+  const plain = Buffer.concat(STATES.map(stored).map(encodeInventoryLoglet));
+  expect(encode(STATES.map(stored)).length).toBeLessThan(plain.length / 6);
+});
+
+test('any subset of the loglets survives a round trip, in any order', async () => {
+  const subsets = fc.oneof(fc.subarray(STATES), fc.shuffledSubarray(STATES));
+  await fc.assert(
+    fc.asyncProperty(subsets, async (states) => {
+      expect((await decode(encode(states.map(stored)))).states).toEqual(states);
+    }),
+    { numRuns: 10 },
+  );
+});
+
+test('optional members and locations that look like JSON survive a round trip', async () => {
+  const nodeset = LAST.descriptor.nodeset.map((member) => ({
+    ...member,
+    location: 'é],{"durability":1,"start":"logId":',
+  }));
+  const lineage = LAST.descriptor.lineage.map((entry) => ({ ...entry, nodeset }));
+  const restored = { point: LAST.descriptor.logletId, end: 7n };
+  const successor = { logletId: LAST.descriptor.logletId, nodeset, chainVersion: 3 };
+  const state: LogletState = {
+    ...withDescriptor(LAST, { nodeset, lineage, restored }),
+    later: true,
+    corrupt: [{ from: 1n, to: 2n }],
+    checkedTo: 1n,
+    close: { end: 9n, successor, lossAccepted: true },
+  };
+  const { states, received } = await decode(encode([stored(state)]));
+  expect(states).toEqual([state]);
+  expect(received.size).toBe(1);
+});
+
+test('equal copies from two servers share one object', async () => {
+  const descriptors = new Descriptors();
+  const bytes = encode(STATES.map(stored));
+  const first = await decode(bytes, new Map(), descriptors);
+  const second = await decode(bytes, new Map(), descriptors);
+  expect(second.states.filter((state, at) => state !== first.states[at])).toEqual([]);
+});
+
+test.each<[string, Partial<LogletState>]>([
+  ['a seal', { sealed: true }],
+  ['an append', { localTail: 77n }],
+  ['a commit', { knownCommitted: 77n }],
+  ['a trim', { firstHeld: 77n }],
+  ['an activation', { activatedAt: 77 }],
+  ['damage', { corrupt: [{ from: 1n, to: 2n }] }],
+])('a later inventory reports %s and resends only that page', async (_, change) => {
+  const { received } = await decode(encode(STATES.map(stored)));
+  const changed = STATES.with(-1, { ...LAST, ...change });
+  const bytes = encode(changed.map(stored), received);
+  expect((await decode(bytes, received)).states).toEqual(changed);
+  expect(bytes.toString().split('"rows"')).toHaveLength(2);
+});
+
+test('a known page has `checkedTo` only if this request verified its entries', async () => {
+  const checked = STATES.map((state) => ({ ...state, checkedTo: state.localTail }));
+  const partly = checked.with(-1, LAST);
+  let known: Pages = new Map();
+  for (const states of [checked, STATES, checked, partly, STATES]) {
+    const found = await decode(encode(states.map(stored), known), known);
+    expect(found.states).toEqual(states);
+    known = found.received;
+  }
+  expect(encode(checked.map(stored), known).toString()).not.toContain('"rows"');
+});
+
+test('a descriptor that no longer matches its digest is sent even if its page is known', async () => {
+  const { received } = await decode(encode([stored(LAST)]));
+  const descriptor = Buffer.from(toJson({ ...LAST.descriptor, createdAt: 1 }));
+  const { states } = await decode(encode([{ ...stored(LAST), descriptor }], received), received);
+  expect(states).toMatchObject([{ descriptorDigest: LAST.descriptorDigest, descriptor: { createdAt: 1 } }]);
+});
+
+test('rejects a row whose descriptor fails its digest, and a page that the client does not hold', async () => {
+  const bytes = encode([stored(LAST)]);
+  const { chainDigest } = LAST.descriptor;
+  const altered = bytes.subarray(9).toString().replace(chainDigest, '0'.repeat(64));
+  const { received } = await decode(bytes);
+  for (const invalid of [encodeRecord(PAGE, [Buffer.from(altered)]), encode([stored(LAST)], received)])
+    await expect(decode(invalid)).rejects.toSatisfy((error) => isPortError(error, 'corrupt'));
+});
