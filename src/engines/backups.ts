@@ -33,8 +33,8 @@ export function setBackupDeps({ cluster, backups, config }: RestateConnection): 
 
 function noRepository(file: string): DrError {
   return new DrError('E_CONFIG', {
-    message: `${file} names no repository. Nothing was read or written.`,
-    hint: 'Add `repository: {url: s3://bucket/prefix}` (or file:///dir), or give `--repository URL`.',
+    message: `${file} does not configure a repository. Nothing was read or written.`,
+    hint: 'Add `repository: {url: s3://bucket/prefix}` (or file:///dir), or pass `--repository URL`.',
     context: { file },
   });
 }

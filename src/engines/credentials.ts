@@ -15,7 +15,7 @@ export function readCredential(file: string, what: string, hint?: string): strin
     return readFileSync(file, 'utf8').trim();
   } catch (cause) {
     throw new DrError('E_CONFIG', {
-      message: `The ${what} ${file} cannot be read. Nothing was asked of the cluster.`,
+      message: `Cannot read the ${what} ${file}. The cluster was not contacted.`,
       ...(hint !== undefined && { hint }),
       context: { file },
       cause,
@@ -57,8 +57,8 @@ export function etcdOptions(etcd: EtcdConfig, context: Context): EtcdMetaStoreOp
   const open = passwordFile === undefined ? undefined : endpoints.find(isOverheard);
   if (open !== undefined)
     throw new DrError('E_CONFIG', {
-      message: `${open} is no address for a password: without TLS, others on the way can read it. Nothing was sent there.`,
-      hint: 'Give the https addresses of etcd.',
+      message: `Refusing to send a password to ${open} without TLS, because others on the network could read it. Nothing was sent.`,
+      hint: 'Use the https addresses of etcd.',
     });
   const user =
     username === undefined || passwordFile === undefined

@@ -23,7 +23,7 @@ export function ownClusterKey({ config: { cluster } }: AnyConnection): string | 
 export function requireNative(point: RestorePoint): NativePoint {
   if (point.engine === 'native') return point;
   throw new DrError('E_WRONG_CLUSTER', {
-    message: `Restore point ${point.id} is of ${point.cluster.name}, a Restate cluster; the configuration is of a native one. Nothing was changed.`,
+    message: `Restore point ${point.id} belongs to the Restate cluster ${point.cluster.name}, but the configuration describes a native cluster. Nothing was changed.`,
   });
 }
 
@@ -44,7 +44,7 @@ export async function restatePoint(connection: RestateConnection, wanted: string
   if (point.engine === 'restate')
     return { point, repository: points.repository.url, ...(partitionSnapshots && { partitionSnapshots }) };
   throw new DrError('E_WRONG_CLUSTER', {
-    message: `Restore point ${point.id} is of ${point.cluster.name}, a native cluster; the configuration is of a Restate one. Nothing was changed.`,
+    message: `Restore point ${point.id} belongs to the native cluster ${point.cluster.name}, but the configuration describes a Restate cluster. Nothing was changed.`,
   });
 }
 

@@ -30,30 +30,30 @@ export async function decryptedRepository(
 ): Promise<Repository> {
   const tell = (problem: string) =>
     reporter?.warn(
-      `An object in ${repository.url} cannot be read: ${problem}. Copy \`recipients\`, \`identity\` and the file that it names from a machine that reads it. \`vlog-dr backups verify\` says what can be read. If no copy of that identity is left: docs/operations/backup.md, "A key was lost".`,
+      `Cannot read an object in ${repository.url}: ${problem}. Copy \`recipients\`, \`identity\` and the identity file from a machine that can read it. \`vlog-dr backups verify\` shows which objects are readable. If no copy of the identity is left, see "A key was lost" in docs/operations/backup.md.`,
     );
   if (recipients === undefined && identity === undefined)
     return new EncryptedRepository(repository, undefined, tell);
   if (identity === undefined || (recipients === undefined && file !== undefined))
     throw new DrError('E_CONFIG', {
-      message: `The configuration names \`repository.keys.${identity === undefined ? 'recipients' : 'identity'}\` alone, and whoever writes to an encrypted repository must read it, too. Nothing was asked of the cluster.`,
-      hint: 'Copy both `recipients` and `identity` from another machine. `vlog-dr keys create --encryption` makes the first ones.',
+      message: `The configuration sets only \`repository.keys.${identity === undefined ? 'recipients' : 'identity'}\`, but a machine that writes to an encrypted repository must also be able to read it. The cluster was not contacted.`,
+      hint: 'Copy both `recipients` and `identity` from another machine. `vlog-dr keys create --encryption` creates them for a new repository.',
     });
   const { ageKeys, identitiesIn, isRecipient } = await import('../repository/signed/age.ts');
   const mistyped = recipients?.find((one) => !isRecipient(one));
   if (mistyped !== undefined)
     throw new DrError('E_CONFIG', {
-      message: `${mistyped} is no recipient of age. Nothing was asked of the cluster.`,
+      message: `${mistyped} is not a valid age recipient. The cluster was not contacted.`,
     });
   const identities = await identitiesIn(await readSecret(identity, 'identity'));
   if (identities === undefined)
     throw new DrError('E_CONFIG', {
-      message: `${identity} holds no age identity (\`AGE-SECRET-KEY-1…\`). Nothing was asked of the cluster.`,
+      message: `${identity} does not contain an age identity (\`AGE-SECRET-KEY-1…\`). The cluster was not contacted.`,
     });
   if (recipients !== undefined && !identities.some(({ recipient }) => recipients.includes(recipient)))
     throw new DrError('E_CONFIG', {
-      message: `${identity} opens what is encrypted for ${identities.map((one) => one.recipient).join(', ')}, and \`repository.keys.recipients\` does not name it: this machine could not read what it writes. Nothing was asked of the cluster.`,
-      hint: 'Add it to `recipients` on every machine, or name the file of an identity that is there.',
+      message: `The identity in ${identity} belongs to recipient ${identities.map((one) => one.recipient).join(', ')}, which is not in \`repository.keys.recipients\`. This machine would be unable to read its own backups. The cluster was not contacted.`,
+      hint: 'Add the recipient to `recipients` on every machine, or use the identity file of a recipient that is already listed.',
     });
   return new EncryptedRepository(repository, ageKeys(recipients ?? [], identities), tell);
 }
@@ -64,15 +64,15 @@ export async function readKeys({ trusted, file }: KeysConfig): Promise<Repositor
   const own = await readPrivateKey(file);
   if (keys.some(({ text }) => text === own.text)) return { trusted: keys, own };
   throw new DrError('E_CONFIG', {
-    message: `The key in ${file} is ${own.text}, and \`repository.keys.trusted\` does not name it: nobody would believe what this machine writes. Nothing was asked of the cluster.`,
-    hint: 'Add it to `repository.keys.trusted` on every machine, or name the file of a key that is there.',
+    message: `The key in ${file} is ${own.text}, which is not in \`repository.keys.trusted\`. Backups written by this machine would not be trusted. The cluster was not contacted.`,
+    hint: 'Add the key to `repository.keys.trusted` on every machine, or use the file of a key that is already listed.',
   });
 }
 
 function publicKey(text: string): PublicKey {
   const key = PublicKey.parse(text);
   if (key !== undefined) return key;
-  throw new DrError('E_CONFIG', { message: `${text} is no public key. Nothing was asked of the cluster.` });
+  throw new DrError('E_CONFIG', { message: `${text} is not a valid public key. The cluster was not contacted.` });
 }
 
 /** Errors never reveal the content of the file. */
@@ -80,20 +80,20 @@ export async function readPrivateKey(file: string): Promise<PrivateKey> {
   const key = PrivateKey.fromPem(await readSecret(file, 'private key'));
   if (key !== undefined) return key;
   throw new DrError('E_CONFIG', {
-    message: `${file} holds no Ed25519 key in PEM. Nothing was asked of the cluster.`,
+    message: `${file} does not contain an Ed25519 key in PEM format. The cluster was not contacted.`,
   });
 }
 
 /** The hint for a missing key. A recovery must be possible without the key. */
 const LOST =
-  'Put a copy of it there. If there is none: docs/operations/backup.md, "A key was lost". Servers can be recovered from without the repository.';
+  'Restore the file from a copy. If there is no copy, see "A key was lost" in docs/operations/backup.md. Recovery from the servers works without the repository.';
 
 async function readSecret(file: string, what: string): Promise<string> {
   const text = readCredential(file, what, LOST);
   const { mode } = await stat(file);
   if ((mode & 0o077) === 0) return text;
   throw new DrError('E_CONFIG', {
-    message: `Others on this machine may read the ${what} ${file}. Nothing was asked of the cluster.`,
-    hint: `\`chmod 600 ${file}\`. If somebody may have read it: docs/operations/backup.md, "A key was stolen".`,
+    message: `Other users of this machine can read the ${what} ${file}. The cluster was not contacted.`,
+    hint: `Run \`chmod 600 ${file}\`. If the file may have been read already, see "A key was stolen" in docs/operations/backup.md.`,
   });
 }

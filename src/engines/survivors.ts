@@ -94,8 +94,8 @@ function assertOneCluster(serving: readonly MemberStatus[]): void {
     ({ name, clientUrl, clusterId }) => `${name} (${clientUrl}) of cluster ${clusterId}`,
   );
   throw new DrError('E_CONTRADICTION', {
-    message: `Several etcd clusters answer where the nodes look for one: ${who.join(', ')}. Nothing was changed.`,
-    hint: 'One of them has come back. Stop its members, and plan again.',
+    message: `The etcd addresses that the nodes use lead to several etcd clusters: ${who.join(', ')}. Nothing was changed.`,
+    hint: 'An old cluster has come back. Stop its members, and plan again.',
   });
 }
 

@@ -165,9 +165,9 @@ type Promises = Omit<RepositoryGuarantees, 'problems'>;
 const PROMISES = [
   [
     'createIfAbsent',
-    'It lets a second writer have a key that exists: two recoveries could both take one place.',
+    'It lets a second writer overwrite an existing key, so two recoveries could both claim the same key.',
   ],
-  ['readAfterWrite', 'It does not give out an object that was just written.'],
+  ['readAfterWrite', 'It does not return an object that was just written.'],
   ['listAfterWrite', 'It does not list an object that was just written.'],
 ] as const;
 

@@ -134,7 +134,7 @@ class FileRepository implements Repository {
   async #assertWithin(directory: string): Promise<void> {
     const [root, location] = await Promise.all([realpath(this.#dir), realpath(directory)]);
     if (location === join(root, relative(this.#dir, directory))) return;
-    const message = `${directory} is a link to ${location}: nothing is written through it`;
+    const message = `${directory} is a symbolic link to ${location}; refusing to write through it`;
     throw new PortError('denied', { subject: `put into ${directory}`, message });
   }
 
@@ -144,7 +144,7 @@ class FileRepository implements Repository {
    */
   async #assertExists(subject: string): Promise<void> {
     if (await holdsSomething(this.#dir)) return;
-    throw new PortError('unavailable', { subject, message: `${this.#dir} is not there` });
+    throw new PortError('unavailable', { subject, message: `${this.#dir} does not exist` });
   }
 }
 
@@ -189,7 +189,7 @@ function directoryOf(url: string): string {
   } catch (cause) {
     const shown = url.replace(/\/\/[^/]*@/, '//…@');
     throw new DrError('E_CONFIG', {
-      message: `${shown} is not a repository: write file:///directory.`,
+      message: `${shown} is not a valid repository address. Use the form file:///directory.`,
       cause,
     });
   }

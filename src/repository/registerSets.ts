@@ -86,7 +86,7 @@ export class SetBackups {
 
   async read(ref: SetRef): Promise<SetItem> {
     const found = await readObject(this.repository, ref.key, decodeRegisterSet);
-    if (found === undefined) return { ref, problem: 'It is not there any more.' };
+    if (found === undefined) return { ref, problem: 'It no longer exists.' };
     return found.ok ? { ref, document: found.value } : { ref, problem: found.problem };
   }
 
@@ -101,8 +101,8 @@ export class SetBackups {
     const item = await this.read(ref);
     if ('document' in item) return item;
     throw new DrError('E_BAD_SNAPSHOT', {
-      message: `The backup ${ref.key} in ${this.repository.url} cannot be read. ${item.problem} Nothing was changed.`,
-      hint: '`vlog-dr backups list` shows older ones; name one with its id.',
+      message: `Cannot read the backup ${ref.key} in ${this.repository.url}. ${item.problem} Nothing was changed.`,
+      hint: 'Run `vlog-dr backups list` to see older backups, and select one by its id.',
     });
   }
 }

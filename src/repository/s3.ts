@@ -203,7 +203,7 @@ class S3Repository implements Repository {
       if (page.IsTruncated === true && page.NextContinuationToken === undefined)
         throw new PortError('corrupt', {
           subject: 'list',
-          message: 'a page says there are more and not where',
+          message: 'the listing is truncated but has no continuation token',
         });
       return page;
     } catch (error) {
@@ -292,7 +292,7 @@ function hurryFirst({ requestHandler }: S3Client['config'], firstAnswerMs: numbe
   let silentUntil = 0;
   requestHandler.handle = async (request, options) => {
     if (hasAnswered) return await handle(request, options);
-    if (Date.now() < silentUntil) throw new Error(`nothing came within ${firstAnswerMs} ms`);
+    if (Date.now() < silentUntil) throw new Error(`no response within ${firstAnswerMs} ms`);
     try {
       const answer = await handle(request, { ...options, requestTimeout: firstAnswerMs });
       hasAnswered = true;
@@ -325,8 +325,8 @@ function parseS3Url(text: string): S3Location {
   if (match === null || path.split('/').some((part) => /^\.+$/.test(part)) || /(^|\/)\//.test(path))
     throw new DrError('E_CONFIG', {
       message:
-        'The address of the repository is not s3://bucket/prefix. (Credentials do not belong into it.)',
-      hint: 'Give the endpoint, region and path style as settings of their own; credentials come from the environment.',
+        'The repository address must have the form s3://bucket/prefix, without credentials.',
+      hint: 'Set the endpoint, region and path style as separate settings. Credentials come from the environment.',
     });
   const bucket = match[1] ?? '';
   return {

@@ -105,8 +105,8 @@ export function encryptionProblems(
 ): string[] {
   const is = head.ServerSideEncryption;
   if (is !== algorithm)
-    return [`It was asked to encrypt with ${algorithm}, and says ${is ?? 'nothing of it'}.`];
+    return [`Encryption with ${algorithm} was requested, but the store reports ${is ?? 'no encryption'}.`];
   const isOtherKey =
     kmsKeyId !== undefined && head.SSEKMSKeyId !== undefined && !head.SSEKMSKeyId.endsWith(kmsKeyId);
-  return isOtherKey ? ['It encrypts with another key than the one that was named.'] : [];
+  return isOtherKey ? ['It encrypts with a different key than the configured one.'] : [];
 }

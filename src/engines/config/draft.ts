@@ -77,7 +77,7 @@ export function draftRestateConfig(draft: {
       : '';
   const places = nodes.every(({ dataDir }) => dataDir !== undefined)
     ? ''
-    : '# nodes: [{name: n1, address: http://host:5122, dataDir: /var/lib/restate/n1}]   # dataDir: what to type on each host is then said\n';
+    : '# nodes: [{name: n1, address: http://host:5122, dataDir: /var/lib/restate/n1}]   # dataDir: lets plans print the commands for each host\n';
   return `${stringify(body)}${hint}${places}# timeouts: {requestMs: 5000}
 # caFile: ca.pem            # with https addresses; certFile and keyFile where nodes want to see one
 `;

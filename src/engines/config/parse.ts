@@ -64,7 +64,7 @@ function readYaml(text: string, file: string): unknown {
     return parseYaml(text);
   } catch (cause) {
     throw new DrError('E_CONFIG', {
-      message: `${file} is not YAML. Nothing was read or changed.\n  ${cause instanceof Error ? cause.message.split('\n')[0] : cause}`,
+      message: `${file} is not valid YAML. Nothing was read or changed.\n  ${cause instanceof Error ? cause.message.split('\n')[0] : cause}`,
       hint: `Correct ${file}.`,
       context: { file },
       cause,
@@ -109,7 +109,7 @@ export function parseConfigText(text: string, file: string): AnyConfig {
 export function nativeOnly(config: AnyConfig): Config {
   if (config.driver === 'native') return config;
   throw new DrError('E_USAGE', {
-    message: `${config.file} describes a Restate cluster, and this command works on native ones only. Nothing was done.`,
-    hint: 'docs/operations/restate.md shows what there is for Restate.',
+    message: `${config.file} describes a Restate cluster, but this command supports only native clusters. Nothing was done.`,
+    hint: 'See docs/operations/restate.md for the commands that support Restate.',
   });
 }

@@ -15,7 +15,7 @@ export function configError(file: string, problems: readonly ConfigProblem[]): D
   const what = isTyped ? 'The command line or the environment' : file;
   return new DrError('E_CONFIG', {
     message: `${what} has ${problems.length === 1 ? 'a problem' : `${problems.length} problems`}. Nothing was read or changed.\n${lines.join('\n')}`,
-    hint: isTyped ? 'Correct what is named above; the file is not to blame.' : `Correct ${file}.`,
+    hint: isTyped ? 'Correct the flags or variables listed above. The problem is not in the configuration file.' : `Correct ${file}.`,
     context: { file, problems },
   });
 }
@@ -30,7 +30,7 @@ export function toProblems(error: z.ZodError, input: unknown): ConfigProblem[] {
       return issue.keys.map((key) => ({
         path: dotted([...issue.path, key]),
         expected: 'no such key',
-        received: 'one (misspelt, or a secret that does not belong here)',
+        received: 'an unknown key (misspelt, or a secret that does not belong in this file)',
       }));
     }
     const received = describeValue(valueAt(input, issue.path));
@@ -104,7 +104,7 @@ export function parseYaml(text: string): unknown {
       const seen = new Set<unknown>();
       for (const { key } of items) {
         const name = isScalar(key) ? key.value : key;
-        if (seen.has(name)) throw new Error(`Map keys must be unique: "${String(name)}" is there twice.`);
+        if (seen.has(name)) throw new Error(`Map keys must be unique: "${String(name)}" appears twice.`);
         seen.add(name);
       }
     },

@@ -30,7 +30,7 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
     listUrls(config).flatMap(([path, text]) => {
       const url = new URL(text);
       if (url.username === '' && url.password === '') return [];
-      return [{ path, expected: 'a URL without user and password', received: 'one with them' }];
+      return [{ path, expected: 'a URL without user and password', received: 'a URL that contains them' }];
     }),
   tokensAreNotOverheard: (config) =>
     config.credentials.tokenFile === undefined
@@ -39,7 +39,7 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
           const isForEtcd = config.metaStore.kind === 'etcd' && path.startsWith('metaStore');
           return isForEtcd || !isOverheard(text)
             ? []
-            : problem(path, 'https, since a token is sent there', text);
+            : problem(path, 'https, because a token is sent to this address', text);
         }),
   serversSpeakHttp: (config) =>
     config.logServers.flatMap(({ url }, index) =>
@@ -52,21 +52,21 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
       ? []
       : problem(
           'repository.keys.file',
-          'the file of the private key, since new loglets wait for a signed snapshot',
+          'the private key file, because new loglets must wait for a signed snapshot',
         ),
   nodesetFits: ({ nodesetSize, logServers: { length } }) =>
-    atMost('nodesetSize', nodesetSize, length, `${length}, the servers there are`),
+    atMost('nodesetSize', nodesetSize, length, `${length}, the number of servers`),
   successorIsNotLarger: ({ minNodesetSize, nodesetSize }) =>
     atMost('minNodesetSize', minNodesetSize, nodesetSize, `nodesetSize, ${nodesetSize}`),
   zonesExist: ({ minZones, logServers }) => {
     const zones = countZones(logServers);
-    return atMost('minZones', minZones, zones, `${zones}, the zones there are`);
+    return atMost('minZones', minZones, zones, `${zones}, the number of zones`);
   },
   durabilityMakesSense: (config) =>
     durabilityProblems(config.durability, widestNodeset(config)).map((sentence) => ({
       path: 'durability',
       expected: 'a policy that fits the nodeset',
-      received: `one that does not: ${sentence}`,
+      received: `a policy that does not fit: ${sentence}`,
     })),
   toleratedLossesCostNothing: (config) => {
     const { tolerate, logServers, durability } = config;
@@ -78,8 +78,8 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
     return [
       {
         path: 'durability',
-        expected: 'a policy under which a loss within `tolerate` costs no acknowledged entry',
-        received: `${describeDurability(durability)}: a loglet on ${nodeset} would not survive that of ${lost} (raise minZones or minNodesetSize, or spread copies over zones)`,
+        expected: 'a policy that keeps every acknowledged entry through the failures listed in `tolerate`',
+        received: `${describeDurability(durability)}: a loglet on ${nodeset} would not survive the loss of ${lost} (raise minZones or minNodesetSize, or spread copies over zones)`,
       },
     ];
   },
@@ -128,7 +128,7 @@ function repeated(config: Config, member: 'id' | 'url'): ConfigProblem[] {
     const before = first.get(server[member]);
     if (before === index) return [];
     const path = `logServers[${index}].${member}`;
-    return problem(path, `another than logServers[${before}] has`, server[member]);
+    return problem(path, `a value different from that of logServers[${before}]`, server[member]);
   });
 }
 
@@ -145,7 +145,7 @@ function etcdProblems(etcd: Omit<EtcdConfig, 'prefix'>): ConfigProblem[] {
     ...members.flatMap(({ name, clientUrl, peerUrl }, index) => [
       ...[clientUrl, peerUrl].flatMap((url) => checkUrl(`metaStore.members[${index}]`, url)),
       ...(members.findIndex((one) => one.name === name || one.peerUrl === peerUrl) < index
-        ? problem(`metaStore.members[${index}]`, 'a name and a peerUrl of its own', name)
+        ? problem(`metaStore.members[${index}]`, 'a unique name and peerUrl', name)
         : []),
     ]),
     ...members.flatMap((member, index) => memberTlsProblems(etcd, member, index)),
@@ -162,7 +162,7 @@ function memberTlsProblems(
 ): ConfigProblem[] {
   const isSecure = [clientUrl, peerUrl].some((url) => url.startsWith('https:'));
   if (localRunDir === undefined || !isSecure || tls !== undefined) return [];
-  const expected = 'certFile and keyFile: this tool starts the member, and it speaks https';
+  const expected = 'certFile and keyFile, because vlog-dr starts this member and it uses https';
   return [{ path: `metaStore.members[${index}].tls`, expected, received: 'nothing' }];
 }
 

@@ -18,11 +18,11 @@ const name = z
   .max(128)
   .regex(/^[A-Za-z0-9][A-Za-z0-9._-]*$/, 'expected letters, digits, dot, dash and underscore');
 
-const unitName = z.string().regex(/^[A-Za-z0-9:_.@-]{1,256}$/, 'expected the name of a unit');
+const unitName = z.string().regex(/^[A-Za-z0-9:_.@-]{1,256}$/, 'expected a systemd unit name');
 const recipient = z
   .string()
   .max(4_096)
-  .regex(/^age1[a-z0-9]+$/, 'expected a recipient of age: age1…');
+  .regex(/^age1[a-z0-9]+$/, 'expected an age recipient: age1…');
 const publicKey = z.string().regex(/^ed25519:[A-Za-z0-9_-]{43}$/, 'expected ed25519: and 43 characters');
 
 const STATE_DIR = 'The directory for journals, plans and locks. Default: `~/.local/state/vlog-dr/<name>`.';
@@ -56,7 +56,7 @@ const etcdMetaStoreSchema = z.strictObject({
   prefix: z
     .string()
     .max(512)
-    .regex(/^(\/[^/\s]+)+$/, 'expected /name, /name/name …, without a slash at its end')
+    .regex(/^(\/[^/\s]+)+$/, 'expected /name, /name/name …, without a trailing slash')
     .exactOptional()
     .describe('The prefix of all keys. Default: `/vlog-dr/<cluster id>`.'),
   caFile: path.exactOptional().describe('The CA certificates with which to verify the members.'),

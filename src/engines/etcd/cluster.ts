@@ -85,7 +85,7 @@ export class EtcdCalls {
     if (leader === '0') return 'without a leader';
     return await this.countAll(member).then(
       () => undefined,
-      (error: unknown) => `no linearizable read goes through: ${messageOf(error)}`,
+      (error: unknown) => `linearizable reads fail: ${messageOf(error)}`,
     );
   }
 

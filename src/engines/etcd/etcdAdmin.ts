@@ -163,7 +163,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     if (from !== undefined) {
       const copy = this.#copyDir(runId, from);
       if ((await kindOfCopy(copy)) !== 'etcd')
-        throw new PortError('notFound', { subject: `copy of ${from.name}`, message: `it is not in ${copy}` });
+        throw new PortError('notFound', { subject: `copy of ${from.name}`, message: `not found in ${copy}` });
       await restore(join(copy, 'survivor.db'), member);
     }
     await writeFile(made, '');
@@ -190,7 +190,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     if (await this.#serves(member, to.clusterId)) return { name: member.name };
     const run = this.#run(to.runId);
     const [through] = to.through;
-    if (through === undefined) throw new Error('nobody to add a member through');
+    if (through === undefined) throw new Error('no running member is available to add a new member');
     const listed = await this.#listed(through, member);
     // A member is cleared before it is added, so a listed member's data already belongs to the new cluster.
     const movedTo = listed === undefined ? await this.#control.clear(member, run) : undefined;
@@ -207,7 +207,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
       assertSameId(to.clusterId, clusterId);
     });
     // etcd refuses the promotion until the learner has caught up with the leader.
-    await this.#until(`give ${member.name} a vote`, async () => {
+    await this.#until(`promote ${member.name} to a voting member`, async () => {
       const now = await this.#listed(through, member);
       if (now?.isLearner === true) await this.#calls.promote(through, now.ID);
     });
@@ -264,7 +264,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
 /** Detects an old member that has returned to the address of the newly started one. */
 function assertSameId(expected: string, found: string): void {
   if (found === expected) return;
-  throw new Error(`a member of another cluster answers there (${found}, not ${expected}): stop it`);
+  throw new Error(`the member at this address belongs to another cluster (${found}, expected ${expected}): stop it`);
 }
 
 function directoryName({ origin, name }: SurvivorSource): string {

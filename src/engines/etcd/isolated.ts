@@ -96,7 +96,7 @@ async function untilServing(
     if (child.exitCode !== null || child.signalCode !== null || clock.now() > deadline)
       throw new PortError('unavailable', {
         subject: 'etcd on a copy',
-        message: `it did not start. ${words().trim().split('\n').at(-1) ?? ''}`.trim(),
+        message: `failed to start. ${words().trim().split('\n').at(-1) ?? ''}`.trim(),
         isTransient: false,
       });
     const serves = await calls.countAll({ clientUrl }).then(
@@ -173,7 +173,7 @@ export function programFailed(program: keyof typeof PACKAGES, error: unknown): D
   const { code, stderr, message } = error as { code?: unknown; stderr?: string; message?: string };
   if (code === 'ENOENT')
     return new DrError('E_PROGRAM_MISSING', {
-      message: `There is no \`${program}\` in PATH. Nothing was changed.`,
+      message: `Cannot find \`${program}\` in PATH. Nothing was changed.`,
       hint: `Install it (Debian, Ubuntu: \`apt-get install ${PACKAGES[program]}\`; macOS: \`brew install etcd\`), and run the command again.`,
       context: { program },
     });

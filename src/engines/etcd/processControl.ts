@@ -128,7 +128,7 @@ export class LocalControl implements MemberControl {
     if (!lives)
       throw new PortError('unavailable', {
         subject: `etcd ${member.name}`,
-        message: 'it ended at its start',
+        message: 'the process exited during startup',
       });
   }
 }
@@ -138,8 +138,8 @@ const LOGGING = ['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'w
 function dataDirOf({ name, dataDir }: MemberConfig): string {
   if (dataDir !== undefined) return dataDir;
   throw new DrError('E_CONFIG', {
-    message: `Where the data of etcd member ${name} belongs is not configured. Nothing of it was changed.`,
-    hint: 'Add `dataDir` to it in `metaStore.members`.',
+    message: `No data directory is configured for etcd member ${name}. The member was not changed.`,
+    hint: 'Add `dataDir` to its entry in `metaStore.members`.',
     context: { member: name },
   });
 }
@@ -171,7 +171,7 @@ export class OperatorControl implements MemberControl {
   async clear(member: MemberConfig, { runId }: RunPaths): Promise<undefined> {
     const dataDir = usualDataDir(member);
     this.#report(member, [
-      '# stop the old etcd there, so that it is not started again, and keep its data:',
+      '# stop and disable the old etcd, and keep its data:',
       'systemctl disable --now etcd',
       `[ ! -e ${dataDir} ] || mv ${dataDir} ${dataDir}.${runId}.old`,
     ]);
@@ -184,9 +184,9 @@ export class OperatorControl implements MemberControl {
   ): Promise<void> {
     const dataDir = usualDataDir(member);
     this.#report(member, [
-      `# copy ${file} of this machine there, as recovered.db, then:`,
+      `# copy ${file} from this machine to that host as recovered.db, then run:`,
       `ETCDCTL_API=3 etcdctl snapshot restore recovered.db ${shellText(restoreFlags({ ...member, dataDir, token }))}`,
-      '# start etcd with the settings it had (certificates, users of the system) and these:',
+      '# start etcd with its previous settings (certificates, system user) and these flags:',
       `etcd ${shellText([...memberFlags(member, dataDir), '--initial-cluster', initialCluster([member])])} ${shellText(['--initial-cluster-token', token])}`,
     ]);
   }
@@ -194,7 +194,7 @@ export class OperatorControl implements MemberControl {
   async startJoining(member: MemberConfig, _: RunPaths, all: readonly MemberConfig[]): Promise<void> {
     const flags = ['--initial-cluster', initialCluster(all), '--initial-cluster-state', 'existing'];
     this.#report(member, [
-      '# start etcd with an empty data directory, the settings it had, and these:',
+      '# start etcd with an empty data directory, its previous settings, and these flags:',
       `etcd ${shellText([...memberFlags(member, usualDataDir(member)), ...flags])}`,
     ]);
   }

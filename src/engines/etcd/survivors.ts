@@ -67,7 +67,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
       calls.countAll(etcd),
       engine.prefix === undefined ? keys : calls.countUnder(etcd, engine.prefix),
     ]);
-    const unchecked = check === 'sound' ? [] : ['It carries no digest: nothing shows that it is whole.'];
+    const unchecked = check === 'sound' ? [] : ['It has no checksum, so its integrity cannot be verified.'];
     return {
       engine: 'etcd' as const,
       revision,
@@ -142,7 +142,7 @@ async function copyDirectory(from: string, to: string): Promise<void> {
     await cp(from, half, { recursive: true, preserveTimestamps: true, errorOnExist: true });
   } catch (cause) {
     throw new DrError('E_DISK', {
-      message: `${from} could not be copied to ${half}. The original is as it was; nothing was changed.`,
+      message: `Could not copy ${from} to ${half}. The original is intact, and nothing was changed.`,
       cause,
     });
   }
@@ -156,7 +156,7 @@ async function isFileMetaStore(path: string): Promise<boolean> {
 async function assertReadable(path: string): Promise<void> {
   if (await exists(path)) return;
   throw new DrError('E_USAGE', {
-    message: `${path} cannot be read. Nothing was done.`,
+    message: `Cannot read ${path}. Nothing was done.`,
     hint: 'Check the path.',
   });
 }
@@ -165,8 +165,8 @@ async function assertEtcdData(path: string): Promise<void> {
   if ((await exists(join(path, 'member', 'snap', 'db'))) && (await exists(join(path, 'member', 'wal'))))
     return;
   throw new DrError('E_USAGE', {
-    message: `${path} is the data directory of neither an etcd member (it would hold member/snap and member/wal) nor a file MetaStore. Nothing was done.`,
-    hint: 'A file made by `etcdctl snapshot save`, or a lone member/snap/db, is given with --snapshot.',
+    message: `${path} is not the data directory of an etcd member (with member/snap and member/wal) or of a file MetaStore. Nothing was done.`,
+    hint: 'Use --snapshot for a file made by `etcdctl snapshot save`, or for a single member/snap/db file.',
   });
 }
 
@@ -178,14 +178,14 @@ async function assertNotOpen(path: string): Promise<void> {
   ]);
   if (!locks.split('\n').some((line) => line.includes(`:${ino} `) && line.includes('WRITE'))) return;
   throw new DrError('E_STORE_LOCKED', {
-    message: `An etcd runs on ${path}: a copy of it would be of no one moment. Nothing was done.`,
-    hint: 'A member that answers is asked at its address. One that waits for a majority in silence must be stopped first.',
+    message: `An etcd process is running on ${path}, so a copy would be inconsistent. Nothing was done.`,
+    hint: 'A member that responds is read through its address. If a member does not respond because it is waiting for a majority, stop it first.',
   });
 }
 
 function memberUrl({ members }: EtcdAdminOptions, name: string): string {
   const member = members.find((one) => one.name === name);
-  if (member === undefined) throw new Error(`${name} is no configured member`);
+  if (member === undefined) throw new Error(`${name} is not a configured member`);
   return member.clientUrl;
 }
 
@@ -203,18 +203,18 @@ async function checkSnapshotFile(path: string): Promise<'sound' | 'none'> {
   try {
     const { size } = await handle.stat();
     if (size > 0 && size % PAGE_BYTES === 0) return 'none';
-    if (size % PAGE_BYTES !== DIGEST_BYTES) throw damaged(path, 'its length is not that of a snapshot');
+    if (size % PAGE_BYTES !== DIGEST_BYTES) throw damaged(path, 'its size is not valid for a snapshot');
     const hash = createHash('sha256');
     const buffer = Buffer.alloc(CHUNK_BYTES);
     for (let at = 0; at < size - DIGEST_BYTES; ) {
       const { bytesRead } = await handle.read(buffer, 0, Math.min(CHUNK_BYTES, size - DIGEST_BYTES - at), at);
-      if (bytesRead === 0) throw damaged(path, 'it ended too early');
+      if (bytesRead === 0) throw damaged(path, 'it is truncated');
       hash.update(buffer.subarray(0, bytesRead));
       at += bytesRead;
     }
     const saved = Buffer.alloc(DIGEST_BYTES);
     await handle.read(saved, 0, DIGEST_BYTES, size - DIGEST_BYTES);
-    if (!hash.digest().equals(saved)) throw damaged(path, 'it does not match its own digest');
+    if (!hash.digest().equals(saved)) throw damaged(path, 'its checksum does not match');
     return 'sound';
   } finally {
     await handle.close();
@@ -223,8 +223,8 @@ async function checkSnapshotFile(path: string): Promise<'sound' | 'none'> {
 
 function damaged(path: string, why: string): DrError {
   return new DrError('E_BAD_SNAPSHOT', {
-    message: `${path} is no sound etcd snapshot: ${why}. Nothing was changed.`,
-    hint: 'Name another snapshot, or leave it out: the loglets know the chain too.',
+    message: `${path} is not a valid etcd snapshot: ${why}. Nothing was changed.`,
+    hint: 'Use another snapshot, or omit it: the chain can also be rebuilt from the loglets.',
     context: { path },
   });
 }

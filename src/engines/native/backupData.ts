@@ -171,7 +171,7 @@ function toResult(
   const [first] = joined(held);
   const unread = ordered.flatMap((one) => one.unread.map(({ from, replies }) => ({ from, replies })));
   const message = unread
-    .map(({ from, replies }) => `Position ${from} is given by no server: ${describeReplies(replies)}.`)
+    .map(({ from, replies }) => `No server returned position ${from}: ${describeReplies(replies)}.`)
     .join(' ');
   return {
     logId: chain.logId,

@@ -97,17 +97,17 @@ export async function requireRegister(cluster: Cluster, logId: LogId): Promise<C
   const holders = await findHolders(cluster, logId);
   if (holders.length === 0)
     throw new DrError('E_UNKNOWN_LOG', {
-      message: `There is no log ${logId}: neither the MetaStore nor any server that answers knows it. Nothing was changed.`,
+      message: `Log ${logId} does not exist in the MetaStore or on any reachable server. Nothing was changed.`,
     });
   throw new DrError('E_METASTORE_LOST', {
-    message: `The register of log ${logId} is empty, and ${holders.join(', ')} hold loglets of it. Nothing was changed; appends go on.`,
+    message: `The register of log ${logId} is empty, but its loglets exist on ${holders.join(', ')}. Nothing was changed; appends continue.`,
     context: { logId },
   });
 }
 
 async function readRegister(cluster: Cluster, logId: LogId): Promise<Chain | undefined> {
   const chain = await attempt(() => cluster.metaStore.get(logId), 'unavailable', 'outcomeUnknown');
-  if (isPortError(chain)) throw metaStoreFailed(chain, 'Nothing was changed; appends go on.');
+  if (isPortError(chain)) throw metaStoreFailed(chain, 'Nothing was changed; appends continue.');
   return chain;
 }
 

@@ -227,7 +227,7 @@ async function readWindow(
         bytes += entry.payload.length;
       }
       if (next === before)
-        return { digests, damaged, entries, bytes, stopped: `${copy.serverId} answers with other positions` };
+        return { digests, damaged, entries, bytes, stopped: `${copy.serverId} returned different positions than requested` };
     }
   }
   return { digests, damaged, entries, bytes };
@@ -235,5 +235,5 @@ async function readWindow(
 
 function reason(replies: Parameters<typeof describeReplies>[0]): string {
   const message = describeReplies(replies);
-  return message === '' ? 'it answers without entries' : message;
+  return message === '' ? 'it returned no entries' : message;
 }

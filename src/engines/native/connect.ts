@@ -152,7 +152,7 @@ export async function openMetaStoreAt(address: string, config: Config, cwd: stri
   const metaStore = metaStoreAt(address, config, (path) => resolve(cwd, path));
   if (metaStore === undefined)
     throw new DrError('E_USAGE', {
-      message: `${describeValue(address)} names no MetaStore. Nothing was done.`,
+      message: `${describeValue(address)} is not a valid MetaStore address. Nothing was done.`,
       hint: `Write it as ${METASTORE_FORMS}.`,
     });
   return await openMetaStore(
@@ -222,10 +222,10 @@ async function snapshotPolicy({ repository }: Config, snapshots: Snapshots | und
   try {
     const repositoryId = await snapshots.repositoryId();
     if (repositoryId !== undefined) return { bound: { mode: repository.mode, repositoryId } };
-    return { bound, why: `${repository.url} was never used: run \`vlog-dr backup\` once.` };
+    return { bound, why: `${repository.url} is not initialized: run \`vlog-dr backup\` once.` };
   } catch (error) {
     // A broken repository must not block a recovery. A loglet is still bound by its predecessor's requirement.
-    const why = `The repository ${repository.url} cannot be used, and new loglets are not bound to it: ${reasonOf(error)}`;
+    const why = `New loglets are not bound to the repository ${repository.url}, because it cannot be used: ${reasonOf(error)}`;
     return { bound, why };
   }
 }

@@ -26,7 +26,7 @@ export async function extendLog(
     return { chain: extended.chain, writable: true };
   } catch (error) {
     if (!(error instanceof DrError) || !PLACE_MISSING.has(error.code)) throw error;
-    cluster.reporter.warn(`Log ${chain.logId} is restored and takes no appends yet: ${error.message}`);
+    cluster.reporter.warn(`Log ${chain.logId} is restored but does not accept appends yet: ${error.message}`);
     return { chain: (await into.get(chain.logId)) ?? chain, writable: false };
   }
 }
@@ -50,7 +50,7 @@ export async function releaseLog(cluster: Cluster, into: MetaStore, expected: Ch
     if (held.frozen !== true) return held;
     const { frozen: _, ...rest } = held;
     const thawed: Chain = { ...rest, version: held.version + 1 };
-    const effect = 'Trim and collection stay frozen.';
+    const effect = 'Trimming and garbage collection remain frozen.';
     const { current } = await replaceChain(ctx, { from: held, to: thawed, effect });
     await ctx.view.learn(current);
     if (current.frozen === true) continue;
@@ -58,7 +58,7 @@ export async function releaseLog(cluster: Cluster, into: MetaStore, expected: Ch
     return current;
   }
   throw new DrError('E_REGISTER_TAKEN', {
-    message: `The register of log ${expected.logId} kept changing while it was released. Trim and collection stay frozen.`,
+    message: `The register of log ${expected.logId} kept changing while it was being unfrozen. Trimming and garbage collection remain frozen.`,
   });
 }
 
@@ -72,7 +72,7 @@ function assertHolds(expected: Chain, held: Chain | undefined): Chain {
   const problems = held === undefined ? ['The register is empty.'] : chainProblems(held);
   if (held !== undefined && isThere && held.version >= expected.version && problems.length === 0) return held;
   throw new DrError('E_REGISTER_TAKEN', {
-    message: `The register of log ${expected.logId} does not hold what was installed: version ${held?.version ?? 'none'} instead of ${expected.version}. ${problems.join(' ')} Trim and collection stay frozen.`,
+    message: `The register of log ${expected.logId} does not hold the chain that was installed: it has version ${held?.version ?? 'none'} instead of ${expected.version}. ${problems.join(' ')} Trimming and garbage collection remain frozen.`,
   });
 }
 

@@ -108,9 +108,9 @@ export async function findHeld(
     ...listHoldings([...candidates, ...orphans]),
   ].find((one) => one.logletId === logletId);
   if (held !== undefined && held.servers.length > 0) return { held, readers };
-  const where = stopped.length === 0 ? 'No server that answers' : 'None of these directories';
+  const where = stopped.length === 0 ? 'No reachable server' : 'None of these directories';
   throw new DrError('E_USAGE', {
     message: `${where} holds entries of loglet ${logletId} of log ${logId}. Nothing was written.`,
-    hint: 'Start the servers that had it, or read the data directory of a stopped one with `--from-data-dir`.',
+    hint: 'Start the servers that stored the loglet, or read the data directory of a stopped server with `--from-data-dir`.',
   });
 }

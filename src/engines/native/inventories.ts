@@ -66,7 +66,7 @@ async function collect(
           damaged.push({
             logletId: item.state.descriptor.logletId,
             descriptorDigest: item.state.descriptorDigest,
-            detail: 'its descriptor is not what its digest says',
+            detail: 'its descriptor does not match its digest',
           });
         break;
       case 'damaged': {
@@ -82,7 +82,7 @@ async function collect(
     }
   }
   // Items that are missing from a truncated inventory would look as if they did not exist.
-  if (status === undefined || !isWhole) return { kind: 'silent', detail: 'its inventory was cut short' };
+  if (status === undefined || !isWhole) return { kind: 'silent', detail: 'its inventory was incomplete' };
   if (status.clusterId !== clusterId) return { kind: 'other cluster', status };
   if (status.generation === undefined) return { kind: 'unadmitted', status };
   return { kind: 'answered', status, offline, trims, loglets, damaged };
@@ -152,7 +152,7 @@ export async function readRepository({ snapshots }: Cluster, only?: LogId): Prom
     };
   } catch (error) {
     const { chains, rejected } = read();
-    const use = chains.length === 0 ? 'It is not used.' : 'Only what was read before is used.';
+    const use = chains.length === 0 ? 'It is not used.' : 'Only the data read before the error is used.';
     const problem = `${reasonOf(error)} ${use}`;
     return {
       chains,
@@ -183,7 +183,7 @@ function fenceable(
   guarantees: RepositoryGuarantees,
   rejected: readonly RejectedEvidence[],
 ): Pick<RepositoryEvidence, 'canFence' | 'whyNot'> {
-  if (rejected.length > 0) return { canFence: false, whyNot: 'A newest snapshot in it is damaged.' };
+  if (rejected.length > 0) return { canFence: false, whyNot: 'The newest snapshot of a log in the repository is damaged.' };
   const { createIfAbsent, readAfterWrite, listAfterWrite, problems } = guarantees;
   const canFence = createIfAbsent && readAfterWrite && listAfterWrite;
   return { canFence, ...(problems.length > 0 && { whyNot: problems.join(' ') }) };

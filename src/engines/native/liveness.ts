@@ -76,7 +76,7 @@ export async function assertNotAlive(
   });
   if (alive.length === 0) return;
   throw new DrError('E_SERVER_ALIVE', {
-    message: `${alive.map(({ proof }) => proof).join(' ')} A running server is not given up. No loss was recorded.`,
+    message: `${alive.map(({ proof }) => proof).join(' ')} A running server cannot be declared lost. No loss was recorded.`,
     context: { servers: alive.map(({ serverId }) => serverId) },
   });
 }

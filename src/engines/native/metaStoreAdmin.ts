@@ -106,8 +106,8 @@ function membersOf(
 ): readonly MemberConfig[] {
   if (members !== undefined && members.length > 0) return members;
   throw new DrError('E_CONFIG', {
-    message: `${file} does not name the members of this etcd, only addresses for clients. Nothing was done.`,
-    hint: `Add \`metaStore.members\`: for each a name, clientUrl (${endpoints.join(', ')}), peerUrl and dataDir, as \`etcdctl member list\` shows them.`,
+    message: `${file} lists the client addresses of etcd, but not its members. Nothing was done.`,
+    hint: `Add \`metaStore.members\`, with the name, clientUrl (${endpoints.join(', ')}), peerUrl and dataDir of each member. See \`etcdctl member list\`.`,
     context: { file },
   });
 }

@@ -124,7 +124,7 @@ async function readRegister(
  */
 function registerProblems(standing: LogVerdict['register'], id: string): LogVerdict['problems'] {
   if (standing !== 'differs') return [];
-  return [{ kind: 'differs', id, message: 'The MetaStore holds another history than this snapshot.' }];
+  return [{ kind: 'differs', id, message: 'The history in the MetaStore differs from this snapshot.' }];
 }
 
 type Kind = HistoryProblem['kind'];
@@ -178,14 +178,14 @@ class HistoryCheck {
 
   #checkPlace(id: string, document: LogDocument): void {
     const { version } = document;
-    if (this.#isFenced) this.#report('pastFence', id, 'A recovery had closed this generation before it.');
+    if (this.#isFenced) this.#report('pastFence', id, 'This snapshot was written after a recovery closed its generation.');
     if (this.#opening === undefined && this.#last === undefined)
-      this.#report('openingMissing', id, 'Nothing says at which version its generation begins.');
+      this.#report('openingMissing', id, 'The record of the first version of its generation is missing.');
     const isFirst = this.#last === undefined;
     const isOldest = isFirst && this.newest === undefined;
     const expected = isFirst ? (this.#opening ?? version) : (this.#last ?? 0) + 1;
     if (version !== expected && !isOldest)
-      this.#report('hole', id, `Version ${expected} should be before it, and is not there.`);
+      this.#report('hole', id, `Version ${expected}, which should precede it, is missing.`);
   }
 
   #addSnapshot(id: string, document: SnapshotDocument): void {
@@ -193,10 +193,10 @@ class HistoryCheck {
     const before = this.newest;
     const { previous } = document;
     if (!this.#isBlind && before !== undefined && previous?.digest !== before.digest)
-      this.#report('linkBroken', id, 'It does not follow the snapshot that stands before it.');
+      this.#report('linkBroken', id, 'It does not link to the preceding snapshot.');
     if (before !== undefined && sameGeneration(before.generation, document.generation))
       for (const index of rewrittenSegments(before.chain, document.chain))
-        this.#report('rewritten', id, `Segment ${index} is another one than in the version before.`);
+        this.#report('rewritten', id, `Segment ${index} differs from the same segment in the previous version.`);
     this.newest = document;
     this.#isBlind = false;
   }
@@ -251,12 +251,12 @@ export async function verifyData(
   for (const { key, manifest } of manifests)
     for (const { sha256, from, to } of manifest.objects)
       if (to > needed && !there.has(`${manifest.logletId} ${sha256}`))
-        say(key, `The object that it names for ${from} to ${to} is not there.`);
+        say(key, `The data object for positions ${from} to ${to} is missing.`);
   for (const { archive: place, index } of chain?.segments ?? [])
     if (place !== undefined && !digests.has(place.manifest))
       say(
         `${logId}`,
-        `Segment ${index} is read from here by manifest ${place.manifest}, which is not there or damaged.`,
+        `Segment ${index} is read from the repository through manifest ${place.manifest}, which is missing or damaged.`,
       );
   return { data, problems };
 }

@@ -48,7 +48,7 @@ export async function theOnlyCluster(backups: SetBackups): Promise<bigint> {
       only === undefined
         ? 'The repository holds no backup of a Restate cluster. Nothing was changed.'
         : `The repository holds backups of several clusters: ${[only, ...others].join(', ')}. Nothing was changed.`,
-    hint: 'Put `cluster.fingerprint` into the configuration.',
+    hint: 'Add `cluster.fingerprint` to the configuration.',
   });
 }
 
@@ -72,8 +72,8 @@ export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner):
   const { set, ...from } = await readRegisters(cluster);
   if (!set.has(NODES))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `The metadata store cannot be read (${from.because}), and no node that answers remembers what it held. Nothing was written.`,
-      hint: '`vlog-dr assess` shows what is left, and what to do.',
+      message: `Cannot read the metadata store (${from.because}), and no reachable node has a cached copy of it. Nothing was written.`,
+      hint: 'Run `vlog-dr assess` to see which data survives and what to do next.',
     });
   return { ...owned(set, expected), ...from };
 }
@@ -104,13 +104,13 @@ function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner
   const nodes = register && decodeNodes(register.bytes);
   if (nodes?.ok !== true)
     throw new DrError('E_CORRUPT', {
-      message: `${NODES} cannot be read. ${nodes?.problem ?? ''} Nothing was written.`,
+      message: `Cannot read ${NODES}. ${nodes?.problem ?? ''} Nothing was written.`,
     });
   const { clusterName: name, fingerprint } = nodes.value;
   if (name !== expected.name || (expected.fingerprint ?? fingerprint) !== fingerprint)
     throw new DrError('E_WRONG_CLUSTER', {
-      message: `What answers is cluster ${name} with fingerprint ${fingerprint}, not ${expected.name} with ${expected.fingerprint ?? 'any'}. Nothing was written.`,
-      hint: 'If it was provisioned anew after its metadata was lost, stop it: its nodes write over the old log-stores.',
+      message: `The nodes belong to cluster ${name} with fingerprint ${fingerprint}, but the configuration expects cluster ${expected.name} with fingerprint ${expected.fingerprint ?? 'any'}. Nothing was written.`,
+      hint: 'If the cluster was provisioned again after its metadata was lost, stop it: its nodes overwrite the old log-stores.',
       context: { name, fingerprint: String(fingerprint) },
     });
   return { owner: { name, fingerprint }, set };

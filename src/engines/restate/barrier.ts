@@ -57,7 +57,7 @@ export async function pauseLogs(deps: BarrierDeps): Promise<Standstill> {
   const endWatch = await deps.watch();
   if (endWatch === undefined)
     deps.reporter.warn(
-      'No process watches over this one. If it is killed now, run `vlog-dr restore-point release`: until then, logs may take no records.',
+      'No watchdog process is running. If this command is killed now, logs may reject records until you run `vlog-dr restore-point release`.',
     );
   try {
     return await untilShown(deps);
@@ -79,10 +79,10 @@ async function untilShown(deps: BarrierDeps): Promise<Standstill> {
   for (let tries = 1; tries <= TRIES; tries += 1) {
     const found = await tryOnce(deps);
     if ('ends' in found) return { ...found, tries };
-    deps.reporter.note(`No moment yet: ${found.problem}. Trying again.`);
+    deps.reporter.note(`No consistent point yet: ${found.problem}. Retrying.`);
   }
   throw new DrError('E_NO_INSTANT', {
-    message: `In ${TRIES} tries there was no moment at which all logs stood still and nothing else changed. No restore point was written, and all logs go on.`,
+    message: `In ${TRIES} attempts, there was no moment when all logs were paused and the metadata was unchanged. No restore point was written, and all logs have resumed.`,
   });
 }
 
@@ -94,7 +94,7 @@ async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | {
   if (usual === undefined)
     throw new DrError('E_NO_INSTANT', {
       message:
-        'The logs of this cluster are not replicated ones: they cannot be stood still. Nothing was changed.',
+        "This cluster's logs are not replicated, so they cannot be paused. Nothing was changed.",
     });
   let sealedFrom = clock.now();
   let found: { readonly at: number; readonly chains: Chains; readonly registers: RegisterSet };
@@ -115,9 +115,9 @@ async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | {
   }
   const pauseMs = (await resume(deps, [...logs.keys()])) - sealedFrom;
   const ends = standstill(found.chains);
-  if (ends === undefined) return { problem: 'a log went on before the last one was sealed' };
+  if (ends === undefined) return { problem: 'one log resumed before the last log was sealed' };
   const changed = changedSince(before, await cluster.registers.versions());
-  if (changed.length > 0) return { problem: `${changed.join(', ')} changed meanwhile` };
+  if (changed.length > 0) return { problem: `${changed.join(', ')} changed during the attempt` };
   return { at: found.at, ends, pauseMs, registers: asConfigured(found.registers, usual) };
 }
 
@@ -141,7 +141,7 @@ async function releaseLeftBehind(deps: BarrierDeps): Promise<void> {
   );
   if (usual === undefined || !isWithheld) return;
   deps.reporter.warn(
-    'An earlier restore point was broken off, and logs could get no new segment since. They can again.',
+    'An earlier restore point was interrupted, which prevented logs from getting new segments. This is now fixed.',
   );
   await release(deps, usual);
 }
@@ -155,7 +155,7 @@ async function release({ cluster, clock }: Deps, log: Replication): Promise<void
 function notReleased(log: Replication, cause: Error): DrError {
   const copies = Object.entries(log).map(([scope, count]) => `${scope}: ${count}`);
   return new DrError('E_METASTORE_UNAVAILABLE', {
-    message: `The replication of logs could not be set back to {${copies.join(', ')}} (${cause.message}). Logs that are sealed take no records until it is.`,
+    message: `Could not reset the log replication to {${copies.join(', ')}} (${cause.message}). Sealed logs accept no records until it is reset.`,
     hint: `Run \`restatectl config set --log-replication "{${copies.join(', ')}}"\`, or \`vlog-dr restore-point release\`.`,
     cause,
   });
@@ -184,7 +184,7 @@ async function resume({ cluster, clock, reporter }: Deps, logIds: readonly numbe
   };
   const sealed = await pollUntil(clock, GOES_ON, listSealed, (ids) => ids.length === 0);
   if (sealed.length > 0)
-    reporter.warn(`Logs ${sealed.join(', ')} take no records yet: \`vlog-dr assess\` tells more.`);
+    reporter.warn(`Logs ${sealed.join(', ')} do not accept records yet. Run \`vlog-dr assess\` for details.`);
   const at = clock.now();
   await calls;
   return at;
@@ -198,7 +198,7 @@ function chainsIn(register: RegisterValue | undefined): Chains {
   const decoded = register && decodeChains(register.bytes);
   if (decoded?.ok === true) return decoded.value;
   throw new DrError('E_METASTORE_LOST', {
-    message: `The chains cannot be read: ${decoded?.problem ?? 'the metadata store holds none'}. No restore point was written.`,
+    message: `Cannot read the chains: ${decoded?.problem ?? 'the metadata store has no chains'}. No restore point was written.`,
     hint: 'Run `vlog-dr assess`.',
   });
 }

@@ -108,7 +108,7 @@ export class BuiltinStore extends NodeRegisters {
     if (nodes === undefined || ours === undefined)
       throw new PortError('corrupt', {
         subject: 'restate fill',
-        message: `there is no sound ${NODES} to begin with`,
+        message: `there is no valid ${NODES} register to provision the store with`,
       });
     const there = await ignorePortError(() => this.get(NODES), 'unavailable');
     if (decodedOrUndefined(there, decodeNodes)?.fingerprint === ours.fingerprint) return;
@@ -131,7 +131,7 @@ export class BuiltinStore extends NodeRegisters {
     if (first === undefined)
       throw new PortError('unavailable', {
         subject: 'restate fill',
-        message: 'no node waits for a metadata store to be provisioned. Nothing was written',
+        message: 'no node is waiting for a metadata store to be provisioned. Nothing was written',
       });
     const request = { nodes_configuration: Buffer.from(nodes.bytes) };
     await this.client.ask(first.address, { method: `${SERVER}/Provision`, request, changes: true });

@@ -99,7 +99,7 @@ export class RestateClient {
     throw new NotOffered({
       subject: `restate ${name} at ${address}`,
       message:
-        'this node does not offer the call: Restate 1.5 or later is needed, some calls came with later ones',
+        'this node does not support the call. Restate 1.5 or later is required, and some calls need a newer version',
     });
   }
 

@@ -41,11 +41,11 @@ export async function askAsClient(
   { partitions, admins }: ClientView,
   { partitionId, timeoutMs }: { partitionId: number; timeoutMs: number },
 ): Promise<PartitionAnswer> {
-  if (partitions === undefined) return { state: 'unknown', detail: 'no node shows its partitions' };
+  if (partitions === undefined) return { state: 'unknown', detail: 'no node reports the partitions' };
   const row = partitions.find((one) => Number(one.partition_id) === partitionId);
   if (row === undefined) return { state: 'no', detail: 'no node knows the partition' };
   if (typeof row.start_key !== 'bigint')
-    return { state: 'unknown', detail: 'this version does not show which keys the partition has' };
+    return { state: 'unknown', detail: 'this version of Restate does not report the key range of the partition' };
   const path = `/invocations/${formatInvocationId(row.start_key, randomUnique())}/kill`;
   let last: PartitionAnswer = { state: 'unknown', detail: 'no node with the admin role answers' };
   for (let tries = 1; tries <= TRIES; tries += 1) {
@@ -77,10 +77,10 @@ async function askAt(url: URL, timeoutMs: number): Promise<PartitionAnswer | und
     const text = await body.text();
     if (statusCode < 300 || (statusCode === 404 && text.includes('inv_'))) return { state: 'yes' };
     if (statusCode >= 500) return { state: 'no', wasCalled: true, detail: messageIn(text) };
-    return { state: 'unknown', detail: `the admin API answers ${statusCode} to a call that clients make` };
+    return { state: 'unknown', detail: `the admin API returned status ${statusCode} for a client call` };
   } catch (error) {
     if (UNREACHABLE.test(errorCode(error) ?? '')) return undefined;
-    return { state: 'no', wasCalled: true, detail: `calls are not answered within ${timeoutMs} ms` };
+    return { state: 'no', wasCalled: true, detail: `calls time out after ${timeoutMs} ms` };
   }
 }
 

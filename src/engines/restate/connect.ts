@@ -39,7 +39,7 @@ export async function connectRestate(
   const disconnect = async () => {
     if (decodedOrUndefined(cluster.lastChains, decodeChains)?.isWithheld)
       reporter.warn(
-        'No log gets a new segment: a restore point is being made, or was broken off. If nobody makes one, run `vlog-dr restore-point release`.',
+        'No log can get a new segment, because a restore point is being created or was interrupted. If none is being created, run `vlog-dr restore-point release`.',
       );
     await cluster.close();
     await repository?.close();

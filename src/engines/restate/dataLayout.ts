@@ -31,7 +31,7 @@ export async function nodeDirectory(directory: string, nodeName?: string): Promi
   if (nodes.length === 0) throw noNode(directory);
   throw new DrError('E_USAGE', {
     message: `${directory} holds the data of several Restate nodes (${nodes.join(', ')}). Nothing was read or changed.`,
-    hint: `Give the directory of one node, such as ${join(directory, nodes[0] ?? '')}.`,
+    hint: `Specify the directory of one node, such as ${join(directory, nodes[0] ?? '')}.`,
     context: { directory },
   });
 }
@@ -43,8 +43,8 @@ export function ownDirectory(dataDir: string, nodeName: string): string {
 
 function noNode(directory: string, cause?: unknown): DrError {
   return new DrError('E_USAGE', {
-    message: `${directory} is no data directory of a Restate node. Nothing was read or changed.`,
-    hint: "Give the node's `base-dir`, or the directory with the node's name in it.",
+    message: `${directory} is not the data directory of a Restate node. Nothing was read or changed.`,
+    hint: "Specify the node's `base-dir`, or its subdirectory that is named after the node.",
     context: { directory },
     ...(cause === undefined ? {} : { cause }),
   });

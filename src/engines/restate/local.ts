@@ -98,7 +98,7 @@ export class LocalNodeControl implements NodeControl {
     if (await pollUntil(this.#options.clock, STARTING, () => probeAddress(node.address))) return;
     throw new PortError('unavailable', {
       subject: `restate ${node.name}`,
-      message: `it was started and does not listen; what it said is in ${this.#output(node)}`,
+      message: `the node was started but is not listening; see its output in ${this.#output(node)}`,
     });
   }
 
@@ -110,8 +110,8 @@ export class LocalNodeControl implements NodeControl {
     const configFile = this.locations.find(({ name }) => name === node.name)?.configFile;
     if (configFile === undefined)
       throw new DrError('E_CONFIG', {
-        message: `What Restate node ${node.name} is started with is not configured. It was not started.`,
-        hint: 'Add `configFile` to it in `nodes`.',
+        message: `No configuration file is set for Restate node ${node.name}. The node was not started.`,
+        hint: 'Add `configFile` to its entry in `nodes`.',
       });
     await mkdir(this.#options.runDir, { recursive: true });
     const files = { file: this.#file(node), output: this.#output(node) };
@@ -130,8 +130,8 @@ export class LocalNodeControl implements NodeControl {
 function dataDirOf({ name, dataDir }: NodeLocation): string {
   if (dataDir !== undefined) return dataDir;
   throw new DrError('E_CONFIG', {
-    message: `Where the data of Restate node ${name} lies is not configured. Nothing of it was changed.`,
-    hint: 'Add `dataDir` to it in `nodes`.',
+    message: `No data directory is configured for Restate node ${name}. The node was not changed.`,
+    hint: 'Add `dataDir` to its entry in `nodes`.',
   });
 }
 
@@ -147,7 +147,7 @@ export async function serverProgram(): Promise<string> {
   const found = await programInPath(NAME);
   if (found !== undefined) return found;
   throw new DrError('E_PROGRAM_MISSING', {
-    message: 'There is no `restate-server`. Nothing was started.',
+    message: 'Cannot find `restate-server`. Nothing was started.',
     hint: 'Install it: `npm install @restatedev/restate-server`, or put the binary into PATH.',
   });
 }

@@ -71,7 +71,7 @@ async function nodeMark(logStore: string): Promise<number | undefined> {
       for (const id of await compressedMarksIn(join(logStore, file))) found.add(id);
   if (found.size <= 1) return [...found][0];
   throw new DrError('E_CORRUPT', {
-    message: `${logStore} says of itself that it is of the nodes ${[...found].join(' and ')}. It was not used, and not changed.`,
+    message: `${logStore} contains the markers of several nodes: ${[...found].join(' and ')}. It was not used or changed.`,
     context: { logStore },
   });
 }

@@ -11,7 +11,7 @@ export function locateNode(locations: readonly NodeLocation[], name: string): No
   const node = locations.find((one) => one.name === name);
   if (node !== undefined) return node;
   throw new DrError('E_CONFIG', {
-    message: `Node ${name} must be stopped and started, and the configuration does not say where it is. It was left alone.`,
+    message: `Node ${name} must be restarted, but the configuration does not list it. The node was not changed.`,
     hint: 'Add it to `nodes`, with its name, address and dataDir, and plan again.',
   });
 }

@@ -113,7 +113,7 @@ export class NodeRegisters implements RegisterStore {
       if (written.outcome === 'installed' || sameRegister(written.current, value)) continue;
       throw new PortError('conflict', {
         subject: `restate fill ${key}`,
-        message: `the store holds version ${written.current?.version ?? 'none'} of it, which is something else. It was not changed`,
+        message: `the store already holds a different value, at version ${written.current?.version ?? 'none'}. It was not changed`,
       });
     }
   }
@@ -127,7 +127,7 @@ export class NodeRegisters implements RegisterStore {
     if (outcome.outcome === 'conflict')
       throw new PortError('conflict', {
         subject: 'restate metadata store',
-        message: 'it was changed meanwhile. Nothing was written',
+        message: 'it was changed concurrently. Nothing was written',
         isTransient: true,
       });
   }

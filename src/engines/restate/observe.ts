@@ -170,7 +170,7 @@ async function observeAnswers(
         ? { state: 'no', detail: NO_LEADER }
         : taking.has(partitionId)
           ? await cluster.answers(partitionId)
-          : { state: 'no', detail: 'its log takes no records' };
+          : { state: 'no', detail: 'its log does not accept records' };
     return [partitionId, answer] as const;
   });
   return new Map(await Promise.all(asked));
@@ -319,7 +319,7 @@ async function observeBackups(
     return await readBackups(deps.backups, extra.backups, known);
   } catch (error) {
     if (!isPortError(error, 'unavailable', 'denied') || extra.backups.length > 0) throw error;
-    return { found: [], problems: [`No backup was looked at: ${error.message}.`] };
+    return { found: [], problems: [`The backups could not be read: ${error.message}.`] };
   }
 }
 
@@ -364,8 +364,8 @@ async function namedBackup(backups: SetBackups, clusters: readonly bigint[], id:
     if (found !== undefined) return found;
   }
   throw new DrError('E_BAD_SNAPSHOT', {
-    message: `There is no backup ${id} in ${backups.repository.url}. Nothing was changed.`,
-    hint: '`vlog-dr backups list` shows what there is.',
+    message: `Backup ${id} does not exist in ${backups.repository.url}. Nothing was changed.`,
+    hint: 'Run `vlog-dr backups list` to see the available backups.',
   });
 }
 

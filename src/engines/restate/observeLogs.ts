@@ -64,7 +64,7 @@ export function outdatedStore(
     const there = versions.get(key) ?? 0;
     if (there >= version) return [];
     const has = there === 0 ? `it has no ${key}` : `it has version ${there} of ${key}`;
-    return [`${has}, and nodes remember version ${version}`];
+    return [`${has}, but nodes have cached version ${version}`];
   });
   return older.length === 0 ? undefined : `it is out of date: ${older.join('; ')}`;
 }

@@ -44,7 +44,7 @@ export async function beginWith(
   if (snapshot === undefined) return await repository.delete(key);
   const lists: string[] = [];
   for await (const one of repository.list(`${partitionId}/latest.`)) lists.push(one);
-  let problem = 'It is not there.';
+  let problem = 'It does not exist.';
   // Try the current file first, then the copies that earlier restores saved, newest first.
   for (const one of lists.reverse()) {
     const changed = encodeAsNewest((await repository.get(one)) ?? new Uint8Array(), snapshot);
@@ -57,6 +57,6 @@ export async function beginWith(
 function unreadable({ url }: Repository, key: string, problem: string): DrError {
   return new DrError('E_BAD_SNAPSHOT', {
     message: `${key} in ${url} cannot be used. ${problem} It was not changed.`,
-    hint: 'Is `partitionSnapshots` what `worker.snapshots.destination` says in Restate’s own configuration?',
+    hint: 'Check that `partitionSnapshots` matches `worker.snapshots.destination` in Restate’s configuration.',
   });
 }

@@ -98,7 +98,7 @@ function withKubernetes(
       `${inNamespace} delete pod ${pod} --ignore-not-found`,
     ],
     start: [
-      "# Restate's operator makes the StatefulSet again, which starts every pod that is missing:",
+      "# Restate's operator recreates the StatefulSet, which starts all missing pods:",
       scaleOperator(1),
     ],
     offline: (script) =>
@@ -139,21 +139,21 @@ export class OperatorNodeControl implements NodeControl {
 
   async stop(node: NodeLocation): Promise<void> {
     if (!(await this.#probe(node.address))) return;
-    this.#report(node, ({ stop }) => ['# stop the node, so that it is not started again:', ...stop]);
+    this.#report(node, ({ stop }) => ['# stop the node and prevent it from restarting:', ...stop]);
     await this.#await(node, false);
   }
 
   async setMetadataAside(node: NodeLocation, runId: string): Promise<string> {
     const aside = `${METADATA_DIRECTORY}.${runId}.old`;
     const script = `{ [ ! -e ${METADATA_DIRECTORY} ] || [ -e ${aside} ] || mv ${METADATA_DIRECTORY} ${aside}; }`;
-    return join(this.#setAside(node, script, 'its part of the metadata store'), aside);
+    return join(this.#setAside(node, script, 'its copy of the metadata store'), aside);
   }
 
   async setPartitionsAside(node: NodeLocation, runId: string): Promise<void> {
     const move = `[ ! -e "$d" ] || [ -e "$d.${runId}.old" ] || mv "$d" "$d.${runId}.old" || exit`;
     // Use `sh`, which keeps a pattern that matches nothing. zsh would fail on it.
     const loop = `for d in ${PARTITION_STORE_PATTERNS}; do case "$d" in *.old) ;; *) ${move};; esac; done`;
-    this.#setAside(node, shellText(['sh', '-c', loop]), 'the state of its partitions');
+    this.#setAside(node, shellText(['sh', '-c', loop]), 'its partition state');
   }
 
   async setDataAside(node: NodeLocation, runId: string): Promise<void> {
@@ -170,7 +170,7 @@ export class OperatorNodeControl implements NodeControl {
 
   async start(node: NodeLocation): Promise<void> {
     if (await this.#probe(node.address)) return;
-    this.#report(node, ({ start }) => ['# start it again, as it was:', ...start]);
+    this.#report(node, ({ start }) => ['# start the node again with the same settings:', ...start]);
     await this.#await(node, true);
   }
 
@@ -187,7 +187,7 @@ export class OperatorNodeControl implements NodeControl {
     const dataDir = node.dataDir ?? commandsFor(this.#control, node).dataDir;
     const own = ownDirectory(dataDir, node.name);
     this.#report(node, ({ offline }) => [
-      `# while it is stopped: keep ${what}, and take it out of its place`,
+      `# while the node is stopped, move ${what} aside:`,
       offline(`(cd ${shellText([own])} && ${script})`),
     ]);
     return own;
@@ -199,7 +199,7 @@ export class OperatorNodeControl implements NodeControl {
     // The next steps are only safe if the node is in the expected state.
     throw new PortError('unavailable', {
       subject: `restate ${node.name}`,
-      message: `it was to be ${isUp ? 'started' : 'stopped'}, and ${isUp ? 'does not listen' : 'still listens'} at ${node.address} after an hour`,
+      message: `waited an hour for the node to be ${isUp ? 'started' : 'stopped'}, but it ${isUp ? 'is not listening' : 'is still listening'} at ${node.address}`,
     });
   }
 

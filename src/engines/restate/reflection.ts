@@ -72,7 +72,7 @@ export async function reflect(client: Client, deadlineMs: number): Promise<Packa
       const replies: Reply[] = [];
       while (replies.length < questions.length) {
         const { value } = await answers.next();
-        if (value === undefined) throw new Error('the server ended its description');
+        if (value === undefined) throw new Error('the server ended the reflection stream early');
         replies.push(value);
       }
       return replies;

@@ -156,7 +156,7 @@ export class GrpcRestateCluster implements RestateCluster {
     if (info?.header?.status !== 'OK' && info?.header?.status !== 'Status_OK')
       throw new PortError('unavailable', {
         subject: `restate GetLogletInfo at ${address}`,
-        message: `it answers ${info?.header?.status ?? 'nothing'}`,
+        message: `the node replied with status ${info?.header?.status ?? 'nothing'}`,
       });
     return {
       logletId,
@@ -293,7 +293,7 @@ export class GrpcRestateCluster implements RestateCluster {
     if (failed !== undefined)
       throw new PortError('unavailable', {
         subject: `restate TriggerCompaction at ${address}`,
-        message: `its partition store was not written to disk: ${failed.error}`,
+        message: `the partition store was not flushed to disk: ${failed.error}`,
       });
   }
 

@@ -55,7 +55,7 @@ export async function findTail(
       detail =
         answer === undefined
           ? `sealed at ${lsn}${refused}`
-          : `open at ${lsn}, but partition ${logId} ${answer.state === 'no' ? 'answers no call' : 'could not be called'}: ${answer.detail}`;
+          : `open at ${lsn}, but partition ${logId} ${answer.state === 'no' ? 'does not answer calls' : 'could not be called'}: ${answer.detail}`;
       // If the admin API is unreachable, waiting longer would not help.
       if (answer?.state === 'unknown' && clock.now() > ourTurn)
         return { ...base, tail: lsn, writable: false, detail };
@@ -75,7 +75,7 @@ export async function findTail(
 /** Tries to extend the log. Returns the reason if that failed, and an empty string otherwise. */
 async function extensionRefused({ cluster }: RestateDeps, logId: number): Promise<string> {
   const error = await attempt(() => extendHalfSealed(cluster, logId));
-  return isPortError(error) ? `, and no new segment could be had (${error.message})` : '';
+  return isPortError(error) ? `, and a new segment could not be created (${error.message})` : '';
 }
 
 /**

@@ -152,7 +152,7 @@ export class LogArchive {
       if (decoded.ok && decoded.value.digest === digest) return decoded.value;
       throw new PortError('corrupt', {
         subject: `read ${key}`,
-        message: decoded.ok ? 'It is another manifest than its name says.' : decoded.problem,
+        message: decoded.ok ? 'The manifest does not match the digest in its name.' : decoded.problem,
       });
     });
   }
@@ -184,7 +184,7 @@ function manifestKey(
 
 function spanOf(entries: readonly Entry[]): Span {
   const first = entries[0];
-  if (first === undefined) throw new Error('an object without entries');
+  if (first === undefined) throw new Error('a data object must have at least one entry');
   return { from: first.position, to: first.position + BigInt(entries.length) };
 }
 
@@ -198,7 +198,7 @@ function named<T>(key: string, decode: () => T): T {
 }
 
 function gone(key: string): PortError {
-  return new PortError('notFound', { subject: `read ${key}`, message: 'it is not there' });
+  return new PortError('notFound', { subject: `read ${key}`, message: 'the object does not exist' });
 }
 
 /** An LRU cache, so that a sequential reader does not fetch the same value again. Failed loads are not cached. */

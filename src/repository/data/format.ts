@@ -138,7 +138,7 @@ export function decodeDataManifest(bytes: Uint8Array): Decoded<DataManifest> {
   const isWhole = spans.every(
     (span) => span.from >= start && span.to <= end && coverageOf(objects, span).gaps.length === 0,
   );
-  return isWhole ? decoded : { ok: false, problem: 'Its objects do not hold what it says.' };
+  return isWhole ? decoded : { ok: false, problem: 'Its list of objects does not match its range of positions.' };
 }
 
 /**
@@ -193,13 +193,13 @@ export function decodeDataObject(bytes: Buffer, expected: DataHead & { readonly 
     bytes.readUInt32BE(0) !== MAGIC ||
     !bytes.subarray(HEAD_BYTES, start).equals(text)
   )
-    throw broken('it does not say itself what its name says of it');
+    throw broken('its header does not match its name');
   const entries: Entry[] = [];
   let at = start;
   for (let position = expected.from; position < expected.to; position += 1n) {
     const length = at + ENTRY_BYTES <= bytes.length ? bytes.readUInt32BE(at) : Number.POSITIVE_INFINITY;
     const from = at + ENTRY_BYTES;
-    if (length > LIMITS.entryBytes || from + length > bytes.length) throw broken(`it ends at ${position}`);
+    if (length > LIMITS.entryBytes || from + length > bytes.length) throw broken(`it is truncated at position ${position}`);
     const payload = bytes.subarray(from, from + length);
     const crc = bytes.readUInt32BE(at + 4);
     if (crc32c(payload) !== crc) throw broken(`entry ${position} fails its checksum`);
@@ -215,5 +215,5 @@ function headText({ clusterId, logId, logletId, from, to }: DataHead): Buffer {
 }
 
 function broken(message: string): PortError {
-  return new PortError('corrupt', { subject: 'object of log data', message });
+  return new PortError('corrupt', { subject: 'log data object', message });
 }

@@ -85,7 +85,7 @@ export class EncryptedRepository implements Repository {
     if (this.#age?.encrypt === undefined) await this.#lookForOthers(key);
     if (!this.#hasFailed || this.#hasOpened) return (await this.#age?.encrypt?.(bytes)) ?? bytes;
     const message =
-      'others encrypt here, and this machine can read nothing of it (`repository.keys.identity`)';
+      'the repository is encrypted, and this machine cannot decrypt any of it (`repository.keys.identity`)';
     throw new PortError('denied', { subject: `put ${key}`, message });
   }
 

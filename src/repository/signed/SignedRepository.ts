@@ -121,8 +121,8 @@ export class SignedRepository implements Repository {
     if (this.#own !== undefined && !this.#hasOthers) return found;
     const problem =
       this.#own === undefined
-        ? 'This machine has no private key: nothing that it writes would be believed.'
-        : 'Several keys are trusted, and writers with different ones could both take one place: `vlog-dr keys revoke --help` says how a rotation ends.';
+        ? 'This machine has no private key, so nothing that it writes would be trusted.'
+        : 'Several keys are trusted, so writers with different keys could both claim the same object. See `vlog-dr keys revoke --help` to finish the key rotation.';
     return { ...found, createIfAbsent: false, problems: [...found.problems, problem] };
   }
 
@@ -150,7 +150,7 @@ export class SignedRepository implements Repository {
     if (!isRepositoryKey(key)) throw new Error(`not a repository key: ${key}`);
     if (this.#own !== undefined) return this.#own;
     const message =
-      'this machine has no private key (`repository.keys.file`), and nothing unsigned is written';
+      'this machine has no private key (`repository.keys.file`), and unsigned objects are never written';
     throw new PortError('denied', { subject: `put ${key}`, message });
   }
 
@@ -206,7 +206,7 @@ export class SignedRepository implements Repository {
       return key;
     }
     if (asked.split('/').length > 2)
-      this.#passOver(name, name === key ? 'Nobody signed it.' : 'No key that is trusted signed it.');
+      this.#passOver(name, name === key ? 'It is not signed.' : 'It is not signed by a trusted key.');
     return undefined;
   }
 

@@ -56,8 +56,8 @@ export function ageKeys(recipients: readonly string[], identities: readonly AgeI
       } catch (error) {
         const isForOthers = error instanceof Error && error.message.startsWith('no identity matched');
         return isForOthers
-          ? 'it is encrypted for others than this machine (`repository.keys.identity`)'
-          : 'it cannot be decrypted: it was changed, or damaged';
+          ? "it is not encrypted for this machine's identity (`repository.keys.identity`)"
+          : 'it cannot be decrypted, because it was modified or damaged';
       }
     },
   };

@@ -36,7 +36,7 @@ function clusterIn(name: string): string | undefined {
 
 export function isSigned({ url }: Repository): DrError {
   return new DrError('E_CONFIG', {
-    message: `${url} is signed, and the configuration names no key. Nothing was written to it.`,
-    hint: 'Copy `repository.keys` from the configuration of another machine, and the file that it names.',
+    message: `${url} is signed, but the configuration has no keys. Nothing was written to it.`,
+    hint: 'Copy `repository.keys` and the key file from another machine.',
   });
 }

@@ -75,7 +75,7 @@ function contentStatement(key: string, bytes: Uint8Array): string {
 }
 
 function changed(key: string): PortError {
-  const message = 'it is not what its writer signed: it was changed, or damaged';
+  const message = 'it does not match its signature, so it was modified or damaged';
   return new PortError('corrupt', { subject: `read ${key}`, message });
 }
 

@@ -112,7 +112,7 @@ export class Snapshots {
     if (item === undefined)
       throw new DrError('E_UNKNOWN_LOG', {
         message: `${this.repository.url} has no snapshot of ${describeRef(ref)}.`,
-        hint: '`vlog-dr backups list` shows what is there.',
+        hint: 'Run `vlog-dr backups list` to see the available snapshots.',
       });
     if ('problem' in item) throw badSnapshot(this.#writer, ref, item.problem);
     return item.document;

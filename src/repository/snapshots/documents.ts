@@ -103,7 +103,7 @@ export async function createObject(repository: Repository, key: string, bytes: U
       return sameBytes(there, bytes) ? { outcome: 'created' } : { outcome: 'exists', bytes: there };
     if (tries === TRIES)
       throw new DrError('E_REPOSITORY_UNSAFE', {
-        message: `${repository.url} does not take ${key} because it exists, and does not give it out. Nothing may be concluded from what it lists.`,
+        message: `${repository.url} refuses to create ${key} because it exists, but does not return it when it is read. The repository's listings cannot be trusted.`,
         context: { key },
       });
   }

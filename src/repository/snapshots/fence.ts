@@ -76,7 +76,7 @@ async function fenceGeneration(writer: SnapshotWriter, last: SnapshotRef, recove
     ref = { ...ref, version: there.next };
   }
   throw new DrError('E_REPOSITORY_UNSAFE', {
-    message: `${describeRef(ref)} could not be closed in ${writer.repository.url}: somebody kept writing there. What was closed stays closed.`,
+    message: `Could not close ${describeRef(ref)} in ${writer.repository.url}, because another process kept writing there. Generations that were already closed stay closed.`,
   });
 }
 
@@ -104,7 +104,7 @@ function assertLatest(writer: SnapshotWriter, recovery: Generation, known: reado
   const greatest = greatestGeneration(known);
   if (greatest === undefined || compareGenerations(greatest, recovery) <= 0) return;
   throw new DrError('E_STALE_GENERATION', {
-    message: `${writer.repository.url} knows generation ${describeGeneration(greatest)}, which is later than this recovery's, ${describeGeneration(recovery)}.`,
+    message: `${writer.repository.url} contains generation ${describeGeneration(greatest)}, which is later than this recovery's generation, ${describeGeneration(recovery)}.`,
     context: { held: greatest, ours: recovery },
   });
 }
@@ -166,13 +166,13 @@ function claimIn(store: SnapshotStore, key: string, decoded: Decoded<ClaimDocume
   if (!decoded.ok) throw badClaim(store, key, decoded.problem);
   const { clusterId, number } = decoded.value;
   if (clusterId === store.clusterId && number === parseClaimNumber(key)) return decoded.value;
-  throw badClaim(store, key, 'It is the claim of another key.');
+  throw badClaim(store, key, 'The claim belongs under a different key.');
 }
 
 function badClaim(store: SnapshotStore, key: string, problem: string): DrError {
   return new DrError('E_BAD_SNAPSHOT', {
-    message: `The claim ${key} in ${store.repository.url} cannot be read. ${problem} Its number counts as taken.`,
-    hint: 'Look at that object: whoever damaged it may have damaged more. `vlog-dr backups verify` reads the rest.',
+    message: `Cannot read the claim ${key} in ${store.repository.url}. ${problem} Its generation number is treated as taken.`,
+    hint: 'Inspect that object, and run `vlog-dr backups verify` to check whether other objects are damaged too.',
     context: { key },
   });
 }

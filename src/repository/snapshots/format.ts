@@ -144,7 +144,7 @@ export type LogDocument = SnapshotDocument | FenceDocument | OpeningDocument | G
 
 /** Limits the size of a document in memory. A chain of a million segments fits. */
 const DOCUMENT_BYTES = 1024 * 1024 * 1024;
-const TOO_LARGE = { ok: false, problem: 'It is too large to be one.' } as const;
+const TOO_LARGE = { ok: false, problem: 'It is too large to be valid.' } as const;
 
 /** Adds `digest`, the SHA-256 of the canonical form of the rest of the document. */
 export function withDigest<T extends object>(document: T): T & { digest: string } {
@@ -180,7 +180,7 @@ function snapshotProblems(snapshot: SnapshotDocument): string[] {
     chain.version !== snapshot.version ||
     digestOf(chain.generation) !== digestOf(snapshot.generation)
   )
-    problems.push('Its chain is another one than it says.');
+    problems.push('Its chain does not match its header.');
   return problems;
 }
 

@@ -41,7 +41,7 @@ function decodeIdentity(bytes: Uint8Array) {
 function identityIn({ url }: Repository, found: ReturnType<typeof decodeIdentity>): string {
   if (found.ok) return found.value.repositoryId;
   throw new DrError('E_BAD_SNAPSHOT', {
-    message: `${REPOSITORY_KEY} in ${url} cannot be read. ${found.problem} Whether this is the repository that the cluster relies on is not known.`,
+    message: `Cannot read ${REPOSITORY_KEY} in ${url}. ${found.problem} Cannot confirm that this is the repository that the cluster uses.`,
   });
 }
 

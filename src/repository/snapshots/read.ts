@@ -51,7 +51,7 @@ export function examine(store: SnapshotStore, ref: SnapshotRef, bytes: Uint8Arra
     sameGeneration(document.generation, ref.generation);
   return isOurs
     ? { ref, document, sizeBytes: bytes.length }
-    : { ref, problem: 'It is the document of another key: it was moved or copied here.' };
+    : { ref, problem: 'The document belongs under a different key, so it was moved or copied here.' };
 }
 
 /** Lists every document of a log, sorted by generation and version. Only the keys are held in memory. */
@@ -119,7 +119,7 @@ export function badSnapshot(store: SnapshotStore, ref: SnapshotRef, problem: str
 
 export function fenced(store: SnapshotStore, ref: SnapshotRef, recovery: Generation): DrError {
   return new DrError('E_FENCED', {
-    message: `Recovery ${describeGeneration(recovery)} closed ${describeRef(ref)} in ${store.repository.url}. The chain there is not extended any more, and nothing was written.`,
+    message: `Recovery ${describeGeneration(recovery)} closed ${describeRef(ref)} in ${store.repository.url}. That chain can no longer be extended, and nothing was written.`,
     context: { logId: ref.logId, version: ref.version, recovery },
   });
 }
@@ -130,14 +130,14 @@ export function contradiction(
   digests: { ours: string; theirs: string },
 ): DrError {
   return new DrError('E_CONTRADICTION', {
-    message: `Another chain stands in ${store.repository.url} for ${describeRef(ref)}: ${digests.theirs}; ours is ${digests.ours}. Nothing was written.`,
+    message: `${store.repository.url} holds a different chain for ${describeRef(ref)}: its digest is ${digests.theirs}, and this chain's is ${digests.ours}. Nothing was written.`,
     context: { logId: ref.logId, version: ref.version, ...digests },
   });
 }
 
 export function givenUp(ref: SnapshotRef, by: string): DrError {
   return new DrError('E_SNAPSHOT_GAP', {
-    message: `The place of ${describeRef(ref)} was given up by ${by}, who had a later version. This version may not be acted on: read the register again.`,
+    message: `The snapshot of ${describeRef(ref)} was marked as skipped by ${by}, which had a later version. Do not use this version; read the register again.`,
     context: { logId: ref.logId, version: ref.version },
   });
 }
@@ -150,7 +150,7 @@ export function wrongRepository(
 ): DrError {
   const there = found === undefined ? 'no repository yet' : `repository ${found}`;
   return new DrError('E_WRONG_REPOSITORY', {
-    message: `Log ${logId} requires snapshots in repository ${repositoryId}, and at ${url} is ${there}. ${effect}`,
+    message: `Log ${logId} requires snapshots in repository ${repositoryId}, but ${url} holds ${there}. ${effect}`,
     context: { logId, required: repositoryId, found: found ?? null },
   });
 }

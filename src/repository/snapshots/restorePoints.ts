@@ -59,10 +59,10 @@ export class RestorePoints {
     const key = `${PREFIX}${clusterKey(point.cluster)}/${String(point.at).padStart(TIME_DIGITS, '0')}-${point.id}${name}.json`;
     await createObject(this.repository, key, encodeDocument(document));
     const ref = parseRef(key);
-    if (ref === undefined) throw new Error(`${key} is no name of a restore point`);
+    if (ref === undefined) throw new Error(`${key} is not a valid restore point key`);
     const written = await this.read(ref);
     if ('point' in written && written.point.digest === document.digest) return point;
-    throw bad(this.repository, ref, 'problem' in written ? written.problem : 'It is another one.');
+    throw bad(this.repository, ref, 'problem' in written ? written.problem : 'A different restore point is stored under its name.');
   }
 
   /** Lists the points of one cluster (by `clusterKey`) or of all clusters, oldest first. */
@@ -73,11 +73,11 @@ export class RestorePoints {
 
   async read(ref: PointRef): Promise<PointItem> {
     const found = await readObject(this.repository, ref.key, decodeRestorePoint);
-    if (found === undefined) return { ref, problem: 'It is not there any more.' };
+    if (found === undefined) return { ref, problem: 'It no longer exists.' };
     if (!found.ok) return { ref, problem: found.problem };
     const { id, at, cluster } = found.value;
     if (id !== ref.id || at !== ref.at || clusterKey(cluster) !== ref.cluster)
-      return { ref, problem: 'It is another point than its name says.' };
+      return { ref, problem: 'Its contents do not match its name.' };
     return { ref, point: found.value };
   }
 
@@ -92,8 +92,8 @@ export class RestorePoints {
     const others = refs.filter((one) => one.cluster !== ref.cluster);
     if (!ref.id.startsWith(wanted.toUpperCase()) && pickPoint(others, wanted) !== undefined)
       throw new DrError('E_USAGE', {
-        message: `Several clusters have restore points in ${this.repository.url}, and ${wanted} could be of any. Nothing was changed.`,
-        hint: 'Name the point by its id: `vlog-dr restore-point list` shows whose it is.',
+        message: `Several clusters have restore points in ${this.repository.url}, so ${wanted} is ambiguous. Nothing was changed.`,
+        hint: 'Select the restore point by its id. `vlog-dr restore-point list` shows the cluster of each one.',
       });
     const item = await this.read(ref);
     if ('point' in item) return item.point;
@@ -128,14 +128,14 @@ export function parseRef(key: string): PointRef | undefined {
 export function unknownPoint({ url }: Repository, wanted: string): DrError {
   return new DrError('E_UNKNOWN_POINT', {
     message: `${url} has no restore point ${wanted}. Nothing was changed.`,
-    hint: '`vlog-dr restore-point list` shows what is there.',
+    hint: 'Run `vlog-dr restore-point list` to see the available restore points.',
   });
 }
 
 function bad({ url }: Repository, { key, id }: PointRef, problem: string): DrError {
   return new DrError('E_BAD_SNAPSHOT', {
     message: `Restore point ${id} in ${url} cannot be used. ${problem} Nothing was changed.`,
-    hint: '`vlog-dr restore-point list` shows the others.',
+    hint: 'Run `vlog-dr restore-point list` to see the other restore points.',
     context: { key },
   });
 }

@@ -168,7 +168,7 @@ async function lowerChain(chain: Chain, version: number, options: EnsureOptions)
   if (fits) return lower;
   if (options.fillGaps === true) return undefined;
   throw new DrError('E_SNAPSHOT_GAP', {
-    message: `Version ${chain.version} of log ${chain.logId} was not written to the repository, because version ${version} is not there and nobody gave it. The chain itself is unharmed.`,
+    message: `Version ${chain.version} of log ${chain.logId} was not written to the repository, because version ${version} is missing there and was not supplied. The chain itself is intact.`,
     context: { logId: chain.logId, missing: version },
   });
 }
@@ -193,7 +193,7 @@ async function addSnapshot(
   const written = { outcome: 'written', document, sizeBytes: bytes.length } as const;
   if (options.readBack === false) return written;
   const back = await writer.repository.get(documentKey(writer.clusterId, ref));
-  if (back === undefined) throw badSnapshot(writer, ref, 'It was written, and is not there when it is read.');
+  if (back === undefined) throw badSnapshot(writer, ref, 'It was written, but could not be read back.');
   // If the bytes are identical to those sent, there is no need to decode them.
   if (sameBytes(back, bytes)) return written;
   return { ...written, document: assertHolds(writer, chain, sound(writer, examine(writer, ref, back))) };

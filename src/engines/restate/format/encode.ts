@@ -132,7 +132,7 @@ function nodeValue(node: ClusterNode): Value {
 
 function segmentValue(segment: Segment): Value {
   const index = BigInt(segment.index);
-  if (segment.kind === 'other') throw new Error(`a segment of kind ${segment.name} can only be copied`);
+  if (segment.kind === 'other') throw new Error(`cannot encode a segment of kind ${segment.name}; it can only be copied`);
   if (segment.kind === 'sealed') {
     const params = JSON.stringify({ permanent_seal: segment.permanent, sealed_at: Number(MODIFIED_AT) });
     return { created_at: null, index, kind: 'sealed', params };
@@ -279,7 +279,7 @@ function withParams(raw: Fields | undefined, segment: Segment): Value {
 
 function decodeFields(bytes: Uint8Array): Fields {
   const decoded = decodeValue(bytes);
-  if (!decoded.ok) throw new Error(`a register that cannot be read is not changed: ${decoded.problem}`);
+  if (!decoded.ok) throw new Error(`cannot change an unreadable register: ${decoded.problem}`);
   return recordIn(decoded.value);
 }
 

@@ -79,7 +79,7 @@ class Reader {
   }
 
   value({ at, width, packed }: Slot, depth: number): Value {
-    if (depth > MAX_DEPTH) throw new RangeError(`a value is nested deeper than ${MAX_DEPTH}`);
+    if (depth > MAX_DEPTH) throw new RangeError(`a value is nested deeper than ${MAX_DEPTH} levels`);
     const type = packed >> 2;
     const inner = 1 << (packed & 3);
     switch (type) {
@@ -117,7 +117,7 @@ class Reader {
   withNumber(key: string, number: bigint): Uint8Array {
     const end = this.#bytes.byteLength;
     const { at: rootAt, width: rootWidth, packed } = this.root();
-    if (packed >> 2 !== TYPE.map) throw new RangeError('it is no map');
+    if (packed >> 2 !== TYPE.map) throw new RangeError('the value is not a map');
     const width = 1 << (packed & 3);
     const at = this.#follow(rootAt, rootWidth);
     const count = this.#count(at, width);
@@ -171,7 +171,7 @@ class Reader {
   #typedVector(type: number, at: number, width: number, depth: number): Value {
     const isFixed = type >= TYPE.firstFixed && type <= TYPE.lastFixed;
     if (type !== TYPE.bools && (type < TYPE.firstTyped || type > TYPE.lastFixed))
-      throw new RangeError(`FlexBuffers knows no type ${type}`);
+      throw new RangeError(`unknown FlexBuffers type ${type}`);
     const count = isFixed ? Math.floor((type - TYPE.firstFixed) / 3) + 2 : this.#count(at, width);
     const packed = elementOf(type, isFixed) << 2;
     return Array.from({ length: count }, (_, index) =>
@@ -186,7 +186,7 @@ class Reader {
 
   #key(at: number): string {
     const end = this.#bytes.indexOf(0, at);
-    if (end < 0) throw new RangeError('a key does not end');
+    if (end < 0) throw new RangeError('a key is not terminated');
     return decoder.decode(this.#bytes.subarray(at, end));
   }
 
@@ -199,7 +199,7 @@ class Reader {
   #count(at: number, width: number): number {
     const count = Number(this.#uint(at - width, width));
     if (count > this.#bytes.byteLength)
-      throw new RangeError(`${count} elements in ${this.#bytes.byteLength} bytes`);
+      throw new RangeError(`${count} elements cannot fit in ${this.#bytes.byteLength} bytes`);
     return count;
   }
 
@@ -208,7 +208,7 @@ class Reader {
     if (width === 2) return BigInt(this.#view.getUint16(at, true));
     if (width === 4) return BigInt(this.#view.getUint32(at, true));
     if (width === 8) return this.#view.getBigUint64(at, true);
-    throw new RangeError(`a width of ${width} bytes`);
+    throw new RangeError(`invalid width of ${width} bytes`);
   }
 
   #int(at: number, width: number): bigint {
@@ -218,7 +218,7 @@ class Reader {
   #float(at: number, width: number): number {
     if (width === 4) return this.#view.getFloat32(at, true);
     if (width === 8) return this.#view.getFloat64(at, true);
-    throw new RangeError(`a float of ${width} bytes`);
+    throw new RangeError(`invalid float size of ${width} bytes`);
   }
 }
 
@@ -265,7 +265,7 @@ export function encodeValue(value: Value): Uint8Array {
 export function withVersion(bytes: Uint8Array, version: number): Uint8Array {
   const value = read(bytes);
   if (value === null || typeof value !== 'object' || !('version' in value))
-    throw new RangeError('a register without a version');
+    throw new RangeError('the register has no version');
   if (bytes[0] === JSON_TEXT) return encodeValue({ ...(value as object), version: BigInt(version) });
   return frameFlexbuffer(withNumber(bytes.subarray(1 + LENGTH_BYTES), 'version', BigInt(version)));
 }
@@ -291,10 +291,10 @@ function read(bytes: Uint8Array): Value {
   const [codec] = bytes;
   if (codec === JSON_TEXT)
     return parseJson(new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(1)));
-  if (codec !== FLEXBUFFERS) throw new RangeError(`nothing is known of encoding ${codec ?? 'none'}`);
+  if (codec !== FLEXBUFFERS) throw new RangeError(`unknown encoding ${codec ?? 'none'}`);
   const length = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1, true);
   const body = bytes.subarray(1 + LENGTH_BYTES);
-  if (body.byteLength !== length) throw new RangeError(`${body.byteLength} bytes instead of ${length}`);
+  if (body.byteLength !== length) throw new RangeError(`found ${body.byteLength} bytes instead of ${length}`);
   return readFlexbuffer(body);
 }
 
@@ -302,7 +302,7 @@ function read(bytes: Uint8Array): Value {
 export function formatJson(value: Value): string {
   if (typeof value === 'bigint') return value.toString();
   if (value === null || typeof value !== 'object') return JSON.stringify(value);
-  if (value instanceof Uint8Array) throw new RangeError('bytes have no JSON');
+  if (value instanceof Uint8Array) throw new RangeError('bytes cannot be represented in JSON');
   if (Array.isArray(value)) return `[${value.map(formatJson).join(',')}]`;
   const members = Object.entries(value).map(
     ([key, member]) => `${JSON.stringify(key)}:${formatJson(member)}`,

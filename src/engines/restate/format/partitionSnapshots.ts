@@ -35,7 +35,7 @@ export function encodeAsNewest(bytes: Uint8Array, { id }: PartitionSnapshot): De
   const from = retained.findIndex((one) => one.snapshot_id === id);
   const newest = from < 0 ? latest.value : retained[from];
   if (newest?.snapshot_id !== id)
-    return { ok: false, problem: `It does not retain snapshot ${id} any more.` };
+    return { ok: false, problem: `It no longer retains snapshot ${id}.` };
   const changed = { ...latest.value, ...newest, retained_snapshots: from < 0 ? [] : retained.slice(from) };
   return { ok: true, value: new TextEncoder().encode(formatJson(changed as unknown as Value)) };
 }
@@ -75,6 +75,6 @@ function read<T>(schema: z.ZodType<T>, bytes: Uint8Array): Decoded<T> {
       ? { ok: true, value: parsed.data }
       : { ok: false, problem: firstProblem(parsed.error) };
   } catch {
-    return { ok: false, problem: 'It is no JSON.' };
+    return { ok: false, problem: 'It is not valid JSON.' };
   }
 }
