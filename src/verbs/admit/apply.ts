@@ -17,12 +17,12 @@ function admitSteps({ server, storeId, generation }: Draft<AdmitPlan>): Procedur
     steps: [
       {
         name: 'check the plan',
-        describe: 'Check that nothing has changed since this was planned.',
+        describe: 'Check that nothing has changed since the plan was made.',
         run: assertHolds,
       },
       {
         name: 'admit',
-        describe: `Let store ${storeId} of ${server} join at generation ${generation && describeGeneration(generation)}.`,
+        describe: `Admit store ${storeId} of ${server} at generation ${generation && describeGeneration(generation)}.`,
         run: admit,
       },
     ],
@@ -42,7 +42,7 @@ async function assertHolds({ cluster, plan }: Applying<AdmitPlan>): Promise<void
       canonicalJson([plan.generation ?? null, plan.toldBy]);
   if (now.decision === 'nothing to do' || (now.decision === 'apply' && isSame)) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `What the plan to admit ${plan.server} rests on has changed. ${now.problems.join(' ')} Nothing was changed.`,
+    message: `The cluster has changed since the plan to admit ${plan.server} was made. ${now.problems.join(' ')} Nothing was changed.`,
   });
 }
 
@@ -69,7 +69,7 @@ export const admitKind: PlanKind<AdmitPlan> = {
     const held = generation === undefined ? '' : ` at generation ${describeGeneration(generation)}`;
     return {
       results: { result: { server, storeId, generation } },
-      text: `${server} is a member${held}. It holds nothing yet: reconfigurations will use it, and \`vlog-dr repair\` fills it.`,
+      text: `${server} is now a member${held}. It holds no data yet: future reconfigurations will use it, and \`vlog-dr repair\` copies data to it.`,
       exit: EXIT.done,
     };
   },
@@ -80,7 +80,7 @@ function admitText(plan: AdmitPlan): string {
   return listOf(
     titleOf(plan, `admit ${plan.server}${plan.storeId === undefined ? '' : ` (store ${plan.storeId})`}`),
     plan.generation !== undefined &&
-      `The highest generation is ${describeGeneration(plan.generation)}${plan.toldBy.length === 0 ? '' : `, as told by ${listed(plan.toldBy)}`}.`,
+      `The highest generation is ${describeGeneration(plan.generation)}${plan.toldBy.length === 0 ? '' : `, according to ${listed(plan.toldBy)}`}.`,
     ...endingText(plan),
   ).join('\n');
 }

@@ -48,8 +48,8 @@ export function draftAdmit(input: AdmitPlanInput): Draft<AdmitPlan> {
   const decision = isIn ? 'nothing to do' : isRefused ? 'refuse' : 'apply';
   const assumption =
     toldBy.length === 0
-      ? 'This cluster was never used: nothing that answers knows of a log or a recovery.'
-      : `No recovery of this cluster is under way that is unknown to ${listed(toldBy)}.`;
+      ? 'This cluster has never been used: no reachable server or store knows of any log or recovery.'
+      : `Any recovery of this cluster that is in progress is known to ${listed(toldBy)}.`;
   return {
     schemaVersion: 1,
     kind: 'admit',
@@ -87,16 +87,16 @@ function storeProblems(
   answer: ServerAnswer | undefined,
 ): string[] {
   if (answer === undefined || answer.kind === 'silent')
-    return [`${server} does not answer, so nobody knows which store it has.`];
+    return [`${server} is unreachable, so its store cannot be identified.`];
   if (answer.kind === 'other cluster') return [`${server} belongs to cluster ${answer.status.clusterId}.`];
-  if (answer.kind === 'answered' && answer.offline) return [`${server} does not answer.`];
+  if (answer.kind === 'answered' && answer.offline) return [`${server} is unreachable.`];
   if (answer.status.serverId !== server)
-    return [`The address of ${server} is answered by ${answer.status.serverId}.`];
+    return [`The address of ${server} belongs to ${answer.status.serverId}.`];
   const retired = storesRetired(observation);
   const named = [...storesNamed(observation, server)].filter((store) => retired.has(store));
   if (named.length === 0 && !answer.status.retired) return [];
   return [
-    `${server} was taken out of service for good${named.length > 0 ? ` (store ${named.join(', ')})` : ''}: proofs of later recoveries rest on it never coming back. Give the machine a new server id.`,
+    `${server} was permanently retired${named.length > 0 ? ` (store ${named.join(', ')})` : ''}, and later recoveries assume that it never returns. Give the machine a new server id.`,
   ];
 }
 
@@ -115,18 +115,18 @@ function generationProblems({ observation, server }: AdmitPlanInput, seen: Gener
       ? 'has a damaged register'
       : observation.registerReadable
         ? 'is empty'
-        : 'does not answer';
+        : 'is unreachable';
     const servers =
       silent.length > 0
-        ? `no answer comes from ${names(silent.map((one) => one.serverId))}`
-        : 'no server has one';
+        ? `these servers are unreachable: ${names(silent.map((one) => one.serverId))}`
+        : 'no server has a generation';
     return [
-      `The highest generation of the cluster is not known: the MetaStore ${metaStore}, and ${servers}.`,
+      `The highest generation of the cluster is unknown: the MetaStore ${metaStore}, and ${servers}.`,
     ];
   }
   if (registered !== undefined && compareGenerations(registered, generation) < 0)
     return [
-      `Servers stand under generation ${describeGeneration(generation)}, the registers under ${describeGeneration(registered)}: finish that recovery first.`,
+      `The servers are at generation ${describeGeneration(generation)}, but the registers are at generation ${describeGeneration(registered)}. Finish that recovery first.`,
     ];
   return [];
 }

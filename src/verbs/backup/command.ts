@@ -34,7 +34,7 @@ const OF_FOLLOW = [
 export const backupCommand: Command<BackupApp> = async (app, _, options) => {
   const isFollow = options.flag('follow');
   if (!isFollow && OF_FOLLOW.some((name) => options.text(name) !== undefined))
-    throw usageError('Checks, metrics, heartbeats, webhooks and regular restore points belong to --follow.');
+    throw usageError('The options for checks, metrics, heartbeats, webhooks and regular restore points require --follow.');
   const connection = await app.connectAny({ create: true });
   if (isFollow) return await follow(app, connection, options);
   if (connection.engine === 'restate') return await backupRegisters(app, connection, options);
@@ -57,7 +57,7 @@ async function backupRegisters(
   options: Options,
 ): Promise<ExitCode> {
   if (options.texts('log').length > 0)
-    throw usageError('Restate keeps the chains of all logs in one register: leave --log out.');
+    throw usageError('--log does not apply to Restate, which keeps the chains of all logs in one register.');
   const stage = app.reporter.stage('backing up the registers');
   const result = await backupSet(setBackupDeps(connection));
   const { id = '', outcome, because, versions = {} } = result.registers ?? {};
@@ -66,8 +66,8 @@ async function backupRegisters(
   const from =
     because === undefined
       ? ''
-      : `\nFROM WHAT NODES REMEMBER, because ${because}. What no node keeps is missing.`;
-  const text = `${id} ${outcome === 'there' ? 'was there' : 'is written'}, in ${result.repository}${from}`;
+      : `\nTAKEN FROM THE NODES' CACHES, because ${because}. Registers that no node caches are missing.`;
+  const text = `${id} ${outcome === 'there' ? 'already existed' : 'was written'} in ${result.repository}${from}`;
   app.out.result(result, () => `${app.out.table(['register', 'version'], rows)}\n${text}`);
   return result.ok ? EXIT.done : EXIT.attention;
 }
@@ -98,9 +98,9 @@ function chainText({ logs, repository }: BackupResult): string {
 
 function savedText({ outcome, added, gaps }: BackupResult['logs'][number]): string {
   return listOf(
-    outcome === 'there' ? 'was backed up already' : 'backed up',
+    outcome === 'there' ? 'was already backed up' : 'backed up',
     added.length > 0 && `${added.length} older versions added`,
-    gaps.length > 0 && `nobody has these versions any more: ${gaps.join(', ')}`,
+    gaps.length > 0 && `these versions no longer exist anywhere: ${gaps.join(', ')}`,
   ).join('; ');
 }
 
@@ -114,7 +114,7 @@ function dataText(out: Output, data: readonly LogDataBackup[]): string {
       ? (log.problem?.message ?? '')
       : `missing: ${ranges(log.missing)}. ${log.problem?.message ?? ''}`,
   ]);
-  return `\n${out.table(['log', 'entries', 'whole segments', 'objects sent', ''], rows)}`;
+  return `\n${out.table(['log', 'entries', 'complete segments', 'objects sent', ''], rows)}`;
 }
 
 interface BackupOptions {
@@ -161,7 +161,7 @@ async function readRegisters(deps: BackupDeps, logs: readonly LogId[], isAsked: 
     if (chain !== undefined) chains.push(chain);
     if (chain === undefined && newest === undefined && isAsked)
       throw new DrError('E_UNKNOWN_LOG', {
-        message: `Neither the MetaStore nor the repository knows a log ${logId}. Nothing was written.`,
+        message: `Log ${logId} does not exist in the MetaStore or in the repository. Nothing was written.`,
       });
     if (newest !== undefined && 'problem' in newest && chain === undefined)
       lost.push(`Log ${logId}: the register is empty, and the repository has a damaged snapshot of it.`);
@@ -171,7 +171,7 @@ async function readRegisters(deps: BackupDeps, logs: readonly LogId[], isAsked: 
   }
   if (lost.length > 0)
     throw new DrError('E_METASTORE_LOST', {
-      message: `The MetaStore knows less than the repository. ${lost.join(' ')} Nothing was written; the snapshots are untouched.`,
+      message: `The MetaStore is older than the repository. ${lost.join(' ')} Nothing was written; the snapshots are untouched.`,
       context: { logs: lost },
     });
   return chains;

@@ -127,7 +127,7 @@ export async function saveBeside(
   who = snapshots.repository.url,
 ): Promise<string> {
   const key = await snapshots.keepDivergent(chain);
-  return `Version ${chain.version} of log ${chain.logId} in the register is not the chain that ${who} has, nor continues it. It is kept as ${key} in ${snapshots.repository.url}, and it is no backup. Two control planes may be running: run \`vlog-dr assess\`.`;
+  return `Version ${chain.version} of log ${chain.logId} in the register neither matches nor continues the chain that ${who} has. It was saved as ${key} in ${snapshots.repository.url}, but is not treated as a backup. Two control planes may be running: run \`vlog-dr assess\`.`;
 }
 
 /**

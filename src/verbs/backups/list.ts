@@ -134,23 +134,23 @@ export function diffChains(from: Chain, to: Chain): ChainChange[] {
   const add = (change: ChainChange['change'], message: string) => changes.push({ change, message });
   const [before, after] = [describeGeneration(from.generation), describeGeneration(to.generation)];
   if (!sameGeneration(from.generation, to.generation))
-    add('generation', `A recovery: generation ${before} became ${after}.`);
+    add('generation', `A recovery changed the generation from ${before} to ${after}.`);
   changes.push(...segmentChanges(from, to));
   if (from.trimPoint !== to.trimPoint)
-    add('trimPoint', `The trim point went from ${from.trimPoint} to ${to.trimPoint}.`);
+    add('trimPoint', `The trim point moved from ${from.trimPoint} to ${to.trimPoint}.`);
   for (const store of to.retired)
     if (!from.retired.includes(store)) add('storeRetired', `Store ${store} was retired.`);
   for (const store of from.retired)
     if (!to.retired.includes(store))
-      add('storeReturned', `Store ${store} is not listed as retired any more.`);
-  if (!same(from.nextRules, to.nextRules)) add('rules', 'What the next loglet may be has changed.');
+      add('storeReturned', `Store ${store} is no longer listed as retired.`);
+  if (!same(from.nextRules, to.nextRules)) add('rules', 'The rules for the next loglet changed.');
   if (!same(from.snapshots, to.snapshots))
-    add('snapshots', `Snapshots were ${from.snapshots.mode}; they are ${to.snapshots.mode}.`);
+    add('snapshots', `The snapshot mode changed from ${from.snapshots.mode} to ${to.snapshots.mode}.`);
   if ((from.frozen ?? false) !== (to.frozen ?? false))
-    add('frozen', `Trim and collection are ${to.frozen ? 'frozen' : 'free again'}.`);
+    add('frozen', `Trimming and garbage collection are ${to.frozen ? 'frozen' : 'allowed again'}.`);
   for (const loglet of to.dismissed ?? [])
     if (!from.dismissed?.includes(loglet))
-      add('dismissed', `The entries of loglet ${loglet}, beside the chain, were dealt with.`);
+      add('dismissed', `The entries of loglet ${loglet}, which is not in the chain, were dismissed.`);
   return changes;
 }
 
@@ -168,17 +168,17 @@ function segmentChange(
   to: Chain,
 ): ChainChange[] {
   if (before === undefined && after !== undefined)
-    return [{ change: 'segmentAdded', index, message: `Segment ${index} begins: ${describe(after)}.` }];
+    return [{ change: 'segmentAdded', index, message: `Segment ${index} was added: ${describe(after)}.` }];
   if (before !== undefined && after === undefined) {
     const isTrimmed = before.end !== undefined && before.end <= to.trimPoint;
-    const why = isTrimmed ? 'lies below the trim point' : 'is gone though nothing trimmed it';
+    const why = isTrimmed ? 'was removed by trimming' : 'is missing although it was not trimmed';
     return [{ change: 'segmentRemoved', index, message: `Segment ${index} ${why}: ${describe(before)}.` }];
   }
   if (before === undefined || after === undefined || same(before, after)) return [];
   const { end: _, ...rest } = after;
   if (before.end === undefined && after.end !== undefined && same(before, rest))
     return [{ change: 'segmentEnded', index, message: `Segment ${index} ends at ${after.end}.` }];
-  const message = `Segment ${index} was ${describe(before)}; it is ${describe(after)}.`;
+  const message = `Segment ${index} changed from ${describe(before)} to ${describe(after)}.`;
   return [{ change: 'segmentChanged', index, message }];
 }
 

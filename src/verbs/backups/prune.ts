@@ -33,7 +33,7 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
     await confirmApply(
       app,
       connection.config.cluster,
-      `${snapshots} snapshots${objects > 0 ? ` and ${objects} objects of entries` : ''} are deleted for good.`,
+      `${snapshots} snapshots${objects > 0 ? ` and ${objects} data objects` : ''} will be permanently deleted.`,
     );
   const result = isConfirmed
     ? await applyPrune(deps, plan, archive)
@@ -83,7 +83,7 @@ export async function planPruneBackups(
 ): Promise<PrunePlan> {
   if (!Number.isSafeInteger(retention.keep) || retention.keep < 1)
     throw new DrError('E_USAGE', {
-      message: 'At least one snapshot of a log has to be kept. Nothing was deleted.',
+      message: 'At least one snapshot of a log must be kept. Nothing was deleted.',
     });
   const logs: PrunePlan['logs'][number][] = [];
   const points = archive && (await neededByPoints(archive));

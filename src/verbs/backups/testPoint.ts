@@ -66,7 +66,7 @@ export async function throwAwayCluster(
   const answer = await server.admit(FIRST_GENERATION, (await server.status()).storeId);
   if (!answer.ok)
     throw new DrError('E_UNEXPECTED', {
-      message: `The throw-away server does not take part (${answer.refusal.code}). Nothing that lives was touched.`,
+      message: `The temporary server refused the request (${answer.refusal.code}). The live cluster was not changed.`,
     });
   const durability = { kind: 'all' } as const;
   const { clock, random, reporter } = cluster;
@@ -92,8 +92,8 @@ export function pointTestedText({ ok, point, logs, problems, durationMs }: Point
   const bytes = logs.reduce((sum, log) => sum + log.bytes, 0);
   return [
     ok
-      ? `OK: ${pointTitle(point)} was restored where nothing lives, and every entry was read back.`
-      : `DAMAGED: ${pointTitle(point)} cannot be restored whole.`,
+      ? `OK: ${pointTitle(point)} was restored into a temporary cluster, and every entry was read back.`
+      : `DAMAGED: ${pointTitle(point)} cannot be restored completely.`,
     ...problems.map((problem) => `  ${problem}`),
     `${logs.length} logs, ${bytes} bytes, ${durationText(durationMs)}`,
   ].join('\n');

@@ -28,7 +28,7 @@ export const backupsTestRestoreCommand: Command<Cli & Clusters & Servers> = asyn
   const connection = await app.connect();
   const point = options.text('point');
   if (point !== undefined) {
-    if (ids.length > 0) throw usageError('Name snapshots or a restore point, not both.');
+    if (ids.length > 0) throw usageError('Specify either snapshots or a restore point, not both.');
     const points = openPoints(connection);
     const found = requireNative(await points.find(point, connection.cluster.clusterId));
     const tested = await testRestorePoint(points, found, await throwAwayCluster(app, connection));
@@ -61,7 +61,7 @@ function toText(app: Cli & Clusters & Servers, { logs, durationMs, repository }:
     `${log.durationMs} ms`,
   ]);
   const problems = logs.flatMap((log) => log.problems.map(({ message }) => message));
-  const head = ['log', 'snapshot', 'restored', 'to the register', 'segments found', 'took'];
+  const head = ['log', 'snapshot', 'restored', 'register', 'segments found', 'took'];
   return [app.out.table(head, rows), ...problems, `restored in ${(durationMs / 1000).toFixed(1)} s`].join(
     '\n',
   );
@@ -103,7 +103,7 @@ async function knownLogs({ deps }: TestRestore): Promise<LogId[]> {
   const known = new Set<LogId>();
   for await (const logId of deps.snapshots.listLogs()) known.add(logId);
   const listed = await attempt(() => deps.metaStore.list());
-  if (isPortError(listed)) deps.reporter.warn(`The MetaStore does not answer: ${listed.message}`);
+  if (isPortError(listed)) deps.reporter.warn(`The MetaStore is unreachable: ${listed.message}`);
   else for (const logId of listed) known.add(logId);
   return [...known].sort();
 }
@@ -134,7 +134,7 @@ async function restoreLog(
   if (!restored)
     problems.unshift({
       kind: 'mismatch',
-      message: `The chain of log ${logId} does not come back as it was written.`,
+      message: `The restored chain of log ${logId} differs from the chain that was written.`,
     });
   return {
     logId,
@@ -156,7 +156,7 @@ async function restore(into: MetaStore, chain: Chain): Promise<boolean> {
   const { outcome } = await into.compareAndSet(chain.logId, undefined, chain);
   if (outcome !== 'installed')
     throw new DrError('E_USAGE', {
-      message: `Two snapshots of log ${chain.logId} were named; one at a time can be restored. Nothing that lives was touched.`,
+      message: `Two snapshots of log ${chain.logId} were specified, but only one can be restored at a time. The live cluster was not changed.`,
     });
   const back = await into.get(chain.logId);
   return back !== undefined && chainDigest(back) === chainDigest(chain);
@@ -213,20 +213,20 @@ function compareSegment(chain: Chain, segment: Segment, copies: readonly LogletS
   const { end, loss, logletId } = segment;
   const mayBeGone = (end !== undefined && end <= chain.trimPoint) || loss !== undefined;
   if (copies.length === 0 && !mayBeGone)
-    return problem('unproven', `: no server that answers holds loglet ${logletId}.`);
+    return problem('unproven', `: no reachable server holds loglet ${logletId}.`);
   for (const { descriptor, close, descriptorDigest: digest } of copies) {
     if (descriptorDigest(descriptor) !== digest)
       return problem('unproven', ': a copy of its descriptor is damaged.');
     if (descriptor.logId !== chain.logId || !isDescribedBy(segment, descriptor))
-      return problem('mismatch', " is another one in the loglet's own descriptor.");
+      return problem('mismatch', ' does not match the descriptor of its loglet.');
     if (close === undefined) continue;
     if (end !== undefined && close.end !== end)
-      return problem('mismatch', ` ends at ${end}, and its loglet was closed at ${close.end}.`);
+      return problem('mismatch', ` ends at ${end}, but its loglet was closed at ${close.end}.`);
     const { chainVersion } = close.successor;
     if (end === undefined && chainVersion > chain.version)
       return problem(
         'behind',
-        ` is the last one in the snapshot, and was continued since by version ${chainVersion}.`,
+        ` is the last segment in the snapshot, but version ${chainVersion} has since continued the log.`,
       );
   }
   return [];
@@ -253,10 +253,10 @@ async function compareWithRegister(
   if (state === 'same') return { standing, behind: 0, problems: [] };
   const behind = state === 'newer' && register !== undefined ? versionsBehind(register, chain) : null;
   const fields = {
-    lost: `The MetaStore has no chain of log ${logId}: there is nothing alive to compare with.`,
-    older: `The register of log ${logId} is at version ${register?.version}, older than this snapshot, ${version}.`,
-    diverged: `The register of log ${logId}, version ${register?.version}, does not continue this snapshot, version ${version}: it holds another history.`,
-    newer: `The register of log ${logId} is ${behind} ${behind === 1 ? 'version' : 'versions'} further, at ${register?.version}.`,
+    lost: `The MetaStore has no chain of log ${logId}, so there is no live chain to compare with.`,
+    older: `The register of log ${logId} is at version ${register?.version}, which is older than this snapshot (version ${version}).`,
+    diverged: `The register of log ${logId} (version ${register?.version}) does not continue this snapshot (version ${version}): their histories differ.`,
+    newer: `The register of log ${logId} is ${behind} ${behind === 1 ? 'version' : 'versions'} ahead, at version ${register?.version}.`,
   } as const;
   const kind = state === 'lost' ? 'unproven' : state === 'newer' ? 'behind' : 'mismatch';
   return { standing, behind, problems: [{ kind, message: fields[state] }] };

@@ -11,8 +11,8 @@ const REGISTER = {
   behind: 'newer',
   lost: 'EMPTY',
   backwards: 'OLDER',
-  differs: 'ANOTHER HISTORY',
-  unknown: 'does not answer',
+  differs: 'DIFFERENT HISTORY',
+  unknown: 'unreachable',
 } as const;
 
 /** With more logs than this, logs in the same state share one line. */
@@ -31,7 +31,7 @@ export const backupsVerifyCommand: Command<Cli & Clusters> = async (app, _, opti
   });
   app.out.result(result, () => {
     if (result.logs.length === 0)
-      return `${result.repository} holds no snapshot of this cluster. \`vlog-dr backup\` makes one of every log.`;
+      return `${result.repository} holds no snapshot of this cluster. Run \`vlog-dr backup\` to back up every log.`;
     const stateOf = ({ problems, newest }: LogVerdict) => {
       if (problems.length > 0) return `${problems.length} problems`;
       return newest === null ? 'NO SNAPSHOT' : 'ok';
@@ -58,7 +58,7 @@ export const backupsVerifyCommand: Command<Cli & Clusters> = async (app, _, opti
       '',
     ];
     const needed = result.logs.some(({ register }) => register === 'lost' || register === 'backwards');
-    const next = 'The MetaStore has lost something that the backups have. `vlog-dr guide` leads through it.';
+    const next = 'The MetaStore has lost data that the backups contain. Run `vlog-dr guide` to recover it.';
     const verdicts = rows.length > MOST_ROWS ? byLogs(together) : [app.out.table(head, rows)];
     return [...verdicts, ...truncateLines(problems), ...(needed ? [next] : [])].join('\n');
   });

@@ -34,9 +34,9 @@ export function clockChecks(readings: readonly ClockReading[]): DoctorCheck[] {
 function oursText(count: number, aheadMs: number): string {
   const strict =
     Math.abs(aheadMs) > REFUSED_MS
-      ? ' S3 may refuse requests, and certificates seem expired or not yet valid.'
+      ? ' S3 may refuse requests, and certificates may appear expired or not yet valid.'
       : '';
-  return `it is ${apart(aheadMs)} all ${count} others: set it.${strict}`;
+  return `it is ${apart(aheadMs)} all ${count} other clocks; correct it.${strict}`;
 }
 
 function apart(aheadMs: number): string {

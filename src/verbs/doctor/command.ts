@@ -39,7 +39,7 @@ export const doctorCommand: Command<PlanApp & Endpoints> = async (app) => {
     const lines = checks.flatMap(({ check, state, detail }) =>
       folded(`${check}: ${detail}`, `${words[state].padEnd(6)}  `),
     );
-    return [...lines, ok ? 'Ready.' : 'See the lines that are not ok.'].join('\n');
+    return [...lines, ok ? 'Ready.' : 'Some checks did not pass; see above.'].join('\n');
   });
   return toExitCode(checks);
 };
@@ -51,7 +51,7 @@ function checkIdentity(config: AnyConfig): Pick<DoctorCheck, 'state' | 'detail'>
   if (id !== undefined) return { state: 'ok', detail: `Restate cluster ${name}, fingerprint ${id}` };
   return {
     state: 'warning',
-    detail: `Restate cluster ${name}, without its fingerprint: every cluster of this name is taken for it`,
+    detail: `Restate cluster ${name}, with no fingerprint configured: any cluster with this name is accepted`,
   };
 }
 
@@ -88,7 +88,7 @@ async function stateCheck(app: PlanApp & Endpoints, config: AnyConfig): Promise<
     const newest = open.at(-1);
     if (newest === undefined)
       return { check, state: 'ok', detail: `${runs.length} run${runs.length === 1 ? '' : 's'}` };
-    const detail = `${open.length} ${open.length === 1 ? 'run was' : 'runs were'} not finished; the newest goes on with \`vlog-dr runs resume ${newest.runId}\``;
+    const detail = `${open.length} ${open.length === 1 ? 'run was' : 'runs were'} not finished; resume the newest with \`vlog-dr runs resume ${newest.runId}\``;
     return { check, state: 'warning', detail };
   } catch (error) {
     if (!(error instanceof DrError)) throw error;
@@ -162,29 +162,29 @@ function wrongServer(cluster: Cluster, serverId: ServerId, status: ServerStatus)
   if (status.clusterId !== cluster.clusterId)
     return { state: 'failed', detail: `it belongs to cluster ${status.clusterId}` };
   if (status.serverId !== serverId)
-    return { state: 'failed', detail: `at its address answers ${status.serverId}` };
+    return { state: 'failed', detail: `its address belongs to ${status.serverId}` };
   if (status.retired)
-    return { state: 'warning', detail: 'its store is retired: take it out of the configuration' };
+    return { state: 'warning', detail: 'its store is retired: remove it from the configuration' };
   return status.generation === undefined
-    ? { state: 'warning', detail: `its store is new and empty: \`vlog-dr admit ${serverId}\`` }
+    ? { state: 'warning', detail: `its store is new and empty: run \`vlog-dr admit ${serverId}\`` }
     : undefined;
 }
 
 function misplaced(configured: Location | undefined, actual: Location): Problem | undefined {
   if (configured === undefined || configured === actual) return undefined;
-  const detail = `it stands in ${actual}, the configuration says ${configured}: spreads would be wrong`;
+  const detail = `it reports the location ${actual}, but the configuration says ${configured}, so copies would be spread incorrectly`;
   return { state: 'warning', detail };
 }
 
 function filling({ room }: ServerStatus): Problem | undefined {
   if (room === undefined) return undefined;
-  const detail = room === 'none' ? 'its disk is full: it takes no entries' : 'its disk has little room left';
-  return { state: 'warning', detail: `${detail} (how to free some: \`vlog-dr log trim --help\`)` };
+  const detail = room === 'none' ? 'its disk is full, so it rejects entries' : 'its disk is nearly full';
+  return { state: 'warning', detail: `${detail} (to free space, see \`vlog-dr log trim --help\`)` };
 }
 
 function outdated(software: string, status: ServerStatus): Problem | undefined {
   if (status.software === software) return undefined;
-  return { state: 'warning', detail: `it runs ${status.software}, this is ${software}` };
+  return { state: 'warning', detail: `it runs ${status.software}, but this machine runs ${software}` };
 }
 
 /**
@@ -205,7 +205,7 @@ function withState(serverId: ServerId, one: DoctorCheck, observed: Assessment | 
   const server =
     typeof observed === 'string' ? undefined : observed.logServers.find(({ id }) => id === serverId);
   return one.state === 'ok' && server?.state === 'stale'
-    ? { ...one, state: 'warning', detail: 'it missed a recovery: `vlog-dr fence`' }
+    ? { ...one, state: 'warning', detail: 'it missed a recovery: run `vlog-dr fence`' }
     : one;
 }
 
@@ -216,12 +216,12 @@ function checkMetaStore({ metaStore }: Cluster, observed: Assessment | string): 
   if (wrong !== undefined)
     return { check, state: wrong.severity === 'critical' ? 'failed' : 'warning', detail: wrong.message };
   const logs = observed.logs.map(({ logId }) => logId);
-  return { check, state: 'ok', detail: logs.length === 0 ? 'no logs' : `knows ${logsText(logs)}` };
+  return { check, state: 'ok', detail: logs.length === 0 ? 'no logs' : `holds ${logsText(logs)}` };
 }
 
 async function checkRepository({ snapshots }: Cluster): Promise<DoctorCheck> {
   if (snapshots === undefined) {
-    const detail = 'none is configured: after a loss only the loglets are left to rebuild from';
+    const detail = 'none is configured, so a lost MetaStore can be rebuilt only from the loglets';
     return { check: 'Repository', state: 'warning', detail };
   }
   const check = `Repository ${snapshots.repository.url}`;
@@ -229,7 +229,7 @@ async function checkRepository({ snapshots }: Cluster): Promise<DoctorCheck> {
   if (isPortError(probed)) return { check, state: 'failed', detail: reasonOf(probed) };
   const { problems } = probed;
   if (problems.length > 0) return { check, state: 'failed', detail: problems.join(' ') };
-  return { check, state: 'ok', detail: 'creates only what is absent, reads and lists what was written' };
+  return { check, state: 'ok', detail: 'never overwrites an existing key; new objects can be read and listed at once' };
 }
 
 /**
@@ -240,7 +240,7 @@ async function checkRestorePoint(connection: AnyConnection): Promise<DoctorCheck
   const check = 'Newest restore point';
   try {
     const { point, problems } = await findNewestPoint(connection);
-    const made = `${point.name ?? point.id} of ${momentText(point.at)}`;
+    const made = `${point.name ?? point.id} from ${momentText(point.at)}`;
     const [problem] = problems;
     return problem === undefined
       ? { check, state: 'ok', detail: `${made} could be restored today` }
@@ -250,7 +250,7 @@ async function checkRestorePoint(connection: AnyConnection): Promise<DoctorCheck
     const isNone = error instanceof DrError && error.code === 'E_UNKNOWN_POINT';
     // Restore points are optional, so a cluster without one still counts as ready.
     return isNone
-      ? { check, state: 'ok', detail: 'none: `vlog-dr restore-point create` keeps one moment of all logs' }
+      ? { check, state: 'ok', detail: 'none; `vlog-dr restore-point create` records one consistent moment of all logs' }
       : { check, state: 'failed', detail: error.message };
   }
 }

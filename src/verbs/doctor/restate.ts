@@ -77,7 +77,7 @@ function checkNode(
     return { check, state: 'warning', detail: `${ident.status}: it has not joined the cluster` };
   const fingerprint = cachedNodes({ address, answer })?.fingerprint;
   if (fingerprint !== undefined && (expected.fingerprint ?? fingerprint) !== fingerprint)
-    return { check, state: 'failed', detail: `its cluster has another fingerprint: ${fingerprint}` };
+    return { check, state: 'failed', detail: `its cluster has a different fingerprint: ${fingerprint}` };
   if (ident.isStorageFailed)
     return {
       check,
@@ -93,13 +93,13 @@ async function checkStore({ cluster }: RestateDoctorRequest): Promise<DoctorChec
   try {
     const { health, members } = await registers.health();
     const down = members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
-    if (health === 'lost') return { check, state: 'failed', detail: 'no majority of it serves' };
+    if (health === 'lost') return { check, state: 'failed', detail: 'it has no working majority' };
     const [filling] = fillingFound({ kind: registers.description.kind, members });
     if (filling !== undefined) return { check, state: 'warning', detail: filling.message };
     if (health === 'degraded')
-      return { check, state: 'warning', detail: `not all is well: ${down.join(', ')}` };
+      return { check, state: 'warning', detail: `some members are unhealthy: ${down.join(', ')}` };
     await assertTakesChains(cluster);
-    return { check, state: 'ok', detail: `takes writes, ${members.length} members` };
+    return { check, state: 'ok', detail: `accepts writes, ${members.length} members` };
   } catch (error) {
     if (!isPortError(error)) throw error;
     return { check, state: 'failed', detail: error.message };
@@ -125,12 +125,12 @@ async function checkBackups({ backups, expected }: RestateDoctorRequest): Promis
       return {
         check,
         state: 'warning',
-        detail: `${backups.repository.url} holds none: run \`vlog-dr backup --follow\``,
+        detail: `${backups.repository.url} holds no backup: run \`vlog-dr backup --follow\``,
       };
     return {
       check,
       state: 'ok',
-      detail: `${refs.length} in ${backups.repository.url}, the newest of ${momentText(newest.takenAt)}`,
+      detail: `${refs.length} in ${backups.repository.url}, the newest from ${momentText(newest.takenAt)}`,
     };
   } catch (error) {
     if (!isPortError(error)) throw error;
@@ -142,14 +142,14 @@ async function checkBackups({ backups, expected }: RestateDoctorRequest): Promis
 function checkProcessControl({ processControl, cluster }: RestateDoctorRequest): DoctorCheck {
   const check = 'Stopping and starting nodes';
   if (processControl.controlledBy === 'tool')
-    return { check, state: 'ok', detail: 'all run on this machine: done from here' };
+    return { check, state: 'ok', detail: 'automatic, because all nodes run on this machine' };
   const known = processControl.locations.filter(({ dataDir }) => dataDir !== undefined).length;
   if (detectStoreKind(cluster.registers) !== 'builtin' || known === processControl.locations.length)
-    return { check, state: 'ok', detail: 'done by you; what to type on each host is said' };
+    return { check, state: 'ok', detail: 'manual; plans print the commands for each host' };
   return {
     check,
     state: 'warning',
     detail:
-      'done by you; add `nodes` with `dataDir` to the configuration, so that the exact commands can be said',
+      'manual; add `nodes` with `dataDir` to the configuration, so that plans can print the exact commands',
   };
 }

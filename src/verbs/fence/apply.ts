@@ -37,15 +37,15 @@ function fenceSteps({
       behind.length > 0 &&
         fenced.from({
           name: 'fence',
-          describe: `Bring ${behind.join(', ')} under generation ${describeGeneration(generation)}.`,
+          describe: `Move ${behind.join(', ')} to generation ${describeGeneration(generation)}.`,
           run: ({ cluster, plan }) => adopt(cluster, plan, behind),
         }),
       sealedOn.from({
         name: 'set aside',
         describe:
           open.length > 0
-            ? `Seal ${open.join('; ')}: outside the chain, kept, never served.`
-            : 'Look again, and seal any open loglet that is outside the chain.',
+            ? `Seal these loglets, which are not in the chain: ${open.join('; ')}. Their entries are kept but not served.`
+            : 'Check again, and seal any open loglet that is not in the chain.',
         run: ({ cluster, plan }) => setAside(cluster, plan),
       }),
     ],
@@ -62,7 +62,7 @@ async function adopt(cluster: Cluster, plan: FencePlan, behind: readonly ServerI
   const refused = replies.filter((reply) => reply.kind === 'no' && reply.refusal.code === 'staleGeneration');
   if (refused.length > 0)
     throw new DrError('E_STALE_GENERATION', {
-      message: `${describeReplies(refused)}: their generation is later than ${describeGeneration(plan.generation)} by now. No loglet was changed.`,
+      message: `${describeReplies(refused)}: these servers are now at a generation later than ${describeGeneration(plan.generation)}. No loglet was changed.`,
     });
   const complaints = describeReplies(replies);
   if (complaints !== '')
@@ -95,7 +95,7 @@ export const fenceKind: PlanKind<FencePlan> = {
       results: { result },
       text: fencedText(plan, result),
       next: plan.servers.some(({ state }) => state === 'silent')
-        ? '`vlog-dr fence --apply` when the silent servers return, or --watch.'
+        ? '`vlog-dr fence --apply` when the unreachable servers return, or add --watch.'
         : undefined,
       exit: chooseExit(plan),
     };

@@ -54,7 +54,7 @@ export async function watch(
         // stay unfenced.
         if (!(error instanceof DrError)) throw error;
         if (error.message !== trouble)
-          app.reporter.warn(`Not fenced yet: ${error.message} The watch goes on and tries again.`);
+          app.reporter.warn(`Not fenced yet: ${error.message} Still watching, and will retry.`);
         trouble = error.message;
       }
     // An abort ends the sleep, and the loop condition then ends the loop.

@@ -102,7 +102,7 @@ export function draftFence({ observation, clusterName }: FencePlanInput): Draft<
     given: [],
     assumptions: observation.registerReadable
       ? []
-      : ['The MetaStore does not answer: no later generation is in its registers than the servers tell.'],
+      : ['The MetaStore is unreachable. Its registers have no later generation than the servers report.'],
     generation,
     servers,
     quarantine,
@@ -122,7 +122,7 @@ function unfinished(
     registerReadable &&
       registered !== undefined &&
       compareGenerations(registered, generation) < 0 &&
-      `Servers stand under generation ${describeGeneration(generation)}, the registers under ${describeGeneration(registered)}: a recovery is not finished. Resume it, or run \`vlog-dr rebuild-metastore\` again.`,
+      `The servers are at generation ${describeGeneration(generation)}, but the registers are at generation ${describeGeneration(registered)}, so a recovery is unfinished. Resume it, or run \`vlog-dr rebuild-metastore\` again.`,
   );
 }
 
@@ -138,7 +138,7 @@ function describe(
         : { id: serverId, state: 'silent', detail: answer.detail };
     case 'unadmitted':
       return isGone
-        ? { id: serverId, state: 'not admitted', detail: 'the server was taken out of service for good' }
+        ? { id: serverId, state: 'not admitted', detail: 'the server was permanently retired' }
         : { id: serverId, state: 'not admitted' };
     case 'other cluster':
       return {
@@ -219,13 +219,13 @@ function whyOutside(
 /** Formats a fence plan for the operator to review. */
 export function fenceText(plan: FencePlan): string {
   return [
-    titleOf(plan, `fence servers that stand below generation ${describeGeneration(plan.generation)}`),
+    titleOf(plan, `fence the servers that are below generation ${describeGeneration(plan.generation)}`),
     ...plan.servers.map(serverText),
     ...plan.quarantine.flatMap(outsideText),
     ...plan.servers
       .filter((server) => server.state === 'not admitted' && server.detail === undefined)
       .map(
-        (server) => `A new store waits on ${server.id}: \`vlog-dr admit ${server.id} --apply\` lets it join.`,
+        (server) => `${server.id} has a new store. Admit it with \`vlog-dr admit ${server.id} --apply\`.`,
       ),
     ...endingText(plan),
   ].join('\n');
@@ -237,7 +237,7 @@ function outsideText(loglet: FencePlan['quarantine'][number]): string[] {
   if (entries === undefined) return [line];
   return [
     line,
-    `     IT HOLDS ENTRIES ${interval(entries)} THAT THE LOG DOES NOT HAVE, perhaps acknowledged. They are kept. \`${exportCommand(logId, logletId)}\` writes them to a file.`,
+    `     IT HOLDS ENTRIES ${interval(entries)} THAT THE LOG DOES NOT HAVE, and they may have been acknowledged. They are kept. \`${exportCommand(logId, logletId)}\` writes them to a file.`,
   ];
 }
 
@@ -250,8 +250,8 @@ function serverText(server: FencePlan['servers'][number]): string {
 export function fencedText(plan: FencePlan, result: FenceResult): string {
   const silent = plan.servers.filter((server) => server.state === 'silent').map((server) => server.id);
   return listOf(
-    `Under generation ${describeGeneration(plan.generation)} now: ${names(result.fenced)}.`,
-    result.sealedOn.length > 0 && `Set aside loglets on ${names(result.sealedOn)}: kept, never served.`,
+    `Now at generation ${describeGeneration(plan.generation)}: ${names(result.fenced)}.`,
+    result.sealedOn.length > 0 && `Loglets that are not in the chain were sealed on ${names(result.sealedOn)}. Their entries are kept but not served.`,
     silent.length > 0 && `NOT FENCED: ${names(silent)} did not answer.`,
   ).join('\n');
 }

@@ -93,7 +93,7 @@ async function copySurvivors({ admin, plan, journal }: ForceNewClusterApply): Pr
     const now = found.chains.map((chain) => describe(chain.logId, identityOf(chain)));
     if (now.join() !== registers.map(({ logId, identity }) => describe(logId, identity)).join())
       throw new DrError('E_PLAN_OUT_OF_DATE', {
-        message: `${name} holds other chains than when this was planned: it is written to. Nothing was changed.`,
+        message: `The chains in ${name} have changed since the plan was made, so something is still writing to it. Nothing was changed.`,
         context: { survivor: name },
       });
     chains.push(...found.chains.map((chain) => ({ source: 'metastore' as const, name, chain })));
@@ -126,7 +126,7 @@ async function verifyMembers(
         chain.generation.number < plan.rebuild.generation.number
       )
         throw new DrError('E_REGISTER_TAKEN', {
-          message: `The register of log ${logId} holds ${chain === undefined ? 'nothing' : `version ${chain.version}`} instead of version ${version}. The saved cluster of this run holds the right one.`,
+          message: `The register of log ${logId} holds ${chain === undefined ? 'nothing' : `version ${chain.version}`} instead of version ${version}. The etcd cluster that this run saved holds the correct version.`,
         });
       await registers.proveWritable(logId);
     }
@@ -161,7 +161,7 @@ export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
     return {
       results: { results, health, moved, durationMs },
       text: forcedText(plan, forced),
-      next: '`vlog-dr verify`, and `vlog-dr fence` when silent LogServers return.',
+      next: '`vlog-dr verify`, and `vlog-dr fence` when unreachable LogServers return.',
       exit: isWhole ? EXIT.done : EXIT.attention,
     };
   },
@@ -185,7 +185,7 @@ function forceNewClusterText(plan: ForceNewClusterPlan): string {
     ...placementText(plan),
     ...plan.stale.map(
       ({ logId, knew, segmentsUnknown }) =>
-        `Stale: of log ${logId} ${knew === null ? 'it has no chain' : `it holds version ${knew}`}; ${segmentsUnknown} segment${segmentsUnknown === 1 ? '' : 's'} that it does not know come${segmentsUnknown === 1 ? 's' : ''} from other evidence.`,
+        `Stale: for log ${logId}, ${knew === null ? 'it has no chain' : `it holds version ${knew}`}; ${segmentsUnknown} segment${segmentsUnknown === 1 ? '' : 's'} that it lacks come${segmentsUnknown === 1 ? 's' : ''} from other evidence.`,
     ),
     ...reconcileText(plan),
     ...endingText(plan),
@@ -195,14 +195,14 @@ function forceNewClusterText(plan: ForceNewClusterPlan): string {
 function titleText({ start, engine, rebuild, serving, additions }: ForceNewClusterPlan): string {
   const generation = describeGeneration(rebuild.generation);
   const count = serving.length + additions.length;
-  if (engine === 'file') return `the registers again, as generation ${generation}`;
+  if (engine === 'file') return `restore the registers as generation ${generation}`;
   if (start === 'running') return `serving members: ${serving.length}; wanted: ${count}`;
-  return `a new etcd cluster of ${count + 1}, as generation ${generation}`;
+  return `create a new etcd cluster of ${count + 1} members, as generation ${generation}`;
 }
 
 function memberText({ name, clientUrl, state, old, detail, ended }: PlannedMember): string {
-  const message = ended ? ' (its process has ended)' : detail === undefined ? '' : ` (${detail})`;
-  return `Member ${name} at ${clientUrl}: ${old ? 'OLD, of another cluster' : state}${message}`;
+  const message = ended ? ' (its process has exited)' : detail === undefined ? '' : ` (${detail})`;
+  return `Member ${name} at ${clientUrl}: ${old ? 'OLD, belongs to another cluster' : state}${message}`;
 }
 
 function survivorText(survivor: ForceNewClusterPlan['survivors'][number]): string[] {
@@ -222,12 +222,12 @@ function survivorText(survivor: ForceNewClusterPlan['survivors'][number]): strin
 function choiceText({ start, survivors, token }: ForceNewClusterPlan): string[] {
   if (start === 'running') return [];
   const why =
-    'restored under a new token instead of --force-new-cluster: with that the cluster id would stay, old members could join, and revisions would repeat with other values';
+    'restored under a new token. With --force-new-cluster the cluster id would stay the same, old members could join, and revision numbers would be reused for different values';
   if (start === 'empty')
-    return [`No survivor can be restored: an empty etcd is filled from the loglets (${token}).`];
+    return [`No survivor can be restored, so an empty etcd is filled from the loglets (${token}).`];
   const rivals = survivors.filter(({ engine, chosen }) => engine === 'etcd' && !chosen).length;
   const best =
-    rivals === 0 ? 'It is the only one' : 'Its chains are the newest, then its revision the highest';
+    rivals === 0 ? 'The chosen survivor is the only usable one' : 'The chosen survivor has the newest chains, with ties decided by the highest revision';
   return [`${best}; it is ${why}.`];
 }
 
@@ -241,9 +241,9 @@ function placementText({ placement }: ForceNewClusterPlan): string[] {
 
 function reconcileText({ rebuild, start }: ForceNewClusterPlan): string[] {
   if (start === 'running' && rebuild.logs.every((log) => log.decision === 'nothing to do'))
-    return ['Its registers are right.'];
+    return ['Its registers are correct.'];
   return [
-    'Its registers, held against the loglets:',
+    'Its registers, compared with the loglets:',
     ...rebuildLines({ ...rebuild, actions: [], assumptions: [] }),
   ];
 }
@@ -264,7 +264,7 @@ function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
     ...result.members.map(({ name, clientUrl, state }) => `Member ${name} at ${clientUrl}: ${state}`),
     ...resultLines(plan.rebuild, result.logs),
     ...result.moved.flatMap(({ name, movedTo }) =>
-      movedTo === undefined ? [] : [`The old data of ${name} is kept in ${movedTo}; never start it again.`],
+      movedTo === undefined ? [] : [`The old data of ${name} is kept in ${movedTo}; never start etcd on it again.`],
     ),
   ].join('\n');
 }

@@ -26,7 +26,7 @@ export const forceNewClusterCommand: Command<PlanApp> = async (app, _, options):
     app.openMetaStoreAdmin(config),
   ]);
   const growTo = wantedMembers(options, admin);
-  const stage = app.reporter.stage('looking at copies of what is left');
+  const stage = app.reporter.stage('inspecting copies of the surviving data');
   const given = survivorsIn(app, options);
   const remains = await observeRemains({
     cluster,
@@ -66,11 +66,11 @@ async function forceRestate(
       ['growTo', '--grow-to'],
     ] as const)
       if (options.texts(name).length > 0)
-        throw usageError(`${flag} is of an etcd; this cluster keeps its metadata in its own nodes.`);
+        throw usageError(`${flag} applies only to etcd. This cluster keeps its metadata in its own nodes.`);
     return await rebuildRegisters(app, connection, options, { command });
   }
   const growTo = wantedMembers(options, admin);
-  const stage = app.reporter.stage('looking at copies of what is left of the etcd');
+  const stage = app.reporter.stage('inspecting copies of the surviving etcd data');
   const remains = await observeEtcd(admin, survivorsIn(app, options));
   stage.done(foundText(remains));
   const token = `${connection.config.cluster.name}-${app.random.ulid()}`;
@@ -93,30 +93,30 @@ function wantedMembers(
 ): number {
   const wanted = options.oneOf('growTo', SIZES);
   if (wanted === undefined) return members.length;
-  if (kind === 'file') throw usageError('--grow-to is for an etcd; a file MetaStore has no members.');
+  if (kind === 'file') throw usageError('--grow-to applies only to etcd; a file MetaStore has no members.');
   const growTo = Number(wanted);
   if (growTo <= members.length) return growTo;
   throw usageError(
-    `--grow-to ${growTo} needs ${growTo} members in \`metaStore.members\`, and ${members.length} are configured.`,
+    `--grow-to ${growTo} needs ${growTo} members in \`metaStore.members\`, but only ${members.length} are configured.`,
   );
 }
 
 function foundText({ members, survivors, serving }: Remains | EtcdRemains): string {
-  if (serving.length > 0) return `${serving.length} of ${members.length} members serve`;
+  if (serving.length > 0) return `${serving.length} of ${members.length} members are serving`;
   const answering = members.filter(({ state }) => state !== 'silent').length;
   const readable = survivors.filter(({ contents }) => contents !== undefined).length;
-  return `${answering} of ${members.length} members answer, none serves; ${readable} survivors can be read`;
+  return `${answering} of ${members.length} members answer, but none is serving; ${readable} survivors are readable`;
 }
 
 function requireEvidence({ observation, engine, survivors }: Remains): void {
   if (engine === 'file' && !observation.registerReadable)
     throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: 'The MetaStore that is to be filled does not answer. Nothing was changed.',
-      hint: 'Start an empty one on its address, in a new directory (`vlog-dr serve metastore --help`), and name what survived of the old one with `--data-dir`.',
+      message: 'The target MetaStore is unreachable. Nothing was changed.',
+      hint: 'Start an empty MetaStore at its address, in a new directory (see `vlog-dr serve metastore --help`), and pass any surviving directory of the old one with `--data-dir`.',
     });
   if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
   throw new DrError('E_UNREACHABLE', {
-    message: `None of the LogServers answers${survivors.length > 0 ? ': what survived of the MetaStore cannot be checked against them' : ''}. Nothing was changed.`,
-    hint: 'Start servers, check the addresses, or give `--from-data-dir` for each dead one.',
+    message: `No LogServer is reachable${survivors.length > 0 ? ', so the surviving MetaStore data cannot be checked against the servers' : ''}. Nothing was changed.`,
+    hint: 'Start the servers, check their addresses, or pass `--from-data-dir` for each dead server.',
   });
 }

@@ -103,7 +103,7 @@ function intolerable(members: readonly PlacedMember[], tolerance: Tolerance | un
   const losses = tolerance && members.length > 0 ? toleratedQuorumLoss(members, tolerance) : undefined;
   if (losses === undefined) return [];
   return [
-    `Where its members stand, it is not sure to keep its majority with the loss of ${describeLosses(losses)}, which the configuration tolerates.`,
+    `With its members in these locations, the MetaStore may lose its majority after the loss of ${describeLosses(losses)}, which the configuration requires it to survive.`,
   ];
 }
 
@@ -157,7 +157,7 @@ function findProblems(plan: Body): string[] {
 }
 
 function oldMember({ name, clientUrl, clusterId = '?' }: ForceNewClusterPlan['members'][number]): string {
-  return `${name} at ${clientUrl} is an old member (etcd cluster ${clusterId}) that came back: LogServers refuse its generation, and it cannot join. Clients that ask it see an old chain until it is stopped.`;
+  return `${name} at ${clientUrl} is an old member (etcd cluster ${clusterId}) that has come back. It cannot join, and the LogServers refuse its generation. Stop it: until then, clients that use it see an old chain.`;
 }
 
 /**
@@ -169,7 +169,7 @@ function missingMembers({ start, members, serving, additions }: Body): string[] 
   const silent = members.filter(({ state, name }) => state === 'silent' && !placed.has(name));
   return silent.map(
     ({ name, clientUrl }) =>
-      `${name} at ${clientUrl} does not answer. The others have a majority: start it, or replace it with \`etcdctl member remove\`.`,
+      `${name} at ${clientUrl} is unreachable. The other members have a majority. Start it, or replace it after \`etcdctl member remove\`.`,
   );
 }
 
@@ -179,7 +179,7 @@ function listAssumptions({ rebuild, start, members }: Body): readonly string[] {
   return listOf(
     ...rebuild.assumptions,
     silent.length > 0 &&
-      `Members that do not answer (${silent.map(({ name }) => name).join(', ')}) are gone, and do not only answer elsewhere: a majority that lives is no disaster.`,
-    'Members of the old etcd cluster that return are stopped: LogServers refuse their generation, clients that never heard of the new one would still read old chains from them.',
+      `The unreachable members (${silent.map(({ name }) => name).join(', ')}) are really down, and not merely unreachable from this machine. If a majority is still running, no recovery is needed.`,
+    'You stop any member of the old etcd cluster that returns. The LogServers refuse its generation, but clients that do not know the new cluster would still read old chains from it.',
   );
 }

@@ -20,8 +20,8 @@ export async function initFromRepository(app: Cli & Files & Endpoints, options: 
   const saved = await loadConfig({ repository, clusterId: id });
   if (saved === undefined)
     throw new DrError('E_CONFIG', {
-      message: `${repository.url} keeps no configuration of cluster ${id}. No file was written.`,
-      hint: '`vlog-dr init --address URL` asks a LogServer instead. Of a signed repository, give the key (`--repo-key`), and of an encrypted one the identity (`--repo-identity`).',
+      message: `${repository.url} holds no configuration for cluster ${id}. No file was written.`,
+      hint: 'Use `vlog-dr init --address URL` to query a LogServer instead. For a signed repository, pass its key (`--repo-key`); for an encrypted one, also pass the identity (`--repo-identity`).',
     });
   const config = nativeOnly(parseConfigText(saved.text, file));
   const { cluster, logServers } = config;
@@ -46,13 +46,13 @@ async function confirmAddresses(
     ...logServers.map((server) => `${server.id} ${server.url}`),
     `MetaStore ${describeLocation(metaStore)}`,
   ];
-  const unsigned = signed ? '' : ' It is unsigned: whoever may write to it can have written them.';
+  const unsigned = signed ? '' : ' The repository is unsigned, so anyone with write access could have written them.';
   const message = `These addresses come from ${url}.${unsigned}\n  ${addresses.join('\n  ')}`;
   if (app.flags.yes) return app.reporter.text(message);
-  if (await app.prompter.confirm({ message: `${message}\nAre they the cluster's?`, flag: '--yes' })) return;
+  if (await app.prompter.confirm({ message: `${message}\nDo these addresses belong to the cluster?`, flag: '--yes' })) return;
   throw new DrError('E_CONSENT_MISSING', {
     message: 'The addresses were not confirmed. No file was written, and nothing was sent to them.',
-    hint: '`vlog-dr init --address URL` asks a LogServer that you know.',
+    hint: 'Use `vlog-dr init --address URL` to query a LogServer that you know.',
   });
 }
 
@@ -69,7 +69,7 @@ async function resolveRepository(app: Cli & Files & Endpoints, options: Options)
     key?.startsWith('ed25519:') === false ? (await readPrivateKey(app.absolute(key))).text : key;
   const identity = options.text('repoIdentity');
   if (identity !== undefined && trusted === undefined)
-    throw usageError('An encrypted repository is signed, too: give its key with --repo-key.');
+    throw usageError('An encrypted repository is also signed: pass its key with --repo-key.');
   return {
     ...(trusted && { keys: { trusted: [trusted], ...(identity && { identity: app.absolute(identity) }) } }),
     url: options.required('fromRepository'),
@@ -85,7 +85,7 @@ async function chooseCluster(repository: Repository, named: string | undefined):
   if (only !== undefined && others.length === 0) return only;
   throw usageError(
     only === undefined
-      ? `${repository.url} keeps nothing of any cluster.`
-      : `${repository.url} keeps several clusters (${[only, ...others].join(', ')}): name one with --cluster-id.`,
+      ? `${repository.url} holds no backup of any cluster.`
+      : `${repository.url} holds several clusters (${[only, ...others].join(', ')}): select one with --cluster-id.`,
   );
 }

@@ -90,7 +90,7 @@ async function writeConfig(
   const metaStore = parseMetaStore(answer);
   if (metaStore === undefined)
     throw usageError(
-      `${describeValue(answer)} names no MetaStore: write ${METASTORE_FORMS}. No file was written.`,
+      `${describeValue(answer)} is not a valid MetaStore address. Use ${METASTORE_FORMS}. No file was written.`,
     );
   const name =
     options.text('name') ?? (await app.prompter.text({ message: 'Name of the cluster:', flag: '--name' }));

@@ -23,7 +23,7 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
   const observed = await cluster.observe();
   const { name, nodes } = findOwner(address, observed);
   const wanted = options.text('name') ?? name;
-  if (wanted !== name) throw usageError(`The cluster at ${address} calls itself ${name}: leave --name out.`);
+  if (wanted !== name) throw usageError(`The cluster at ${address} is named ${name}. Omit --name.`);
   const settings = await cluster.settings();
   const stated = options.texts('etcd');
   // Collect every etcd address that any node lists, because a starting node can exit if just one of them is down.
@@ -37,7 +37,7 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
   const ask = () =>
     optionOrAnswer(app, options, {
       name: 'etcd',
-      message: 'No node keeps metadata. Address of its etcd (http://HOST:2379):',
+      message: "No node stores the metadata. Address of the cluster's etcd (http://HOST:2379):",
     });
   const repository = options.text('repository');
   const text = draftRestateConfig({
@@ -64,7 +64,7 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
   app.out.result({ file, cluster: found, logServers }, () =>
     listOf(
       `${file} describes Restate cluster ${name} with ${logServers.length} nodes.`,
-      nodes === undefined && 'No node knows its cluster any more: see docs/operations/restate.md.',
+      nodes === undefined && "No node has the cluster's configuration: see docs/operations/restate.md.",
       `Next: \`vlog-dr doctor --config ${shellText([file])}\``,
     ).join('\n'),
   );
@@ -93,7 +93,7 @@ function findOwner(
       .join('; ');
     throw new DrError('E_UNREACHABLE', {
       message: `No Restate node answers at ${address}: ${reason}. No file was written.`,
-      hint: 'Give the fabric address of a node (port 5122 unless it is configured otherwise), not that of its admin API.',
+      hint: 'Use the fabric address of a node (port 5122 by default), not the address of its admin API.',
     });
   }
   const nodes = decodedOrUndefined(mergeNewest(answers.map(({ caches }) => caches)).get(NODES), decodeNodes);

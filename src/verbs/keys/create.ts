@@ -22,7 +22,7 @@ export const keysCreateCommand: Command<Cli & Files & Clusters> = async (app, _,
   if (options.flag('encryption')) return createIdentity(app, options);
   const config = await app.anyConfig();
   if (config.repository?.keys !== undefined)
-    throw usageError('The configuration names keys already: `vlog-dr keys rotate` makes the next one.');
+    throw usageError('The configuration already has keys. Use `vlog-dr keys rotate` to create the next one.');
   const { key, file, configured } = await makeKey(app, config, options);
   app.out.result({ key, file }, () =>
     [
@@ -44,18 +44,18 @@ export const keysRotateCommand: Command<Cli & Files & Clusters> = async (app, _,
   const config = await app.anyConfig();
   const trusted = config.repository?.keys?.trusted;
   if (trusted === undefined)
-    throw usageError('The configuration names no key: `vlog-dr keys create` makes the first one.');
+    throw usageError('The configuration has no key. Use `vlog-dr keys create` to create the first one.');
   const { key, file, configured } = await makeKey(app, config, options);
   const old = trusted.map((one) => `  \`vlog-dr keys revoke ${one} --confirm\``);
   app.out.result({ key, file }, () =>
     [
-      `${file} holds the next private key. In this order:`,
+      `Wrote the next private key to ${file}. Follow these steps in order:`,
       `1. Add '${key}' to \`repository.keys.trusted\` on every machine.`,
       `2. Set \`repository.keys.file\` to ${configured} on every machine that writes.`,
-      '3. On one of them, keep what was signed before:',
+      '3. On one of those machines, keep the objects that the old key has signed:',
       ...old,
-      '4. Take the old key out of `trusted` everywhere, and delete its file.',
-      'While two keys are trusted, no recovery takes the repository for a proof that a log has ended.',
+      '4. Remove the old key from `trusted` on every machine, and delete its file.',
+      'While two keys are trusted, a recovery cannot use the repository to prove where a log ends.',
     ].join('\n'),
   );
   return EXIT.done;
@@ -70,7 +70,7 @@ async function createIdentity(app: Cli & Files & Clusters, options: Options): Pr
     );
   if (keys.recipients !== undefined)
     throw usageError(
-      'The configuration names recipients already: `vlog-dr keys rotate --encryption` makes the next one.',
+      'The configuration already has recipients. Use `vlog-dr keys rotate --encryption` to create the next one.',
     );
   const { key, file, configured } = await makeIdentity(app, config, options);
   app.out.result({ key, file }, () =>
@@ -92,15 +92,15 @@ async function rotateIdentity(app: Cli & Files & Clusters, options: Options): Pr
   const { identity, recipients } = config.repository?.keys ?? {};
   if (identity === undefined || recipients === undefined)
     throw usageError(
-      'The configuration names no recipients: `vlog-dr keys create --encryption` makes the first one.',
+      'The configuration has no recipients. Use `vlog-dr keys create --encryption` to create the first one.',
     );
   const { key, file } = await makeIdentity(app, config, options);
   app.out.result({ key, file }, () =>
     [
-      `${file} holds the next identity. In this order:`,
-      `1. Copy it to every machine, and add it there to the old one: \`cat ${shellText([file])} >> ${shellText([identity])}\``,
-      `2. Put '${key}' in the place of the old key in \`repository.keys.recipients\` on every machine.`,
-      'Keep the old identity: what was written before can be read with it alone.',
+      `Wrote the next identity to ${file}. Follow these steps in order:`,
+      `1. Copy it to every machine, and append it to the old identity file: \`cat ${shellText([file])} >> ${shellText([identity])}\``,
+      `2. Replace the old key with '${key}' in \`repository.keys.recipients\` on every machine.`,
+      'Keep the old identity: existing backups cannot be read without it.',
     ].join('\n'),
   );
   return EXIT.done;

@@ -56,7 +56,7 @@ export const keysRevokeCommand: Command<Cli & Clusters & Endpoints> = async (
   const applied = options.flag('confirm') && kept > 0;
   if (applied) {
     const { cluster } = await app.anyConfig();
-    await confirmApply(app, cluster, `${kept} objects stay believed without ${nameOf(revoked)}.`);
+    await confirmApply(app, cluster, `${kept} objects will remain trusted without ${nameOf(revoked)}.`);
     await retainObjects(signers, {
       revoked,
       objects,
@@ -82,10 +82,10 @@ function assertRevocable({ keys }: Signers, revoked: string): void {
   if (keys.own === undefined)
     throw usageError('This machine has no private key (`repository.keys.file`) to sign the list with.');
   if (revoked === keys.own.text)
-    throw usageError('This machine signs with that key: `vlog-dr keys rotate` makes the next one first.');
+    throw usageError('This machine signs with that key. Create the next key with `vlog-dr keys rotate` first.');
   if (revoked !== UNSIGNED && !keys.trusted.some(({ text }) => text === revoked))
     throw usageError(
-      `${revoked} is not in \`repository.keys.trusted\`. Leave it there until this is done: without it nobody can tell what it signed.`,
+      `${revoked} is not in \`repository.keys.trusted\`. Keep it there until it is revoked, because it is needed to identify the objects that it signed.`,
     );
 }
 
@@ -120,7 +120,7 @@ export async function listRetained(
       const problem = isOfKey ? await tooLate(signers, name, before) : undefined;
       const digest = problem === undefined ? await digestOf(signers, held ?? { name }) : undefined;
       if (digest === undefined)
-        unused.push({ name, problem: problem ?? 'It is not what its writer signed.' });
+        unused.push({ name, problem: problem ?? 'It does not match its signature.' });
       else objects[name] = digest;
     }
   return { objects, unused };
@@ -135,7 +135,7 @@ async function tooLate(
   const storedAt = await raw.storedAt?.(name);
   if (storedAt !== undefined && storedAt < before) return undefined;
   return storedAt === undefined
-    ? 'The repository does not say when it was stored.'
+    ? 'The repository does not report when it was stored.'
     : `It was stored ${momentText(storedAt)}.`;
 }
 
@@ -158,13 +158,13 @@ function nextStep({ revoked, kept, applied }: KeysRevoked, typed: Typed | undefi
   if (!applied) return kept === 0 ? undefined : sameCommand(typed, '--confirm');
   return revoked === UNSIGNED
     ? undefined
-    : `take ${revoked} out of \`repository.keys.trusted\` on every machine`;
+    : `remove ${revoked} from \`repository.keys.trusted\` on every machine`;
 }
 
 function toText({ revoked, kept, unused, applied }: KeysRevoked): string {
   const left = unused.map(({ name, problem }) => `  not kept: ${name}. ${problem}`);
   return [
-    `${kept} objects ${applied ? 'stay' : 'would stay'} believed without ${nameOf(revoked)}.`,
+    `${kept} objects ${applied ? 'stay' : 'would stay'} trusted without ${nameOf(revoked)}.`,
     ...left,
     ...(applied || kept === 0 ? [] : ['Nothing was changed.']),
   ].join('\n');

@@ -45,7 +45,7 @@ export interface Signers {
 
 export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Signers> {
   const config = await app.anyConfig();
-  if (config.repository === undefined) throw usageError('The configuration names no repository.');
+  if (config.repository === undefined) throw usageError('No repository is configured.');
   const { keys: configured, ...unsigned } = config.repository satisfies RepositoryConfig;
   const raw = await decryptedRepository(await app.openRepository(unsigned), configured ?? {}, app.reporter);
   const keys = configured === undefined ? { trusted: [] } : await readKeys(configured);
@@ -64,7 +64,7 @@ async function listPrefixes(config: AnyConfig, raw: Repository): Promise<string[
   if (fingerprint !== undefined)
     return [`restate/${fingerprint}/`, `restate-bases/${fingerprint}/`, `restore-points/${fingerprint}/`];
   for await (const _ of raw.list('clusters/'))
-    throw usageError('Other clusters use this repository: add the `fingerprint` of this one to `cluster`.');
+    throw usageError("Other clusters use this repository. Add this cluster's `fingerprint` under `cluster` in the configuration.");
   return ['restate/', 'restate-bases/', 'restore-points/'];
 }
 
@@ -115,24 +115,24 @@ function textOf(
   { repository, isSigned, keys, recipients, kept, unused }: KeysList,
 ): string {
   if (!isSigned)
-    return `${repository} is unsigned: whoever may write to it can write evidence. It holds ${unused.length} objects of this cluster.`;
+    return `${repository} is unsigned, so anyone with write access can forge evidence. It holds ${unused.length} objects of this cluster.`;
   const rows = [
     ...keys.map(({ key, role, objects }) => [
       key,
       role === 'writes' ? 'trusted, this machine signs with it' : 'trusted',
       String(objects),
     ]),
-    ...(kept > 0 ? [['', 'signed before, and kept', String(kept)]] : []),
+    ...(kept > 0 ? [['', 'signed by a revoked key, and kept', String(kept)]] : []),
   ];
   const more =
-    unused.length > NAMED ? [`  … and ${unused.length - NAMED} more: \`--json\` has them all.`] : [];
+    unused.length > NAMED ? [`  … and ${unused.length - NAMED} more (--json lists all)`] : [];
   return listOf(
     table(['key', '', 'objects'], rows),
-    recipients.length > 0 && `What this machine writes is encrypted for ${recipients.join(', ')}.`,
+    recipients.length > 0 && `This machine encrypts new objects for ${recipients.join(', ')}.`,
     ...(unused.length === 0
       ? []
       : [
-          `No trusted key signed ${unused.length} objects in ${repository}. Nothing rests on them:`,
+          `${unused.length} objects in ${repository} are not signed by a trusted key, and are ignored:`,
           ...unused.slice(0, NAMED).map(({ name }) => `  ${name}`),
           ...more,
         ]),

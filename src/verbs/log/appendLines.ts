@@ -75,7 +75,7 @@ async function* batches(payloads: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
       number += 1;
       if (payload.length > LIMITS.entryBytes)
         throw refused(
-          `Line ${number} has ${payload.length} bytes, and an entry at most ${LIMITS.entryBytes}.`,
+          `Line ${number} has ${payload.length} bytes, but an entry may have at most ${LIMITS.entryBytes}.`,
         );
       batch.push(payload);
       bytes += payload.length;
@@ -134,8 +134,8 @@ export async function* untilInterrupted(
 
 function interruptedAfter(lines: number): DrError {
   return new DrError('E_INTERRUPTED', {
-    message: `Interrupted after ${lines} lines. All of them are in the log, and nothing after them.`,
-    hint: `To append the rest, give it from line ${lines + 1} on.`,
+    message: `Interrupted after ${lines} lines. Those lines are in the log, and no later line is.`,
+    hint: `To append the rest, run the command again with the input starting at line ${lines + 1}.`,
     context: { lines },
   });
 }
@@ -146,14 +146,14 @@ export async function* exportedEntries(lines: AsyncIterable<Uint8Array>): AsyncG
   for await (const line of lines) {
     number += 1;
     const payload = exportedPayload(line);
-    if (payload === undefined) throw refused(`Line ${number} is not what \`log export\` writes.`);
+    if (payload === undefined) throw refused(`Line ${number} is not in the format of \`log export\`.`);
     yield payload;
   }
 }
 
 function refused(why: string): DrError {
   return new DrError('E_USAGE', {
-    message: `${why} Neither it nor anything after it was appended; all before it were.`,
-    hint: '`vlog-dr log tail LOG` shows how far the log goes now.',
+    message: `${why} All earlier lines were appended; this line and later ones were not.`,
+    hint: '`vlog-dr log tail LOG` shows where the log ends now.',
   });
 }

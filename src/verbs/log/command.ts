@@ -25,7 +25,7 @@ import { dismissKind, planDismiss } from './dismissal.ts';
  * export`.
  */
 export const logAppendCommand: Command<PlanApp> = async (app, [name = ''], options) => {
-  if (app.stdin.isTerminal) throw usageError('`log append` takes its lines from stdin, which is a terminal.');
+  if (app.stdin.isTerminal) throw usageError('`log append` reads lines from stdin, but stdin is a terminal. Use a pipe or a file.');
   const log = openLog(await app.connect(), parseLogId(name));
   const lines = untilInterrupted(splitLines(app.stdin.chunks), app.signal);
   const appended = await appendAll(log, options.flag('exported') ? exportedEntries(lines) : lines);
@@ -34,8 +34,8 @@ export const logAppendCommand: Command<PlanApp> = async (app, [name = ''], optio
     const message = `${appended.acknowledged} of ${appended.entries} entries acknowledged${where === '' ? '' : ` at ${where}`}.`;
     if (appended.outcome === 'acknowledged') return message;
     return appended.outcome === 'partial'
-      ? `${message} The others are certainly not in the log.`
-      : `${message} Of the others it is not known: read the log before appending them again.`;
+      ? `${message} The others are definitely not in the log.`
+      : `${message} The others may or may not be in the log: read the log before appending them again.`;
   });
   return appended.outcome === 'acknowledged' ? EXIT.done : EXIT.attention;
 };
@@ -52,7 +52,7 @@ export const logCreateCommand: Command<PlanApp> = async (app, [name = '']) => {
   const durability = describeDurability(first.durability);
   app.out.result(
     { logId: name, version: chain.version, logletId: first.logletId, nodeset, durability },
-    () => `Log ${name} takes appends: loglet ${first.logletId} on ${nodeset.join(', ')}, ${durability}.`,
+    () => `Log ${name} accepts appends: loglet ${first.logletId} on ${nodeset.join(', ')}, ${durability}.`,
   );
   return EXIT.done;
 };
@@ -77,7 +77,7 @@ export const logReadCommand: Command<PlanApp> = async (app, [name = ''], options
   });
   if (app.flags.json) app.out.result({ logId: name, from, next, unread: unread ?? null, entries }, () => '');
   if (unread === undefined) return EXIT.done;
-  app.reporter.warn(`${unreadText(name, unread)} \`vlog-dr assess\` says what to do.`);
+  app.reporter.warn(`${unreadText(name, unread)} Run \`vlog-dr assess\` to see what to do.`);
   return EXIT.unreachable;
 };
 
@@ -121,7 +121,7 @@ export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
   app.out.result({ logId: name, tail, kind }, () => {
     if (kind === 'lowerBound')
       app.reporter.warn(
-        'Its sequencer is gone, or too few servers answer. All below this position can be read, and there may be more.',
+        "The log's sequencer is gone, or too few servers are reachable. All entries below this position can be read, but there may be more.",
       );
     return String(tail);
   });
@@ -134,7 +134,7 @@ export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
  */
 export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options) => {
   const trimPoint = options.position('to');
-  if (trimPoint === undefined) throw usageError('--to is needed.');
+  if (trimPoint === undefined) throw usageError('--to is required.');
   const connection = await app.connect();
   // Trimming based on an outdated register could delete entries by mistake.
   await currentRegister(connection.cluster, parseLogId(name));
@@ -147,8 +147,8 @@ export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options
       { logId: name, trimPoint, before, applied: false },
       () =>
         drops === 0n
-          ? `Log ${name} is trimmed to ${before} already.`
-          : `Would give up ${drops} entries of log ${name}, ${before}–${trimPoint - 1n}, for good. Nothing was changed.`,
+          ? `Log ${name} is already trimmed to ${before}.`
+          : `Would permanently delete ${drops} entries of log ${name} (${before}–${trimPoint - 1n}). Nothing was changed.`,
       drops === 0n ? undefined : sameCommand(app.typed, '--apply'),
     );
     return EXIT.done;
@@ -156,11 +156,11 @@ export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options
   await confirmApply(
     app,
     connection.config.cluster,
-    `${drops} entries of log ${name} are given up for good.`,
+    `${drops} entries of log ${name} will be permanently deleted.`,
   );
   const trimmed = await log.trim(trimPoint);
   app.out.result({ logId: name, trimPoint: trimmed.trimPoint, before, applied: true }, () =>
-    `Log ${name} starts at ${trimmed.trimPoint} now. ${trimmed.behind === '' ? '' : `Not yet told: ${trimmed.behind}.`}`.trim(),
+    `Log ${name} now starts at ${trimmed.trimPoint}. ${trimmed.behind === '' ? '' : `Not yet notified: ${trimmed.behind}.`}`.trim(),
   );
   return EXIT.done;
 };
@@ -182,7 +182,7 @@ export const logExportCommand: Command<PlanApp> = async (app, [name = ''], optio
   const message = listOf(
     `Log ${name}, ${holdingText(held)}.`,
     `${file === undefined ? 'Printed' : `Written to ${file}`}: ${written.entries} ${written.entries === 1 ? 'entry' : 'entries'}, every checksum verified.`,
-    written.missing.length > 0 && `Nobody who was asked gives ${intervals(written.missing)}.`,
+    written.missing.length > 0 && `None of the sources that were read has ${intervals(written.missing)}.`,
     next !== undefined && `To append them at the end of the log: \`${next}\``,
   ).join('\n');
   if (file === undefined) app.reporter.note(message);

@@ -41,13 +41,13 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
     cluster: { id: cluster.clusterId, name: cluster.name },
     decision,
     problems: isForked
-      ? [`Log ${logId} is forked. Keep one of its sides first: \`vlog-dr rebuild-metastore --from-loglets\`.`]
+      ? [`Log ${logId} is forked. Choose one side of the fork first with \`vlog-dr rebuild-metastore --from-loglets\`.`]
       : [],
     needs: [],
     given: [],
     assumptions: loglets.map(
       (one) =>
-        `The entries of ${one.logletId} were dealt with. To write them to a file: \`${exportCommand(logId, one.logletId)}\`.`,
+        `You have dealt with the entries of ${one.logletId}. To write them to a file, run \`${exportCommand(logId, one.logletId)}\`.`,
     ),
     logId,
     loglets,
@@ -82,7 +82,7 @@ export const dismissKind: PlanKind<DismissPlan> = {
   steps: dismissSteps,
   text: (plan) =>
     [
-      titleOf(plan, `log ${plan.logId}, entries that a recovery left out`),
+      titleOf(plan, `log ${plan.logId}, dismiss entries that a recovery left out`),
       ...plan.loglets.map((one) => `  ${holdingText(one)}`),
       ...endingText(plan),
     ].join('\n'),
@@ -92,7 +92,7 @@ export const dismissKind: PlanKind<DismissPlan> = {
     const ids = plan.loglets.map((one) => one.logletId);
     return {
       results: { result: { dismissed: ids } },
-      text: `Log ${plan.logId} says now that the entries of ${ids.join(', ')} were dealt with.`,
+      text: `Log ${plan.logId} now records that the entries of ${ids.join(', ')} were dealt with.`,
       exit: EXIT.done,
     };
   },

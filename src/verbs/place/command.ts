@@ -83,8 +83,8 @@ export async function readChains(
   if (typeof registers !== 'string')
     return { chains: registers.map((chain) => ({ chain, from: 'register' })), problems: [] };
   const chains = await fromSnapshots(cluster);
-  const instead = chains.length === 0 ? 'No log was looked at' : 'Chains are those of the newest snapshots';
-  return { chains, problems: [`The MetaStore does not say where logs lie: ${registers}. ${instead}.`] };
+  const instead = chains.length === 0 ? 'No log was checked' : 'The chains are taken from the newest snapshots';
+  return { chains, problems: [`Cannot read the placement of the logs from the MetaStore: ${registers}. ${instead}.`] };
 }
 
 /**
@@ -100,7 +100,7 @@ async function readAllRegisters({ metaStore, logServers }: Cluster): Promise<rea
       value: await server.status(),
     }));
     const isUsed = replies.some((reply) => reply.kind === 'yes' && reply.value.pledged > 0);
-    return isUsed ? 'it knows none, and servers were given loglets' : chains;
+    return isUsed ? 'it holds no logs, although the servers have been given loglets' : chains;
   } catch (error) {
     if (!isPortError(error)) throw error;
     return error.message;
@@ -158,8 +158,8 @@ function wholeName(level: Level, name: string, placed: readonly Placed[]): strin
   const [only] = meant;
   if (only !== undefined && meant.length === 1) return only;
   if (meant.length > 1)
-    throw usageError(`--lose ${level}=${name} could be ${meant.join(' or ')}: name it whole.`);
-  throw usageError(`There is no ${level} ${name}; there is ${known.join(', ') || 'none'}.`);
+    throw usageError(`--lose ${level}=${name} could be ${meant.join(' or ')}: use the full name.`);
+  throw usageError(`There is no ${level} ${name}. Known: ${known.join(', ') || 'none'}.`);
 }
 
 interface PlaceInput {

@@ -31,14 +31,14 @@ export function placeText(report: PlaceReport, isVerbose = false): string {
 function risksText({ logId, segmentsAtRisk }: PlaceReport['logs'][number]): string[] {
   return segmentsAtRisk.map(
     ({ index, start, end }) =>
-      `  Log ${logId}, segment ${index} (${start} to ${end}): no copy that its policy vouches for is left`,
+      `  Log ${logId}, segment ${index} (${start} to ${end}): no copy that its durability policy guarantees would survive`,
   );
 }
 
 function riskText({ segmentsAtRisk: { length } }: PlaceReport['logs'][number]): string {
   return length === 0
     ? ''
-    : `\n  of earlier segments ${length} would have no copy that their policy vouches for`;
+    : `\n  ${length} earlier segments would have no copy that their durability policy guarantees`;
 }
 
 function metaStoreText({ metaStore }: PlaceReport): string[] {
@@ -46,7 +46,7 @@ function metaStoreText({ metaStore }: PlaceReport): string[] {
   const names = members.map(({ name, location, exists }) =>
     [exists ? name : `(${name})`, location].filter((part) => part !== null).join(' in '),
   );
-  const answer = { kept: 'keeps its majority', lost: 'LOSES ITS MAJORITY', unknown: 'MAJORITY NOT KNOWN' };
+  const answer = { kept: 'keeps its majority', lost: 'LOSES ITS MAJORITY', unknown: 'MAJORITY UNKNOWN' };
   return [
     `MetaStore ${kind}: ${names.join(', ')}`,
     ...(quorum === null ? [`  loses its majority with ${fatalText(fatal)}`] : [`  ${answer[quorum]}`]),
@@ -64,8 +64,8 @@ function logletText(log: PlacedLogletReport, isAsked: boolean): string {
           `appends end with ${fatalText(fatalForAppends)}`,
         ]
       : [
-          `acknowledged entries ${outcome.sealable ? 'safe, sealable' : 'MAY BE LOST, NOT SEALABLE'}; ${outcome.canHost ? 'a successor has room' : 'NO ROOM for a successor'}`,
-          `appends ${outcome.appends === 'stop' ? 'STOP' : outcome.appends}; were the MetaStore lost too, a rebuild would be ${outcome.rebuildProven ? 'proven' : 'UNPROVEN without a repository'}`,
+          `acknowledged entries ${outcome.sealable ? 'safe, sealable' : 'MAY BE LOST, NOT SEALABLE'}; ${outcome.canHost ? 'a new loglet can be placed' : 'NO ROOM for a successor'}`,
+          `appends ${outcome.appends === 'stop' ? 'STOP' : outcome.appends}; if the MetaStore were lost too, a rebuild would be ${outcome.rebuildProven ? 'proven' : 'UNPROVEN without a repository'}`,
         ];
   return [`${durability} on ${where}`, ...what].join('\n  ');
 }
@@ -91,7 +91,7 @@ function setsText(sets: readonly Loss[]): string {
 
 const COSTS: Readonly<Record<NotSurvived['what'], string>> = {
   data: 'acknowledged entries may be lost',
-  appends: 'no appends are taken any more',
+  appends: 'appends stop',
   quorum: 'the majority may be lost',
 };
 
@@ -106,15 +106,15 @@ function together(all: readonly NotSurvived[], isBrief: boolean): string[] {
 }
 
 function notSurvivedText({ what, losses, tolerated }: NotSurvived): string {
-  const why = tolerated ? ', which the configuration tolerates' : '';
+  const why = tolerated ? ', which the configuration requires it to survive' : '';
   return `${COSTS[what]} with the loss of ${describeLosses(losses)}${why}.`;
 }
 
 function endText({ asked, tolerate, verdict, logs }: PlaceReport): string {
-  if (verdict === 'attention') return 'Not every loss that was named is survived.';
+  if (verdict === 'attention') return 'The cluster would not survive all of the specified losses.';
   if (asked.length > 0)
-    return logs.length === 0 ? 'A new loglet would survive this loss.' : 'This loss is survived.';
+    return logs.length === 0 ? 'A new loglet would survive this loss.' : 'The cluster would survive this loss.';
   return tolerate === null
-    ? 'To ask about one loss: `vlog-dr place --help`. To have losses checked each time: `tolerate` in the configuration.'
-    : 'Every loss within `tolerate` is survived.';
+    ? 'To test one scenario, see `vlog-dr place --help`. To check certain losses on every run, set `tolerate` in the configuration.'
+    : 'The cluster would survive every loss listed in `tolerate`.';
 }

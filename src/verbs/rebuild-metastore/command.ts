@@ -21,7 +21,7 @@ export const rebuildMetastoreCommand: Command<PlanApp> = async (app, _, options)
   const { cluster } = connection;
   const evidence = evidenceFrom(app, options);
   const { extra, into } = await openEvidence(app, connection, evidence);
-  const stage = app.reporter.stage('asking every server what it knows');
+  const stage = app.reporter.stage('querying every server');
   const observation = await observe(cluster, { ...extra, ...parseCheckTime(options) }, into);
   stage.done(`${answering(observation)} of ${observation.servers.length} answer`);
   requireEvidence(observation);
@@ -65,7 +65,7 @@ function chosenSides(given: readonly string[]): Map<LogId, LogletId> {
       );
     const id = parseLogId(log);
     if (chosen.has(id))
-      throw usageError(`--choose-side names two sides of log ${log}: one of them can stay.`);
+      throw usageError(`--choose-side names two sides of log ${log}, but only one can be kept.`);
     chosen.set(id, logletId(loglet));
   }
   return chosen;
@@ -81,11 +81,11 @@ function assertKnownSides(plan: RebuildPlan, { chosenSides: chosen = new Map() }
     if (log?.segments.some((segment) => segment.logletId === loglet)) continue;
     const sides = log?.sides.map((side) => `${logId}=${side.logletId}`) ?? [];
     throw new DrError('E_USAGE', {
-      message: `${loglet} is on no side of a fork of log ${logId}. Nothing was changed.`,
+      message: `${loglet} is not on either side of a fork of log ${logId}. Nothing was changed.`,
       hint:
         sides.length > 0
           ? `The sides are ${sides.join(' and ')}.`
-          : 'That log has no fork: leave `--choose-side` out.',
+          : 'That log has no fork. Omit `--choose-side`.',
     });
   }
 }
@@ -96,7 +96,7 @@ function assertKnownLogs(observation: Observation, named: readonly LogId[]): voi
   const unknown = named.filter((id) => !known.has(id));
   if (unknown.length === 0) return;
   throw new DrError('E_UNKNOWN_LOG', {
-    message: `Nothing is known of log ${unknown.join(', ')}, for which a risk was accepted. Nothing was changed.`,
+    message: `A risk was accepted for log ${unknown.join(', ')}, but no such log is known. Nothing was changed.`,
   });
 }
 
@@ -107,8 +107,8 @@ function answering({ servers }: Observation): number {
 function requireEvidence(observation: Observation): void {
   if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
   throw new DrError('E_UNREACHABLE', {
-    message: `None of the servers ${observation.servers.map((server) => server.serverId).join(', ')} answers, so there are no loglets to rebuild from. Nothing was changed.`,
-    hint: 'Start servers, check the addresses, or give `--from-data-dir` for each dead one.',
+    message: `None of the servers ${observation.servers.map((server) => server.serverId).join(', ')} is reachable, so there are no loglets to rebuild from. Nothing was changed.`,
+    hint: 'Start the servers, check their addresses, or pass `--from-data-dir` for each dead server.',
   });
 }
 
@@ -118,13 +118,13 @@ function requireEvidence(observation: Observation): void {
  */
 function requireRegisters(app: PlanApp, observation: Observation, options: Options): void {
   if (observation.registerReadable) return;
-  const message = 'The MetaStore that is to be filled does not answer.';
+  const message = 'The target MetaStore is unreachable.';
   if (options.flag('apply'))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
       message: `${message} Nothing was changed.`,
-      hint: 'Start an empty one on that address, or give another with `--into`.',
+      hint: 'Start an empty MetaStore at that address, or choose another with `--into`.',
     });
   app.reporter.warn(
-    `${message} The plan takes its registers for empty, and must be made again before it is applied.`,
+    `${message} This plan assumes that its registers are empty. Plan again before you apply.`,
   );
 }

@@ -41,12 +41,12 @@ function reconfigureSteps(
         wish.durability &&
         installed.from({
           name: 'prepare',
-          describe: `Seal loglet ${last.logletId} and go on in one that allows its successor to be ${describeDurability(wish.durability)}: a change of policy takes two reconfigurations.`,
+          describe: `Seal loglet ${last.logletId}, and continue in a loglet that allows its successor to use the policy ${describeDurability(wish.durability)}. Changing the policy takes two reconfigurations.`,
           run: (input) => run(input, { suspect: last.logletId }),
         }),
       installed.from({
         name: 'reconfigure',
-        describe: `Seal ${prepare ? 'that loglet' : `loglet ${last.logletId}`} and go on in a new one on ${successor?.nodeset.map(({ serverId }) => serverId).join(', ')} (${successor && describeDurability(successor.durability)}).`,
+        describe: `Seal ${prepare ? 'that loglet' : `loglet ${last.logletId}`} and continue in a new one on ${successor?.nodeset.map(({ serverId }) => serverId).join(', ')} (${successor && describeDurability(successor.durability)}).`,
         run: (input) => run(input, { ...wish, suspect: (installed.optional ?? last).logletId }),
       }),
     ],
@@ -68,7 +68,7 @@ async function assertLast({ cluster, plan }: Applying<ReconfigurePlan>): Promise
   const last = lastSegment(chain);
   if (last.logletId === plan.last.logletId) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `Loglet ${plan.last.logletId} was the last of log ${plan.logId} when this was planned; now it is ${last.logletId}, in version ${chain.version}. Nothing was changed.`,
+    message: `Loglet ${plan.last.logletId} was the last loglet of log ${plan.logId} when the plan was made, but now the last one is ${last.logletId} (version ${chain.version}). Nothing was changed.`,
   });
 }
 
@@ -116,7 +116,7 @@ export const reconfigureKind: LogVerb<ReconfigurePlan, ReconfigureResult> = {
     return {
       results: { result },
       text: reconfiguredText(plan, result),
-      next: result.asWished ? undefined : 'the same command again.',
+      next: result.asWished ? undefined : 'run the same command again.',
       exit: result.asWished ? EXIT.done : EXIT.attention,
     };
   },

@@ -51,7 +51,7 @@ function checkPolicy({ durability, nodesetSize = 0, servers = [] }: RequestedCha
   const found = intolerableNodeset(policy, config.logServers, config.tolerate);
   if (found === undefined) return;
   throw usageError(
-    `Under ${describeDurability(durability)} a loglet on ${found.nodeset.join(', ')} would not survive the loss of ${describeLosses(found.losses)}, which the configuration tolerates.`,
+    `With the policy ${describeDurability(durability)}, a loglet on ${found.nodeset.join(', ')} would not survive the loss of ${describeLosses(found.losses)}, which the configuration requires it to survive.`,
   );
 }
 

@@ -125,7 +125,7 @@ function findProblems(
   return listOf(
     !sealable &&
       loss === undefined &&
-      `Loglet ${logletId} cannot be sealed. The return of any of these would settle it: ${anyOfText(wouldSettle)}. \`vlog-dr seal ${chain.logId} --accept-loss ${chain.logId}\` goes on without them.`,
+      `Loglet ${logletId} cannot be sealed. Any of these servers would resolve this by returning: ${anyOfText(wouldSettle)}. To continue without them, run \`vlog-dr seal ${chain.logId} --accept-loss ${chain.logId}\`.`,
     problem,
   );
 }
@@ -143,10 +143,10 @@ export function reconfigureText(plan: ReconfigurePlan): string {
 
 export function reconfiguredText(plan: ReconfigurePlan, result: ReconfigureResult): string {
   const where = nodesetText(result.nodeset, result.durability);
-  const first = `Log ${plan.logId}: version ${result.version}, ${result.segments} segments. Appends go on from ${result.start} in loglet ${result.logletId} on ${where}.`;
+  const first = `Log ${plan.logId}: version ${result.version}, ${result.segments} segments. Appends continue from ${result.start} in loglet ${result.logletId} on ${where}.`;
   return result.asWished
     ? first
-    : `${first}\nATTENTION: another client was quicker, and its loglet is not what was asked for.`;
+    : `${first}\nATTENTION: another client reconfigured the log first, and its loglet differs from the one that you requested.`;
 }
 
 /** Sorts a nodeset, so that the same servers always print as the same line. */
@@ -159,6 +159,6 @@ export function reconfigureSummary({ decision, successor, last, problems }: Reco
   if (decision === 'apply' && successor !== undefined)
     return `a new last loglet on ${nodesetText(inOrder(successor.nodeset), successor.durability)}.`;
   return last.sealable
-    ? `LEFT AS IT IS. ${problems.join(' ')}`
-    : `LEFT AS IT IS: nobody who answers knows where it ends.${settleText(last.wouldSettle)}`;
+    ? `NOT CHANGED. ${problems.join(' ')}`
+    : `NOT CHANGED: the reachable servers cannot determine where it ends.${settleText(last.wouldSettle)}`;
 }

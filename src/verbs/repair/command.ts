@@ -36,12 +36,12 @@ export const repairCommand: Command<PlanApp> = async (app, _, options) => {
 export function assertReachable({ observation, metaStore }: ClusterObservation): void {
   if (!observation.registerReadable)
     throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `The MetaStore does not answer (${metaStore.problem ?? 'no detail'}): which segments have ended is not certain without it. Nothing was changed.`,
+      message: `The MetaStore is unreachable (${metaStore.problem ?? 'no detail'}), so it is uncertain which segments have ended. Nothing was changed.`,
     });
   if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
   throw new DrError('E_UNREACHABLE', {
-    message: 'No LogServer of the cluster answers. Nothing was changed.',
-    hint: 'Start the servers; `vlog-dr assess` names them.',
+    message: 'No LogServer of the cluster is reachable. Nothing was changed.',
+    hint: 'Start the servers; `vlog-dr assess` lists them.',
   });
 }
 
@@ -51,7 +51,7 @@ export async function repairRestate(
   options: Options,
 ): Promise<ExitCode> {
   if (options.text('bandwidth') !== undefined)
-    throw usageError('--bandwidth is not for Restate: its nodes make the copies themselves.');
+    throw usageError('--bandwidth does not apply to Restate, whose nodes make the copies themselves.');
   const replication = replicationIn(options);
   const names = (option: string): string[] => options.texts(option).flatMap((text) => text.split(','));
   const state = await examineCopies({ deps: restateDeps(connection), clock: connection.clock });

@@ -45,8 +45,8 @@ export const restorePointReleaseCommand: Command<Cli & Clusters & Servers> = asy
   const released = connection.engine === 'restate' && (await releaseWithheld(connection, isWatching));
   app.out.result({ released }, () =>
     released
-      ? 'OK: a restore point had been broken off. All logs get new segments again.'
-      : 'OK: nothing is withheld. Nothing was changed.',
+      ? 'OK: cleaned up after an interrupted restore point. All logs can get new segments again.'
+      : 'OK: no log is blocked. Nothing was changed.',
   );
   return EXIT.done;
 };
@@ -68,7 +68,7 @@ function nameIn(options: Options): string | undefined {
   const parsed = pointNameSchema.optional().safeParse(name);
   if (parsed.success) return name;
   throw usageError(
-    `--name takes a letter, then letters, digits, dot, dash and underscore, 64 at most, not ${JSON.stringify(name)}.`,
+    `--name must be a letter followed by letters, digits, dots, dashes or underscores, with at most 64 characters, not ${JSON.stringify(name)}.`,
   );
 }
 
@@ -83,7 +83,7 @@ export const restorePointListCommand: Command<Cli & Clusters & Servers> = async 
   const { url: repository } = held.repository;
   app.out.result({ repository, points }, () => {
     if (points.length === 0)
-      return `${repository} holds no restore point. Make one: \`vlog-dr restore-point create\``;
+      return `${repository} holds no restore point. Create one with \`vlog-dr restore-point create\``;
     const rows = points.map(({ id, name = '', at, cluster, ageSeconds }) => [
       name,
       id,

@@ -18,7 +18,7 @@ export async function createPoint(
   const taken = name && (await points.list(ownClusterKey(connection))).find((ref) => ref.name === name);
   if (taken)
     throw new DrError('E_EXISTS', {
-      message: `${points.repository.url} has a restore point ${name} already, ${taken.id}. Nothing was changed.`,
+      message: `${points.repository.url} already has a restore point named ${name} (${taken.id}). Nothing was changed.`,
       hint: 'Choose another name.',
     });
   return connection.engine === 'restate'
@@ -56,7 +56,7 @@ async function createOfRestate(
 ): Promise<PointCreated> {
   const points = openPoints(connection);
   const { cluster, clock, reporter, config, random, partitionSnapshots } = connection;
-  const stage = reporter.stage('having all logs stand still at once');
+  const stage = reporter.stage('pausing all logs');
   const created = await createRestatePoint(
     {
       cluster,
@@ -87,7 +87,7 @@ async function createOfRestate(
   stage.done(`${created.logs.length} logs`);
   if (created.needsVolumes)
     reporter.note(
-      'Copies of the nodes’ volumes that are taken from now on, each at any time, can be brought back to this moment, as long as Restate retains the snapshots and records from before it.',
+      'Copies of the nodes’ volumes taken at any time from now on can be restored to this point, as long as Restate retains the snapshots and records from before it.',
     );
   return created;
 }

@@ -66,8 +66,8 @@ export function pointCreatedText(point: PointCreated): string {
   const { at, logs, pauseMs, repository, tries, warnings } = point;
   return listOf(
     `OK: restore point ${pointTitle(point)}, ${momentText(at)}`,
-    `${logs.length} logs stood still at once, none for longer than ${durationText(pauseMs)}.`,
-    tries > 1 && `It took ${tries} tries until all logs stood still at once.`,
+    `${logs.length} logs were paused together, for at most ${durationText(pauseMs)}.`,
+    tries > 1 && `It took ${tries} attempts to pause all logs at the same time.`,
     `It is in ${repository}.`,
     ...warnings.map((warning) => `WARN: ${warning}`),
   ).join('\n');
@@ -99,7 +99,7 @@ export function pointsVerifiedText({ points, repository }: PointsVerified): stri
         ? `UNKNOWN: ${pointTitle(point)} could not be checked.\n  ${point.unchecked}`
         : point.status === 'ok'
           ? `OK: ${pointTitle(point)} could be restored now${point.bytes === undefined ? '' : `; ${point.bytes} bytes were read and checked`}.`
-          : `DAMAGED: ${pointTitle(point)} cannot be restored whole.`,
+          : `DAMAGED: ${pointTitle(point)} cannot be restored completely.`,
       ...point.problems.map((problem) => `  ${problem}`),
     ])
     .join('\n');

@@ -20,7 +20,7 @@ import { observeForRestore } from './restate/observe.ts';
 export const restoreCommand: Command<PlanApp> = async (app, [name], options) => {
   const point = options.text('to');
   if ((point === undefined) === (name === undefined))
-    throw usageError('Name a log, or give --to POINT to restore a whole cluster.');
+    throw usageError('Specify a log, or pass --to POINT to restore a whole cluster.');
   const connection = await app.connectAny({ create: point !== undefined });
   if (connection.engine === 'restate') {
     if (point !== undefined) return await restoreRestateToPoint(app, connection, point, options);

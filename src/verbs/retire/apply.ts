@@ -27,7 +27,7 @@ function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, L
   const failed = new Map<LogId, DrError>();
   const recordIn = (logId: LogId): Step<Applying<RetirePlan>> => ({
     name: `log ${logId}: record`,
-    describe: `Go on with log ${logId} in a new loglet that records the store as gone.`,
+    describe: `Continue log ${logId} in a new loglet that records the store as retired.`,
     run: ({ cluster, plan }) => record(cluster, plan, logId),
     onError: (error) => {
       if (!(error instanceof DrError)) throw error;
@@ -38,7 +38,7 @@ function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, L
     steps: [
       {
         name: 'check the plan',
-        describe: 'Check that nothing has changed since this was planned.',
+        describe: 'Check that nothing has changed since the plan was made.',
         run: async ({ cluster, plan }) => {
           await assertHolds(cluster, plan);
           const stores = plan.stores.map((storeId) => ({ serverId: server, storeId }));
@@ -48,7 +48,7 @@ function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, L
       storeId !== undefined &&
         !alreadyRetired && {
           name: 'retire the store',
-          describe: `Tell ${server} to refuse every generation from now on, for good.`,
+          describe: `Instruct ${server} to refuse every generation permanently.`,
           run: ({ cluster, plan }) => retireStore(cluster, plan),
         },
       ...unrecorded.map(recordIn),
@@ -57,8 +57,8 @@ function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, L
       const [first] = failed.values();
       if (first === undefined) return unrecorded;
       throw new DrError(first.code, {
-        message: `${server} is out of service, and not recorded so in ${logsText([...failed.keys()])}: ${first.message}`,
-        hint: 'Remove the cause and resume the run. Until then, a recovery of these logs waits for that server.',
+        message: `${server} is out of service, but this is not yet recorded in ${logsText([...failed.keys()])}: ${first.message}`,
+        hint: 'Fix the cause and resume the run. Until then, a recovery of these logs waits for that server.',
         cause: first,
       });
     },
@@ -82,7 +82,7 @@ async function assertHolds(
   const holds = now.decision !== 'refuse' && now.stores.join() === plan.stores.join();
   if (holds && !losesMore(now, plan)) return observed.observation;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `What the plan to retire ${plan.server} rests on has changed. ${now.problems.join(' ')} Nothing was changed.`,
+    message: `The cluster has changed since the plan to retire ${plan.server} was made. ${now.problems.join(' ')} Nothing was changed.`,
   });
 }
 
@@ -108,16 +108,16 @@ async function retireStore(cluster: Cluster, plan: RetirePlan): Promise<void> {
   if (reply?.kind === 'yes') return;
   if (reply?.kind === 'no' && reply.refusal.code === 'pledgedSince')
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `${id} was not retired: meanwhile it was given a loglet, or became the last to hold what another server had that is retired at the same time. It serves as before; no chain was changed.`,
-      hint: `Plan again, one server at a time; \`vlog-dr reconfigure LOG --exclude ${id} --apply\` takes a log off it.`,
+      message: `${id} was not retired. Since the plan was made, it has received a new loglet, or it has become the last holder of entries because another server is being retired at the same time. It is still serving; no chain was changed.`,
+      hint: `Plan again, one server at a time. \`vlog-dr reconfigure LOG --exclude ${id} --apply\` moves a log off the server.`,
     });
   if (reply?.kind === 'no')
     throw new DrError('E_PLAN_OUT_OF_DATE', {
       message: `${id} was not retired: ${describeReplies([reply])}. No chain was changed.`,
     });
   throw new DrError('E_UNREACHABLE', {
-    message: `${id} was told that it is retired, and did not answer: it may be. No chain was changed.`,
-    hint: 'Resume the run once it answers.',
+    message: `${id} did not reply to the request to retire, so it may or may not be retired. No chain was changed.`,
+    hint: 'Resume the run when the server is reachable.',
   });
 }
 
@@ -139,7 +139,7 @@ async function record(cluster: Cluster, plan: RetirePlan, logId: LogId): Promise
     await reconfigure(ctx, { retire: plan.stores, exclude: [plan.server] });
   }
   throw new DrError('E_OUTCOME_UNKNOWN', {
-    message: `Log ${logId} kept being reconfigured by others, and ${plan.server} is not recorded as retired in it yet. The server itself refuses everybody; no entry was changed.`,
+    message: `Other clients kept reconfiguring log ${logId}, so it does not yet record ${plan.server} as retired. The server itself refuses all requests; no entry was changed.`,
     hint: 'Resume the run.',
   });
 }
@@ -154,8 +154,8 @@ export const retireKind: PlanKind<RetirePlan> = {
     const { server, stores } = plan;
     return {
       results: { result: { server, stores, recordedIn } },
-      text: `${server} is out of service, and every log says so: later recoveries need not wait for it.`,
-      next: 'take it out of the configuration.',
+      text: `${server} is out of service, and every log records that. Later recoveries do not need to wait for it.`,
+      next: 'remove the server from the configuration.',
       exit: EXIT.done,
     };
   },
@@ -163,19 +163,19 @@ export const retireKind: PlanKind<RetirePlan> = {
 
 /** Suggests the option that loses no data first, and then the conditions for the alternative. */
 function suggestNext({ server, needs }: RetirePlan, missing: readonly string[]): string {
-  const copies = `\`vlog-dr repair --replace ${server} --apply\` copies what only ${server} holds`;
+  const copies = `\`vlog-dr repair --replace ${server} --apply\` copies the entries that only ${server} holds`;
   const saves = needs.includes('--destroyed') ? `Start ${server}: ${copies}` : copies;
   const otherwise = missing.includes('--destroyed')
-    ? `Only where every disk of ${server} is destroyed: ${missing.join(' ')}.`
-    : `To give those positions up: ${missing.join(' ')}.`;
+    ? `Only if every disk of ${server} is destroyed, add ${missing.join(' ')}.`
+    : `To give up those positions, add ${missing.join(' ')}.`;
   return `${saves}; then plan again. ${otherwise}`;
 }
 
 /** Formats a retirement plan for the operator to review. */
 function retireText(plan: RetirePlan): string {
   return [
-    titleOf(plan, `take ${plan.server} out of service for good`),
-    `Stores: ${plan.stores.join(', ') || 'none known'}${plan.alreadyRetired ? '; it refuses every generation already' : ''}`,
+    titleOf(plan, `take ${plan.server} out of service permanently`),
+    `Stores: ${plan.stores.join(', ') || 'none known'}${plan.alreadyRetired ? '; it already refuses every generation' : ''}`,
     ...plan.logs.map(logText),
     ...endingText(plan),
   ].join('\n');

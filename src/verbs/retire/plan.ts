@@ -199,11 +199,11 @@ function findBlockers(
   const isUnfinished = generation && registered && compareGenerations(registered, generation) < 0;
   return listOf(
     !observation.registerReadable &&
-      'The MetaStore does not answer, so it is not known which logs use the server.',
+      'The MetaStore is unreachable, so it is unknown which logs use the server.',
     unregistered.length > 0 &&
       `${server} has entries of ${logsText(unregistered)}, whose register is missing or damaged: run \`vlog-dr rebuild-metastore --from-loglets --apply\` first.`,
     isUnfinished &&
-      `A recovery raised generation ${describeGeneration(generation)} and is not finished: finish it first.`,
+      `The recovery that started generation ${describeGeneration(generation)} is unfinished. Finish it first.`,
     ...logs.flatMap(({ logId, inLastNodeset, pendingIn }) => {
       const first = `run \`vlog-dr reconfigure ${logId} --exclude ${server} --apply\` first.`;
       return listOf(
@@ -235,7 +235,7 @@ function withoutEnd(input: RetirePlanInput, logs: readonly LogView[]): string[] 
     const answering = new Set(copiesOf(input, last).map((copy) => copy.serverId));
     if (recorded.has(logId) || last.loss !== undefined || isSealQuorum(system, answering)) return [];
     const settle = anyOfText(setsThatWouldSeal(system, answering));
-    return `Log ${logId} cannot record it: its last loglet cannot be sealed with the servers that answer. The return of any of these would settle it: ${settle}.`;
+    return `Log ${logId} cannot record the retirement, because its last loglet cannot be sealed with the reachable servers. Any of these servers would resolve this by returning: ${settle}.`;
   });
 }
 
@@ -250,7 +250,7 @@ function withoutPlace({ observation, server }: RetirePlanInput, logs: readonly L
     .filter(({ logId, chain }) => !recorded.has(logId) && !canHostSuccessor(chain.nextRules, left))
     .map(
       ({ logId, chain }) =>
-        `Without ${server} log ${logId} has no place for its next loglet: that must be ${chain.nextRules.map(describeRule).join(', or ')}. Start the servers that do not answer, or add another one, first.`,
+        `Without ${server}, the next loglet of log ${logId} cannot be placed: it must be ${chain.nextRules.map(describeRule).join(', or ')}. First start the unreachable servers, or add another server.`,
     );
 }
 
@@ -266,7 +266,7 @@ function notices(
   return listOf(
     isSilent &&
       !consent.destroyed &&
-      `${server} does not answer, so it cannot be told to stop: start it, or give --destroyed if every disk it had is destroyed.`,
+      `${server} is unreachable, so it cannot be instructed to stop. Start it, or pass --destroyed if all of its disks are destroyed.`,
     !isSilent &&
       earlier.length > 0 &&
       `Earlier disks of ${server} (${earlier.join(', ')}) are not recorded as gone unless --destroyed is given.`,
@@ -274,7 +274,7 @@ function notices(
       .filter(({ onlyHere }) => onlyHere.length > 0)
       .map(
         ({ logId, onlyHere }) =>
-          `Of log ${logId}, positions ${ranges(onlyHere)} are on no other server that answers: ${helps}`,
+          `Positions ${ranges(onlyHere)} of log ${logId} are not on any other reachable server: ${helps}`,
       ),
   );
 }

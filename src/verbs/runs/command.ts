@@ -14,7 +14,7 @@ export const runsListCommand: Command<PlanApp> = async (app) => {
   const config = await app.anyConfig();
   const runs = await app.runs(config).list();
   app.out.result({ runs }, () => {
-    if (runs.length === 0) return `Nothing was applied to ${config.cluster.name} from this machine.`;
+    if (runs.length === 0) return `No plan has been applied to ${config.cluster.name} from this machine.`;
     return app.out.table(
       ['run', 'command', 'started', 'state', 'steps'],
       runs.map((one) => [
@@ -84,7 +84,7 @@ export async function describeSavedPlan({ plan, earlier }: SavedPlan<AnyPlan>, o
 
 const CONSENTED = {
   typed: "The plan was shown, and the cluster's name was typed.",
-  yes: 'The ordinary question was answered beforehand, with --yes.',
+  yes: 'The confirmation prompt was skipped with --yes.',
 } as const;
 
 /** `apply FILE`: applies a plan that was saved with `--plan-out`, on this or another machine. */

@@ -33,7 +33,7 @@ function toServing(options: Options): ServingLaunch {
   const socket = options.text('socket');
   const tokensFile = options.text('tokens');
   if (socket !== undefined && (options.text('host') ?? options.text('port')) !== undefined)
-    throw usageError('--socket takes the place of --host and --port.');
+    throw usageError('--socket cannot be combined with --host or --port.');
   return {
     host: options.text('host') ?? '127.0.0.1',
     port: options.count('port') ?? 0,
@@ -47,7 +47,7 @@ function readTls(options: Options): Pick<ServingLaunch, 'tls'> {
   const [certFile, keyFile, clientCaFile] = ['tlsCert', 'tlsKey', 'clientCa'].map((one) => options.text(one));
   if (certFile === undefined && keyFile === undefined && clientCaFile === undefined) return {};
   if (certFile === undefined || keyFile === undefined)
-    throw usageError('--tls-cert and --tls-key belong together, and --client-ca needs both.');
+    throw usageError('--tls-cert and --tls-key must be used together, and --client-ca needs both.');
   return { tls: { certFile, keyFile, ...(clientCaFile === undefined ? {} : { clientCaFile }) } };
 }
 

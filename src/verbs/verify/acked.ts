@@ -45,7 +45,7 @@ type Problem = Pick<LostEntry, 'problem' | 'detail'>;
 type Stop = 'trimmed' | Problem;
 
 /** The position is beyond the end of the log, and so is every later one. */
-const BEHIND: Problem = { problem: 'missing', detail: 'The log ends before it.' };
+const BEHIND: Problem = { problem: 'missing', detail: 'The log ends before this position.' };
 
 function lostEntry(logId: LogId, { position, sha256: expected }: Acked, problem: Problem): LostEntry {
   return { logId, position, expected, ...problem };
@@ -126,7 +126,7 @@ export function parseAcked(text: string, file: string): Map<string, AckedEntry[]
 function badLine(file: string, line: number): DrError {
   return new DrError('E_USAGE', {
     message: `Line ${line} of ${file} is not {"position", "sha256"}. Nothing was checked.`,
-    hint: 'Give the file that `vlog-dr sandbox load` wrote.',
+    hint: 'Pass the file that `vlog-dr sandbox load` wrote.',
     context: { file, line },
   });
 }

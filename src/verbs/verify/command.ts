@@ -40,7 +40,7 @@ import {
 export const verifyCommand: Command<Cli & Files & Clusters> = async (app, _, options) => {
   const file = options.text('acked');
   if (file === undefined) return verifyAll(app, options);
-  if (options.flag('apply')) throw usageError('--apply is for all of the cluster, without --acked.');
+  if (options.flag('apply')) throw usageError('--apply covers the whole cluster, and cannot be combined with --acked.');
   return verifyFile(app, file);
 };
 
@@ -58,7 +58,7 @@ async function verifyAll(app: Cli & Files & Clusters, options: Options): Promise
 }
 
 function restateRequest(connection: RestateConnection, options: Options): RestateVerifyRequest {
-  if (options.flag('apply')) throw usageError('--apply is not for Restate: no recovery freezes its logs.');
+  if (options.flag('apply')) throw usageError('--apply does not apply to Restate, because recoveries do not freeze its logs.');
   return { deps: restateDeps(connection), clock: connection.clock, probe: options.flag('probe') };
 }
 
@@ -76,7 +76,7 @@ async function verifyFile(app: Cli & Files & Clusters, file: string): Promise<Ex
   for (const [name, entries] of byLog) {
     const stage = app.reporter.stage(`reading log ${name} back`);
     const verdict = await verifyAcked(openLog(connection, logId(name)), logId(name), entries);
-    stage.done(`${verdict.checked - verdict.lost.length} of ${verdict.checked} are there`);
+    stage.done(`${verdict.checked - verdict.lost.length} of ${verdict.checked} found`);
     verdicts.push(verdict);
   }
   return printVerdict(app, verdicts);
@@ -94,15 +94,15 @@ function printVerdict(app: Cli & Files & Clusters, verdicts: readonly AckedVerdi
 }
 
 function sound(checked: number, trimmed: number): string {
-  const given = trimmed === 0 ? '' : ` ${trimmed} of them were trimmed on purpose.`;
-  return `All ${checked} acknowledged entries are there.${given}`;
+  const given = trimmed === 0 ? '' : ` ${trimmed} of them were trimmed intentionally.`;
+  return `All ${checked} acknowledged entries are present.${given}`;
 }
 
 function losses(app: Cli & Files & Clusters, checked: number, lost: readonly LostEntry[]): string {
   const rows = lost.slice(0, 100).map((one) => [one.logId, String(one.position), one.problem, one.detail]);
   const more =
     lost.length > rows.length ? `\n… and ${lost.length - rows.length} more (--json lists all)` : '';
-  return `${lost.length} of ${checked} acknowledged entries do not read back:\n${app.out.table(['log', 'position', 'problem', 'detail'], rows)}${more}`;
+  return `${lost.length} of ${checked} acknowledged entries cannot be read back:\n${app.out.table(['log', 'position', 'problem', 'detail'], rows)}${more}`;
 }
 
 interface VerifyOptions {
@@ -247,7 +247,7 @@ async function checkOrigins(snapshots: Snapshots, log: LogState): Promise<Verify
     return [
       backupProblem(
         log.logId,
-        `Segment ${index} was made from another version ${descriptor.chainVersion - 1} of the chain of log ${log.logId} than the repository has.`,
+        `Segment ${index} was created from a version ${descriptor.chainVersion - 1} of the chain of log ${log.logId} that differs from the one in the repository.`,
       ),
     ];
   });
@@ -287,7 +287,7 @@ export async function release(
   });
   await TaskPool.each(losing, AT_A_TIME, ({ logId, lost }) =>
     changeChain(cluster, logId, {
-      effect: 'The loss is not on record.',
+      effect: 'The loss was not recorded.',
       next: (chain) => ({ ...chain, segments: chain.segments.map((segment) => withLost(segment, lost)) }),
     }),
   );

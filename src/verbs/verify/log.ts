@@ -125,7 +125,7 @@ function dataProblems(
       ...about,
       weighs: 'risk',
       kind: 'unreadable copy',
-      message: `The copy of ${where} on ${serverId} could not be read to its end: ${why}. What it holds there is not verified.`,
+      message: `The copy of ${where} on ${serverId} could not be read to its end: ${why}. The rest of that copy is not verified.`,
       servers: [serverId],
       next: null,
     });
@@ -134,7 +134,7 @@ function dataProblems(
       ...about,
       weighs: 'loss',
       kind: 'different',
-      message: `Copies of ${where} hold different entries at ${counted(compared.different)}. Nothing tells which one was acknowledged: change nothing there.`,
+      message: `Copies of ${where} hold different entries at ${counted(compared.different)}. It is unknown which entry was acknowledged, so do not change these copies.`,
       servers: liveCopies(info).map((copy) => copy.serverId),
       positions: [...compared.different],
       next: null,
@@ -153,13 +153,13 @@ function goneProblem(
   positions: Span[],
   mayHave: readonly string[],
 ): Pick<VerifyProblem, 'weighs' | 'kind' | 'message' | 'positions' | 'next'> {
-  const what = `In ${where}, ${counted(positions)} cannot be read from any server that answers`;
+  const what = `In ${where}, ${counted(positions)} cannot be read from any reachable server`;
   const isLost = mayHave.length === 0;
   return {
     weighs: isLost ? 'loss' : 'risk',
     kind: isLost ? 'lost' : 'unreachable',
     message: isLost
-      ? `${what}, and every member of its nodeset answered. They are lost, unless a backup of the log's data has them.`
+      ? `${what}, although every member of its nodeset answered. They are lost, unless a backup of the log's data has them.`
       : `${what}. ${listed(mayHave)} may have them.`,
     positions,
     next: null,
@@ -168,7 +168,7 @@ function goneProblem(
 
 function counted(spans: readonly Span[]): string {
   const count = positionsIn(spans);
-  return count === 1n ? `position ${spans[0]?.from}` : `${count} positions from ${spans[0]?.from} on`;
+  return count === 1n ? `position ${spans[0]?.from}` : `${count} positions starting at ${spans[0]?.from}`;
 }
 
 /** The chain and the stores must agree on a loglet's servers, policy and sequencer. */
@@ -185,7 +185,7 @@ function descriptorProblems({ logId, register }: LogState, info: LogletInfo): Ve
       logId,
       logletId: info.logletId,
       servers,
-      message: `The descriptor of ${info.logletId} on ${listed(servers)} is not what the register of log ${logId} says of segment ${info.index}. These copies are not used.`,
+      message: `The descriptor of ${info.logletId} on ${listed(servers)} does not match the register of log ${logId} for segment ${info.index}. These copies are not used.`,
       next: nextCommand('assess'),
     },
   ];
@@ -226,7 +226,7 @@ async function verifyArchived(
   const about = { logId, logletId } as const;
   const where = `segment ${index} of log ${logId}`;
   if (archive === undefined) {
-    const message = `The entries of ${where} are in repository ${place.repositoryId}, and none is configured: they are not verified.`;
+    const message = `The entries of ${where} are in repository ${place.repositoryId}, but no repository is configured, so they are not verified.`;
     return {
       problems: [{ ...about, weighs: 'risk', kind: 'backup', message, next: null }],
       entries: 0,
@@ -259,7 +259,7 @@ function toProblem(
   return {
     weighs: isLost ? 'loss' : 'risk',
     kind: isLost ? 'lost' : 'unreachable',
-    message: `Of ${where}, ${ranges(spans)} (exclusive) are in the repository alone, and it does not give them: ${error.message}.`,
+    message: `In ${where}, positions ${ranges(spans)} (exclusive) exist only in the repository, and cannot be read from it: ${error.message}.`,
     positions: spans.map(({ from, to }) => ({ from, to })),
     next: null,
   };

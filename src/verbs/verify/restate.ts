@@ -108,7 +108,7 @@ async function verifyLog(request: LogRequest): Promise<LogCheck> {
     problems.push({ weighs: 'risk', kind, logId, message: `${what}: ${answer.message}.`, next: null });
     return undefined;
   };
-  const tail = await orProblem('no tail', `The tail of log ${id} is not found`, () => cluster.findTail(id));
+  const tail = await orProblem('no tail', `Cannot find the tail of log ${id}`, () => cluster.findTail(id));
   const checked: RecordCheck[] = [];
   for (const [index, segment] of segments.entries()) {
     const end = segments[index + 1]?.base ?? tail?.lsn;
@@ -119,7 +119,7 @@ async function verifyLog(request: LogRequest): Promise<LogCheck> {
   }
   const last = lastReplicated(segments);
   if (request.probe && last !== undefined)
-    await orProblem('no new segment', `Log ${id} takes no new segment`, () =>
+    await orProblem('no new segment', `Cannot add a new segment to log ${id}`, () =>
       extendLike(cluster, { logId: id, last, nodes: answering(nodes) }),
     );
   return { segments: checked, problems };
@@ -139,7 +139,7 @@ function findProblems({ missing, thin, silent }: RecordCheck, logletId: string):
       kind: 'unreachable',
       servers: silent,
       positions: missing,
-      message: `Records of loglet ${logletId} are on no node that answers. Do not delete the data of ${listed(silent)}: they may be there.`,
+      message: `Some records of loglet ${logletId} are not on any reachable node. Do not delete the data of ${listed(silent)}, which may hold them.`,
     });
   else if (missing.length > 0)
     problems.push({
@@ -147,7 +147,7 @@ function findProblems({ missing, thin, silent }: RecordCheck, logletId: string):
       weighs: 'loss',
       kind: 'lost',
       positions: missing,
-      message: `Records of loglet ${logletId} are on no node.`,
+      message: `Some records of loglet ${logletId} are not on any node.`,
     });
   if (thin.length > 0)
     problems.push({
@@ -155,7 +155,7 @@ function findProblems({ missing, thin, silent }: RecordCheck, logletId: string):
       weighs: 'risk',
       kind: 'too few copies',
       positions: thin,
-      message: `Records of loglet ${logletId} are on fewer nodes than they should be${silent.length > 0 ? `, of those that say what they hold: ${listed(silent)} did not` : ''}.`,
+      message: `Some records of loglet ${logletId} are on fewer nodes than they should be${silent.length > 0 ? `, not counting ${listed(silent)}, which could not be queried` : ''}.`,
     });
   return problems;
 }
@@ -168,7 +168,7 @@ function oldRegisters({ logServers, metaStore: { registers = {} } }: Assessment)
       return !key.startsWith(EPOCH_PREFIX) && remembered !== undefined && remembered < version;
     });
     if (state !== 'ok' || old.length === 0) return [];
-    const message = `${id} has older ${listed(old.map(([key]) => key))} than the metadata store.`;
+    const message = `${id} has an older version of ${listed(old.map(([key]) => key))} than the metadata store.`;
     return [{ weighs: 'risk', kind: 'old registers', servers: [id], message, next: null }];
   });
 }

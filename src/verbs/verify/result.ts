@@ -156,10 +156,10 @@ export function verifyText(result: Verification): string {
     ...(cluster.engine === 'restate' ? lookedFor(checked) : readText(checked)),
     ...shown.flatMap(problemText),
     all.length > shown.length && `  … and ${all.length - shown.length} more (--json lists all)`,
-    released.length > 0 && `${capital(logsText(released))}: trim and collection are allowed again.`,
+    released.length > 0 && `${capital(logsText(released))}: trimming and garbage collection are allowed again.`,
     ...accepted.map(
       ({ logId, positions }) =>
-        `Log ${logId}: its chain says now that you go on without ${intervals(positions)}.`,
+        `Log ${logId}: its chain now records the accepted loss of ${intervals(positions)}.`,
     ),
     '',
   ).join('\n');
@@ -168,13 +168,13 @@ export function verifyText(result: Verification): string {
 function readText(checked: Verification['checked']): string[] {
   return [
     `Read ${checked.entries} entries (${sizeText(checked.bytes)}) of ${checked.copies} copies: ${placesText(checked)}.`,
-    `Held against each other: ${checked.descriptors} descriptors, ${checked.snapshots} snapshots.`,
+    `Compared: ${checked.descriptors} descriptors, ${checked.snapshots} snapshots.`,
   ];
 }
 
 /** Restate's log-servers report only which records they hold. Restate's own checksums protect the contents. */
 function lookedFor(checked: Verification['checked']): string[] {
-  return [`Looked for every record on every node that answers: ${placesText(checked)}.`];
+  return [`Checked for every record on every reachable node: ${placesText(checked)}.`];
 }
 
 function placesText({ positions, segments, logs }: Verification['checked']): string {
@@ -202,17 +202,17 @@ function found(problems: readonly Problem[]): Shown[] {
 }
 
 const HEADLINE: Readonly<Record<Verification['verdict'], string>> = {
-  ok: 'OK, everything that was read is whole',
-  risk: 'ATTENTION, nothing is lost, and something is to be done',
-  loss: 'LOST, entries are missing or stand against each other',
-  unreachable: 'UNKNOWN, no server answers; nothing was read',
+  ok: 'OK, everything that was read is intact',
+  risk: 'ATTENTION, nothing is lost, but action is needed',
+  loss: 'LOST, entries are missing or their copies conflict',
+  unreachable: 'UNKNOWN, no server is reachable; nothing was read',
 };
 
 function headline({ verdict, checked, problems }: Verification): string {
   // We can claim that nothing is lost only if some log was checked.
   if (verdict === 'risk' && checked.logs === 0) return 'UNKNOWN, no log is known; nothing was read';
   if (verdict === 'ok' && problems.some(({ code }) => code === 'LOSS_RECORDED'))
-    return 'OK, everything is whole but for what was accepted as lost';
+    return 'OK, everything is intact except for the accepted losses';
   return HEADLINE[verdict];
 }
 

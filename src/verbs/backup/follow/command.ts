@@ -28,7 +28,7 @@ export type BackupApp = Cli & Files & Clusters & Endpoints & Servers;
  * Exits with 0 if everything is backed up, and with 3 otherwise.
  */
 export async function follow(app: BackupApp, connection: AnyConnection, options: Options): Promise<ExitCode> {
-  if (options.texts('log').length > 0) throw usageError('--follow follows every log; leave --log out.');
+  if (options.texts('log').length > 0) throw usageError('--log cannot be combined with --follow, which backs up every log.');
   const webhook = await openWebhook(app, options);
   const emit = (event: FollowEvent) => {
     app.out.line(event, formatEvent(event));
@@ -111,7 +111,7 @@ function createKeeper(
   const keepMs = options.duration('keepPointsFor');
   if (everyMs === undefined) {
     if (keep === undefined && keepMs === undefined) return undefined;
-    throw usageError('--keep-points and --keep-points-for belong to --restore-points.');
+    throw usageError('--keep-points and --keep-points-for require --restore-points.');
   }
   const key = ownClusterKey(connection);
   return new PointKeeper(
@@ -167,7 +167,7 @@ function heartbeat(app: BackupApp, url: string | undefined, follower: BackupFoll
       isSilent = false;
     } catch (error) {
       if (!isSilent)
-        app.reporter.warn(`The heartbeat was not taken: ${messageOf(error)}. The backup goes on.`);
+        app.reporter.warn(`Could not send the heartbeat: ${messageOf(error)}. The backup continues.`);
       isSilent = true;
     }
   };
@@ -194,7 +194,7 @@ function formatEvent(event: FollowEvent): string {
     case 'started': {
       const metrics = event.metrics === null ? '' : `, metrics at ${event.metrics}`;
       return [
-        `following into ${event.repository}${metrics}`,
+        `backing up continuously to ${event.repository}${metrics}`,
         ...event.problems.map((one) => `NOT GUARANTEED: ${one}`),
       ].join('\n');
     }
@@ -205,19 +205,19 @@ function formatEvent(event: FollowEvent): string {
         event.added.length > 0 ? `with ${event.added.join(', ')}` : '',
         event.gaps.length > 0 ? `without ${event.gaps.join(', ')}` : '',
       ].filter((text) => text !== '');
-      const was = event.outcome === 'there' ? 'was there' : 'written';
+      const was = event.outcome === 'there' ? 'already existed' : 'written';
       return `log ${event.logId}: version ${event.version} of generation ${describeGeneration(event.generation)} ${[was, ...more].join(', ')}`;
     }
     case 'registers':
-      return `${event.id}: ${versionsText(event.versions)}${event.source === 'caches' ? ', from what nodes remember' : ''}`;
+      return `${event.id}: ${versionsText(event.versions)}${event.source === 'caches' ? ", from the nodes' caches" : ''}`;
     case 'restorePoint':
       return `restore point ${event.id}: appends paused for ${durationText(event.pauseMs)}${event.deleted.length === 0 ? '' : `, ${event.deleted.length} older ones deleted`}`;
     case 'alarm':
       return `ALARM ${event.kind}: ${event.message}`;
     case 'cleared':
-      return `over: ${event.kind}${event.logId === null ? '' : ` of log ${event.logId}`}`;
+      return `cleared: ${event.kind}${event.logId === null ? '' : ` of log ${event.logId}`}`;
     case 'ended':
-      return `ended: ${event.snapshots} snapshots${event.logs === 0 ? '' : ` of ${event.logs} logs`}, ${event.gaps} gaps, ${event.failures} failed tries${event.ok ? '' : '; attention is needed'}`;
+      return `ended: ${event.snapshots} snapshots${event.logs === 0 ? '' : ` of ${event.logs} logs`}, ${event.gaps} gaps, ${event.failures} failed attempts${event.ok ? '' : '; attention is needed'}`;
   }
 }
 
@@ -234,7 +234,7 @@ async function whenReady<T>(
       return await begin();
     } catch (error) {
       if (!isPortError(error) || !error.isTransient) throw error;
-      context.reporter.warn(`Not following yet: ${error.message} It is tried again.`);
+      context.reporter.warn(`The backup has not started yet: ${error.message} Retrying.`);
       await backOff(context, { failures, mostMs: PATIENCE_MS }, signal);
     }
   }

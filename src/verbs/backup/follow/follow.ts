@@ -142,7 +142,7 @@ export class Follower implements BackupFollower {
       this.alarms.raise(
         'metaStoreFailing',
         null,
-        `The registers cannot be held against ${snapshots.repository.url}: ${error.message} It is tried again.`,
+        `Cannot compare the registers with ${snapshots.repository.url}: ${error.message} Retrying.`,
       );
       return false;
     }
@@ -181,7 +181,7 @@ export class Follower implements BackupFollower {
       this.alarms.clear(null, 'repositoryFailing');
     } catch (error) {
       if (!mayHeal(error)) throw error;
-      const message = `What the repository has cannot be listed: ${error.message} It is tried again.`;
+      const message = `Cannot list the repository: ${error.message} Retrying.`;
       this.alarms.raise('repositoryFailing', null, message);
     }
   }

@@ -60,7 +60,7 @@ export class LogFollower {
       this.#failures += 1;
       const isOfMetaStore = isPortError(error) && originOf(error) === 'metaStore';
       const kind = isOfMetaStore ? 'metaStoreFailing' : 'repositoryFailing';
-      const message = `Log ${logId} is not backed up now: ${error.message} It is tried again.`;
+      const message = `Cannot back up log ${logId} at the moment: ${error.message} Retrying.`;
       if (this.#failures >= ALARMING) this.#alarms.raise(kind, logId, message);
       return false;
     }
@@ -183,7 +183,7 @@ export class LogFollower {
       this.#alarms.once(
         'gap',
         chain.logId,
-        `Nobody has versions ${gaps.join(', ')} of log ${chain.logId} any more. The later ones hold all of its segments that were not trimmed.`,
+        `Versions ${gaps.join(', ')} of log ${chain.logId} no longer exist anywhere. Later versions contain all of its segments that were not trimmed.`,
       );
   }
 
@@ -206,7 +206,7 @@ export class LogFollower {
         return this.#alarms.once(
           'gap',
           logId,
-          `Version ${version} of log ${logId} came too late: ${error.message}`,
+          `Version ${version} of log ${logId} arrived too late: ${error.message}`,
         );
       default:
         throw error;
@@ -231,13 +231,13 @@ export class LogFollower {
 }
 
 function lostMessage(who: string, known: Chain | undefined): string {
-  return `The register of log ${known?.logId} is empty, and ${who} has version ${known?.version}: the MetaStore lost it. The snapshots are untouched. Do not create the log again: run \`vlog-dr rebuild-metastore --from-loglets\`.`;
+  return `The register of log ${known?.logId} is empty, but ${who} has version ${known?.version}: the MetaStore lost it. The snapshots are untouched. Do not create the log again: run \`vlog-dr rebuild-metastore --from-loglets\`.`;
 }
 
 function backwardsMessage(who: string, known: Chain | undefined, register: Chain): string {
   const place = (chain: Chain | undefined) =>
     `version ${chain?.version} of generation ${chain?.generation.number}`;
-  return `The MetaStore went backwards: the register of log ${register.logId} is at ${place(register)}, and ${who} has ${place(known)}. The snapshots are untouched, and what the register holds now is no backup. Run \`vlog-dr assess\` before anything is written to this cluster.`;
+  return `The MetaStore went backwards: the register of log ${register.logId} is at ${place(register)}, but ${who} has ${place(known)}. The snapshots are untouched, and the register's current value is not treated as a backup. Run \`vlog-dr assess\` before anything is written to this cluster.`;
 }
 
 /**
@@ -266,12 +266,12 @@ async function detectSecondWriter(snapshots: Snapshots, alarms: Alarms, log: Log
 }
 
 const ADVICE =
-  'This bucket does not enforce create-if-absent: no recovery may rest on its fence. Use one that does, or one writer.';
+  'This bucket does not enforce create-if-absent, so recoveries cannot rely on its fence. Use a bucket that enforces it, or only one writer.';
 
 function overwritten(held: SnapshotDocument, now: SnapshotDocument): string {
   const chains =
-    now.chainDigest === held.chainDigest ? 'It holds the same chain.' : 'It holds another chain.';
-  return `The snapshot of ${describeRef(held)} was overwritten, by ${now.writtenBy}. ${chains} ${ADVICE}`;
+    now.chainDigest === held.chainDigest ? 'It holds the same chain.' : 'It holds a different chain.';
+  return `The snapshot of ${describeRef(held)} was overwritten by ${now.writtenBy}. ${chains} ${ADVICE}`;
 }
 
 /** The active alarms. Each is reported when it is raised and when it clears, but not when only its message changes. */

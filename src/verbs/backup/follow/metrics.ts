@@ -23,29 +23,29 @@ const OF_LOG: readonly OfLog[] = [
   [
     'behind_seconds',
     'gauge',
-    'For how long versions have been missing; 0 when none is.',
+    'How long versions have been missing from the repository; 0 if none is missing.',
     (log, now) => (log.behindSince === undefined ? 0 : seconds(now - log.behindSince)),
   ],
   [
     'snapshot_age_seconds',
     'gauge',
-    'Age of the newest snapshot. Old is right where nothing was reconfigured.',
+    'Age of the newest snapshot. A high value is normal if the log was not reconfigured.',
     (log, now) => log.held && seconds(now - log.held.takenAt),
   ],
   ['snapshots_total', 'counter', 'Snapshots written by this follower.', (log) => log.snapshots],
-  ['bytes_total', 'counter', 'Bytes of them.', (log) => log.bytes],
-  ['gaps_total', 'counter', 'Versions that nobody had any more.', (log) => log.gaps],
+  ['bytes_total', 'counter', 'Bytes of the snapshots written by this follower.', (log) => log.bytes],
+  ['gaps_total', 'counter', 'Versions that could not be backed up because they no longer existed anywhere.', (log) => log.gaps],
   [
     'reconstructed_total',
     'counter',
-    'Versions made again from what the LogServers hold.',
+    'Versions that were reconstructed from the LogServers.',
     (log) => log.reconstructed,
   ],
-  ['failures_total', 'counter', 'Tries that failed.', (log) => log.failures],
+  ['failures_total', 'counter', 'Failed attempts.', (log) => log.failures],
   [
     'losses_until_unsealable',
     'gauge',
-    'Servers that may still be lost before the last loglet cannot be sealed; +Inf where none can do that.',
+    'Server losses until the last loglet cannot be sealed; +Inf if no loss can cause that.',
     (log) => (log.margin === null ? Number.POSITIVE_INFINITY : log.margin),
   ],
   [
@@ -61,23 +61,23 @@ export function listMetrics(status: FollowStatus, now: number): Metric[] {
   return listOf(
     one(
       'backed_up',
-      'Whether everything is backed up as far as is known; the heartbeat follows it.',
+      'Whether everything is known to be backed up. The heartbeat is sent only if it is.',
       Number(status.isBackedUp),
     ),
     one(
       'metastore_health',
-      '2: ok, 1: degraded, 0: lost or silent.',
+      '2: ok, 1: degraded, 0: lost or unreachable.',
       { ok: 2, degraded: 1, lost: 0 }[status.metaStore ?? 'lost'],
     ),
     status.metaStoreRoom !== undefined &&
       one(
         'metastore_has_room',
-        '1 while it has room for registers, 0.5 while it has little, 0 when it is full.',
+        'Space for registers. 1: enough, 0.5: nearly full, 0: full.',
         { enough: 1, little: 0.5, none: 0 }[status.metaStoreRoom],
       ),
     {
       name: 'vlog_dr_alarms',
-      help: 'Alarms that stand, by kind.',
+      help: 'Active alarms, by kind.',
       type: 'gauge',
       samples: ALARM_KINDS.filter((kind) => kind !== 'gap').map((kind) => ({
         labels: { kind },

@@ -71,7 +71,7 @@ export class PointKeeper {
     } catch (error) {
       if (signal.aborted) return false;
       if (!(error instanceof DrError) && !isPortError(error)) throw error;
-      const message = `No restore point was made: ${error.message} It is tried again.`;
+      const message = `No restore point was created: ${error.message} Retrying.`;
       this.#deps.alarms.raise('restorePointFailing', null, message);
       return false;
     }
@@ -93,7 +93,7 @@ export class PointKeeper {
     } catch (error) {
       if (!(error instanceof DrError) && !isPortError(error)) throw error;
       if (!this.#saidThatTheyStay)
-        reporter.warn(`Old restore points stay: ${causeOf(error)} New ones are made all the same.`);
+        reporter.warn(`Cannot delete old restore points: ${causeOf(error)} New ones are still created.`);
       this.#saidThatTheyStay = true;
     }
     return deleted;

@@ -90,7 +90,7 @@ export class SetFollower implements BackupFollower {
       this.alarms.clear(null, 'metaStoreFailing');
       return;
     }
-    const message = `${because}. What nodes remember is backed up: not the epochs of leaders, and not the rules.`;
+    const message = `${because}. The nodes' caches are backed up instead, which lack the leader epochs and the rules.`;
     this.alarms.raise('metaStoreFailing', null, message);
   }
 

@@ -38,7 +38,7 @@ export interface NewEtcdResult<T> {
 /** `copy` saves every survivor before any other step runs, so that the later steps can be retried from the copies. */
 export function copyStep<Context, T>({ survivors }: NewMetaStore, copy: (context: Context) => Promise<T>) {
   const readable = survivors.filter(({ engine }) => engine !== undefined).map(({ name }) => name);
-  const describe = `Copy what is left of the old MetaStore (${readable.join(', ')}). The originals stay as they are.`;
+  const describe = `Copy the surviving data of the old MetaStore (${readable.join(', ')}). The originals are not changed.`;
   return readable.length > 0 && { name: 'copy survivors', describe, run: copy };
 }
 
@@ -71,7 +71,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
         ? { inner: filling.steps, run: fillInPlace }
         : isolated.from({
             name: 'reconcile on loopback',
-            describe: `${start === 'survivor' ? 'Restore the copy into a new directory' : 'Start an empty etcd'} as a new cluster of one, on loopback ports that nobody knows, and in it:`,
+            describe: `${start === 'survivor' ? 'Restore the copy into a new directory' : 'Start an empty etcd'} as a new one-member cluster on private loopback ports, and run these steps against it:`,
             inner: filling.steps,
             run: (context) =>
               context.admin.isolated(toNewCluster(context), (into) => filling.run(context, into)),
@@ -79,14 +79,14 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
       start !== 'running' &&
         opened.from({
           name: 'open to clients',
-          describe: `Stop what is left on ${first?.name}, move its data aside, and start the new cluster at ${first?.clientUrl}.`,
+          describe: `Stop any old etcd on ${first?.name}, move its data aside, and start the new cluster at ${first?.clientUrl}.`,
           run: (context) =>
             context.admin.open({ ...toNewCluster(context), clusterId: isolated.value.clusterId }),
         }),
       ...added.map(({ member, started }, index) =>
         started.from<Context>({
           name: `add ${member.name}`,
-          describe: `Add ${member.name} (${member.clientUrl}), without a vote until it holds everything. What is on its place now is stopped, its data moved aside.`,
+          describe: `Add ${member.name} (${member.clientUrl}) as a non-voting member until it has caught up. Any old etcd there is stopped, and its data is moved aside.`,
           run: async (context) => {
             const stage = context.reporter.stage(`add ${member.name}`);
             const to = {
@@ -112,12 +112,12 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
 
 export const VERIFY_MEMBERS = {
   name: 'verify members',
-  describe: 'Ask every member, and prove that the registers can be written.',
+  describe: 'Query every member, and check that the registers can be written.',
 };
 
 function toNewCluster<Registers extends Closable>({ made, journal }: EtcdContext<Registers>) {
   const { first, token, survivors } = made;
-  if (first === undefined) throw new Error('a new cluster has a first member');
+  if (first === undefined) throw new Error('a new cluster must have a first member');
   const from = survivors.find(({ chosen }) => chosen);
   const { runId } = journal;
   return { runId, token, first, ...(from && { from: { origin: from.origin, name: from.name } }) };
@@ -137,15 +137,15 @@ export async function membersThatServe(
   const ill = members.filter((one) => one.state !== 'serves' || one.clusterId !== expected.clusterId);
   if (ill.length > 0)
     throw new DrError('E_UNREACHABLE', {
-      message: `${ill.map(({ name, detail }) => `${name}: ${detail ?? 'of another cluster'}`).join('; ')}. The new cluster holds the registers, and these members do not serve them.`,
-      hint: 'Look at what they say, and resume the run: nothing is done twice.',
+      message: `${ill.map(({ name, detail }) => `${name}: ${detail ?? 'belongs to another cluster'}`).join('; ')}. The new cluster holds the registers, but these members do not serve them.`,
+      hint: 'Check the logs of these members, and resume the run. Completed steps are not repeated.',
     });
   const others = observed.filter((one) => one.state !== 'silent' && !names.has(one.name));
   return {
     members,
     strangers: others.map(
       ({ name, clientUrl }) =>
-        `${name} at ${clientUrl} still answers, and is not of the new cluster: stop it.`,
+        `${name} at ${clientUrl} is still running, but is not part of the new cluster: stop it.`,
     ),
   };
 }

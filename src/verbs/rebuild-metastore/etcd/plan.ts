@@ -45,7 +45,7 @@ export function placeMembers(
   const own = chosen?.origin === 'member' ? configs.find(({ name }) => name === chosen.name) : undefined;
   const byData = configs.find(({ dataDir }) => dataDir !== undefined && dataDir === chosen?.name);
   const first = own ?? byData ?? configs[0];
-  if (first === undefined) throw new Error('an etcd without a member');
+  if (first === undefined) throw new Error('the etcd has no members');
   const others = configs.filter((one) => one !== first);
   return { first, serving: [], additions: additionsTo([first], others, growTo - 1) };
 }
@@ -117,12 +117,12 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly string[]): 
     ...(given.includes(OLD_METASTORE_DESTROYED) ? [] : livingMajority(made)),
     // An unusable survivor may hold data that exists nowhere else.
     ...made.survivors.flatMap(({ name, engine, problems }) =>
-      engine === undefined ? [`${name} survived, and is not used: ${problems.join(' ')}`] : [],
+      engine === undefined ? [`${name} survived, but is not used: ${problems.join(' ')}`] : [],
     ),
     ...made.survivors.flatMap(({ name, chosen, otherKeys }) =>
       chosen && otherKeys > 0
         ? [
-            `${otherKeys} keys of others in this etcd are kept as ${name} had them: what was written to them through the lost members meanwhile is in no evidence.`,
+            `${otherKeys} keys of other applications in this etcd are restored as ${name} had them. Later writes to these keys through the lost members cannot be recovered.`,
           ]
         : [],
     ),
@@ -168,9 +168,9 @@ function livingMajority(made: NewMetaStore): string[] {
   const names = living.map(({ name }) => name).join(', ');
   if (living.every(({ state }) => state === 'alone'))
     return [
-      `${names} answer and are a majority, but have no leader: they may elect one at any moment, and nothing is lost then. See whether they reach each other. Only when they cannot be helped, stop their processes, and say so with --old-metastore-destroyed; --yes does not say it.`,
+      `${names} are reachable and form a majority, but have no leader. They may elect one at any moment, in which case nothing is lost. Check whether they can reach each other. Only if they cannot be repaired, stop their processes, and confirm that with --old-metastore-destroyed; --yes is not enough.`,
     ];
   return [
-    `${names} do not answer from here, and are a majority: they may live and serve others, who would go on with the old registers. Look from another machine, stop their processes or cut them off, and then say so with --old-metastore-destroyed; --yes does not say it.`,
+    `${names} are unreachable from this machine, and form a majority. They may still be running and serving other clients, which would continue to use the old registers. Check from another machine, stop or isolate their processes, and then confirm that with --old-metastore-destroyed; --yes is not enough.`,
   ];
 }

@@ -98,7 +98,7 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
     steps: [
       {
         name: 'check the plan',
-        describe: 'Check that nothing has changed since this was planned.',
+        describe: 'Check that nothing has changed since the plan was made.',
         run: assertPlanHolds,
       },
       ...forks.map(({ log, file }) => otherSideStep(log, file)),
@@ -109,12 +109,12 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
       },
       {
         name: 'fence',
-        describe: `Lock the old MetaStore out on ${answering.join(', ')} (generation ${plan.generation.number}). Appends go on.`,
+        describe: `Lock out the old MetaStore on ${answering.join(', ')} (generation ${plan.generation.number}). Appends continue.`,
         run: (input) => raiseFence(input.cluster, input.plan),
       },
       fenced.from({
         name: 'observe behind the fence',
-        describe: 'Look at everything again; go on only if the plan still holds.',
+        describe: 'Query everything again, and continue only if the plan still holds.',
         run: planBehindFence,
       }),
       {
@@ -156,13 +156,13 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
   const others = refused.slice(1).map((log) => log.logId);
   const unsealable = refused.find((log) => log.lastSegment === 'unsealable');
   const holdsUp = plan.logs.some(({ decision }) => decision === 'install');
-  const because = holdsUp ? ' The fence for the other logs would lock its register out.' : '';
+  const because = holdsUp ? ' Fencing the servers for the other logs would lock out its register.' : '';
   throw new DrError(unsealable === undefined ? 'E_CONSENT_MISSING' : 'E_UNSEALABLE', {
-    message: `${whyRefused(first)}${others.length === 0 ? '' : ` ${capital(logsText(others))} cannot be rebuilt as they stand either.`}${because} Nothing was changed.`,
+    message: `${whyRefused(first)}${others.length === 0 ? '' : ` ${capital(logsText(others))} cannot be rebuilt in the current state either.`}${because} Nothing was changed.`,
     hint:
       needs.length > 0
-        ? `Bring back servers that would settle it, or accept the risk with ${needs.join(' ')}.`
-        : 'Bring back servers that would settle it, and plan again.',
+        ? `Bring back the servers that can resolve this, or accept the risk with ${needs.join(' ')}.`
+        : 'Bring back the servers that can resolve this, and plan again.',
     context: { logs: refused.map((log) => log.logId), needs, wouldSettle: first.wouldSettle },
   });
 }
@@ -170,7 +170,7 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
 function whyRefused(log: LogPlan): string {
   const settle = anyOfText(log.wouldSettle);
   const reasons = log.problems.map((problem) => problem.message).join(' ');
-  return `Log ${log.logId} is ${log.verdict}: ${reasons}${settle === '' ? '' : ` Any of these would settle it: ${settle}.`}`;
+  return `Log ${log.logId} is ${log.verdict}: ${reasons}${settle === '' ? '' : ` Any of these servers would resolve this by returning: ${settle}.`}`;
 }
 
 function contradiction(log: LogPlan): DrError {
@@ -214,7 +214,7 @@ async function planAgain(
 
 function outOfDate(plan: RebuildPlan, again: RebuildPlan, effect: string): DrError {
   return new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `What plan ${plan.planId.slice(0, 12)} rests on has changed since: ${whatChanged(plan, again)}. ${effect}`,
+    message: `The cluster has changed since plan ${plan.planId.slice(0, 12)} was made: ${whatChanged(plan, again)}. ${effect}`,
     context: { planId: plan.planId },
   });
 }
@@ -236,7 +236,7 @@ function whatChanged(before: RebuildPlan, after: RebuildPlan): string {
     ].filter((one) => one !== false);
     return differences.length > 0 ? [`log ${log.logId}: ${differences.join(', ')}`] : [];
   });
-  return changed.length > 0 ? changed.join('; ') : 'evidence in detail';
+  return changed.length > 0 ? changed.join('; ') : 'details of the evidence differ';
 }
 
 /**
@@ -251,11 +251,11 @@ async function claimGeneration(cluster: Cluster, { generation, logs }: RebuildPl
     const left = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
     if (left.length > 0)
       throw new DrError('E_REPOSITORY_UNAVAILABLE', {
-        message: `The repository did not take the claim of generation ${describeGeneration(generation)} (${messageOf(error)}), and may be what proves ${logsText(left)} later. Nothing was changed.`,
+        message: `Could not claim generation ${describeGeneration(generation)} in the repository (${messageOf(error)}), which may be needed later to prove ${logsText(left)}. Nothing was changed.`,
         cause: error,
       });
     cluster.reporter.warn(
-      `The repository did not take the claim of generation ${describeGeneration(generation)} (${String(error)}). The servers' fence does not need it.`,
+      `Could not claim generation ${describeGeneration(generation)} in the repository (${String(error)}). Fencing the servers does not depend on the claim.`,
     );
     return { outcome: 'claimed' } as const;
   });
@@ -276,13 +276,13 @@ export async function raiseFence(cluster: Cluster, plan: RebuildPlan): Promise<v
   const refused = replies.filter((reply) => reply.kind === 'no' && reply.refusal.code === 'staleGeneration');
   if (refused.length > 0) {
     throw new DrError('E_STALE_GENERATION', {
-      message: `${describeReplies(refused)}: another recovery holds the cluster. Servers that took generation ${describeGeneration(plan.generation)} keep it; no log and no register was changed.`,
+      message: `${describeReplies(refused)}: another recovery has taken over the cluster. Servers that accepted generation ${describeGeneration(plan.generation)} keep it; no log and no register was changed.`,
     });
   }
   const missing = replies.filter((reply) => reply.kind !== 'yes');
   if (missing.length > 0) {
     throw new DrError('E_UNREACHABLE', {
-      message: `${describeReplies(missing)}: the plan counts on these servers, and they were not fenced. No log and no register was changed; appends go on.`,
+      message: `${describeReplies(missing)}: the plan depends on these servers, but they were not fenced. No log and no register was changed; appends continue.`,
       hint: 'Plan again without them, or bring them back and resume.',
     });
   }
@@ -293,7 +293,7 @@ async function planBehindFence(input: ApplyInput): Promise<RebuildPlan> {
   const stood = greatestGeneration(plan.servers.flatMap(({ generation }) => generation ?? []));
   const again = await planAgain(input, { generation: plan.generation, ...(stood && { stood }) });
   if (fingerprintOf(again, plan) === fingerprintOf(plan)) return again;
-  const effect = `Generation ${describeGeneration(plan.generation)} is raised on the servers; no log and no register was changed, and appends go on. Until it is rebuilt, a register of an earlier generation cannot be changed.`;
+  const effect = `The servers are now at generation ${describeGeneration(plan.generation)}; no log and no register was changed, and appends continue. A register of an earlier generation cannot be changed until it is rebuilt.`;
   throw outOfDate(plan, again, effect);
 }
 

@@ -152,16 +152,16 @@ export function assumptions(
   const fenced = logs.filter((log) => log.endProof === 'repository fence');
   return listOf(
     `Your configuration lists every server of this cluster: ${named}.`,
-    'From now on, nobody admits a new disk through the old MetaStore.',
+    'From now on, no new disk is admitted through the old MetaStore.',
     ...noUnseenFork(observation, all),
     ...unread(observation),
     ...repositoryIsOurs(observation),
     ...repositoryIsCurrent(fenced, observation),
     logs.some((log) => log.needs.includes('--old-metastore-destroyed')) &&
-      'The old MetaStore, and whatever could write to it, is destroyed or cut off.',
+      'The old MetaStore, and every client that could write to it, is destroyed or isolated.',
     consent.repositoryDestroyed &&
       logs.some((log) => log.repositoryMissing !== undefined) &&
-      'The repository that these logs required is gone for good, and no recovery will ever use it again.',
+      'The repository that these logs required is permanently lost, and no recovery will ever use it again.',
   );
 }
 
@@ -175,7 +175,7 @@ function noUnseenFork({ servers }: Observation, logs: readonly LogPlan[]): strin
   const unheard = servers.filter(({ answer }) => answer.kind === 'silent' || answer.kind === 'other cluster');
   return listOf(
     unheard.length > 0 &&
-      `No log went on from an older register that was put back, or from a second MetaStore. The other side of a fork could be on ${listed(unheard.map(({ serverId }) => serverId))}.`,
+      `No log was continued from a restored older register or from a second MetaStore. The other side of such a fork could be on ${listed(unheard.map(({ serverId }) => serverId))}.`,
   );
 }
 
@@ -189,7 +189,7 @@ function repositoryIsOurs({ chains, repository, rejected }: Observation): string
   return listOf(
     ...unsignedAssumption({ isSigned: !isUsed || repository?.isSigned === true }),
     first !== undefined &&
-      `What no trusted key signed was not written by a client of this cluster: \`vlog-dr keys list\` names it, beginning with ${first.name}.`,
+      `Objects that no trusted key has signed were not written by a client of this cluster. \`vlog-dr keys list\` shows them; the first is ${first.name}.`,
   );
 }
 
@@ -208,9 +208,9 @@ function repositoryIsCurrent(logs: readonly LogPlan[], { chains }: Observation):
     const written = newest?.takenAt === undefined ? '' : `, written ${formatMinute(newest.takenAt)}`;
     return newest === undefined ? [] : [`of log ${logId} is version ${newest.chain.version}${written}`];
   });
-  const more = logs.length > LOGS_NAMED ? `; and of ${logs.length - LOGS_NAMED} more logs` : '';
+  const more = logs.length > LOGS_NAMED ? `; and ${logs.length - LOGS_NAMED} more logs` : '';
   return [
-    `The repository is the one that was in use until the end, not a copy restored from earlier, and nothing was deleted from it: its newest snapshot ${named.join('; ')}${more}. If a log was reconfigured after that, do not apply this plan.`,
+    `The repository is the one that was in use until the failure, not a restored older copy, and nothing was deleted from it. Its newest snapshot ${named.join('; ')}${more}. If a log was reconfigured after that, do not apply this plan.`,
   ];
 }
 
@@ -225,7 +225,7 @@ function formatMinute(milliseconds: number): string {
 export function staleRepository({ logId, end }: Reconstruction): string[] {
   if (end?.staleRepository === undefined) return [];
   return [
-    `the repository, to prove where log ${logId} ends: ${end.staleRepository}. It may be a copy restored from earlier.`,
+    `the repository, to prove where log ${logId} ends: ${end.staleRepository}. It may be a restored older copy.`,
   ];
 }
 
@@ -239,7 +239,7 @@ export function trustedTrim({ logId, segments, trim }: Reconstruction): string[]
   const trimmed = joined([...below, ...segments.flatMap((segment) => segment.trimmed)]);
   if (claimedBy === undefined || trimmed.length === 0) return [];
   return [
-    `Positions ${ranges(trimmed)} of log ${logId} were trimmed, and are not lost: only ${claimedBy} says so. No server that answers has them.`,
+    `Positions ${ranges(trimmed)} of log ${logId} were trimmed, not lost. The only evidence for that is ${claimedBy}, and no reachable server has them.`,
   ];
 }
 
@@ -254,7 +254,7 @@ function unread({ servers }: Observation): string[] {
   const left = copies.filter((copy) => copy.checkedTo === undefined).length;
   return listOf(
     left > 0 &&
-      `Stored entries are whole where no server has noticed damage: ${left} of ${copies.length} copies were not read for this plan. \`--check-entries\` reads them.`,
+      `Stored entries are intact unless a server has reported damage: ${left} of ${copies.length} copies were not read for this plan. Use \`--check-entries\` to read them.`,
   );
 }
 

@@ -249,7 +249,7 @@ function snapshotRule(
       : `another one, ${repository.repositoryId}, is at the configured address`;
   const required = `Snapshots are required in repository ${missing}, and ${found}`;
   if (consent.repositoryDestroyed !== true) {
-    const change = `${required}: the log cannot be reconfigured, and after the loss of a server it may take no appends. Bring that repository back; if it is gone for good, say so with --repository-destroyed.`;
+    const change = `${required}: the log cannot be reconfigured, so it may stop accepting appends if a server fails. Bring that repository back, or confirm with --repository-destroyed that it is permanently lost.`;
     return { chain, missing, changes: [change] };
   }
   const segments = chain.segments.map(({ snapshotRequired: _, ...segment }) => segment);
@@ -261,7 +261,7 @@ function snapshotRule(
     chain: { ...chain, segments, snapshots },
     missing,
     changes: [
-      `${required}: they become best-effort. Run \`vlog-dr backup\` and \`vlog-dr reconfigure ${chain.logId}\` afterwards: the log is then bound to the configured repository.`,
+      `${required}: snapshots become best-effort. Afterwards, run \`vlog-dr backup\` and \`vlog-dr reconfigure ${chain.logId}\` to bind the log to the configured repository.`,
     ],
   };
 }

@@ -58,7 +58,7 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
   const steps: Steps<ApplyInput> = [
     log.endProof === 'repository fence' && {
       name: 'fence the repository',
-      describe: 'Occupy the place of the next snapshot, so that no slower writer can activate a loglet.',
+      describe: 'Reserve the key of the next snapshot, so that a delayed writer cannot activate a loglet.',
       run: (input) => fenceRepository(input, log),
     },
     !isActive &&
@@ -66,8 +66,8 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
         name: 'seal',
         describe:
           last.responders.length > 0
-            ? `Seal ${last.logletId} on ${last.responders.join(', ')}, and complete its tail on them.`
-            : `End ${last.logletId}, of which no server that answers has anything.`,
+            ? `Seal ${last.logletId} on ${last.responders.join(', ')}, and copy any missing entries up to its tail to those servers.`
+            : `End loglet ${last.logletId}, of which no reachable server has any data.`,
         run: (input) => sealTip(input, log),
       },
     log.setAsideIn !== undefined &&
@@ -104,20 +104,20 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
       isActive && !log.extend
         ? {
             name: 'activate',
-            describe: 'Complete the activation of the last segment where it is missing.',
+            describe: 'Activate the last segment on any server that missed the activation.',
             run: (input) => activate(input, installed.value),
           }
         : {
             name: 'extend',
             describe: log.extend
-              ? 'Seal the last loglet and go on in a new one, under the chain that was kept.'
-              : 'Install a new last segment on live servers: the log takes appends again.',
+              ? 'Seal the last loglet, and continue the chosen chain in a new loglet.'
+              : 'Install a new last segment on reachable servers, so that the log accepts appends again.',
             run: ({ cluster, into }) => extendLog(cluster, into, installed.value),
           },
     ),
     released.from({
       name: 'verify',
-      describe: 'Read everything back, then allow trim and collection again.',
+      describe: 'Read everything back, then allow trimming and garbage collection again.',
       run: ({ cluster, into }) => releaseLog(cluster, into, extended.value.chain),
     }),
   ];
@@ -139,7 +139,7 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
 async function fenceRepository({ cluster, plan }: ApplyInput, log: LogPlan): Promise<void> {
   if (cluster.snapshots === undefined)
     throw new DrError('E_REPOSITORY_UNAVAILABLE', {
-      message: `The proof for log ${log.logId} rests on the repository, and none is configured. Its register was not changed.`,
+      message: `The proof for log ${log.logId} depends on the repository, but none is configured. Its register was not changed.`,
     });
   const servers = plan.servers.flatMap((server) =>
     server.generation === undefined ? [] : [server.generation],
@@ -148,7 +148,7 @@ async function fenceRepository({ cluster, plan }: ApplyInput, log: LogPlan): Pro
   const listed = newest && 'document' in newest ? newest.document.chain : undefined;
   if (listed !== undefined && lastSegment(listed).logletId === log.segments.at(-1)?.logletId) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `The repository got another snapshot of log ${log.logId} before it was fenced. It is fenced now; its register was not changed.`,
+    message: `The repository received a new snapshot of log ${log.logId} before it was fenced. The repository is now fenced; the log's register was not changed.`,
   });
 }
 
@@ -160,7 +160,7 @@ const MOST_TRIES = 5;
  */
 async function install({ into }: ApplyInput, log: LogPlan): Promise<Chain> {
   const { chain: planned } = log;
-  if (planned === undefined) throw new Error(`log ${log.logId} is to be installed and has no chain`);
+  if (planned === undefined) throw new Error(`log ${log.logId} is to be installed but has no chain`);
   let chain = planned;
   let expected = log.registerBefore ?? undefined;
   let current: Chain | undefined;
@@ -185,7 +185,7 @@ async function install({ into }: ApplyInput, log: LogPlan): Promise<Chain> {
     expected = identityOf(current);
   }
   throw new DrError('E_REGISTER_TAKEN', {
-    message: `The register of log ${log.logId} holds ${current === undefined ? 'nothing' : `version ${current.version}`}, not what the plan was made from. It was left alone; the servers are fenced and the last loglet is sealed if the plan said so.`,
+    message: `The register of log ${log.logId} holds ${current === undefined ? 'nothing' : `version ${current.version}`}, which differs from the value that the plan was based on. It was not changed. The servers are fenced, and the last loglet is sealed if the plan included that step.`,
     context: { logId: log.logId },
   });
 }
@@ -245,8 +245,8 @@ async function sealTip(
 
 function noLongerSealable(log: LogPlan, sealedOn: readonly ServerId[]): DrError {
   return new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `Log ${log.logId} was sealable when it was planned; now only ${sealedOn.join(', ') || 'nobody'} answered. It is sealed there; its register was not changed.`,
-    hint: 'Bring the others back and resume, or plan again.',
+    message: `Log ${log.logId} was sealable when the plan was made, but too few servers answered now (${sealedOn.join(', ') || 'nobody'}). It is sealed on those servers; its register was not changed.`,
+    hint: 'Bring the other servers back and resume, or plan again.',
   });
 }
 
@@ -270,12 +270,12 @@ async function setAside({ cluster, plan }: ApplyInput, log: LogPlan): Promise<vo
     const alive = replies.find((reply) => reply.kind === 'yes' && tookAppends(reply.value));
     if (alive !== undefined)
       throw new DrError('E_PLAN_OUT_OF_DATE', {
-        message: `Loglet ${orphan.logletId} was planned as never activated and turned out active on ${alive.serverId}. It is sealed there; its register was not changed.`,
+        message: `The plan assumed that loglet ${orphan.logletId} was never activated, but it is active on ${alive.serverId}. It is now sealed there; the register was not changed.`,
       });
     if (!isSetAside(replies))
       throw new DrError('E_PLAN_OUT_OF_DATE', {
-        message: `Loglet ${orphan.logletId} is to be left out, and could not be sealed for good: ${describeReplies(replies)}. It is sealed on the others; its register was not changed.`,
-        hint: 'Bring them back and resume, or plan again.',
+        message: `Loglet ${orphan.logletId} is to be left out, but could not be sealed on enough servers: ${describeReplies(replies)}. It is sealed on the other servers; the register was not changed.`,
+        hint: 'Bring those servers back and resume, or plan again.',
       });
   }
 }
@@ -308,7 +308,7 @@ function tookAppends(state: LogletState): boolean {
 export function otherSideStep(log: LogPlan, written: StepResult<WrittenFile>): Step<ApplyInput> {
   return written.from({
     name: `log ${log.logId}: write the other side to a file`,
-    describe: `Write the entries of the other side of log ${log.logId} to ${log.setAsideIn}. Nothing is changed where that fails.`,
+    describe: `Write the entries of the other side of log ${log.logId} to ${log.setAsideIn}. If that fails, nothing is changed.`,
     run: (input) => write(input, log, leftIn(log.sides)),
   });
 }
@@ -340,7 +340,7 @@ async function write(
   loglets: readonly Holding[],
 ): Promise<WrittenFile> {
   if (writeLines === undefined || file === undefined)
-    throw new Error('a side of a fork was chosen, and there is nowhere to write the other one');
+    throw new Error('a side of a fork was chosen, but there is no file for the other side');
   const written: Written = { entries: 0, missing: [] };
   await writeLines(file, heldLines(cluster.logServers, loglets, written));
   return { file, ...written, loglets: loglets.map(({ logletId, to }) => ({ logletId, to })) };
@@ -356,7 +356,7 @@ async function seal(
   const complaints = describeReplies(replies);
   if (complaints !== '')
     cluster.reporter.warn(
-      `Loglet ${logletId}, of the other side of log ${logId}, is not sealed everywhere: ${complaints}. Run \`vlog-dr fence\` when they return.`,
+      `Loglet ${logletId}, on the other side of the fork of log ${logId}, is not sealed on all servers: ${complaints}. Run \`vlog-dr fence\` when they return.`,
     );
 }
 

@@ -41,7 +41,7 @@ export function rebuildLines(plan: RebuildPlan, isVerbose = false): string[] {
       ? plan.logs.flatMap((log) => logText(log, isVerbose))
       : ['', ...byLogs(plan.logs.map((log) => ({ logId: log.logId, text: briefText(log) })))]),
     ...(isIdle
-      ? ['', isRight ? 'Every register is right: no action is needed.' : 'There is no register to write.']
+      ? ['', isRight ? 'Every register is correct: no action is needed.' : 'There is no register to write.']
       : actionsText(plan)),
   ];
 }
@@ -74,9 +74,9 @@ function logText(log: LogPlan, isVerbose: boolean): string[] {
         `  ${problem.weighs === 'contradiction' ? 'CONTRADICTION' : 'UNPROVEN'}: ${problem.message}`,
     ),
     log.wouldSettle.length > 0 &&
-      `  The return of any of these would settle it: ${anyOfText(log.wouldSettle)}`,
+      `  Any of these servers would resolve this by returning: ${anyOfText(log.wouldSettle)}`,
     ...log.changes.map((change) => `  ${change}`),
-    log.needs.length > 0 && `  Applied only with: ${log.needs.join(' ')}`,
+    log.needs.length > 0 && `  Requires: ${log.needs.join(' ')}`,
   );
 }
 
@@ -84,41 +84,41 @@ function logText(log: LogPlan, isVerbose: boolean): string[] {
 function briefText(log: LogPlan): string {
   const { needs, wouldSettle } = log;
   const { gone, silent, unknown } = lossesOf(log);
-  const installed = log.renewed ? RENEWED : 'the chain is written again';
+  const installed = log.renewed ? RENEWED : 'the chain will be rewritten';
   const what =
     log.decision === 'install'
       ? installed
       : log.decision === 'nothing to do'
-        ? 'the register is right'
+        ? 'the register is correct'
         : decisionText(log);
   const lost = gone.length > 0 ? 'LOST' : silent.length + unknown.length > 0 ? 'POSSIBLY LOST' : undefined;
   return listOf(
     `${log.verdict.toUpperCase()}, ${what}.`,
-    lost !== undefined && `Some of its entries are ${lost}; \`--verbose\` says which.`,
-    wouldSettle.length > 0 && `The return of any of these would settle it: ${anyOfText(wouldSettle)}.`,
+    lost !== undefined && `Some of its entries are ${lost}; \`--verbose\` lists them.`,
+    wouldSettle.length > 0 && `Any of these servers would resolve this by returning: ${anyOfText(wouldSettle)}.`,
     needs.length > 0 && `Needs ${needs.map((flag) => flag.replace(` ${log.logId}`, '')).join(', ')}.`,
   ).join(' ');
 }
 
-const RENEWED = 'its register is right, and gets the new generation';
+const RENEWED = 'its register is correct, and gets the new generation';
 
 function decisionText(log: LogPlan): string {
   switch (log.decision) {
     case 'install': {
       if (log.renewed) return `${RENEWED}: version ${log.version}`;
-      const before = log.registerBefore === null ? '' : `, over version ${log.registerBefore.version}`;
+      const before = log.registerBefore === null ? '' : `, replacing version ${log.registerBefore.version}`;
       const { length } = log.segments;
       const segments = length === 1 ? '1 segment becomes' : `${length} segments become`;
       return `${segments} version ${log.version}${before}`;
     }
     case 'nothing to do':
-      return 'its register is right';
+      return 'its register is correct';
     case 'nothing left':
-      return 'nothing of it is there to rebuild';
+      return 'no data of it is left to rebuild from';
     case 'left out':
-      return 'cannot be rebuilt as it stands, and is left out';
+      return 'cannot be rebuilt in its current state, and is left out';
     case 'refuse':
-      return log.verdict === 'contradiction' ? 'nothing may be applied' : 'cannot be applied as it stands';
+      return log.verdict === 'contradiction' ? 'nothing may be applied' : 'cannot be applied in its current state';
   }
 }
 
@@ -131,7 +131,7 @@ function segmentsText(segments: readonly Segment[], isVerbose: boolean): string[
   let hidden = 0;
   const gap = () => {
     if (hidden > 0)
-      lines.push(`  … ${hidden} sealed ${hidden === 1 ? 'segment' : 'segments'}, whole and proven`);
+      lines.push(`  … ${hidden} sealed ${hidden === 1 ? 'segment' : 'segments'}, complete and proven`);
     hidden = 0;
   };
   segments.forEach((segment, index) => {
@@ -159,19 +159,19 @@ function segmentText(segment: Segment, isVerbose: boolean): string[] {
     `     installed, because ${because.join('; ')}`,
     segment.underReplicated &&
       segment.state !== 'lost' &&
-      '     fewer whole copies than servers: to be repaired afterwards',
-    ...segment.missing.map((gap) => `     ${interval(gap)} is on nobody who answers${others}`),
+      '     fewer complete copies than servers; repair it afterwards',
+    ...segment.missing.map((gap) => `     ${interval(gap)} is not on any reachable server${others}`),
   );
 }
 
 function endText(log: LogPlan): string[] {
   const words: Record<LogPlan['endProof'], string> = {
     'unsealed on a commit quorum':
-      'No newer segment exists: the last one still takes appends on a commit quorum.',
+      'No newer segment exists: the last one still accepts appends on a commit quorum.',
     'repository fence':
-      'No newer segment exists: the repository lists none, and is closed to whoever would still write one.',
-    'no host': 'No newer segment can exist: the silent servers are too few to hold one.',
-    none: 'NOT SHOWN: a newer segment may exist.',
+      'No newer segment exists: the repository lists none, and is fenced against any writer that could still add one.',
+    'no host': 'No newer segment can exist: the unreachable servers are too few to hold one.',
+    none: 'NOT PROVEN: a newer segment may exist.',
   };
   return log.segments.length === 0 ? [] : [`  ${words[log.endProof]}`];
 }
@@ -200,7 +200,7 @@ function lossText(log: LogPlan): string[] {
     safe.length > 0 && `  Safe: ${intervals(safe)}`,
     retained.length > 0 && `  Stored, perhaps never acknowledged, kept: ${intervals(retained)}`,
     unknown.length > 0 && `  POSSIBLY LOST: ${intervals(unknown)}`,
-    silent.length > 0 && `  LOST unless silent servers return: ${intervals(silent)}`,
+    silent.length > 0 && `  LOST unless unreachable servers return: ${intervals(silent)}`,
     gone.length > 0 && `  LOST: ${intervals(gone)}`,
   );
 }
@@ -222,14 +222,14 @@ export function nextForRebuild({ logs, consent }: RebuildPlan, typed: Typed): Ad
     const sides = [...earlier, { logId: forked.logId, logletId: side.logletId }]
       .map(({ logId, logletId }) => `${logId}=${logletId}`)
       .join(' --choose-side ');
-    return `find out which side is right (\`vlog-dr playbook run split-brain\`), then keep it, like \`vlog-dr rebuild-metastore --from-loglets --choose-side ${sides}\``;
+    return `find out which side is correct (\`vlog-dr playbook run split-brain\`), then keep it, for example with \`vlog-dr rebuild-metastore --from-loglets --choose-side ${sides}\``;
   }
   if (logs.some((log) => log.verdict === 'contradiction'))
-    return 'change nothing, wipe nothing, and find out which side is right: `vlog-dr playbook run split-brain`';
+    return 'do not change or wipe anything, and find out which side is correct: `vlog-dr playbook run split-brain`';
   const needs = consentArgs(refused.flatMap((log) => log.needs));
   return needs.length === 0
-    ? 'bring back what would settle it'
-    : `bring back what would settle it, or accept what is named above: \`${sameCommand(typed, ...needs, '--apply')}\``;
+    ? 'bring back the servers listed above'
+    : `bring back the servers listed above, or accept the listed risks: \`${sameCommand(typed, ...needs, '--apply')}\``;
 }
 
 /** Formats the result of a rebuild. */
@@ -238,7 +238,7 @@ export function restoredText(plan: RebuildPlan, results: readonly LogResult[]): 
     ...results.filter((log) => 'failed' in log),
     ...plan.logs.filter(({ decision }) => decision === 'left out'),
   ];
-  const but = open.length === 0 ? '' : `, but for ${logsText(open.map(({ logId }) => logId))}`;
+  const but = open.length === 0 ? '' : `, except for ${logsText(open.map(({ logId }) => logId))}`;
   return [
     `${plan.cluster.name} is rebuilt as generation ${describeGeneration(plan.generation)}${but}.`,
     ...resultLines(plan, results),
@@ -249,20 +249,20 @@ export function restoredText(plan: RebuildPlan, results: readonly LogResult[]): 
 /** Formats the result for each log. A log that was not rebuilt is listed with the command that explains why. */
 export function resultLines({ logs }: RebuildPlan, results: readonly LogResult[]): string[] {
   const isShort = results.length > MOST_IN_FULL;
-  const again = '`vlog-dr rebuild-metastore --from-loglets` says what it needs.';
+  const again = '`vlog-dr rebuild-metastore --from-loglets` shows what the log needs.';
   const restored = results.map((log) => {
     if ('failed' in log) return { logId: log.logId, text: `NOT FINISHED. ${log.failed.message} ${again}` };
     // A log is read-only if too few servers are available for a new segment, or if its required repository is missing.
     const state = log.writable
-      ? 'takes appends'
-      : 'READ ONLY, without a new segment: `vlog-dr assess` says what is missing';
+      ? 'accepts appends'
+      : 'READ ONLY, because it has no new segment: `vlog-dr assess` shows what is missing';
     return {
       logId: log.logId,
       text: isShort ? state : `version ${log.version}, ${log.segments} segments, ${state}`,
     };
   });
   const left = logs.flatMap(({ logId, decision }) =>
-    decision === 'left out' ? { logId, text: `LEFT OUT, without a register as before. ${again}` } : [],
+    decision === 'left out' ? { logId, text: `LEFT OUT, and still without a register. ${again}` } : [],
   );
   return byLogs([...restored, ...left]);
 }
@@ -273,8 +273,8 @@ export function nextAfterRebuild({ logs, consent }: RebuildPlan): string {
     ? logs.filter((log) => log.repositoryMissing !== undefined).map((log) => log.logId)
     : [];
   return released.length > 0
-    ? `\`vlog-dr backup\`, then \`vlog-dr reconfigure ${released.join(' ')}\`: the new repository is then required. After that \`vlog-dr verify\`.`
-    : '`vlog-dr verify`, and `vlog-dr fence` when silent servers return.';
+    ? `\`vlog-dr backup\`, then \`vlog-dr reconfigure ${released.join(' ')}\` to bind the logs to the new repository, and then \`vlog-dr verify\`.`
+    : '`vlog-dr verify`, and `vlog-dr fence` when unreachable servers return.';
 }
 
 /** Describes the sides of a fork in enough detail to decide which one the application has read and acted on. */
@@ -296,10 +296,10 @@ function otherSideText(logId: LogId, written: WrittenFile | undefined): string[]
   const lacking =
     missing.length === 0
       ? ''
-      : ` No server gave ${missing.map(interval).join('; ')} of it: these are not in the file.`;
+      : ` No server returned ${missing.map(interval).join('; ')}, so those entries are not in the file.`;
   return listOf(
-    `The other side of log ${logId} is sealed. What it held is in ${file}: ${entries} ${entries === 1 ? 'entry' : 'entries'}.${lacking}`,
+    `The other side of log ${logId} is sealed. Its entries are in ${file}: ${entries} ${entries === 1 ? 'entry' : 'entries'}.${lacking}`,
     entries !== 0 &&
-      `To append them at the end of the log, once their owners say so: \`${appendCommand(logId, file)}\``,
+      `To append them at the end of the log, if their owners agree: \`${appendCommand(logId, file)}\``,
   );
 }

@@ -16,7 +16,7 @@ export function describeLoss({ logId, loss: { application } }: RestateLogPlan): 
   const unnamed = invocations.filter(({ service }) => service === undefined).length;
   return listOf(
     since === undefined
-      ? `The time at which the loss of partition ${logId} begins is unknown: no surviving record precedes it.`
+      ? `It is unknown when the lost records of partition ${logId} begin, because no surviving record precedes them.`
       : `Partition ${logId} loses any work that it acknowledged after ${momentText(since)}.`,
     until !== undefined && `The lost records continue until at least ${momentText(until)}.`,
     invocations.length === 0

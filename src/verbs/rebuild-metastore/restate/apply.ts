@@ -39,7 +39,7 @@ export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersA
     steps: [
       saved.from({
         name: 'keep',
-        describe: `Look at everything again, continue only if the plan still holds, and keep all ${plan.registers.length} registers in a file that only you can read.`,
+        describe: `Query everything again, continue only if the plan still holds, and save all ${plan.registers.length} registers to a file that only you can read.`,
         run: (input) => replanAndSave(input),
       }),
       ...(plan.newEtcd === undefined ? inPlaceSteps(plan, saved) : etcdSteps(plan, plan.newEtcd, saved)),
@@ -79,7 +79,7 @@ function inPlaceSteps(
     ...(givesUpNodes ? liveNodes(plan) : []).map(
       ({ name, address }): Step<RegistersApplyInput> => ({
         name: `flush ${name}`,
-        describe: `Have ${name} write to its disk what its partitions have applied: it is restarted, and the records that they would read again may be lost.`,
+        describe: `Flush the applied partition state of ${name} to disk. The node will be restarted, and the records that its partitions would replay may be lost.`,
         run: ({ deps }) => deps.cluster.flushPartitions(address),
       }),
     ),
@@ -108,8 +108,8 @@ function inPlaceSteps(
 
 function whyRestarted({ stated, releasesHeldLogs }: Draft<RegistersPlan>): string {
   return stated.lost !== undefined || releasesHeldLogs
-    ? 'to continue the partitions with the logs as they are now'
-    : 'to replace any leader that answers no call with one that has a higher epoch';
+    ? 'to resume the partitions with the logs in their current state'
+    : 'to replace any leader that does not answer calls with one that has a higher epoch';
 }
 
 export function planRegisters(input: RegistersPlanInput): {

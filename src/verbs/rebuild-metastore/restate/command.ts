@@ -45,7 +45,7 @@ export async function rebuildRegisters(
   refuseOthers(options);
   const stated = statedIn(app, options);
   const evidence = evidenceFrom(app, options);
-  const stage = app.reporter.stage('asking every node what it knows');
+  const stage = app.reporter.stage('querying every node');
   const observation = await observeRestate(
     restateDeps(connection),
     { ...evidence, stated },
@@ -55,8 +55,8 @@ export async function rebuildRegisters(
   stage.done(`${answering.length} of ${observation.nodes.length} nodes answer`);
   if (answering.length === 0)
     throw new DrError('E_UNREACHABLE', {
-      message: `None of the nodes at ${observation.nodes.map(({ address }) => address).join(', ')} answers. Nothing was changed, and nothing can be rebuilt from log-servers that nobody shows.`,
-      hint: 'Start nodes, or check the addresses. Nodes that still run hold the registers in their memory: do not restart those.',
+      message: `None of the nodes at ${observation.nodes.map(({ address }) => address).join(', ')} is reachable. Nothing was changed. A rebuild needs reachable log-servers.`,
+      hint: 'Start the nodes, or check their addresses. Do not restart nodes that are still running, because they hold the registers in memory.',
     });
   const { plan } = planRegisters({
     command,
@@ -71,7 +71,7 @@ export async function rebuildRegisters(
 /** Rejects the flags that apply only to native clusters. Silently ignoring them would mislead the operator. */
 function refuseOthers(options: Options): void {
   if (options.flag('reconfigure'))
-    throw usageError('--reconfigure is not for Restate: its nodes reconfigure their logs themselves.');
+    throw usageError('--reconfigure does not apply to Restate, whose nodes reconfigure their logs themselves.');
   for (const [name, flag] of [
     ['fromCaches', '--from-caches'],
     ['fromMetastore', '--from-metastore'],
@@ -79,7 +79,7 @@ function refuseOthers(options: Options): void {
   ] as const)
     if (options.texts(name).length > 0)
       throw usageError(
-        `${flag} is not for Restate: its nodes are asked for their caches, and \`metaStore\` in the configuration says what is filled.`,
+        `${flag} does not apply to Restate. The caches are read from the nodes, and \`metaStore\` in the configuration selects the store to fill.`,
       );
 }
 
@@ -104,8 +104,8 @@ export const registersKind: PlanKind<RegistersPlan> = {
       results: { registers: done.registers, logs: done.logs, ...applied },
       text: writtenText(done, applied),
       next: applied.results.every(({ writable }) => writable)
-        ? '`vlog-dr verify`, and `vlog-dr backup`: a backup has what no log-server knows.'
-        : '`vlog-dr assess` tells why, and what to run. The registers stay as they were written.',
+        ? '`vlog-dr verify`, and then `vlog-dr backup`, because a backup holds metadata that the log-servers do not have.'
+        : '`vlog-dr assess` shows the cause and what to run. The registers that were written stay in place.',
       exit: isWhole && isClear(done) ? EXIT.done : EXIT.attention,
     };
   },
@@ -124,7 +124,7 @@ function refuseUnlessApplicable(plan: RegistersPlan): void {
   if (plan.verdict === 'contradiction')
     throw new DrError('E_CONTRADICTION', {
       message: message,
-      hint: 'Give what is asked for, and plan again.',
+      hint: 'Supply the missing information, and plan again.',
     });
   if (plan.newEtcd === undefined && plan.store.kind !== 'builtin' && plan.store.state === 'lost')
     throw new DrError('E_METASTORE_UNAVAILABLE', { message: message });
@@ -144,7 +144,7 @@ function registersText(plan: RegistersPlan, isVerbose: boolean): string {
     ...plan.unknowns.flatMap(({ what, consequence, supply }) => [
       '',
       `NOT KNOWN: ${what}. ${consequence}`,
-      `  Would supply it: ${supply}.`,
+      `  Possible sources: ${supply}.`,
     ]),
     '',
     ...endingText(plan),
@@ -177,14 +177,14 @@ function etcdText({ newEtcd }: RegistersPlan): string[] {
   );
   const survivors = newEtcd.survivors.map(({ name, chosen, registers, engine, problems }) => {
     const held = engine === undefined ? problems.join(' ') : versionsText(registers);
-    return `  ${chosen ? 'begun from' : 'survived on'} ${name}: ${held}`;
+    return `  ${chosen ? 'restored from' : 'survived on'} ${name}: ${held}`;
   });
   return [...members, ...survivors];
 }
 
 function nodesText({ nodes }: RegistersPlan): string[] {
   return nodes.map(({ id, name, address, state, setAside }) => {
-    const aside = setAside ? ', its part of the lost store is set aside' : '';
+    const aside = setAside ? ', its copy of the lost store will be moved aside' : '';
     return `  ${id ?? 'N?'}  ${name} at ${address}: ${state === 'silent' ? 'SILENT' : state}${aside}`;
   });
 }
@@ -206,8 +206,8 @@ function plainTogether(logs: readonly RestateLogPlan[]): string[] {
     logId,
     text: listOf(
       `${verdict.toUpperCase()}; the last segment is ${lastSegment}`,
-      completed > 0 && 'segments that no register has were found on the log-servers',
-      loss.possiblyLost.length > 0 && 'what was stored at the end is kept, perhaps never acknowledged',
+      completed > 0 && 'segments that are missing from every register were found on the log-servers',
+      loss.possiblyLost.length > 0 && 'records stored at the end are kept, although they may never have been acknowledged',
     ).join('; '),
   }));
   return [
@@ -221,8 +221,8 @@ function registerText(register: RegistersPlan['registers'][number]): string {
 }
 
 function versionText({ version, from, action, before }: RegistersPlan['registers'][number]): string {
-  const was = before === null ? 'nothing there' : `version ${before} there`;
-  return action === 'keep' ? `version ${version} is right` : `version ${version} from ${from} (${was})`;
+  const was = before === null ? 'currently absent' : `currently version ${before}`;
+  return action === 'keep' ? `version ${version} is correct` : `version ${version} from ${from} (${was})`;
 }
 
 /** If there are many logs, the caller passes no `segments` to keep the output short. */
@@ -238,7 +238,7 @@ function logText(log: RestateLogPlan, segments = log.segments): string[] {
     log.loss.possiblyLost.length > 0 &&
       `  Stored at the end, perhaps never acknowledged, kept: ${intervals(log.loss.possiblyLost)}`,
     log.wouldSettle.length > 0 &&
-      `  The return of any of these would settle it: ${anyOfText(log.wouldSettle)}`,
+      `  Any of these nodes would resolve this by returning: ${anyOfText(log.wouldSettle)}`,
   );
 }
 
@@ -253,12 +253,12 @@ function segmentText(segment: RestateLogPlan['segments'][number]): string {
 function writtenText(plan: RegistersPlan, applied: Omit<RegistersApplied, 'plan'>): string {
   const written = plan.registers.filter(({ action }) => action === 'write').length;
   return [
-    `${plan.cluster.name} has its registers again: ${written} written, ${plan.registers.length - written} were right.`,
+    `${plan.cluster.name} has its registers again: ${written} written, ${plan.registers.length - written} already correct.`,
     ...byLogs(
       applied.results.map(({ logId, writable, tail, detail }) => {
         const taking =
-          applied.results.length > MOST_IN_FULL ? 'takes records' : `takes records, its tail is ${tail}`;
-        return { logId, text: writable ? taking : `TAKES NO RECORDS yet (${detail ?? 'no answer'})` };
+          applied.results.length > MOST_IN_FULL ? 'accepts records' : `accepts records, its tail is ${tail}`;
+        return { logId, text: writable ? taking : `ACCEPTS NO RECORDS yet (${detail ?? 'no answer'})` };
       }),
     ),
     ...plan.unknowns.flatMap(({ what, consequence, mayBeMissing }) =>

@@ -111,7 +111,7 @@ function logIdOf({ logId: number }: RebuiltLog): LogId {
 }
 
 const ORIGINS: Readonly<Record<RebuiltSegment['from'], string>> = {
-  register: 'told by a register',
+  register: 'listed in a register',
   loglets: 'found on the log-servers',
   fillers: 'written by this recovery to advance sequence numbers',
 };

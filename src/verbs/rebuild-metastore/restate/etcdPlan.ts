@@ -32,6 +32,6 @@ function versionsIn({ contents }: FoundSet): Record<string, number> {
 export function etcdAssumptions({ start }: NewEtcd): string[] {
   if (start === 'running') return [];
   return [
-    'Members of the old etcd cluster that return are stopped: they cannot join the new one, but nodes would ask them too.',
+    'You stop any member of the old etcd cluster that returns. It cannot join the new cluster, but the nodes would still query it.',
   ];
 }

@@ -23,8 +23,8 @@ export async function assertAllReachable(store: RegisterStore): Promise<void> {
   const silent = members.filter(({ state }) => state !== 'ok');
   if (silent.length === 0) return;
   throw new DrError('E_METASTORE_UNAVAILABLE', {
-    message: `${silent.map(({ endpoint }) => endpoint).join(', ')} of the etcd do not answer. Nothing was written, and no node was started: one that cannot reach an address of its list stops, and the metadata that it caches is gone.`,
-    hint: 'Start them, or take them out of the nodes’ configuration and of ours, then resume the run.',
+    message: `These etcd addresses are unreachable: ${silent.map(({ endpoint }) => endpoint).join(', ')}. Nothing was written, and no node was started, because a node that cannot reach one of its etcd addresses exits and loses its cached metadata.`,
+    hint: 'Start those members, or remove them from the configurations of the nodes and of vlog-dr. Then resume the run.',
   });
 }
 
@@ -80,7 +80,7 @@ export async function fillStore(store: RegisterStore, { plan, values, clock }: F
     await retry(clock, { forMs: FILL_MS, everyMs: TRY_AGAIN_MS }, fill, mayPassWhileFilling);
   } catch (cause) {
     if (!isPortError(cause, 'conflict')) throw cause;
-    const message = `The store was written to meanwhile: ${cause.message}.`;
+    const message = `Another process wrote to the store concurrently: ${cause.message}.`;
     throw new DrError('E_REGISTER_TAKEN', { message, cause });
   }
 }
@@ -104,7 +104,7 @@ export async function replaceAll(
     if (put.outcome === 'installed' || sameRegister(put.current, value)) continue;
     if (epochIn(key, put.current) > 0n) continue;
     throw new DrError('E_REGISTER_TAKEN', {
-      message: `${key} is at version ${put.current?.version ?? 'none'}, not at ${before ?? 'none'} as the plan was made from. It was left alone; registers before it in the plan were written.`,
+      message: `${key} is at version ${put.current?.version ?? 'none'}, but the plan was based on version ${before ?? 'none'}. It was not changed; the registers that precede it in the plan were written.`,
       context: { key },
     });
   }
@@ -137,7 +137,7 @@ export async function awaitWaiting(
   if (isAnyWaiting(await pollNodes(input, areAllWaiting))) return;
   throw new DrError('E_UNREACHABLE', {
     message:
-      'No node waits for a metadata store to be provisioned. The survivors’ parts of the old store are set aside, and nothing was written yet.',
+      'No node is waiting for a metadata store to be provisioned. The surviving nodes’ copies of the old store were moved aside, and nothing has been written yet.',
     hint: 'Start a node with the metadata-server role, then resume the run.',
   });
 }
@@ -178,7 +178,7 @@ export async function findTails(input: RegistersApplyInput, patienceMs: number):
   const unheard = await awaitHeard(input, answering);
   return results.map((result) =>
     unheard.includes(Number(result.logId))
-      ? { ...result, writable: false, detail: `nodes do not know who leads partition ${result.logId}` }
+      ? { ...result, writable: false, detail: `the nodes do not know the leader of partition ${result.logId}` }
       : result,
   );
 }

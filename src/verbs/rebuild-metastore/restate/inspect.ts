@@ -35,7 +35,7 @@ export function inspectionSteps(
     holding.from({
       name: 'keep',
       describe:
-        'Prepare registers under which the affected partitions elect no leader. They give up no node and no record.',
+        'Prepare registers under which the affected partitions elect no leader. No node and no record is given up.',
       run: (input) =>
         replanAndSave({ ...withSaved(input, saved), extra: { ...input.extra, isInspection: true } }),
     }),
@@ -64,7 +64,7 @@ export function inspectionSteps(
     },
     {
       name: 'await the state',
-      describe: `Wait until the surviving nodes show how far their partitions have come.${partitions.length > 0 ? ` Each of them looks for an old state or a snapshot of partition ${partitions.join(', ')}.` : ''}`,
+      describe: `Wait until the surviving nodes report how far their partitions have applied the logs.${partitions.length > 0 ? ` Each of them looks for an old state or a snapshot of partition ${partitions.join(', ')}.` : ''}`,
       run: (input) => awaitState(withSaved(input, holding)),
     },
   ];
@@ -72,7 +72,7 @@ export function inspectionSteps(
     ...steps.map((step) => ({ ...step, name: `inspection: ${step.name}` })),
     saved.from({
       name: 'plan again',
-      describe: 'Plan again with that state, and continue only if no more is lost than this plan says.',
+      describe: 'Plan again with that state, and continue only if no more is lost than this plan states.',
       run: (input) => planAgain(withSaved(input, saved)),
     }),
   ];

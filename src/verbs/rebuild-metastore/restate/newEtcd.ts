@@ -67,7 +67,7 @@ async function copySurvivors({ admin, made, journal }: NewEtcdApply): Promise<vo
     const version = found.registers.get(CHAINS)?.version;
     if (version === registers[CHAINS] && found.registers.size === Object.keys(registers).length) continue;
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `${name} holds other registers than when this was planned: it is written to. Nothing was changed.`,
+      message: `The registers in ${name} have changed since the plan was made, so something is still writing to it. Nothing was changed.`,
       context: { survivor: name },
     });
   }

@@ -158,13 +158,13 @@ function findProblems(
   return listOf(
     isSilent &&
       store.kind === 'object-store' &&
-      `The object store does not answer through any node (${store.detail ?? 'no answer'}). Make its bucket reachable for the nodes, an empty one if it is gone, and plan again. Do not restart any node before: what it remembers is gone with it.`,
+      `The object store is not reachable through any node (${store.detail ?? 'no answer'}). Make its bucket reachable for the nodes, creating an empty one if it is gone, and plan again. Do not restart any node before that, because it would lose its cached metadata.`,
     isSilent &&
       store.kind === 'etcd' &&
-      `The etcd does not answer (${store.detail ?? 'no answer'}). Is something of it left, \`vlog-dr force-new-cluster\` makes a new one of that. Else start an empty one on every address that the nodes' configuration lists, and plan again. Do not restart any node before: one that cannot reach an address of its list stops, and its cache is gone with it.`,
+      `The etcd is unreachable (${store.detail ?? 'no answer'}). If any etcd data survives, run \`vlog-dr force-new-cluster\` to build a new cluster from it. Otherwise, start an empty etcd on every address that the nodes' configuration lists, and plan again. Do not restart any node before that: a node that cannot reach one of its etcd addresses exits and loses its cached metadata.`,
     ...found.map(({ message }) => message),
     rebuilt.logs.some(({ application }) => application !== undefined) &&
-      'The partitions go back to different moments. A call between two of them may have had its effect on one side only, and an invocation that goes back to an earlier step repeats its later calls and side effects, and waits again for promises and awakeables that had been resolved. Reconcile the affected keys afterwards.',
+      'The partitions roll back to different points in time. A call between two of them may have taken effect on one side only. An invocation that rolls back to an earlier step repeats its later calls and side effects, and waits again for promises and awakeables that were already resolved. Reconcile the affected keys afterwards.',
     ...damaged,
   );
 }
@@ -217,17 +217,17 @@ function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservat
   const completed = plan.logs.some((log) => log.completed > 0);
   const { replication } = evidence.stated;
   return listOf(
-    `These are all log-servers of this cluster that may hold records: ${names}.`,
-    'No other control plane writes to the old store, and nobody runs `restatectl provision`.',
+    `These are all the log-servers of this cluster that may hold records: ${names}.`,
+    'No other control plane writes to the old store, and `restatectl provision` is not run.',
     ...unsignedAssumption({ isSigned: !usesUnsigned }),
     completed &&
-      'A log has no four blank loglets in a row, and a sealed loglet’s nodes were told its end (as of Restate 1.7).',
+      'No log has four consecutive empty loglets, and the nodes of a sealed loglet were notified of its end (true as of Restate 1.7).',
     completed &&
       replication !== undefined &&
-      'The replication that was stated is the one that these loglets had.',
+      'The replication that you specified is the one that these loglets had.',
     ...(plan.newEtcd === undefined ? [] : etcdAssumptions(plan.newEtcd)),
     plan.newEtcd === undefined &&
       plan.given.includes('--old-metastore-destroyed') &&
-      'The silent nodes never come back with their part of the old store: it is set aside before they are started.',
+      'The unreachable nodes never return with their copy of the old store: you move it aside before starting them.',
   );
 }

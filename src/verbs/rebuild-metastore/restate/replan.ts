@@ -47,7 +47,7 @@ export async function replanAndSave(
   const changes = worsened(plan, now);
   if (changes.length > 0)
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `What plan ${plan.planId.slice(0, 12)} rests on has changed for the worse: ${changes.join('; ')}. ${effect}`,
+      message: `The situation has become worse since plan ${plan.planId.slice(0, 12)} was made: ${changes.join('; ')}. ${effect}`,
       context: { planId: plan.planId },
     });
   return { plan: now, keptAs: await keep.save(journal.runId, again.values) };
@@ -92,7 +92,7 @@ function lossesBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
   return now.logs.flatMap(({ logId, loss }) => {
     const stated = reviewed.logs.find((log) => log.logId === logId)?.loss.lost ?? [];
     const beyond = loss.lost.find((lost) => !stated.some((one) => covers(one, lost)));
-    return beyond === undefined ? [] : [`log ${logId} would lose records from ${beyond.from} on`];
+    return beyond === undefined ? [] : [`log ${logId} would lose records starting at ${beyond.from}`];
   });
 }
 
@@ -105,12 +105,12 @@ export function unknownsBeyond(reviewed: RegistersPlan, now: RegistersPlan): str
   return [
     ...now.unknowns.flatMap(({ code, guess, what }) => {
       const known = reviewed.unknowns.find((one) => (one.code ?? releasedUnknownCode(one.what)) === code);
-      if (known === undefined) return `nobody tells ${what} any more`;
+      if (known === undefined) return `no source reports ${what} now`;
       return (known.guess ?? guess) === guess
         ? []
         : `the guess for ${what} is now ${guess}, not ${known.guess}`;
     }),
-    ...(remember(reviewed) && !remember(now) ? ['no node remembers the registers any more'] : []),
+    ...(remember(reviewed) && !remember(now) ? ['no node has the registers cached now'] : []),
   ];
 }
 
@@ -153,7 +153,7 @@ function etcdChanges(reviewed: NewEtcd | undefined, now: NewEtcd | undefined): s
       etcd?.additions.map(({ name }) => name),
       etcd?.survivors.filter(({ chosen }) => chosen).map(({ name }) => name),
     ]);
-  return shape(reviewed) === shape(now) ? [] : ['what is left of the etcd is not what it was'];
+  return shape(reviewed) === shape(now) ? [] : ['the surviving etcd data has changed'];
 }
 
 export interface RegistersApplyInput {

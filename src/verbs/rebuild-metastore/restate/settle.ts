@@ -77,7 +77,7 @@ export function settleSteps(
   const steps: Steps<RegistersApplyInput> = [
     missing.from({
       name: 'await the nodes',
-      describe: 'Wait until every node that answers has joined with these registers.',
+      describe: 'Wait until every reachable node has joined with these registers.',
       run: (input) => awaitJoined(now(input)),
     }),
     ...(!mayGuess
@@ -85,7 +85,7 @@ export function settleSteps(
       : [
           corrected.from<RegistersApplyInput>({
             name: 'sequencers',
-            describe: `Ask the nodes that joined who wrote ${plan.guessedSequencers?.join(', ') ?? 'the segments that were found'}: not every record there is on enough nodes, and log-servers take the missing copies in the name of its sequencer only. If the guess is wrong, write the chains again.`,
+            describe: `Ask the nodes that joined which sequencer wrote ${plan.guessedSequencers?.join(', ') ?? 'the segments that were found'}. Some of those records are on too few nodes, and log-servers accept the missing copies only under the original sequencer. If the guess was wrong, write the chains again.`,
             isNeeded: () => saved.value.plan.guessedSequencers !== undefined,
             run: (input) => correctSequencers(now(input), saved.value.plan.guessedSequencers ?? []),
           }),
@@ -104,7 +104,7 @@ export function settleSteps(
     tails.from({
       name: 'verify',
       describe:
-        'Find the tail of every log, and call every partition as a client does: each answers again. A log that a failed reconfiguration left sealed gets a new segment.',
+        'Find the tail of every log, and call every partition as a client would, to check that it answers. A log that a failed reconfiguration left sealed gets a new segment.',
       // If nodes were given up, the others may have to read entire logs before they can become leaders.
       run: (input) =>
         findTails(
@@ -114,7 +114,7 @@ export function settleSteps(
     }),
     toRestart.from({
       name: 'raise epochs',
-      describe: 'Raise the leader epoch of each partition that answers no call.',
+      describe: 'Raise the leader epoch of each partition that does not answer calls.',
       isNeeded: () => failed().length > 0,
       run: (input) => raiseEpochs(now(input), failed()),
     }),

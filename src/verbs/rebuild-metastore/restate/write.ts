@@ -28,7 +28,7 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
     return [
       {
         name: 'every endpoint',
-        describe: 'Make sure that every address of the etcd answers, before anything depends on it.',
+        describe: 'Check that every etcd address is reachable before anything depends on it.',
         run: ({ deps }) => assertAllReachable(deps.cluster.registers),
       },
     ];
@@ -41,7 +41,7 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
         nodeStep(
           name,
           `set aside ${name}`,
-          `Stop ${name}, copy its part of the lost store, and take it out of its place.`,
+          `Stop ${name}, copy its part of the lost store, and move that part aside.`,
           async (processControl, node, runId) => {
             // If nodes are lost, no other node has this one's state, so it must shut down cleanly.
             await processControl.stop(node, plan.stated.lost === undefined ? 'at once' : 'in order');
@@ -50,7 +50,7 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
         ),
       ),
     ...started.map(({ name }) =>
-      nodeStep(name, `start ${name}`, `Start ${name}: it waits for a store.`, (processControl, node) =>
+      nodeStep(name, `start ${name}`, `Start ${name}, which then waits for a metadata store.`, (processControl, node) =>
         processControl.start(node),
       ),
     ),
@@ -95,13 +95,13 @@ export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions)
   const attempt = (turn: number): WriteStep[] => {
     const suffix = turn === 1 ? '' : ` ${turn}`;
     const retrying =
-      turn > 1 && 'If a node has written a register meanwhile, plan again and write what is right then.';
+      turn > 1 && 'If a node has written a register in the meantime, plan again and write the updated values.';
     return listOf<WriteStep>(
       retrying &&
         saved.from({
           name: `keep${suffix}`,
           describe: retrying,
-          run: (input) => replanAndSave(now(input), 'Some registers were written; each is right by itself.'),
+          run: (input) => replanAndSave(now(input), 'Some registers were written, and each of them is valid on its own.'),
         }),
       options.describeFillers !== undefined && {
         name: `store fillers${suffix}`,
@@ -142,10 +142,10 @@ export function describeFill(plan: Draft<RegistersPlan>): string {
   if (isProvisioned(plan))
     return `Provision the store with the original nodes configuration, then write ${writes.length - 1} more registers.`;
   const keys = writes.map(({ key, version }) => `${key} (version ${version})`).join(', ');
-  if (writes.length === 0) return 'Every register is right as it is.';
+  if (writes.length === 0) return 'Every register is already correct.';
   if (registers.every(({ before }) => before === null))
     return `Write ${keys} into the empty store${store.kind === 'etcd' ? ', in one transaction' : ''}.`;
   const order =
-    store.state === 'empty' ? ' The epochs come first, and the rest when live nodes have read them.' : '';
-  return `Write ${keys}, each only over what was seen there.${order}`;
+    store.state === 'empty' ? ' The epochs are written first, and the rest after the running nodes have read them.' : '';
+  return `Write ${keys}, each only if its current value is still the one that was read.${order}`;
 }

@@ -70,7 +70,7 @@ function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
       ...plan.descriptors.map((one) =>
         tolerant<Input>({
           name: `loglet ${one.logletId}: give ${one.server} its descriptor again`,
-          describe: `Give ${one.server} the descriptor of loglet ${one.logletId} again, from ${one.sources.join(', ')}. The copy can then be used.`,
+          describe: `Restore the descriptor of loglet ${one.logletId} on ${one.server}, from ${one.sources.join(', ')}, so that the copy can be used again.`,
           run: ({ cluster }) => giveDescriptor(cluster, one),
         }),
       ),
@@ -109,7 +109,7 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
     ...segments.flatMap((segment) => [
       segment.close && {
         name: `log ${logId}, segment ${segment.index}: close`,
-        describe: `Tell ${segment.close.servers.join(', ')} that segment ${segment.index} of log ${logId} ended at ${segment.end}.`,
+        describe: `Notify ${segment.close.servers.join(', ')} that segment ${segment.index} of log ${logId} ended at ${segment.end}.`,
         run: (input: LogInput) => closeCopies(input, segment),
       },
       ...segment.copies.map((copy) =>
@@ -129,7 +129,7 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
     ),
     moved.length > 0 && {
       name: `log ${logId}: record the copies`,
-      describe: `Name in the chain of log ${logId} where the copies of ${listed(moved)} are now. Appends go on.`,
+      describe: `Record the new locations of the copies of ${listed(moved)} in the chain of log ${logId}. Appends continue.`,
       run: ({ cluster }) => recordCopies(cluster, log),
     },
   );
@@ -194,7 +194,7 @@ async function stillDue(
   }
   throw new PortError('conflict', {
     subject: 'the register',
-    message: 'it no longer holds the segments that this was planned on. Nothing was changed in this log',
+    message: 'it no longer holds the segments that the plan was based on. Nothing was changed in this log',
   });
 }
 
@@ -237,7 +237,7 @@ function silentText({ left, replace }: RepairPlan): string[] {
   ];
   if (silent.every((id) => replace.includes(id))) return [];
   return [
-    `  If ${names(silent)} ${silent.length === 1 ? 'does' : 'do'} not return soon: \`vlog-dr repair --replace ${silent.join(',')}\` copies what ${silent.length === 1 ? 'it' : 'they'} held to other servers.`,
+    `  If ${names(silent)} ${silent.length === 1 ? 'does' : 'do'} not return soon, run \`vlog-dr repair --replace ${silent.join(',')}\` to recreate the copies that ${silent.length === 1 ? 'it' : 'they'} held on other servers.`,
   ];
 }
 
@@ -261,10 +261,10 @@ function leftText(left: RepairPlan['left']): string[] {
     const [first] = group;
     const logs = group.map(({ logId }) => logId);
     if (new Set(logs).size > 1)
-      return `  WARN ${first?.server} has no whole copies of segments of ${logsText(logs)}: ${first?.because}.`;
+      return `  WARN ${first?.server} has no complete copies of segments of ${logsText(logs)}: ${first?.because}.`;
     const indices = group.slice(0, 6).map((one) => String(one.index));
     const shown = group.length > indices.length ? `${names(indices)}, …` : names(indices);
-    return `  WARN ${first?.server} has no whole copy of segment ${shown} of log ${first?.logId}: ${first?.because}.`;
+    return `  WARN ${first?.server} has no complete copy of segment ${shown} of log ${first?.logId}: ${first?.because}.`;
   });
 }
 

@@ -61,7 +61,7 @@ async function assertEqual(
   await askAll(servers, [to.serverId], (server) => server.drop(generation, logletId));
   throw new PortError('corrupt', {
     subject: `loglet ${logletId}`,
-    message: `${to.serverId} reads back something else than was copied to it, and let go of it again`,
+    message: `the data read back from ${to.serverId} differs from the data copied to it, so the copy was discarded`,
   });
 }
 
@@ -104,7 +104,7 @@ export async function recordCopies(
   const due = segments.filter((segment) => segment.laterCopies !== undefined);
   const sound = await soundCopies(cluster, due);
   await changeChain(cluster, logId, {
-    effect: 'The new copies are there, and are not read yet.',
+    effect: 'The new copies exist, but are not used yet.',
     next: (chain) => {
       const changed = chain.segments.map((segment) => {
         const planned = due.find(({ logletId, end }) => logletId === segment.logletId && end === segment.end);
@@ -188,7 +188,7 @@ export async function copyEntries(
     if (chunk.read === 'none')
       throw new PortError('unavailable', {
         subject: `repair of ${task.logletId}`,
-        message: `none of ${task.sources.join(', ')} gives position ${next} any more`,
+        message: `position ${next} is no longer available from any of ${task.sources.join(', ')}`,
       });
     const replies = await askAll(servers, [task.target], (server) =>
       server.repair(task.generation, task.logletId, chunk.entries),
@@ -199,7 +199,7 @@ export async function copyEntries(
     if (reply?.kind !== 'yes')
       throw new PortError('unavailable', {
         subject: `repair of ${task.logletId}`,
-        message: `${task.target} does not answer`,
+        message: `${task.target} is unreachable`,
         ...(reply?.error && { cause: reply.error }),
       });
     next += BigInt(chunk.entries.length);
@@ -212,7 +212,7 @@ export async function copyEntries(
 function refused({ logletId, target }: CopyTask, refusal: Refusal): Error {
   if (refusal.code === 'conflict')
     return new DrError('E_CONTRADICTION', {
-      message: `${target} holds another entry at position ${refusal.position} of loglet ${logletId} than its other copies. It was not overwritten.`,
+      message: `The entry on ${target} at position ${refusal.position} of loglet ${logletId} differs from the other copies. It was not overwritten.`,
       hint: '`vlog-dr verify` shows where copies differ.',
       context: { logletId, server: target, position: String(refusal.position) },
     });

@@ -24,7 +24,7 @@ import {
 import { draftCopies, type RestateRepairPlan } from './plan.ts';
 
 const TRIMMING =
-  ' Records of which a departing node had a copy are trimmed once a snapshot covers them, because a new replica would wait forever for one that is gone. Earlier restore points can then no longer be restored.';
+  ' Records that had a copy on a departing node are trimmed once a snapshot covers them, because a new replica would wait forever for a record that is gone. Earlier restore points can then no longer be restored.';
 
 /**
  * Snapshots are taken before any step that moves a partition, because a replica that starts without one reads the log
@@ -62,7 +62,7 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
       !skipsCopies &&
         copies.from({
           name: 'await the copies',
-          describe: `Wait until every log and every partition has its copies. A log that still counts on a departing node gets a new segment.${snapshots ? TRIMMING : ''}`,
+          describe: `Wait until every log and every partition has its copies. A log that still depends on a departing node gets a new segment.${snapshots ? TRIMMING : ''}`,
           run: awaitCopies,
         }),
       ...drain.flatMap((node) => [node.isStoreMember && forgetStep(node), stopStep(node)]),
@@ -117,7 +117,7 @@ export const restateRepairKind: PlanKind<RestateRepairPlan> = {
   refuseUnlessApplicable: ({ decision, problems }) => {
     if (decision !== 'refuse') return;
     const message = `${problems.join(' ')} Nothing was changed.`;
-    throw new DrError('E_STILL_NEEDED', { message, hint: 'Do what is named above, and plan again.' });
+    throw new DrError('E_STILL_NEEDED', { message, hint: 'Resolve the problems above, and plan again.' });
   },
   apply: async (plan, parts) => {
     const copies = await runProcedure(repairSteps(plan), { ...parts, plan });

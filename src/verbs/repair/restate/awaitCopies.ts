@@ -120,6 +120,6 @@ async function extend(
   });
   if (!isPortError(failure)) return new Map();
   return new Map(
-    requests.slice(done).map(({ logId }) => [logId, `It got no new segment (${failure.message}).`]),
+    requests.slice(done).map(({ logId }) => [logId, `It did not get a new segment (${failure.message}).`]),
   );
 }

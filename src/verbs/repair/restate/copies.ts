@@ -36,7 +36,7 @@ export function copiesOf(state: CopiesState, partition: number, replication: Rep
   const holders = listWorkingReplicas(state, partition);
   const problems = listOf(
     last !== undefined && (whyMove(last, state, replication) ?? false),
-    !canExtend(replication, nodeset, nodes) && 'Too few nodes of its log answer and take records.',
+    !canExtend(replication, nodeset, nodes) && 'Too few nodes of its log are reachable and accept records.',
     !canExtend(replication, holders, nodes) &&
       `Too few working nodes have its state: ${holders.map(toServerId).join(', ') || 'none'}.`,
   );
@@ -142,9 +142,9 @@ export function newSegments(state: CopiesState, replication: Replication): Exten
 
 function whyMove(last: Loglet, { nodes }: CopiesState, replication: Replication): string | undefined {
   const lost = membersOf(last.nodeset, nodes).filter(({ state }) => state === 'disabled');
-  if (lost.length > 0) return `Its log still counts on ${lost.map(({ serverId }) => serverId).join(', ')}.`;
+  if (lost.length > 0) return `Its log still depends on ${lost.map(({ serverId }) => serverId).join(', ')}.`;
   const has = formatReplication(last.replication);
-  return has === formatReplication(replication) ? undefined : `Its log still has ${has}.`;
+  return has === formatReplication(replication) ? undefined : `Its log still has the replication ${has}.`;
 }
 
 /** Lists the logs in which some records may be neither on the running nodes nor covered by a snapshot taken now. */

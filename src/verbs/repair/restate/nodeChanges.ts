@@ -76,7 +76,7 @@ export function planNodeChanges(state: CopiesState, request: NodeRequest): NodeC
       .filter(({ id }) => state.signsOfLife?.some(({ nodeId }) => nodeId === id))
       .map(
         ({ name, address }) =>
-          `${name} cannot be restarted, because this machine cannot see at ${address} when it has stopped.`,
+          `${name} cannot be restarted, because this machine cannot use ${address} to detect when it has stopped.`,
       ),
     ...restarted
       .filter(({ storageState }) => storageState === 'disabled' || storageState === 'data-loss')
@@ -115,13 +115,13 @@ export function objectToLoss(state: CopiesState, lost: readonly ClusterNode[]): 
     : [];
   const alive = [
     ...reachable.map(
-      ({ name }) => `${name} answers: stop it first, or move its copies away with \`--remove ${name}\`.`,
+      ({ name }) => `${name} is running: stop it first, or move its copies away with \`--remove ${name}\`.`,
     ),
     ...objectToGivingUp(lost, signsOfLife),
   ];
   if (alive.length > 0 || atRisk.length === 0) return alive;
   return [
-    `Records of log ${atRisk.join(', ')} may be on silent nodes alone. \`vlog-dr rebuild-metastore --without-silent\` says which are lost then.`,
+    `Records of log ${atRisk.join(', ')} may exist only on unreachable nodes. \`vlog-dr rebuild-metastore --without-silent\` shows which records would be lost.`,
   ];
 }
 

@@ -29,7 +29,7 @@ export function keepTrying<T>({ clock }: RepairInput, act: () => Promise<T>): Pr
 export function takeOutStep(nodes: readonly NamedNode[]): Step<RepairInput> {
   return {
     name: 'take out',
-    describe: `Take ${listNames(nodes)} out of all logs, permanently. Other nodes have a copy of every record.`,
+    describe: `Permanently remove ${listNames(nodes)} from all logs. Other nodes have a copy of every record.`,
     run: async (input) => {
       await assertStillLost(input, nodes);
       await changeNodes(input, nodes, { storageState: 'disabled' });
@@ -48,7 +48,7 @@ export function drainStep(nodes: readonly NamedNode[]): Step<RepairInput> {
 export function forgetStep({ id, name }: NamedNode): Step<RepairInput> {
   return {
     name: `forget ${id}`,
-    describe: `Take ${name} out of the metadata store, where it would otherwise still count towards the majority.`,
+    describe: `Remove ${name} from the metadata store, where it would otherwise still count towards the majority.`,
     run: (input) => keepTrying(input, () => input.deps.cluster.removeFromStore(toNodeId(id))),
   };
 }

@@ -141,7 +141,7 @@ async function findTrimPoints(
 
 function storeUnavailable(detail: string): DrError {
   return new DrError('E_METASTORE_UNAVAILABLE', {
-    message: `The metadata store cannot say which copies should exist (${detail}). Nothing was changed.`,
+    message: `Cannot determine from the metadata store which copies should exist (${detail}). Nothing was changed.`,
     hint: 'Run `vlog-dr rebuild-metastore` first.',
   });
 }

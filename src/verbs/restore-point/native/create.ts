@@ -74,7 +74,7 @@ export async function createNativePoint(deps: PointDeps, name?: string): Promise
       throw notHeld(logId, copied.find((one) => one.logId === logId)?.problem?.message);
     if (hole !== undefined)
       warnings.push(
-        `Log ${logId} begins at ${held.from} in this point: an operator gave up entries before that position.`,
+        `Log ${logId} begins at ${held.from} in this restore point: an operator gave up entries before that position.`,
       );
     const { generation, version } = chain;
     logs.push({ logId, end, from: held.from, chain: { generation, version }, segments: held.segments });
@@ -105,12 +105,12 @@ function assertAllRegisters({ registers, servers }: Observation): void {
   );
   if (lost.size === 0) return;
   throw new DrError('E_METASTORE_LOST', {
-    message: `No restore point was made: the MetaStore has no chain of ${logsText([...lost])}, and servers hold their entries. No entry was changed.`,
+    message: `No restore point was created: the MetaStore has no chain of ${logsText([...lost])}, although servers hold their entries. No entry was changed.`,
   });
 }
 
 async function untilShown(cluster: Cluster): Promise<Moment> {
-  const stage = cluster.reporter.stage('letting all logs stand still');
+  const stage = cluster.reporter.stage('pausing all logs');
   let refused: ReadonlySet<LogletId> = new Set();
   for (let tries = 1; ; tries += 1) {
     const { cut, pauseMs, ...barrier } = await pauseLogs(cluster, refused);
@@ -123,10 +123,10 @@ async function untilShown(cluster: Cluster): Promise<Moment> {
     if (tries === MOST_TRIES) {
       stage.failed(cut.because);
       throw new DrError('E_NO_INSTANT', {
-        message: `No restore point was made: in ${tries} tries no moment could be shown at which all logs stood still (${cut.because}). All logs take appends; no entry was changed.`,
+        message: `No restore point was created: in ${tries} attempts, no moment was found at which all logs were provably paused (${cut.because}). All logs accept appends; no entry was changed.`,
       });
     }
-    stage.update(`once more: ${cut.because}`);
+    stage.update(`retrying: ${cut.because}`);
     await cluster.clock.sleep(FIRST_PAUSE_MS * 2 ** (tries - 1) + cluster.random.below(FIRST_PAUSE_MS));
   }
 }
@@ -175,7 +175,7 @@ async function ensureManifest(
 
 function notHeld(logId: LogId, problem = 'Its entries are not in the repository.'): DrError {
   return new DrError('E_UNREACHABLE', {
-    message: `No restore point was made: not all entries of log ${logId} could be copied. ${problem} All logs take appends; no entry was changed.`,
+    message: `No restore point was created: not all entries of log ${logId} could be copied. ${problem} All logs accept appends; no entry was changed.`,
     hint: `\`vlog-dr backup --data --log ${logId}\` shows what is missing.`,
   });
 }
@@ -277,7 +277,7 @@ async function observeAfter(cluster: Cluster, chains: readonly Chain[]): Promise
 
 async function readRegisters(cluster: Cluster): Promise<ReadonlyMap<LogId, Chain | undefined>> {
   const registers = await attempt(() => readAllRegisters(cluster));
-  if (isPortError(registers)) throw metaStoreFailed(registers, 'No restore point was made.');
+  if (isPortError(registers)) throw metaStoreFailed(registers, 'No restore point was created.');
   return registers;
 }
 

@@ -113,8 +113,8 @@ async function snapshotsBefore(
   if (repository === undefined && retained === 'configured')
     throw new DrError('E_CONFIG', {
       message:
-        'Restate keeps snapshots of its partitions, and the configuration does not say where. A restored partition would begin with the newest one, later than the point. No log was sealed.',
-      hint: 'Add `partitionSnapshots: {url: s3://bucket/prefix}`, as `worker.snapshots.destination` in Restate’s own configuration.',
+        'Restate keeps partition snapshots, but the configuration does not give their location. A restored partition would start from the newest snapshot, which is later than the restore point. No log was sealed.',
+      hint: 'Add `partitionSnapshots: {url: s3://bucket/prefix}`, with the same location as `worker.snapshots.destination` in Restate’s configuration.',
     });
   if (repository === undefined) return { warnings: retained === 'none' ? [] : [UNKNOWN_SNAPSHOTS] };
   // Take the partitions from the metadata store. Busy nodes report none, and a point that omits them cannot be
@@ -130,7 +130,7 @@ async function snapshotsBefore(
 }
 
 const UNKNOWN_SNAPSHOTS =
-  'No node tells whether Restate keeps snapshots of its partitions (`worker.snapshots.destination`). If it does, add `partitionSnapshots` to the configuration and make another point: restored to this one, partitions would begin with later snapshots.';
+  'No node reports whether Restate keeps partition snapshots (`worker.snapshots.destination`). If it does, add `partitionSnapshots` to the configuration and create another restore point, because partitions restored to this one would start from later snapshots.';
 
 const TRIES = 5;
 const ASK_AGAIN_MS = 500;

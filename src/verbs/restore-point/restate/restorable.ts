@@ -12,7 +12,7 @@ import { askForCopies, lackingText, setOf, type UnwrittenPoint } from '../../res
  */
 
 const SNAPSHOTS_NEEDED =
-  'Set `worker.snapshots.destination` in Restate’s configuration, and the same location as `partitionSnapshots` in ours.';
+  'Set `worker.snapshots.destination` in Restate’s configuration, and the same location as `partitionSnapshots` in the vlog-dr configuration.';
 
 /** Refuses a cluster whose settings discard the records that a point needs. Returns warnings about the other settings. */
 export function checkSettings(settings: readonly NodeSettings[], set: FoundSet): string[] {
@@ -76,7 +76,7 @@ export async function findMissingRecords(cluster: RestateCluster, point: Unwritt
 
 export function missingRecordsError(missing: readonly string[], hasSnapshots: boolean): DrError {
   return new DrError('E_NOT_RESTORABLE', {
-    message: `The point could not be restored, because records were trimmed or lost and no snapshot covers them (${missing.join('; ')}). No restore point was written, and all logs take records again.`,
+    message: `The point could not be restored, because records were trimmed or lost and no snapshot covers them (${missing.join('; ')}). No restore point was written, and all logs accept records again.`,
     hint: hasSnapshots
       ? 'Run `vlog-dr assess` to check that every node answers, and check that `partitionSnapshots` is the location of Restate’s snapshots.'
       : `${SNAPSHOTS_NEEDED} Then restart the nodes, and create the point again.`,

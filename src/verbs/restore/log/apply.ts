@@ -49,30 +49,30 @@ function restoreSteps({
     steps: [
       last && {
         name: 'record the loss',
-        describe: `Record in the chain that segment ${last.index} of log ${logId} ends at ${last.end}, and that what was acknowledged behind it is given up.`,
+        describe: `Record in the chain that segment ${last.index} of log ${logId} ends at ${last.end}, and that any entries acknowledged after that are given up.`,
         run: (input) => recordLoss(input, last),
       },
       last && {
         name: 'go on in a new loglet',
-        describe: `Go on in a new loglet from ${last.end} on.`,
+        describe: `Continue in a new loglet, starting at ${last.end}.`,
         run: (input) => continueLog(input, last),
       },
       ...manifests.map(([segment, manifest]) =>
         manifest.from<RestoreInput>({
           name: `segment ${segment.index}: write the manifest`,
-          describe: `Name the ${segment.objects} objects (${segment.bytes} bytes) of segment ${segment.index} in a manifest, if none does.`,
+          describe: `List the ${segment.objects} objects (${segment.bytes} bytes) of segment ${segment.index} in a manifest, unless one exists already.`,
           run: (input) => writeManifest(input, segment),
         }),
       ),
       installed.from({
         name: 'install the archive',
-        describe: `Let segment ${segments.map(({ index }) => index).join(', ')} of log ${logId} be read from ${repository.url}, by compare-and-set.`,
+        describe: `Update the chain by compare-and-set, so that segment ${segments.map(({ index }) => index).join(', ')} of log ${logId} is read from ${repository.url}.`,
         run: (input) =>
           install(input, new Map(manifests.map(([{ logletId }, { value }]) => [logletId, value.digest]))),
       }),
       {
         name: 'read back',
-        describe: 'Read the first and the last entry of what each of them holds through the log.',
+        describe: 'Read the first and the last restored entry of each segment through the log.',
         run: readBack,
       },
     ],
@@ -92,10 +92,10 @@ async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promis
     if (last.logletId !== logletId) {
       const ended = chain.segments.find((segment) => segment.logletId === logletId);
       if (ended?.end === end) return undefined;
-      throw outOfDate(input.plan, `loglet ${logletId} is not its last one any more`);
+      throw outOfDate(input.plan, `loglet ${logletId} is no longer its last loglet`);
     }
     if (last.loss?.from === end) return undefined;
-    if (last.loss !== undefined) throw outOfDate(input.plan, `a loss from ${last.loss.from} on is on record`);
+    if (last.loss !== undefined) throw outOfDate(input.plan, `a loss starting at ${last.loss.from} is already recorded`);
     return withSegment(chain, { ...last, loss: toAcceptedLoss(input.plan, logletId, end) });
   });
 }
@@ -112,7 +112,7 @@ async function assertStillLost(
   const answering = new Set(copies.map(({ serverId }) => serverId));
   const isSealable = isSealQuorum(quorumSystem(last.durability, last.nodeset), answering);
   if (isSealable || copies.some(({ state }) => state.localTail > end))
-    throw outOfDate(plan, `${[...answering].join(', ')} answer again, and less has to be given up`);
+    throw outOfDate(plan, `${[...answering].join(', ')} can be reached again, so fewer entries have to be given up`);
 }
 
 async function continueLog({ cluster, plan }: RestoreInput, { logletId, end }: RestoredSegment) {
@@ -122,7 +122,7 @@ async function continueLog({ cluster, plan }: RestoreInput, { logletId, end }: R
   });
   const ended = chain.segments.find((segment) => segment.logletId === logletId);
   if (ended?.end !== end)
-    throw outOfDate(plan, `loglet ${logletId} was ended at ${ended?.end ?? 'another place'}`);
+    throw outOfDate(plan, `loglet ${logletId} was ended at ${ended?.end ?? 'another position'}`);
   const { logletId: successor, start } = lastSegment(chain);
   return { logletId: successor, start };
 }
@@ -138,11 +138,11 @@ async function writeManifest(
   );
   const { used, gaps } = coverageOfAll(objects, held);
   if (gaps.length > 0)
-    throw outOfDate(plan, `of segment ${index}, objects that were read for the plan are not there any more`);
+    throw outOfDate(plan, `objects of segment ${index} that were read for the plan no longer exist`);
   if (namesDigest(used) !== segment.objectsRead)
     for (const object of used)
       if (!(await readSound(archive, { logId, logletId, object })))
-        throw outOfDate(plan, `of segment ${index}, a damaged object has come to the repository`);
+        throw outOfDate(plan, `a damaged object of segment ${index} has appeared in the repository`);
   return archive.putManifest(logId, segment, { spans: held, objects: used });
 }
 
@@ -150,7 +150,7 @@ async function install(
   input: RestoreInput,
   digests: ReadonlyMap<string, string>,
 ): Promise<{ version: number }> {
-  const effect = 'The repository is as it was, and the segments are read as before.';
+  const effect = 'The repository is unchanged, and the segments are read as before.';
   const chain = await change(input, effect, (held) => {
     const changed = input.plan.segments.reduce(
       (sum, segment) => archived(input.plan, sum, segment, digests),
@@ -172,7 +172,7 @@ function archived(
   if (segment === undefined && chain.trimPoint >= planned.end) return chain;
   const manifest = digests.get(planned.logletId);
   if (segment?.end !== planned.end || manifest === undefined)
-    throw outOfDate(plan, `segment ${planned.index} is not the one that was planned on`);
+    throw outOfDate(plan, `segment ${planned.index} differs from the one in the plan`);
   const { left } = planned;
   const [first] = left;
   const next: Segment = {
@@ -216,7 +216,7 @@ function toAcceptedLoss(plan: RestorePlan, logletId: string, from: bigint): Acce
 
 function outOfDate(plan: RestorePlan, what: string): DrError {
   return new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `Log ${plan.logId} changed after this restore was planned: ${what}. What was done before stays; nothing else was changed.`,
+    message: `Log ${plan.logId} changed after this restore was planned: ${what}. Completed steps remain in effect; nothing else was changed.`,
     context: { logId: plan.logId },
   });
 }
@@ -238,7 +238,7 @@ async function readBack({ cluster, plan }: RestoreInput): Promise<void> {
 async function assertReadable(ctx: LogContext, span: Span): Promise<void> {
   for await (const entry of read(ctx, span)) if (entry.position === span.from) return;
   throw new DrError('E_CONTRADICTION', {
-    message: `Position ${span.from} of log ${ctx.logId} was restored, and the log does not give it. The chain names the archive; the repository is as it was.`,
+    message: `Position ${span.from} of log ${ctx.logId} was restored, but cannot be read through the log. The chain refers to the archive; the repository is unchanged.`,
     hint: 'Run `vlog-dr verify`.',
   });
 }
@@ -265,7 +265,7 @@ export const restoreKind: PlanKind<RestorePlan> = {
       text: listOf(
         `${isWhole ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(restored)} from ${plan.repository.url}, since version ${done.version}.`,
         lost.length > 0 && `RECORDED: ${intervals(lost)} may be missing.`,
-        done.extended && 'The log goes on in a new loglet.',
+        done.extended && 'The log continues in a new loglet.',
       ).join('\n'),
       next: nextCommand('verify'),
       exit: isWhole ? EXIT.done : EXIT.attention,
@@ -278,7 +278,7 @@ function restoreText(plan: RestorePlan): string {
   return [
     titleOf(plan, `restore log ${plan.logId} from ${plan.repository.url}`),
     ...plan.segments.flatMap(segmentText),
-    plan.segments.length === 0 ? 'Every position is on a server that answers.' : VERDICTS[plan.verdict],
+    plan.segments.length === 0 ? 'Every position is on a reachable server.' : VERDICTS[plan.verdict],
     ...endingText(plan),
   ].join('\n');
 }
@@ -288,16 +288,16 @@ function segmentText(segment: RestoredSegment): string[] {
   const range = place === 'last' ? `${start} on, to be ended at ${end}` : `${start} to ${end}`;
   return listOf(
     `  ${index}  ${range}  ${logletId}`,
-    `     on nobody who answers: ${intervals(missing) || 'what was appended to it'}`,
+    `     not on any reachable server: ${intervals(missing) || 'all of its entries'}`,
     `     in the repository, every byte checked: ${intervals(held) || 'nothing'} (${objects} objects, ${bytes} bytes)`,
-    left.length > 0 && `     LOST unless a silent server returns: ${intervals(left)}`,
+    left.length > 0 && `     LOST unless an unreachable server returns: ${intervals(left)}`,
   );
 }
 
 const VERDICTS = {
-  whole: 'WHOLE: the repository holds everything that is missing.',
+  whole: 'COMPLETE: the repository holds everything that is missing.',
   partial: 'PARTIAL: the repository does not hold everything that is missing.',
-  'nothing held': 'NOTHING of it is in the repository.',
+  'nothing held': 'NONE of the missing entries are in the repository.',
 } as const;
 
 export const planRestore = planner(draftRestore, restoreSteps);

@@ -52,7 +52,7 @@ export async function observeAndPlan(
   const repositoryId = await repositoryIdentity(archive.repository);
   if (repositoryId === undefined)
     throw new DrError('E_CONFIG', {
-      message: `${archive.repository.url} was never used as a repository: it holds nothing. Nothing was changed.`,
+      message: `${archive.repository.url} was never used as a repository, and is empty. Nothing was changed.`,
       hint: 'Check the address of the repository.',
     });
   return planRestore({

@@ -134,7 +134,7 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
       .filter(({ place, logletId }) => place === 'ended' && !final.has(logletId) && !endsLast)
       .map(
         ({ index }) =>
-          `That segment ${index} has ended is not final yet: run \`vlog-dr reconfigure ${logId}\` first.`,
+          `The end of segment ${index} is not final yet: run \`vlog-dr reconfigure ${logId}\` first.`,
       ),
   ];
   const losing = helped.filter(({ left, place }) => left.length > 0 || place === 'last');
@@ -210,17 +210,17 @@ function nothingHeld(logId: LogId, segments: readonly RestoredSegment[]): string
   const missing = union(segments.flatMap((segment) => segment.missing));
   const where = segments.map(({ index }) => index).join(', ');
   const isLost = segments.every(({ place, silent }) => place === 'ended' && silent.length === 0);
-  const continueLog = ` If no old disk has it either: \`vlog-dr verify --apply --accept-loss ${logId}\`.`;
-  return `The repository holds nothing of what is missing in segment ${where}: ${ranges(missing) || 'how much is not known'}.${isLost ? continueLog : ''}`;
+  const continueLog = ` If no old disk has them either, run \`vlog-dr verify --apply --accept-loss ${logId}\`.`;
+  return `The repository holds none of the missing entries of segment ${where}: ${ranges(missing) || 'their number is unknown'}.${isLost ? continueLog : ''}`;
 }
 
 function describeLoss({ index, place, left, end, silent }: RestoredSegment): string {
   const gaps = left.length > 0 ? [`positions ${ranges(left)} (exclusive) were not backed up`] : [];
   const open =
-    place === 'last' ? [`what was acknowledged from ${end} on, after the last backup, is not known`] : [];
+    place === 'last' ? [`it is unknown which entries were acknowledged after the last backup, starting at position ${end}`] : [];
   const who =
-    silent.length > 0 ? ` ${silent.join(', ')} may still have them: bring one back rather than go on.` : '';
-  return `Of segment ${index}, ${[...gaps, ...open].join(', and ')}.${who}`;
+    silent.length > 0 ? ` ${silent.join(', ')} may still have them: if possible, bring one of these servers back instead of continuing.` : '';
+  return `In segment ${index}, ${[...gaps, ...open].join(', and ')}.${who}`;
 }
 
 /** Reports that the last segment cannot be restored yet. The ended segments are restored without waiting for it. */
@@ -229,21 +229,21 @@ function describeDeferred(segments: readonly RestoredSegment[], noPlace: string 
   return listOf(
     last !== undefined &&
       noPlace !== undefined &&
-      `Segment ${last.index}, the last one, is not restored now: the log could not go on. ${noPlace}`,
+      `The last segment, ${last.index}, is not restored now, because the log could not continue afterwards. ${noPlace}`,
   );
 }
 
 function describeDifference({ segment, differs }: SegmentInNeed): string[] {
   return listOf(
     differs !== undefined &&
-      `Two objects in the repository hold different entries at position ${differs} of segment ${segment.index}. One of them is forged, and nothing tells which: bring a server of the segment back, or delete the object that no backup wrote.`,
+      `Two objects in the repository hold different entries at position ${differs} of segment ${segment.index}. One of them is forged, and vlog-dr cannot determine which. Bring back a server of the segment, or delete the object that was not written by a backup.`,
   );
 }
 
 function describeDamage({ index, damaged }: RestoredSegment): string[] {
   return listOf(
     damaged.length > 0 &&
-      `Of segment ${index}, ${damaged.length} objects are damaged or gone and not used: ${damaged.join(', ')}.`,
+      `In segment ${index}, ${damaged.length} objects are damaged or missing, and are not used: ${damaged.join(', ')}.`,
   );
 }
 
@@ -255,9 +255,9 @@ function listAssumptions(
   const positions = positionsIn(helped.flatMap(({ held }) => held));
   const last = helped.find(({ place }) => place === 'last');
   return listOf(
-    `The ${positions} entries held stay in ${url}: readers read them there from now on, and nothing else has them.`,
+    `The ${positions} restored entries remain in ${url}. Readers read them from there from now on, and no other copy exists.`,
     ...unsignedAssumption({ isSigned }),
     last !== undefined &&
-      `${last.silent.join(', ')} are cut off for good: were one to answer clients that know the old chain, the log would go on in two places.`,
+      `${last.silent.join(', ')} are permanently cut off. If one of them served clients that still have the old chain, the log would fork.`,
   );
 }

@@ -63,8 +63,8 @@ function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, 
       name: `log ${logId}: restore`,
       describe:
         state === 'to restore'
-          ? `Write the entries ${from} to ${end} of log ${logId} (${bytes} bytes) to new servers, then let it take appends from ${end} on.`
-          : `Let log ${logId} take appends: its entries are there.`,
+          ? `Write the entries ${from} to ${end} of log ${logId} (${bytes} bytes) to new servers, then accept appends starting at ${end}.`
+          : `Let log ${logId} accept appends. Its entries are already restored.`,
       run: async ({ cluster, archive, point, progress }) => {
         const log = point.logs.find((one) => one.logId === logId);
         if (log === undefined) return undefined;
@@ -167,7 +167,7 @@ async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Cop
     refill.progress(entries.reduce((sum, { payload }) => sum + payload.length, 0));
   }
   const short = [...tails].filter(([, tail]) => tail !== log.end).map(([id]: [ServerId, Position]) => id);
-  if (short.length > 0) throw notEverywhere(log.logId, `${short.join(', ')} did not take all of them`);
+  if (short.length > 0) throw notEverywhere(log.logId, `${short.join(', ')} did not store all of them`);
 }
 
 /** The size limit of one request to a server. */
@@ -219,7 +219,7 @@ async function continueLog(
   const after = first && (await reconfigure(ctx, { suspect: first.logletId })).chain;
   if (after?.segments[0]?.end === end) return { end };
   throw new DrError('E_CONTRADICTION', {
-    message: `Log ${ctx.logId} was filled up to ${end}, and went on at ${after?.segments[0]?.end ?? 'no position'}.`,
+    message: `Log ${ctx.logId} was restored up to ${end}, but continued at ${after?.segments[0]?.end ?? 'no position'}.`,
   });
 }
 
@@ -227,15 +227,15 @@ function assertRestoredFrom(chain: Chain, pointId: string): Chain {
   const { logId, segments } = chain;
   if (segments[0] !== undefined && isRestoredFrom(pointId, logId, segments[0].logletId)) return chain;
   throw new DrError('E_EXISTS', {
-    message: `Log ${logId} exists already, and is not from this restore point. It was not changed.`,
+    message: `Log ${logId} already exists, and was not restored from this restore point. It was not changed.`,
     hint: 'Restore into an empty cluster.',
   });
 }
 
 function notEverywhere(logId: LogId, why: string): DrError {
   return new DrError('E_UNREACHABLE', {
-    message: `The entries of log ${logId} could not be written to all servers that it was placed on: ${why}. The log does not exist yet; what was written stays, and is used by the next try.`,
-    hint: 'Start the servers that are named, and resume the run.',
+    message: `The entries of log ${logId} could not be written to all of its servers: ${why}. The log does not exist yet. The entries written so far are kept, and the next attempt reuses them.`,
+    hint: 'Start the servers listed above, and resume the run.',
   });
 }
 
@@ -252,7 +252,7 @@ export const restorePointKind: PlanKind<RestorePointPlan> = {
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
     return {
       results: { restored },
-      text: `OK: ${plan.cluster.name} has the ${restored.length} logs of ${pointTitle(plan.point)}, each up to its end there. They take appends.`,
+      text: `OK: ${plan.cluster.name} has the ${restored.length} logs of ${pointTitle(plan.point)}, each restored up to that point. They accept appends.`,
       next: nextCommand('verify'),
       exit: EXIT.done,
     };
@@ -264,11 +264,11 @@ function restorePointText(plan: RestorePointPlan, { table }: Output): string {
   const { point, logs, createdLater } = plan;
   const rows = logs.map(({ logId, from, end, bytes, state, laterTo }) => [
     ...[logId, String(from), String(end), String(bytes)],
-    state !== 'to restore' ? 'restored already' : laterTo === undefined ? '' : `GONE: ${end} to ${laterTo}`,
+    state !== 'to restore' ? 'already restored' : laterTo === undefined ? '' : `GONE: ${end} to ${laterTo}`,
   ]);
   return listOf(
-    titleOf(plan, `restore ${point.cluster.name} as it stood at ${pointTitle(point)}`),
-    `The point was made on ${momentText(point.at)}. What was appended later does not come back.`,
+    titleOf(plan, `restore ${point.cluster.name} to ${pointTitle(point)}`),
+    `The restore point was created on ${momentText(point.at)}. Entries appended after that are not restored.`,
     table(['log', 'from', 'end', 'bytes', 'later than the point'], rows),
     createdLater.length > 0 && `GONE: logs created after the point: ${createdLater.join(', ')}`,
     ...endingText({ ...plan, actions: [], problems: truncateLines(plan.problems) }),

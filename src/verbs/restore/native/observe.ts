@@ -54,7 +54,7 @@ export async function observePoint(
   point: NativePoint,
 ): Promise<PointState> {
   const archive = new LogArchive({ repository, clusterId: point.cluster.id });
-  const stage = cluster.reporter.stage('looking at what the repository holds');
+  const stage = cluster.reporter.stage('inspecting the repository');
   const logs = await mapLimit(point.logs, (log) => heldLog(archive, log));
   const knownLogs: LogId[] = [];
   for await (const logId of loggedIds({ repository, clusterId: point.cluster.id })) knownLogs.push(logId);
@@ -102,7 +102,7 @@ export async function heldLog(archive: LogArchive, log: NativePoint['logs'][numb
       bytes += used.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
       for (const one of [...gaps, ...gone])
         problems.push(
-          `Positions ${one.from} to ${one.to} of log ${logId} are not in the repository any more.`,
+          `Positions ${one.from} to ${one.to} of log ${logId} are no longer in the repository.`,
         );
     } catch (error) {
       if (!isPortError(error, 'corrupt', 'notFound')) throw error;
@@ -177,7 +177,7 @@ async function verifyItem(
 ): Promise<Pick<VerifiedPoint, 'bytes' | 'problems'>> {
   if ('problem' in item) return { bytes: 0, problems: [item.problem] };
   const { point } = item;
-  if (point.engine !== 'native') return { bytes: 0, problems: ['It is of a Restate cluster.'] };
+  if (point.engine !== 'native') return { bytes: 0, problems: ['It belongs to a Restate cluster.'] };
   const archive = new LogArchive({ repository, clusterId: point.cluster.id });
   const logs = await mapLimit(point.logs, (log) => verifyLog(archive, log));
   return {

@@ -89,8 +89,8 @@ export function draftRestorePoint(observed: PointState): Draft<RestorePointPlan>
 }
 
 const ASSUMPTIONS = [
-  'The lost cluster is gone, or nobody uses it any more: the restored one is another cluster, and the two know nothing of each other.',
-  'What applications keep outside the logs (snapshots, databases) is not later than the point.',
+  'The lost cluster is gone or no longer in use. The restored cluster is a separate cluster, and the two are unaware of each other.',
+  'Data that applications keep outside the logs (snapshots, databases) is not newer than the restore point.',
 ];
 
 function plannedLog(observed: PointState, held: HeldLog): RestorePointPlan['logs'][number] {
@@ -117,7 +117,7 @@ function findProblems(observed: PointState): string[] {
   const { cluster, point, logs, registers, strangers, servers, complaints } = observed;
   if (cluster.clusterId === point.cluster.id)
     return [
-      'The configuration is of the cluster that the point was made of. A restored cluster is a new one, with an id of its own: servers and clients of the lost one that return must not mix with it.',
+      'The configuration describes the cluster from which the restore point was taken. A restored cluster needs a new id, so that returning servers and clients of the lost cluster cannot mix with it.',
     ];
   const taken = point.logs.filter(({ logId }) => {
     const first = registers.get(logId)?.segments[0];
@@ -128,10 +128,10 @@ function findProblems(observed: PointState): string[] {
   );
   return listOf(
     taken.length > 0 &&
-      `The cluster has logs of the same names already: ${taken.map(({ logId }) => logId).join(', ')}.`,
+      `The cluster already has logs with the same names: ${taken.map(({ logId }) => logId).join(', ')}.`,
     holders.size > 0 &&
-      `${[...holders].join(', ')} hold loglets of these logs, and the MetaStore does not know them.`,
-    servers.length === 0 && `No server can take the logs${complaints && `: ${complaints}`}.`,
+      `${[...holders].join(', ')} hold loglets of these logs that are not in the MetaStore.`,
+    servers.length === 0 && `No server can store the logs${complaints && `: ${complaints}`}.`,
     ...logs.flatMap(({ problems }) => problems),
   );
 }

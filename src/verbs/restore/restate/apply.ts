@@ -70,11 +70,11 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
     steps: [
       {
         name: 'look again',
-        describe: 'Go on only if no node serves calls that did not when this was planned.',
+        describe: 'Continue only if no node has started serving calls since the plan was made.',
         run: assertNoOtherCluster,
       },
       ...nodes.map(({ name }) =>
-        nodeStep(name, `stop ${name}`, `Stop ${name}, if it runs.`, (processControl, node) =>
+        nodeStep(name, `stop ${name}`, `Stop ${name}, if it is running.`, (processControl, node) =>
           processControl.stop(node, 'at once'),
         ),
       ),
@@ -82,7 +82,7 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
         nodeStep(
           name,
           `set aside ${name}`,
-          `Take ${store === 'builtin' ? 'the metadata store and ' : ''}the state of partitions out of the copy of ${name}, and keep them beside it. Its logs stay.`,
+          `Move ${store === 'builtin' ? 'the metadata store and ' : ''}the partition state aside in the volume copy of ${name}. Its logs stay in place.`,
           async (processControl, node, runId) => {
             await processControl.setMetadataAside(node, runId);
             await processControl.setPartitionsAside(node, runId);
@@ -95,29 +95,29 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
           nodeStep(
             name,
             `start ${name}`,
-            `Start ${name}: it waits for a metadata store.`,
+            `Start ${name}, which then waits for a metadata store.`,
             (processControl, node) => processControl.start(node),
           ),
         ),
       held.from({
         name: 'check the copies',
-        describe: 'Go on only if the copies together hold every record up to the point.',
+        describe: 'Continue only if the copies together hold every record up to the restore point.',
         run: checkCopies,
       }),
       hasSnapshots && {
         name: 'partition snapshots',
         describe:
-          'Have Restate begin its partitions with the snapshots from before the point, and keep its lists of now beside them. Nothing is deleted.',
+          'Make Restate start its partitions from the snapshots taken before the restore point, and keep a copy of its current snapshot lists. Nothing is deleted.',
         run: beginWithSnapshots,
       },
       retained.from({
         name: 'keep',
-        describe: 'Keep the registers to be written in a file that only you can read.',
+        describe: 'Save the registers to be written to a file that only you can read.',
         run: (input) => saveRegisters(input, held.value),
       }),
       {
         name: 'fill',
-        describe: `Write the registers of ${momentText(point.at)}. Each log ends where it ended then, and goes on in a new segment.`,
+        describe: `Write the registers as of ${momentText(point.at)}. Each log ends where it ended then, and continues in a new segment.`,
         run: (input) => fill(input, retained.value),
       },
       missing.from({
@@ -128,12 +128,12 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       }),
       {
         name: 'back up',
-        describe: 'Back up these registers: the log-servers alone would tell of records that were left out.',
+        describe: 'Back up these registers, because a rebuild from the log-servers alone would bring back the records that were left out.',
         run: backUp,
       },
       tails.from({
         name: 'verify',
-        describe: 'Call every partition as a client does, until it has applied its log and answers.',
+        describe: 'Call every partition as a client would, until it has applied its log and answers.',
         run: (input: RestoreInput) => Promise.all(plan.logs.map((log) => findTail(input, log))),
       }),
       {
@@ -168,7 +168,7 @@ async function assertNoOtherCluster({ deps, plan }: RestoreInput): Promise<void>
   );
   if (serving.length === 0) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `${serving.map(({ name }) => name).join(', ')} serve calls now, and did not when this was planned. Nothing was changed.`,
+    message: `${serving.map(({ name }) => name).join(', ')} started serving calls after the plan was made. Nothing was changed.`,
     hint: 'Plan again.',
   });
 }
@@ -187,14 +187,14 @@ async function checkCopies(input: RestoreInput): Promise<readonly HeldLog[]> {
   const names = copies.filter(({ address }) => silent.includes(address)).map(({ name }) => name);
   if (names.length > 0)
     throw new DrError('E_UNREACHABLE', {
-      message: `${names.join(', ')} did not say what the logs there hold. No register was written; the nodes wait, and their logs are as they were.`,
-      hint: `Look at what the node itself says. If that copy cannot be used, plan again with \`--lost ${names[0]}\`.`,
+      message: `${names.join(', ')} did not report which records their logs hold. No register was written; the nodes are waiting, and their logs are unchanged.`,
+      hint: `Check the output of the node. If its volume copy cannot be used, plan again with \`--lost ${names[0]}\`.`,
     });
   const lacking = lackingText(logs);
   if (lacking.length === 0) return logs;
   throw new DrError('E_POSITIONS_LOST', {
-    message: `The copies lack records from before the point: ${lacking.join('; ')}. No register was written; the nodes wait, and their logs are as they were.`,
-    hint: 'A copy that was taken before the point lacks what came between. Put back copies that were taken after it, or choose an earlier point: `vlog-dr restore-point list`.',
+    message: `The copies lack records from before the restore point: ${lacking.join('; ')}. No register was written; the nodes are waiting, and their logs are unchanged.`,
+    hint: 'A copy taken before the restore point lacks the records written in between. Use copies taken after it, or choose an earlier point from `vlog-dr restore-point list`.',
   });
 }
 
@@ -251,10 +251,10 @@ export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
 };
 
 const COPY = {
-  found: 'a copy of its volume is there',
-  told: 'on another host: a copy of its volume must be there',
-  missing: 'NO COPY: the cluster begins without it',
-  'not needed': 'has no logs, and starts with nothing',
+  found: 'a copy of its volume is in place',
+  told: 'on another host: a copy of its volume must be in place',
+  missing: 'NO COPY: the cluster starts without it',
+  'not needed': 'has no logs, and starts empty',
 } as const;
 
 /** Formats the plan of a whole-cluster restore for the operator to review. */
@@ -262,8 +262,8 @@ function restoreRegistersText(plan: RestoreRegistersPlan): string {
   const { point, nodes, logs } = plan;
   const at = momentText(point.at);
   return [
-    titleOf(plan, `begin again at restore point ${pointTitle(point)}`),
-    `Everything comes back as it was on ${at}. What came later goes.`,
+    titleOf(plan, `restore the cluster to restore point ${pointTitle(point)}`),
+    `The cluster returns to its state of ${at}. All later changes are discarded.`,
     ...nodes.map(({ id, name, copy }) => `  ${name} (${id}): ${COPY[copy]}`),
     ...logs.map(({ logId, from, end, snapshot }) => {
       const begins = snapshot === undefined ? '' : `snapshot ${snapshot.id}, then `;
@@ -288,7 +288,7 @@ function restoredRegistersText({ point }: RestoreRegistersPlan, { logs, missing 
     ),
     ...listOf(
       thin.length > 0 &&
-        `Some copies were missing or older than the point, so records of ${logsText(thin)} may be on one node only. Keep the copies until Restate has snapshots of these partitions.`,
+        `Some copies were missing or older than the restore point, so records of ${logsText(thin)} may be on one node only. Keep the copies until Restate has snapshots of these partitions.`,
     ),
     ...notJoined(missing),
   ].join('\n');

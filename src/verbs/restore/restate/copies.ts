@@ -34,7 +34,7 @@ export async function askForCopies(
   { point, copies, logs, toList }: CopiesRequest,
 ): Promise<HeldLogs> {
   const { chains, nodes } = setOf(point);
-  if (chains === undefined || nodes === undefined) throw new Error(`restore point ${point.id} is not whole`);
+  if (chains === undefined || nodes === undefined) throw new Error(`restore point ${point.id} is incomplete`);
   const addresses = copies.map(({ address }) => address);
   const segments = [...chains.logs.values()].flat();
   const known = segments.flatMap((one) => (one.kind === 'replicated' ? [one.logletId] : []));

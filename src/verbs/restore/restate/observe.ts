@@ -27,7 +27,7 @@ export async function observeForRestore(
     BigInt(point.cluster.fingerprint) !== (fingerprint ?? BigInt(point.cluster.fingerprint))
   )
     throw new DrError('E_WRONG_CLUSTER', {
-      message: `Restore point ${point.id} is of cluster ${point.cluster.name} (${point.cluster.fingerprint}); the configuration is of ${name} (${fingerprint ?? 'fingerprint unknown'}). Nothing was changed.`,
+      message: `Restore point ${point.id} belongs to cluster ${point.cluster.name} (${point.cluster.fingerprint}), but the configuration describes ${name} (${fingerprint ?? 'fingerprint unknown'}). Nothing was changed.`,
     });
   const { set, damaged } = decodeSet('backup', `restore point ${point.name ?? point.id}`, registersOf(point));
   if (set.nodes === undefined || set.chains === undefined || damaged.length > 0)
@@ -37,7 +37,7 @@ export async function observeForRestore(
   const known = set.nodes.nodes.flatMap(({ id, name }) => [name, toServerId(id)]);
   const [unknown] = lost.filter((name) => !known.includes(name));
   if (unknown !== undefined)
-    throw usageError(`--lost ${unknown}: the cluster had no such node at the point.`);
+    throw usageError(`--lost ${unknown}: the cluster had no such node at the restore point.`);
   const observed = await cluster.observe();
   const nodes = await Promise.all(
     set.nodes.nodes.map(async (node) => {
@@ -76,8 +76,8 @@ async function snapshotsLeft(
 ): Promise<ReadonlyMap<number, PartitionSnapshot>> {
   if (repository === undefined && known.length > 0)
     throw new DrError('E_CONFIG', {
-      message: `Restate kept snapshots of its partitions when point ${id} was made, and the configuration does not say where. Its partitions would begin with the newest ones, which are later than the point. Nothing was changed.`,
-      hint: 'Add `partitionSnapshots: {url: s3://bucket/prefix}`, as `worker.snapshots.destination` in Restate’s own configuration.',
+      message: `Restate kept partition snapshots when restore point ${id} was created, but the configuration does not give their location. The partitions would start from the newest snapshots, which are later than the restore point. Nothing was changed.`,
+      hint: 'Add `partitionSnapshots: {url: s3://bucket/prefix}`, with the same location as `worker.snapshots.destination` in Restate’s configuration.',
     });
   if (repository === undefined) return new Map();
   const left = known.map(async ({ partitionId, newest }) =>
@@ -128,7 +128,7 @@ export async function verifyRestatePoint(deps: RestateDeps, found: FoundPoint): 
   const { point, set } = observed;
   const ends = set.chains && standstill(set.chains);
   const isMoment = point.logs.every(({ logId, end }) => ends?.get(Number(logId)) === end);
-  if (!isMoment) return { problems: ['Its chains do not show a moment at which all logs stood still.'] };
+  if (!isMoment) return { problems: ['Its chains do not show a moment at which all logs were paused.'] };
   const trimmed = trimmedIn(observed);
   if (trimmed.length > 0) return { problems: trimmed };
   const { nodes, logs } = planRestore(observed, { plannedAt: 0, acceptLoss: new Set() });
@@ -141,7 +141,7 @@ export async function verifyRestatePoint(deps: RestateDeps, found: FoundPoint): 
   if (copies.length === 0)
     return {
       problems: [],
-      unchecked: `No node serves, so no log was read. \`vlog-dr restore --to ${point.id} --apply\` checks the copies of the volumes before it writes anything.`,
+      unchecked: `No node is serving, so no log was read. \`vlog-dr restore --to ${point.id} --apply\` checks the copies of the volumes before it writes anything.`,
     };
   const held = await askForCopies(deps.cluster, { point, copies, logs });
   const lacking = lackingText(held.logs);
@@ -152,11 +152,11 @@ export async function verifyRestatePoint(deps: RestateDeps, found: FoundPoint): 
   if (silent.length > 0)
     return {
       problems: [],
-      unchecked: `The nodes that answer lack records (${lacking.join('; ')}), and ${silent.map(({ node }) => node.name).join(', ')} could not be asked.`,
+      unchecked: `The reachable nodes lack records (${lacking.join('; ')}), and ${silent.map(({ node }) => node.name).join(', ')} could not be queried.`,
     };
   return {
     problems: [
-      `The nodes that answer do not hold all records up to it any more: ${lacking.join('; ')}. Only copies that were taken earlier can bring it back.`,
+      `The reachable nodes no longer hold all records up to the restore point: ${lacking.join('; ')}. It can be restored only from volume copies that were taken earlier.`,
     ],
   };
 }

@@ -160,7 +160,7 @@ export function draftRestore(
     problems: listOf(
       ...problems,
       serving.length > 0 &&
-        `${serving.join(', ')} ${serving.length === 1 ? 'serves' : 'serve'} calls now. What the cluster has taken since the point would be gone.`,
+        `${serving.join(', ')} ${serving.length === 1 ? 'serves' : 'serve'} calls now. Everything that the cluster has accepted since the restore point would be lost.`,
     ),
     assumptions: listAssumptions(observed),
   };
@@ -170,7 +170,7 @@ function unplacedIn({ nodes }: RestoreState): string[] {
   const unplaced = nodes.filter(({ hasPlace }) => !hasPlace).map(({ node }) => node.name);
   return listOf(
     unplaced.length > 0 &&
-      `The configuration does not say where ${unplaced.join(', ')} ${unplaced.length === 1 ? 'is' : 'are'}. Add each node to \`nodes\`, with its name, address and dataDir.`,
+      `The configuration does not specify where ${unplaced.join(', ')} ${unplaced.length === 1 ? 'is' : 'are'}. Add each node to \`nodes\`, with its name, address and dataDir.`,
   );
 }
 
@@ -180,11 +180,11 @@ function strangersIn({ nodes, point }: RestoreState): string[] {
     const { nodeId, fingerprint } = marker;
     if (nodeId !== node.id && (nodeId !== undefined || node.roles.includes('log-server')))
       return [
-        `The directory of ${node.name} is ${nodeId === undefined ? 'without logs' : `a copy of N${nodeId}`}, and ${node.name} is N${node.id}. Put back the copy of its own volume.`,
+        `The directory of ${node.name} is ${nodeId === undefined ? 'empty of logs' : `a copy of N${nodeId}`}, but ${node.name} is N${node.id}. Restore the copy of the node's own volume.`,
       ];
     return fingerprint === undefined || fingerprint === BigInt(point.cluster.fingerprint)
       ? []
-      : [`The directory of ${node.name} is of another cluster (fingerprint ${fingerprint}).`];
+      : [`The directory of ${node.name} belongs to another cluster (fingerprint ${fingerprint}).`];
   });
 }
 
@@ -197,7 +197,7 @@ function tooFewIn({ nodes, set }: RestoreState): string[] {
   if (canExtend(replication, there, all)) return [];
   const names = nodes.filter(({ copy }) => copy === 'missing').map(({ node }) => node.name);
   return [
-    `There is no copy of ${names.join(', ')}. The other nodes are too few for ${formatReplication(replication)}: the cluster could take no records. Put back copies of more volumes.`,
+    `There is no copy of ${names.join(', ')}. The other nodes are too few for ${formatReplication(replication)}, so the cluster could not accept records. Restore the copies of more volumes.`,
   ];
 }
 
@@ -209,7 +209,7 @@ export function trimmedIn({ set, snapshots }: RestoreState): string[] {
   });
   return listOf(
     trimmed.length > 0 &&
-      `Logs had been trimmed when the point was made (${trimmed.join(', ')}), and Restate does not retain the snapshots any more that its partitions had then. Choose a later point. For points to stay restorable, set \`worker.snapshots.num-retained\` in Restate’s configuration to as many snapshots as it makes while you keep a point.`,
+      `Logs were already trimmed when the restore point was created (${trimmed.join(', ')}), and Restate no longer retains the partition snapshots from that time. Choose a later point. To keep points restorable, set \`worker.snapshots.num-retained\` in Restate’s configuration to the number of snapshots that it takes during the lifetime of a point.`,
   );
 }
 
@@ -217,19 +217,19 @@ function takenIn({ store }: RestoreState): string[] {
   if (store.kind === 'builtin' || store.isEmpty) return [];
   return [
     store.kind === 'etcd'
-      ? 'The etcd is not empty, or does not answer. Nodes that start would go on with what it holds: start an empty one on every address that the nodes’ configuration lists, and plan again.'
-      : 'The object store is not empty, or no node answers for it. Nodes that start would go on with what it holds: move those objects to another prefix, and plan again.',
+      ? 'The etcd is not empty, or is unreachable. The nodes would start with its current contents. Start an empty etcd on every address that the nodes’ configuration lists, and plan again.'
+      : 'The object store is not empty, or is not reachable through any node. The nodes would start with its current contents. Move those objects to another prefix, and plan again.',
   ];
 }
 
 function listAssumptions({ nodes, isSigned }: RestoreState): string[] {
   const missing = nodes.filter(({ copy }) => copy === 'missing').map(({ node }) => node.name);
   return listOf(
-    'Every copy is of one moment of its volume, as snapshots of volumes are. Nothing is written before the copies were found to hold every record up to the point.',
-    'Nobody starts a node, and nobody runs `restatectl provision`, until this is done.',
+    'Every copy is a point-in-time image of its volume, such as a volume snapshot. Nothing is written until the copies are confirmed to hold every record up to the restore point.',
+    'No one starts a node or runs `restatectl provision` until the restore is finished.',
     ...unsignedAssumption({ isSigned }),
     missing.length > 0 &&
-      `${missing.join(', ')} never ${missing.length === 1 ? 'comes' : 'come'} back with an old volume: it holds records that were given up.`,
+      `${missing.join(', ')} never ${missing.length === 1 ? 'comes' : 'come'} back with an old volume, which would hold records that were given up.`,
   );
 }
 

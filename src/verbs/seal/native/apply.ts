@@ -46,24 +46,24 @@ function sealSteps(plan: Draft<SealPlan>): Procedure<Applying<SealPlan>, SealSte
       isLast &&
         plan.metaStore.writable && {
           name: 'prove the MetaStore',
-          describe: 'Make sure that the MetaStore takes writes.',
+          describe: 'Check that the MetaStore accepts writes.',
           run: prove,
         },
       sealed.from({
         name: 'seal',
-        describe: `Seal loglet ${plan.logletId} on ${answering.join(', ')}: it takes no appends any more.`,
+        describe: `Seal loglet ${plan.logletId} on ${answering.join(', ')}, so that it accepts no more appends.`,
         run: seal,
       }),
       isLossAccepted(plan) && {
         name: 'record the loss',
-        describe: `Write into the chain that from ${plan.tail} on acknowledged entries may be missing.`,
+        describe: `Record in the chain that acknowledged entries starting at ${plan.tail} may be missing.`,
         isNeeded: () => sealed.value.lossFrom !== undefined,
         run: (input) => recordLoss(input, sealed.value),
       },
       isLast &&
         completed.from({
           name: 'complete',
-          describe: `Bring every one of them to the tail, ${plan.tail} as of now.`,
+          describe: `Copy missing entries to each of these servers, up to the tail (currently ${plan.tail}).`,
           run: completeTail,
         }),
     ],
@@ -91,7 +91,7 @@ async function observeAgain({ cluster, plan }: Applying<SealPlan>): Promise<Seal
   if (observed.place === plan.place && compareGenerations(observed.chain.generation, plan.generation) === 0)
     return observed;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `When it was planned, loglet ${logletId} was ${placeText(plan)} of log ${logId}, generation ${plan.generation.number}; now it is ${placeText(observed)}, generation ${observed.chain.generation.number}. Nothing was sealed by this plan.`,
+    message: `When the plan was made, loglet ${logletId} was ${placeText(plan)} of log ${logId}, generation ${plan.generation.number}; now it is ${placeText(observed)}, generation ${observed.chain.generation.number}. Nothing was sealed by this plan.`,
   });
 }
 
@@ -111,7 +111,7 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   if (inferred.kind === 'tail') return { ...base, tail: inferred.tail, committed: inferred.committed };
   if (!isLossAccepted(plan))
     throw new DrError('E_UNSEALABLE', {
-      message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(whole)}; that is no seal quorum, so entries may have been acknowledged on the silent servers alone. No entry and no register was changed. Any of these would settle it: ${anyOfText(inferred.wouldSettle)}.`,
+      message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(whole)}, which is not a seal quorum, so some acknowledged entries may exist only on the unreachable servers. No entry and no register was changed. Any of these servers would resolve this by returning: ${anyOfText(inferred.wouldSettle)}.`,
       context: { logletId: plan.logletId, wouldSettle: inferred.wouldSettle },
     });
   assertNoNewLoss(plan, whole);
@@ -124,7 +124,7 @@ function assertNoNewLoss({ members, logletId }: SealPlan, sealedOn: readonly Ser
   const gone = members.filter(({ id, localTail }) => localTail !== undefined && !sealedOn.includes(id));
   if (gone.length === 0) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `${names(gone.map(({ id }) => id))} went silent after this was planned: more may be lost than was accepted. Loglet ${logletId} is sealed on ${names(sealedOn)}; no loss was recorded.`,
+    message: `${names(gone.map(({ id }) => id))} became unreachable after the plan was made, so more may be lost than you accepted. Loglet ${logletId} is sealed on ${names(sealedOn)}; no loss was recorded.`,
     hint: 'Bring them back and resume the run, or plan again.',
   });
 }
@@ -134,7 +134,7 @@ async function recordLoss(
   { tail: from, whole: sealedOn }: SealStep,
 ): Promise<void> {
   await changeChain(cluster, plan.logId, {
-    effect: 'The loglet is sealed on those who answered; no loss was recorded.',
+    effect: 'The loglet is sealed on the servers that answered; no loss was recorded.',
     next: (chain) => {
       const last = assertLast(chain, plan);
       if (last.loss !== undefined) return undefined;
@@ -149,7 +149,7 @@ function assertLast(chain: Chain, { logId, logletId }: SealPlan): Segment {
   const last = lastSegment(chain);
   if (last.logletId === logletId) return last;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `Another client has continued log ${logId} after loglet ${logletId}: its end was settled without accepting loss. Nothing was recorded.`,
+    message: `Another client has continued log ${logId} after loglet ${logletId}, and determined its end without accepting any loss. Nothing was recorded.`,
   });
 }
 
@@ -158,7 +158,7 @@ async function completeTail(input: Applying<SealPlan>): Promise<SealStep> {
   const sealed = await sealLast(logContext(input.cluster, input.plan.logId), chain);
   if (sealed.sealed === 'closed')
     throw new DrError('E_STALE_REGISTER', {
-      message: `Loglet ${input.plan.logletId} was closed in favour of ${sealed.successor}, which this chain does not have: the register is older than the log. The loglet was sealed before; nothing else was changed.`,
+      message: `Loglet ${input.plan.logletId} was succeeded by ${sealed.successor}, which is not in this chain, so the register is out of date. The loglet was already sealed; nothing else was changed.`,
     });
   const { tail, committed, whole, underReplicated } = sealed;
   return { tail, committed, whole: [...whole].sort(), underReplicated };
@@ -180,7 +180,7 @@ export const sealKind: LogVerb<SealPlan, SealStep> = {
       text: sealedText(plan, result),
       next:
         plan.place === 'last'
-          ? `\`${nextCommand('reconfigure', plan.logId, '--apply')}\`: the log takes appends again.`
+          ? `\`${nextCommand('reconfigure', plan.logId, '--apply')}\`, so that the log accepts appends again.`
           : undefined,
       exit: isClean(result) ? EXIT.done : EXIT.attention,
     };
@@ -192,7 +192,7 @@ function refuseUnlessApplicable(plan: SealPlan): void {
   if (plan.decision === 'refuse' && missing.includes('--metastore-down'))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
       message: `${plan.problems.join(' ')} Nothing was changed.`,
-      hint: 'Bring the MetaStore back, or seal all the same with --metastore-down.',
+      hint: 'Bring the MetaStore back, or seal anyway with --metastore-down.',
     });
   if (plan.decision === 'refuse' && missing.length === 0 && plan.sealable)
     throw new DrError('E_CONTRADICTION', { message: `${plan.problems.join(' ')} Nothing was changed.` });

@@ -77,7 +77,7 @@ function fromEvidence(logId: LogId, observation: Observation): Pick<SealState, '
   const rebuilt = reconstructLog(observation, logId, consent);
   if (rebuilt.chain === undefined)
     throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `The MetaStore does not answer, and nobody else can tell which loglet of log ${logId} is the last. Nothing was changed.`,
+      message: `The MetaStore is unreachable, and no other source shows which loglet of log ${logId} is the last. Nothing was changed.`,
     });
   const { segments } = rebuilt.chain;
   // Remove the losses that the rebuild accepted, because the operator has not consented to them.
@@ -116,7 +116,7 @@ async function findTarget(
       return { segment: toSegment(found.descriptor), place: 'not in the chain' };
   }
   throw new DrError('E_USAGE', {
-    message: `Log ${logId} has no loglet ${logletId} that the register or any server knows. Nothing was changed.`,
+    message: `Neither the register of log ${logId} nor any server has a loglet ${logletId}. Nothing was changed.`,
     hint: '`vlog-dr assess` lists the loglets of a log.',
   });
 }

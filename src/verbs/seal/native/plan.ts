@@ -221,20 +221,20 @@ function findProblems(state: SealState, analysis: Analysis, consent: SealConsent
   const detail = metaStore.detail === undefined ? '' : ` (${metaStore.detail})`;
   return listOf(
     analysis.contradiction,
-    analysis.answers.length === 0 && `No server that answers has a copy of loglet ${segment.logletId}.`,
+    analysis.answers.length === 0 && `No reachable server has a copy of loglet ${segment.logletId}.`,
     !analysis.sealable &&
       segment.loss === undefined &&
-      `Loglet ${segment.logletId} cannot be sealed: entries may have been acknowledged on silent servers alone. The return of any of these would settle it: ${anyOfText(analysis.wouldSettle)}.`,
+      `Loglet ${segment.logletId} cannot be sealed, because some acknowledged entries may exist only on unreachable servers. Any of these servers would resolve this by returning: ${anyOfText(analysis.wouldSettle)}.`,
     isBeyondQuorum(state, analysis) &&
       !state.canGoOn &&
-      `To accept a loss would not help: too few servers answer for the next loglet (${chain.nextRules.map(describeRule).join(', or ')}). Start more servers first.`,
+      `Accepting a loss would not help, because too few servers are reachable for the next loglet (${chain.nextRules.map(describeRule).join(', or ')}). Start more servers first.`,
     place === 'last' &&
       !metaStore.writable &&
-      `The MetaStore takes no writes${detail}: once sealed, the log takes no appends until the MetaStore is back and the log is reconfigured.`,
+      `The MetaStore does not accept writes${detail}. Once sealed, the log accepts no appends until the MetaStore is back and the log is reconfigured.`,
     isBeyondQuorum(state, analysis) &&
       !metaStore.writable &&
       consent.acceptLoss.size > 0 &&
-      'A loss that is accepted must be recorded in the register, and it cannot be written.',
+      'An accepted loss must be recorded in the register, but the register cannot be written.',
     ...doubts,
   );
 }
@@ -243,7 +243,7 @@ function listAssumptions(state: SealState, analysis: Analysis): string[] {
   if (!isBeyondQuorum(state, analysis)) return [];
   const silent = state.members.filter(({ localTail }) => localTail === undefined).map(({ id }) => id);
   return [
-    `${silent.join(', ')} are cut off for good: they could go on acknowledging entries that this log will never have.`,
+    `${silent.join(', ')} are permanently cut off. Otherwise they could keep acknowledging entries that this log will never contain.`,
   ];
 }
 
@@ -253,12 +253,12 @@ export function sealText(plan: SealPlan): string {
     titleOf(plan, `seal loglet ${plan.logletId} of log ${plan.logId}`),
     `It is ${placeText(plan)}, segment ${plan.index}, from ${plan.start} on (${describeDurability(plan.durability)}), as ${plan.chain.from} tell${plan.chain.from === 'the register' ? 's' : ''}.`,
     ...plan.members.map(memberText),
-    plan.sealable ? marginText(plan) : 'NOT SEALABLE: silent servers may have acknowledged entries alone.',
-    `Its end, as of now: ${plan.tail}. Everything below ${plan.committed} is on a commit quorum.`,
+    plan.sealable ? marginText(plan) : 'NOT SEALABLE: some acknowledged entries may exist only on unreachable servers.',
+    `It currently ends at ${plan.tail}. All entries below ${plan.committed} are on a commit quorum.`,
     ...(plan.tail > plan.committed && plan.sealable
       ? [`Stored, perhaps never acknowledged, kept: ${plan.committed} to ${plan.tail}`]
       : []),
-    `MetaStore: ${plan.metaStore.writable ? 'takes writes' : 'TAKES NO WRITES'}`,
+    `MetaStore: ${plan.metaStore.writable ? 'accepts writes' : 'ACCEPTS NO WRITES'}`,
     ...endingText(plan),
   ].join('\n');
 }
@@ -274,25 +274,25 @@ function memberText(member: SealPlan['members'][number]): string {
 }
 
 function marginText({ lossesUntilUnsealable: losses }: SealPlan): string {
-  if (losses === undefined) return 'Sealable, whatever else is lost.';
-  return `Sealable; ${losses} more ${losses === 1 ? 'loss' : 'losses'} until it is not.`;
+  if (losses === undefined) return 'Sealable, even if more servers are lost.';
+  return `Sealable. It becomes unsealable after ${losses} more server ${losses === 1 ? 'loss' : 'losses'}.`;
 }
 
 export function sealedText(plan: SealPlan, step: SealStep): string {
   if (plan.place !== 'last') return `Loglet ${plan.logletId} is sealed on ${names(step.whole)}.`;
   return listOf(
-    `Loglet ${plan.logletId} is sealed; log ${plan.logId} ends at ${step.tail} and takes no appends.`,
-    `Held up to there by ${names(step.whole)}.`,
-    step.lossFrom !== undefined && `RECORDED: acknowledged entries from ${step.lossFrom} on may be missing.`,
-    ...(step.underReplicated ? ['UNDER-REPLICATED: these are fewer than a commit quorum.'] : []),
+    `Loglet ${plan.logletId} is sealed; log ${plan.logId} ends at ${step.tail} and accepts no appends.`,
+    `All entries up to that position are stored on ${names(step.whole)}.`,
+    step.lossFrom !== undefined && `RECORDED: acknowledged entries starting at ${step.lossFrom} may be missing.`,
+    ...(step.underReplicated ? ['UNDER-REPLICATED: these servers are fewer than a commit quorum.'] : []),
   ).join('\n');
 }
 
 /** One line for a plan of several logs. Logs with the same plan share the line. */
 export function sealSummary({ sealable, decision, problems, wouldSettle, tail }: SealPlan): string {
   if (!sealable)
-    return `entries may have been acknowledged on silent servers alone.${settleText(wouldSettle)} Without them the log ends at ${tail}. POSSIBLY LOST: from ${tail} on.`;
+    return `some acknowledged entries may exist only on unreachable servers.${settleText(wouldSettle)} Without them the log ends at ${tail}. POSSIBLY LOST: from ${tail} on.`;
   return decision === 'apply'
-    ? 'can be sealed. Nothing is lost by it.'
-    : `LEFT AS IT IS. ${problems.join(' ')}`;
+    ? 'can be sealed without loss.'
+    : `NOT CHANGED. ${problems.join(' ')}`;
 }

@@ -20,10 +20,10 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
   const [sealed, tail] = [stepResult(endedStepSchema), stepResult(logTailSchema)];
   return {
     steps: [
-      { name: 'prove the store', describe: 'Make sure that the metadata store takes writes.', run: prove },
+      { name: 'prove the store', describe: 'Check that the metadata store accepts writes.', run: prove },
       extension?.changesSettings && {
         name: 'change the settings',
-        describe: `Set the replication of logs and partitions to ${formatReplication(extension.replication)}: Restate would end the new segment again if it could not have what its settings ask for.`,
+        describe: `Set the replication of logs and partitions to ${formatReplication(extension.replication)}. Otherwise Restate would seal the new segment again, because it does not match the settings.`,
         run: ({ deps }) =>
           deps.cluster.setReplication({ log: extension.replication, partition: extension.replication }),
       },
@@ -31,12 +31,12 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
         command === 'seal' &&
         sealed.from({
           name: 'seal',
-          describe: `Seal loglet ${last.logletId}: log ${logId} ends there. Restate lets it go on in a new segment with its next record.`,
+          describe: `Seal loglet ${last.logletId}, which ends log ${logId} there. Restate continues the log in a new segment with its next record.`,
           run: ({ deps }) => deps.cluster.seal({ logId: Number(logId), reason: 'vlog-dr' }),
         }),
       extension && {
         name: 'extend',
-        describe: `Put a new segment behind it, on ${extension.nodeset.join(', ')} with ${formatReplication(extension.replication)}.`,
+        describe: `Add a new segment after it, on ${extension.nodeset.join(', ')} with ${formatReplication(extension.replication)}.`,
         run: ({ deps }) =>
           extendBehind(deps.cluster, last.index, {
             logId: Number(logId),
@@ -48,7 +48,7 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
       extension &&
         tail.from({
           name: 'verify',
-          describe: 'Find the tail of the log: it takes records again.',
+          describe: 'Find the tail of the log, to check that it accepts records again.',
           run: (input) => findTail(input, { logId }),
         }),
     ],
@@ -63,7 +63,7 @@ async function prove({ deps }: RestateApplying<EndLogPlan>): Promise<void> {
   } catch (error) {
     if (!isPortError(error)) throw error;
     throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `The metadata store takes no writes (${error.message}). Nothing was sealed: without it the log would take no records any more.`,
+      message: `The metadata store does not accept writes (${error.message}). Nothing was sealed, because the log would stop accepting records.`,
       cause: error,
     });
   }
@@ -76,7 +76,7 @@ export const endLogKind: PlanKind<EndLogPlan> = {
     if (plan.decision === 'refuse' && plan.store.state !== 'serves')
       throw new DrError('E_METASTORE_UNAVAILABLE', {
         message: `${plan.problems.join(' ')} Nothing was changed.`,
-        hint: 'Run `vlog-dr rebuild-metastore`, then this again.',
+        hint: 'Run `vlog-dr rebuild-metastore`, then run this command again.',
       });
     refuseByDecision(plan, 'E_UNSEALABLE');
   },
@@ -102,22 +102,22 @@ function endLogText(plan: EndLogPlan): string {
   return listOf(
     titleOf(plan, `${plan.command} log ${plan.logId}`),
     `Its last loglet is ${last.logletId}, segment ${last.index}, from ${last.start} on, on ${names(last.nodeset)} ${last.replication}${last.sealedInChain ? '; the chain marks it as sealed' : ''}.`,
-    `Answering: ${names(last.responders)}: ${majority[last.majority]}.${last.silent.length > 0 ? ` Silent: ${names(last.silent)}.` : ''}`,
+    `Answering: ${names(last.responders)}: ${majority[last.majority]}.${last.silent.length > 0 ? ` Unreachable: ${names(last.silent)}.` : ''}`,
     last.wouldSettle.length > 0 &&
-      `The return of any of these would settle it: ${anyOfText(last.wouldSettle)}`,
+      `Any of these nodes would resolve this by returning: ${anyOfText(last.wouldSettle)}`,
     extension !== undefined &&
-      `It goes on, on ${names(extension.nodeset)} with ${formatReplication(extension.replication)}.`,
-    `Metadata store: ${store.state === 'serves' ? 'serves' : 'DOES NOT SERVE'}`,
+      `The log will continue on ${names(extension.nodeset)} with ${formatReplication(extension.replication)}.`,
+    `Metadata store: ${store.state === 'serves' ? 'serves' : 'NOT SERVING'}`,
     ...endingText(plan),
   ).join('\n');
 }
 
 function endedText(plan: EndLogPlan, { tail, writable, detail }: LogTail): string {
   if (plan.command === 'seal')
-    return `Log ${plan.logId} was ended at ${tail ?? 'where the chain says'}. It goes on in a new segment with its next record.`;
+    return `Log ${plan.logId} was sealed at ${tail ?? 'the position recorded in the chain'}. It continues in a new segment with its next record.`;
   return writable
-    ? `Log ${plan.logId} takes records again; its tail is ${tail}.`
-    : `Log ${plan.logId} TAKES NO RECORDS yet (${detail ?? 'no answer'}).`;
+    ? `Log ${plan.logId} accepts records again; its tail is ${tail}.`
+    : `Log ${plan.logId} ACCEPTS NO RECORDS yet (${detail ?? 'no answer'}).`;
 }
 
 export const planEndLog = planner(draftEndLog, endLogSteps);

@@ -23,7 +23,7 @@ export async function observeEnd({ cluster, name }: RestateDeps, logId: number):
   const chains = newestCopy(CHAINS, sets)?.set.chains;
   if (nodes === undefined || chains === undefined)
     throw new DrError('E_METASTORE_LOST', {
-      message: `Neither the metadata store of ${name} nor a node shows its chains. Nothing was changed.`,
+      message: `Cannot read the chains of ${name} from the metadata store or from any node. Nothing was changed.`,
       hint: 'Run `vlog-dr rebuild-metastore`.',
     });
   const segments = chains.logs.get(logId);

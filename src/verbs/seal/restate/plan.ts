@@ -150,19 +150,19 @@ function findProblems(input: EndLogPlanInput, extension: EndLogPlan['extension']
   const isExtended = command === 'reconfigure';
   return listOf(
     store.state !== 'serves' &&
-      `The metadata store ${store.state === 'empty' ? 'is empty' : `does not serve (${store.detail ?? 'no answer'})`}. Restate seals on the log-servers first and writes the chain second: sealed now, log ${state.logId} would take no records until the store is back. Run \`vlog-dr rebuild-metastore\` first.`,
+      `The metadata store ${store.state === 'empty' ? 'is empty' : `is not serving (${store.detail ?? 'no answer'})`}. Restate seals the log-servers first and writes the chain second, so sealing now would stop log ${state.logId} from accepting records until the store is back. Run \`vlog-dr rebuild-metastore\` first.`,
     end.majority === 'no' &&
-      `Without ${end.silent.join(', ')} no f-majority of loglet ${logletName(last.logletId)} answers: they may have acknowledged records alone. The return of any of these would settle it: ${anyOfText(end.wouldSettle)}. If they are gone for good, \`vlog-dr rebuild-metastore --without-silent\` has one plan for all logs, and says what is lost.`,
+      `Without ${end.silent.join(', ')}, loglet ${logletName(last.logletId)} has no reachable f-majority, so some acknowledged records may exist only on those nodes. Any of these nodes would resolve this by returning: ${anyOfText(end.wouldSettle)}. If they are permanently lost, \`vlog-dr rebuild-metastore --without-silent\` makes one plan for all logs, and shows what is lost.`,
     isExtended &&
       nodeset.length === 0 &&
-      'No log-server that may have the new segment answers: start one, or name others.',
+      'No log-server that could store the new segment is reachable. Start one, or specify other servers.',
     isExtended &&
       nodeset.length > 0 &&
       without.length > 0 &&
-      `${without.join(', ')} cannot have the new segment: no log-server of that name answers and takes records.`,
+      `${without.join(', ')} cannot store the new segment: no log-server with that name is reachable and accepts records.`,
     isExtended &&
       nodeset.length > 0 &&
       !canExtend(replication, nodeset.map(toNodeId), nodes) &&
-      `${nodeset.join(', ')} cannot hold ${formatReplication(replication)}: start more log-servers, or lower it with \`--replication\`.`,
+      `${nodeset.join(', ')} cannot hold ${formatReplication(replication)}: start more log-servers, or lower the replication with \`--replication\`.`,
   );
 }
