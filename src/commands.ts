@@ -54,7 +54,7 @@ function startText(): string {
     '',
     ...WANTED.map(([what, commands]) => `${what.padEnd(27)}${commands.join(', ')}`),
     '',
-    '`vlog-dr COMMAND --help` explains one of them, `vlog-dr --help` lists them all.',
+    '`vlog-dr COMMAND --help` explains a command, and `vlog-dr --help` lists all commands.',
     '',
   ].join('\n');
 }

@@ -32,7 +32,7 @@ async function textOf(app: App, what: string, kind: string, options: Options): P
   if (what === 'names') return (await knownNames(app, kind, options)).map((name) => `${name}\n`).join('');
   const script = Object.hasOwn(SHELLS, what) ? SHELLS[what] : undefined;
   if (script === undefined)
-    throw usageError(`There is no completion for ${what}; there is bash, zsh and fish.`);
+    throw usageError(`There is no completion for ${what}. The supported shells are bash, zsh and fish.`);
   return script(completions(commands));
 }
 

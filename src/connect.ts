@@ -71,8 +71,8 @@ class Calls {
   assertOpen(): void {
     if (!this.#ended.signal.aborted) return;
     throw new DrError('E_USAGE', {
-      message: 'The client was closed before this. Nothing was done.',
-      hint: 'Make another one with `connect()`.',
+      message: 'The client is already closed. Nothing was done.',
+      hint: 'Create a new client with `connect()`.',
     });
   }
 
@@ -112,7 +112,7 @@ class ConnectedLog implements api.Log {
     const [position] = positions;
     if (outcome === 'acknowledged' && position !== undefined) return position;
     throw new DrError('E_OUTCOME_UNKNOWN', {
-      message: `Nobody could say whether the entry is in log ${this.name}. It may be.`,
+      message: `The outcome of the append is unknown: the entry may or may not be in log ${this.name}.`,
       hint: 'Read the log from its last known position, then append again if the entry is missing.',
       context: { logId: this.name, ...(position !== undefined && { position: String(position) }) },
     });

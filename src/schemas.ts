@@ -204,7 +204,8 @@ export const schemaCommand: Command<App> = async (app, words) => {
     return EXIT.done;
   }
   const schema = name === CONFIG ? configJsonSchema() : toJsonSchema(name);
-  if (schema === undefined) throw usageError(`There is no schema ${name}; there are ${names.join(', ')}.`);
+  if (schema === undefined)
+    throw usageError(`There is no schema named ${name}. The schemas are: ${names.join(', ')}.`);
   // A JSON Schema is a standalone document, so it never carries our `schemaVersion`, even with `--json`.
   await app.out.bytes(`${JSON.stringify(schema, undefined, 2)}\n`);
   return EXIT.done;

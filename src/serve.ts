@@ -137,7 +137,7 @@ function readSecret(file: string): string {
     return readFileSync(file, 'utf8');
   } catch (cause) {
     throw new DrError('E_CONFIG', {
-      message: `${file} cannot be read.`,
+      message: `Cannot read ${file}.`,
       hint: 'Check the path and its permissions.',
       context: { file },
       cause,

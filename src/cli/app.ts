@@ -271,7 +271,7 @@ export async function confirmApply(
   if (await app.prompter.typed({ message, word: name, flag: '--yes' })) return 'typed';
   throw new DrError('E_CONSENT_MISSING', {
     message: `The name of the cluster was not typed. Nothing was changed.`,
-    hint: `Run it again and type ${name}, or give --yes.`,
+    hint: `Run it again and type ${name}, or pass --yes.`,
   });
 }
 
@@ -282,6 +282,6 @@ export async function optionOrAnswer(
   { name, message }: { readonly name: string; readonly message: string },
 ): Promise<string> {
   const value = options.text(name) ?? (await app.prompter.text({ message, flag: `--${name}` }));
-  if (value === '') throw usageError(`--${name} is needed.`);
+  if (value === '') throw usageError(`--${name} is required.`);
   return value;
 }

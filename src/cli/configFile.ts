@@ -63,8 +63,8 @@ async function findFile(given: string | undefined, env: Environment, cwd: string
     if (await isThere(candidate)) return candidate;
   }
   throw new DrError('E_CONFIG', {
-    message: `There is no configuration: neither ${candidates.join(' nor ')} exists. Nothing was read or changed.`,
-    hint: 'Give `--config FILE`, or write one with `vlog-dr init`.',
+    message: `No configuration was found: neither ${candidates.join(' nor ')} exists. Nothing was read or changed.`,
+    hint: 'Pass `--config FILE`, or create a configuration with `vlog-dr init`.',
     context: { candidates },
   });
 }
@@ -76,11 +76,11 @@ async function readConfig(file: string): Promise<string> {
     const code = (cause as NodeJS.ErrnoException).code;
     const isMissing = code === 'ENOENT' || code === 'ENOTDIR';
     throw new DrError('E_CONFIG', {
-      message: `The configuration ${file} ${isMissing ? 'does not exist' : code === 'EISDIR' ? 'is a directory' : `is there and cannot be read (${code})`}. Nothing was changed.`,
+      message: `The configuration ${file} ${isMissing ? 'does not exist' : code === 'EISDIR' ? 'is a directory' : `exists but cannot be read (${code})`}. Nothing was changed.`,
       hint:
         isMissing || code === 'EISDIR'
           ? 'Check the path after `--config`, or in VLOG_DR_CONFIG.'
-          : `Let this user read it: \`ls -l ${file}\` shows who may.`,
+          : `Give this user permission to read it. \`ls -l ${file}\` shows its current permissions.`,
       context: { file },
       cause,
     });

@@ -42,13 +42,13 @@ export class Options {
 
   required(name: string): string {
     const value = this.text(name);
-    if (value === undefined) throw usageError(`${toFlag(name)} is needed.`);
+    if (value === undefined) throw usageError(`${toFlag(name)} is required.`);
     return value;
   }
 
   /** Parses a whole number that is at least `least`. */
   count(name: string, least = 0): number | undefined {
-    return this.parsed(name, `a whole number from ${least} on`, (text) => {
+    return this.parsed(name, `a whole number of at least ${least}`, (text) => {
       const value = Number(text);
       return /^\d+$/.test(text) && Number.isSafeInteger(value) && value >= least ? value : undefined;
     });
@@ -87,7 +87,7 @@ export class Options {
 export function parseLogId(name: string): LogId {
   if (/^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/.test(name)) return logId(name);
   throw usageError(
-    `A log's name has letters, digits, dot, dash and underscore only, not ${JSON.stringify(name)}.`,
+    `A log name may contain only letters, digits, dots, dashes and underscores, so ${JSON.stringify(name)} is not valid.`,
   );
 }
 
@@ -95,7 +95,7 @@ export function parseLogId(name: string): LogId {
 export function theOnly(logs: readonly string[], options: Options): string {
   const [log] = logs;
   if (log !== undefined && logs.length === 1 && !options.flag('all')) return log;
-  throw usageError('Of a Restate cluster, name one log at a time.');
+  throw usageError('For a Restate cluster, specify one log at a time.');
 }
 
 /** Expands `all` to every log of the plan, unless one of the logs is itself named `all`. */

@@ -43,7 +43,7 @@ export function parseCommandLine<A>(
   // No shell passes a NUL or a lone surrogate, and no path or URL may contain one.
   if (argv.some((word) => word.includes('\0') || /\p{Surrogate}/u.test(word)))
     throw new DrError('E_USAGE', {
-      message: 'A word of the command line holds a NUL or half a character. Nothing was done.',
+      message: 'A command-line argument contains a NUL or an invalid Unicode character. Nothing was done.',
     });
   if (argv.length === 0) return { printed: table.start };
   let printed = '';

@@ -63,7 +63,7 @@ async function orUsageError<T>(path: string, read: () => Promise<T>): Promise<T>
     return await read();
   } catch (cause) {
     throw new DrError('E_USAGE', {
-      message: `${path} cannot be read. Nothing was done.`,
+      message: `Cannot read ${path}. Nothing was done.`,
       hint: 'Check the path.',
       context: { path },
       cause,
@@ -93,7 +93,7 @@ export function registerKeep(options: {
       const bytes = await readFile(file).catch((cause: unknown) => {
         throw new PortError('notFound', {
           subject: file,
-          message: 'the registers of this run are not there',
+          message: 'the saved registers of this run are missing',
           cause,
         });
       });

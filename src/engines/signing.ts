@@ -72,7 +72,9 @@ export async function readKeys({ trusted, file }: KeysConfig): Promise<Repositor
 function publicKey(text: string): PublicKey {
   const key = PublicKey.parse(text);
   if (key !== undefined) return key;
-  throw new DrError('E_CONFIG', { message: `${text} is not a valid public key. The cluster was not contacted.` });
+  throw new DrError('E_CONFIG', {
+    message: `${text} is not a valid public key. The cluster was not contacted.`,
+  });
 }
 
 /** Errors never reveal the content of the file. */

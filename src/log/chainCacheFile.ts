@@ -68,6 +68,6 @@ function decode(text: string, path: string, logId: LogId): Chain {
   if (decoded.ok) return decoded.value;
   throw new PortError('corrupt', {
     subject: 'chain cache load',
-    message: `${path} holds no chain of log ${logId}. ${decoded.problem}`,
+    message: `${path} does not contain a valid chain of log ${logId}. ${decoded.problem}`,
   });
 }

@@ -94,7 +94,8 @@ async function readBackups(
   wanted: readonly string[],
 ): Promise<ChainEvidence[]> {
   if (wanted.length === 0) return [];
-  if (snapshots === undefined) throw usageError('--from-backup needs a repository, and none is configured.');
+  if (snapshots === undefined)
+    throw usageError('--from-backup requires a repository, but none is configured.');
   return Promise.all(
     wanted.map(async (id) => {
       const { chain } = await snapshots.read(await findSnapshot({ snapshots, metaStore, reporter }, id));

@@ -52,7 +52,7 @@ export function decodeSavedPlan<P extends Plan>(
   name: string,
   text: string,
 ): SavedPlan<P> {
-  if (text === '') throw badPlan(name, 'It is empty, or too long to be read again: plan anew.');
+  if (text === '') throw badPlan(name, 'It is empty, or too large to read. Plan again.');
   const outer = decodeJson(trailerSchema, text);
   if (!outer.ok) throw outer.isUnknownVersion ? newerPlan(name) : badPlan(name, outer.problem);
   const { evidence, fileDigest, ...stored } = outer.value;
@@ -63,7 +63,8 @@ export function decodeSavedPlan<P extends Plan>(
     if (isIntact || hasLaterVersion(stored)) throw newerPlan(name);
     throw badPlan(name, firstProblem(plan.error));
   }
-  if (!isIntact) throw badPlan(name, 'It does not match its own digest: it was changed after it was made.');
+  if (!isIntact)
+    throw badPlan(name, 'It does not match its own digest, so it was modified after it was saved.');
   return { plan: plan.data, evidence, ...(upgraded && { earlier: { ...upgraded, text } }) };
 }
 

@@ -97,7 +97,7 @@ export function refuseByDecision(
   plan: Decision,
   code: ConstructorParameters<typeof DrError>[0] = 'E_CONSENT_MISSING',
   hintFor = (missing: readonly string[]) =>
-    `Remove the cause and plan again, or accept the risk with ${missing.join(' ')}.`,
+    `Fix the cause and plan again, or accept the risk with ${missing.join(' ')}.`,
 ): void {
   if (plan.decision !== 'refuse') return;
   const missing = missingFlags(plan);
@@ -139,7 +139,7 @@ export async function finishPlan<P extends Plan>(
   const file = options.text('planOut');
   if (file !== undefined) {
     await app.writeNewText(file, planFileText(saved));
-    app.reporter.note(`The plan is in ${file}: \`vlog-dr apply ${shellText([file])}\` carries it out.`);
+    app.reporter.note(`The plan was saved to ${file}. Apply it with \`vlog-dr apply ${shellText([file])}\`.`);
   }
   if (options.flag('apply')) return applyPlan(app, connection, saved, kind);
   const next = app.typed && (kind.next ?? nextByDecision)(plan, app.typed);
@@ -166,12 +166,10 @@ export async function applyPlan<P extends Plan>(
   }
   if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
   const sentence =
-    plan.actions.length === 1
-      ? 'The action above will be done.'
-      : 'What is listed above will be done, in that order.';
+    plan.actions.length === 1 ? 'The step above will be run.' : 'The steps above will be run in that order.';
   const consent = await confirmApply(app, connection.config.cluster, sentence);
   if (begun === undefined) return print(app, await runPlan(app, connection, { ...saved, consent }, kind));
-  app.reporter.note(`It was begun in run ${begun}, and goes on there.`);
+  app.reporter.note(`This plan was already started in run ${begun}, which is now resumed.`);
   const run = await app.runs(connection.config).resume(begun);
   return print(app, await carryOut(app, connection, { saved, kind, run }));
 }
@@ -234,7 +232,7 @@ async function carryOut<P extends Plan>(
   } catch (error) {
     outcome = isRefused(error, run.journal) ? 'refused' : 'failed';
     if (outcome === 'failed' && app.isLed !== true)
-      app.reporter.warn(`Run ${run.runId} stopped: \`vlog-dr runs resume ${run.runId}\` goes on from there.`);
+      app.reporter.warn(`Run ${run.runId} stopped. Resume it with \`vlog-dr runs resume ${run.runId}\`.`);
     throw error;
   } finally {
     await finish();
@@ -256,7 +254,7 @@ function textAfter(
   if (into === undefined) return { text, next };
   const flags = { cluster: [['--metastore', into] as const], playbooks: [] };
   return {
-    text: `${pasteable(text, flags)}\nThe logs are in ${into} now: put it into the configuration, here and of every client.`,
+    text: `${pasteable(text, flags)}\nThe logs are now in ${into}. Set it as the MetaStore in the configuration of this machine and of every client.`,
     next: pasteable(adviceText(next), flags),
   };
 }
@@ -338,7 +336,7 @@ function showPlan<P extends Plan>(
 function assertSameCluster({ engine, config }: AnyConnection, plan: Plan): void {
   if (isOfCluster(config, plan.cluster) && (engine === 'restate') === isRestatePlan(plan)) return;
   throw new DrError('E_WRONG_CLUSTER', {
-    message: `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}); the configuration is of ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}). Nothing was changed.`,
+    message: `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}), but the configuration describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}). Nothing was changed.`,
   });
 }
 

@@ -9,7 +9,9 @@ import type { Decision, PlanAction } from './plan.ts';
 
 /** Reports the nodes that had not joined when a recovery stopped waiting for them. */
 export function notJoined(nodes: readonly string[]): string[] {
-  return nodes.length === 0 ? [] : [`Not joined yet: ${names(nodes)}. \`vlog-dr assess\` says what to do.`];
+  return nodes.length === 0
+    ? []
+    : [`Not joined yet: ${names(nodes)}. Run \`vlog-dr assess\` to see what to do.`];
 }
 
 /** Builds a list without the `false` and `undefined` items: `listOf('a', isLate && 'b')`. */
@@ -66,7 +68,7 @@ export function nodesetText(
 export function unsignedAssumption({ isSigned }: { readonly isSigned: boolean }): string[] {
   return listOf(
     !isSigned &&
-      'The repository is unsigned: nobody wrote to it but those who should. `vlog-dr keys create` makes a key, and then nobody else can.',
+      'Only authorized writers have written to the repository. It is unsigned, so this cannot be checked; `vlog-dr keys create` enables signing.',
   );
 }
 
@@ -75,10 +77,7 @@ const MOST_LINES = 10;
 
 export function truncateLines(lines: readonly string[]): readonly string[] {
   if (lines.length <= MOST_LINES) return lines;
-  return [
-    ...lines.slice(0, MOST_LINES),
-    `  … and ${lines.length - MOST_LINES} more: \`--json\` has them all.`,
-  ];
+  return [...lines.slice(0, MOST_LINES), `  … and ${lines.length - MOST_LINES} more (--json lists all)`];
 }
 
 interface PlanEnding {
@@ -92,7 +91,7 @@ export function actionsText({ actions, assumptions }: PlanEnding): string[] {
   return [
     ...(actions.length === 0 ? [] : ['', 'What will be done:']),
     ...actionLines(actions).map((says, index) => `  ${index + 1}. ${says}`),
-    ...(assumptions.length === 0 ? [] : ['', 'This rests on:']),
+    ...(assumptions.length === 0 ? [] : ['', 'This plan assumes:']),
     ...truncateLines(assumptions.map((one) => `  - ${one}`)),
   ];
 }
@@ -111,10 +110,10 @@ export function endingText(plan: DecidedPlan): string[] {
   const isRefused = plan.decision === 'refuse' && missing.length > 0;
   return listOf(
     ...plan.problems.map((problem) => `ATTENTION: ${problem}`),
-    missing.length > 0 && `Applied only with: ${missing.join(' ')}`,
+    missing.length > 0 && `Requires: ${missing.join(' ')}`,
     ...actionsText(plan),
     ...(plan.decision === 'nothing to do' ? ['', 'No action is needed.'] : []),
-    ...(isRefused ? ['', 'Bring back what would settle it, or accept the risk.'] : []),
+    ...(isRefused ? ['', 'Bring back the servers listed above, or accept the risk.'] : []),
   );
 }
 
@@ -147,19 +146,19 @@ export function byLogs(all: readonly Said[], indent = ''): string[] {
 /** A short description of each step, used when it applies to many logs. */
 const STEPS: Readonly<Record<string, string>> = {
   close: 'close the copies that were left open',
-  prepare: 'make a loglet that allows the new policy',
-  reconfigure: 'end the last loglet, and go on in a new one',
-  'prove the MetaStore': 'make sure that the MetaStore takes writes',
+  prepare: 'create a loglet that allows the new policy',
+  reconfigure: 'seal the last loglet, and continue in a new one',
+  'prove the MetaStore': 'check that the MetaStore accepts writes',
   seal: 'seal the last loglet, and complete its tail',
-  complete: 'bring every copy to the tail',
-  'record the loss': 'write into the chain what may be missing',
+  complete: 'complete every copy up to the tail',
+  'record the loss': 'record in the chain which entries may be missing',
   'write the other side to a file': 'write the other side of the fork to a file',
-  'fence the repository': 'close the repository to slower writers',
+  'fence the repository': 'fence the repository against delayed writers',
   'seal the other side': 'seal the other side of the fork',
   'set aside': 'seal loglets that are not in the chain',
   install: 'write the chain into the MetaStore',
-  snapshot: 'back it up, if there is a repository',
-  extend: 'install a new last loglet, so that the log takes appends',
+  snapshot: 'back up the chain, if there is a repository',
+  extend: 'install a new last loglet, so that the log accepts appends',
   activate: 'complete the activation of the last loglet',
   verify: 'read everything back',
 };
@@ -206,11 +205,11 @@ export function pointTitle({ id, name }: { readonly id: string; readonly name?: 
 
 /** `segment 3: 90 to 95 acknowledged on s4, s5 (LOGLET, made 2026-12-17T08:39:45Z)` */
 export function holdingText(one: Holding): string {
-  const made = one.createdAt === undefined ? '' : `, made ${momentText(one.createdAt)}`;
+  const made = one.createdAt === undefined ? '' : `, created ${momentText(one.createdAt)}`;
   return `segment ${one.index}: ${positionsText(one)} on ${names(one.servers)} (${one.logletId}${made})`;
 }
 
 /** The sentence that names the servers whose return would make a loglet sealable, with a leading space. */
 export function settleText(sets: readonly (readonly string[])[]): string {
-  return sets.length === 0 ? '' : ` The return of any of these would settle it: ${anyOfText(sets)}.`;
+  return sets.length === 0 ? '' : ` To resolve this, bring back any of these: ${anyOfText(sets)}.`;
 }

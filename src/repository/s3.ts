@@ -324,8 +324,7 @@ function parseS3Url(text: string): S3Location {
   const path = (match?.[2] ?? '').replace(/\/+$/, '');
   if (match === null || path.split('/').some((part) => /^\.+$/.test(part)) || /(^|\/)\//.test(path))
     throw new DrError('E_CONFIG', {
-      message:
-        'The repository address must have the form s3://bucket/prefix, without credentials.',
+      message: 'The repository address must have the form s3://bucket/prefix, without credentials.',
       hint: 'Set the endpoint, region and path style as separate settings. Credentials come from the environment.',
     });
   const bucket = match[1] ?? '';

@@ -36,7 +36,7 @@ const OURS = 0o700;
  */
 export async function makeDirectory(dir: string): Promise<void> {
   if (await makeOne(dir)) return;
-  if (dirname(dir) === dir) throw new Error(`${dir} cannot be made`);
+  if (dirname(dir) === dir) throw new Error(`cannot create ${dir}`);
   await makeDirectory(dirname(dir));
   if (!(await makeOne(dir))) await mkdir(dir, OURS);
 }

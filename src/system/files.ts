@@ -27,8 +27,8 @@ export async function createFile(path: string, content: durable.Content): Promis
 export async function createNewFile(path: string, content: durable.Content): Promise<void> {
   if (await createFile(path, content)) return;
   throw new DrError('E_EXISTS', {
-    message: `${path} exists. It was not changed.`,
-    hint: 'Choose another name, or move it away.',
+    message: `${path} already exists. It was not changed.`,
+    hint: 'Choose another name, or move the existing file.',
     context: { path },
   });
 }
@@ -45,7 +45,7 @@ export async function orDiskError<T>(path: string, write: () => Promise<T>): Pro
 export function diskError(path: string, cause: unknown): DrError {
   const reason = errorCode(cause) ?? messageOf(cause);
   return new DrError('E_DISK', {
-    message: `${path} could not be written (${reason}). What it held before is unchanged.`,
+    message: `${path} could not be written (${reason}). Its previous contents are unchanged.`,
     context: { path, reason },
     cause,
   });

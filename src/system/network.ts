@@ -47,19 +47,22 @@ export const NOT_SENT: readonly string[] = [
 const MEANINGS: readonly (readonly [RegExp, string])[] = [
   [
     /^CERT_HAS_EXPIRED$/,
-    'its certificate has expired, or the clock of this machine runs ahead: renew the certificate, or set the clock',
+    "its certificate has expired, or this machine's clock is ahead: renew the certificate, or correct the clock",
   ],
   [
     /^CERT_NOT_YET_VALID$/,
-    'its certificate is not valid yet, or the clock of this machine runs behind: set the clock',
+    "its certificate is not valid yet, or this machine's clock is behind: correct the clock",
   ],
-  [/ALERT_CERTIFICATE_EXPIRED/, 'it says that our certificate has expired: renew it'],
+  [/ALERT_CERTIFICATE_EXPIRED/, 'it reports that the client certificate has expired: renew the certificate'],
   [
     /ALERT_(BAD_CERTIFICATE|CERTIFICATE_UNKNOWN|UNKNOWN_CA|CERTIFICATE_REQUIRED|HANDSHAKE_FAILURE)/,
-    'it does not take our certificate: expired, of another authority, or none was shown',
+    'it rejected the client certificate, which is expired, missing, or issued by another CA',
   ],
-  [/^ERR_TLS_CERT_ALTNAME_INVALID$/, 'its certificate is for another name than this address'],
-  [/^(CERT_|ERR_TLS_|ERR_SSL_|UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_|ERR_OSSL_)/, 'certificates do not fit'],
+  [/^ERR_TLS_CERT_ALTNAME_INVALID$/, 'its certificate is for a different name than this address'],
+  [
+    /^(CERT_|ERR_TLS_|ERR_SSL_|UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_|ERR_OSSL_)/,
+    'the TLS certificates could not be verified',
+  ],
 ];
 
 /**
@@ -103,7 +106,7 @@ export async function freePorts(count: number): Promise<number[]> {
   } finally {
     for (const server of servers) server.close();
   }
-  if (ports.length < count) throw new Error(`no ${count} ports are free on loopback`);
+  if (ports.length < count) throw new Error(`cannot find ${count} free ports on loopback`);
   return ports;
 }
 

@@ -55,13 +55,13 @@ export function toDrError(error: unknown): DrError {
   if (isPortError(error)) return fromPort(error);
   if (error instanceof Error && error.name === 'AbortError') {
     return new DrError('E_INTERRUPTED', {
-      message: 'The command was interrupted. Everything that it acknowledged stays done.',
+      message: 'The command was interrupted. Everything that it acknowledged remains in effect.',
       cause: error,
     });
   }
   if (isFileError(error)) return fromSystem(String(error.code), error);
   return new DrError('E_UNEXPECTED', {
-    message: `${messageOf(error)}. It is not known how far the command came; it is safe to run it again.`,
+    message: `${messageOf(error)}. It is unknown how far the command got, but it is safe to run it again.`,
     cause: error,
   });
 }
@@ -118,11 +118,11 @@ const UNAVAILABLE = {
 function describeEffect({ failure }: PortError): string {
   switch (failure) {
     case 'outcomeUnknown':
-      return 'This last step may or may not have been done; everything before it was.';
+      return 'The last step may or may not have taken effect; all earlier steps did.';
     case 'corrupt':
-      return 'The damaged bytes were not used, and nothing was changed.';
+      return 'The damaged data was not used, and nothing was changed.';
     default:
-      return 'This last step was not done; nothing stored was harmed.';
+      return 'The last step was not performed, and no stored data was harmed.';
   }
 }
 
@@ -136,7 +136,7 @@ function fromSystem(reason: string, cause: unknown): DrError {
     });
   }
   return new DrError('E_DISK', {
-    message: `${path} cannot be used (${reason}). What was stored before is unchanged.`,
+    message: `${path} cannot be used (${reason}). Existing data is unchanged.`,
     context: { reason },
     cause,
   });

@@ -87,7 +87,7 @@ export async function inquirerAsker(io: {
 
   const line = async (question: GuidedQuestion): Promise<string | Navigation> => {
     terminal.write(
-      `  (? explains${question.canGoBack ? ', < goes back' : ''}, Ctrl-C stops: it can go on later)\n`,
+      `  (? explains${question.canGoBack ? ', < goes back' : ''}, Ctrl-C stops: you can resume later)\n`,
     );
     const typed = (await text(fitted(question.message, narrower))).trim();
     if (typed === '?') return 'explain';
@@ -115,8 +115,8 @@ function formatChoice({ value, title, consequence }: Choice, terminal: Terminal)
 function navigationKeys({ canGoBack }: GuidedQuestion) {
   return [
     { value: 'explain', name: '? Explain this question', short: 'explain' },
-    ...(canGoBack ? [{ value: 'back', name: '< Back to the question before', short: 'back' }] : []),
-    { value: 'stop', name: 'x Stop here, go on later', short: 'stop' },
+    ...(canGoBack ? [{ value: 'back', name: '< Back to the previous question', short: 'back' }] : []),
+    { value: 'stop', name: 'x Stop here, resume later', short: 'stop' },
   ];
 }
 

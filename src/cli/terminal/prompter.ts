@@ -48,13 +48,13 @@ export function createPrompter(options: {
 /** A prompter for library use and drills, which have no operator to ask. */
 export const unattendedPrompter: Prompter = createPrompter({
   interactive: false,
-  asker: () => Promise.reject(new Error('an unattended prompter asks nobody')),
+  asker: () => Promise.reject(new Error('cannot prompt in unattended mode')),
 });
 
 function noInput(flag: string, message: string): DrError {
   return new DrError('E_NO_INPUT', {
-    message: `"${message}" cannot be asked: there is no terminal, or \`--no-input\` or CI is set. Nothing was changed.`,
-    hint: `Give ${flag}.`,
+    message: `Cannot ask "${message}": there is no terminal, or \`--no-input\` or CI is set. Nothing was changed.`,
+    hint: `Pass ${flag}.`,
     context: { flag },
   });
 }
@@ -77,7 +77,7 @@ export function plainAsker({ input, terminal }: { input: Readable; terminal: Ter
     const ways = [
       '? explains',
       ...(question.canGoBack ? ['< goes back'] : []),
-      'q stops: it can go on later',
+      'q stops: you can resume later',
     ];
     for (;;) {
       const typed = await read(`${question.message}\n  (${ways.join(', ')})\n>`);
@@ -87,7 +87,7 @@ export function plainAsker({ input, terminal }: { input: Readable; terminal: Ter
       else {
         const value = answerIn(question, typed);
         if (value !== undefined) return { kind: 'answer', value };
-        terminal.write(`"${typed}" is none of the answers.\n`);
+        terminal.write(`"${typed}" is not one of the answers.\n`);
       }
     }
   };

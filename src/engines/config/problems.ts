@@ -15,7 +15,9 @@ export function configError(file: string, problems: readonly ConfigProblem[]): D
   const what = isTyped ? 'The command line or the environment' : file;
   return new DrError('E_CONFIG', {
     message: `${what} has ${problems.length === 1 ? 'a problem' : `${problems.length} problems`}. Nothing was read or changed.\n${lines.join('\n')}`,
-    hint: isTyped ? 'Correct the flags or variables listed above. The problem is not in the configuration file.' : `Correct ${file}.`,
+    hint: isTyped
+      ? 'Correct the flags or variables listed above. The problem is not in the configuration file.'
+      : `Correct ${file}.`,
     context: { file, problems },
   });
 }

@@ -264,7 +264,9 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
 /** Detects an old member that has returned to the address of the newly started one. */
 function assertSameId(expected: string, found: string): void {
   if (found === expected) return;
-  throw new Error(`the member at this address belongs to another cluster (${found}, expected ${expected}): stop it`);
+  throw new Error(
+    `the member at this address belongs to another cluster (${found}, expected ${expected}): stop it`,
+  );
 }
 
 function directoryName({ origin, name }: SurvivorSource): string {

@@ -227,7 +227,13 @@ async function readWindow(
         bytes += entry.payload.length;
       }
       if (next === before)
-        return { digests, damaged, entries, bytes, stopped: `${copy.serverId} returned different positions than requested` };
+        return {
+          digests,
+          damaged,
+          entries,
+          bytes,
+          stopped: `${copy.serverId} returned different positions than requested`,
+        };
     }
   }
   return { digests, damaged, entries, bytes };

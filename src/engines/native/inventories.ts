@@ -183,7 +183,8 @@ function fenceable(
   guarantees: RepositoryGuarantees,
   rejected: readonly RejectedEvidence[],
 ): Pick<RepositoryEvidence, 'canFence' | 'whyNot'> {
-  if (rejected.length > 0) return { canFence: false, whyNot: 'The newest snapshot of a log in the repository is damaged.' };
+  if (rejected.length > 0)
+    return { canFence: false, whyNot: 'The newest snapshot of a log in the repository is damaged.' };
   const { createIfAbsent, readAfterWrite, listAfterWrite, problems } = guarantees;
   const canFence = createIfAbsent && readAfterWrite && listAfterWrite;
   return { canFence, ...(problems.length > 0 && { whyNot: problems.join(' ') }) };

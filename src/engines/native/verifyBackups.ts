@@ -178,7 +178,8 @@ class HistoryCheck {
 
   #checkPlace(id: string, document: LogDocument): void {
     const { version } = document;
-    if (this.#isFenced) this.#report('pastFence', id, 'This snapshot was written after a recovery closed its generation.');
+    if (this.#isFenced)
+      this.#report('pastFence', id, 'This snapshot was written after a recovery closed its generation.');
     if (this.#opening === undefined && this.#last === undefined)
       this.#report('openingMissing', id, 'The record of the first version of its generation is missing.');
     const isFirst = this.#last === undefined;
@@ -196,7 +197,11 @@ class HistoryCheck {
       this.#report('linkBroken', id, 'It does not link to the preceding snapshot.');
     if (before !== undefined && sameGeneration(before.generation, document.generation))
       for (const index of rewrittenSegments(before.chain, document.chain))
-        this.#report('rewritten', id, `Segment ${index} differs from the same segment in the previous version.`);
+        this.#report(
+          'rewritten',
+          id,
+          `Segment ${index} differs from the same segment in the previous version.`,
+        );
     this.newest = document;
     this.#isBlind = false;
   }

@@ -93,8 +93,7 @@ async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | {
   const { logs, defaultReplication: usual } = chainsIn(before.get(CHAINS));
   if (usual === undefined)
     throw new DrError('E_NO_INSTANT', {
-      message:
-        "This cluster's logs are not replicated, so they cannot be paused. Nothing was changed.",
+      message: "This cluster's logs are not replicated, so they cannot be paused. Nothing was changed.",
     });
   let sealedFrom = clock.now();
   let found: { readonly at: number; readonly chains: Chains; readonly registers: RegisterSet };

@@ -45,7 +45,10 @@ export async function askAsClient(
   const row = partitions.find((one) => Number(one.partition_id) === partitionId);
   if (row === undefined) return { state: 'no', detail: 'no node knows the partition' };
   if (typeof row.start_key !== 'bigint')
-    return { state: 'unknown', detail: 'this version of Restate does not report the key range of the partition' };
+    return {
+      state: 'unknown',
+      detail: 'this version of Restate does not report the key range of the partition',
+    };
   const path = `/invocations/${formatInvocationId(row.start_key, randomUnique())}/kill`;
   let last: PartitionAnswer = { state: 'unknown', detail: 'no node with the admin role answers' };
   for (let tries = 1; tries <= TRIES; tries += 1) {

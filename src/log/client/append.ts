@@ -189,7 +189,7 @@ function acknowledged(from: Position, count: number): Placed[] {
 function none(ctx: LogContext, tried: Exclude<Tried, { tried: 'acknowledged' }>, count: number): Placed[] {
   const cause = tried.tried === 'refused' ? tried.cause : undefined;
   const error = new DrError('E_APPEND_FAILED', {
-    message: `${count === 1 ? '1 entry is' : `${count} entries are`} certainly not in log ${ctx.logId}, and may be appended again. ${whyNot(tried)}`,
+    message: `${count === 1 ? '1 entry is' : `${count} entries are`} definitely not in log ${ctx.logId}, and may be appended again. ${whyNot(tried)}`,
     ...(cause instanceof DrError && { hint: cause.hint }),
     context: { count },
     cause,
@@ -198,7 +198,7 @@ function none(ctx: LogContext, tried: Exclude<Tried, { tried: 'acknowledged' }>,
 }
 
 function whyNot(tried: Exclude<Tried, { tried: 'acknowledged' }>): string {
-  if (tried.tried === 'unknown') return `The loglet ended first (${tried.reason}).`;
+  if (tried.tried === 'unknown') return `The loglet ended before the append (${tried.reason}).`;
   if (tried.cause instanceof DrError) return tried.cause.message;
   if (tried.cause !== undefined) return `A call failed (${tried.cause.message}).`;
   return `The sequencer refused (${tried.refusal?.code}).`;

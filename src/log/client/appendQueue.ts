@@ -117,8 +117,8 @@ function assertFits(payloads: readonly Uint8Array[]): void {
     });
   if (sizeOf(payloads) > LIMITS.batchBytes || payloads.length > LIMITS.batchEntries)
     throw new DrError('E_USAGE', {
-      message: `A batch holds at most ${LIMITS.batchEntries} entries and ${LIMITS.batchBytes} bytes. Nothing was appended.`,
-      hint: 'Append it in several calls: their order is kept.',
+      message: `A batch may hold at most ${LIMITS.batchEntries} entries and ${LIMITS.batchBytes} bytes. Nothing was appended.`,
+      hint: 'Split it into several calls; their order is preserved.',
     });
 }
 

@@ -162,17 +162,18 @@ export class ChainView {
   }
 }
 
-export const REGISTER_DAMAGED = 'Run `vlog-dr rebuild-metastore --from-loglets`: the loglets have the chain.';
+export const REGISTER_DAMAGED =
+  'Run `vlog-dr rebuild-metastore --from-loglets` to rebuild the chain from the loglets.';
 
 /** Converts a MetaStore failure into a `DrError`. `effect` describes the resulting state of the log. */
 export function metaStoreFailed(
   error: PortError,
-  effect = 'Nothing was changed; appends go on with the chain known.',
+  effect = 'Nothing was changed; appends continue with the last known chain.',
 ): DrError {
   switch (error.failure) {
     case 'denied':
       return new DrError('E_DENIED', {
-        message: `The MetaStore denied it (${error.message}). ${effect}`,
+        message: `The MetaStore denied access (${error.message}). ${effect}`,
         cause: error,
       });
     case 'corrupt':
@@ -191,7 +192,7 @@ export function metaStoreFailed(
 
 function metaStoreLost(known: Chain): DrError {
   return new DrError('E_METASTORE_LOST', {
-    message: `The register of log ${known.logId} is empty, and this client knows its version ${known.version}. The log is unchanged; it cannot be reconfigured until its chain is rebuilt.`,
+    message: `The register of log ${known.logId} is empty, but this client has seen version ${known.version}. The log is unchanged; it cannot be reconfigured until its chain is rebuilt.`,
     context: { logId: known.logId, knownVersion: known.version },
   });
 }
@@ -206,8 +207,8 @@ function staleRegister(
       : `version ${chain.version} of generation ${describeGeneration(chain.generation)}`;
   const message =
     observed.kind === 'older'
-      ? `The register of log ${observed.chain.logId} holds ${name(observed.chain)}; this client has read ${name(known)} before.`
-      : `The register of log ${observed.chain.logId} holds another ${name(observed.chain)} than this client has read before.`;
+      ? `The register of log ${observed.chain.logId} holds ${name(observed.chain)}, but this client has already read ${name(known)}.`
+      : `The register of log ${observed.chain.logId} holds a ${name(observed.chain)} that differs from the one that this client read earlier.`;
   return new DrError('E_STALE_REGISTER', {
     message: `${message} Nothing was changed.`,
     context: { registerVersion: observed.chain.version, knownVersion: known?.version },

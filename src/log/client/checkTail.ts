@@ -89,8 +89,8 @@ async function boundary(ctx: LogContext): Promise<Tail> {
   const tail = successorStart(chain, logletId);
   if (tail !== undefined) return { kind: 'boundary', tail };
   throw new DrError('E_OUTCOME_UNKNOWN', {
-    message: `Loglet ${logletId} left the chain of log ${ctx.logId} while it was ended. No entry was changed.`,
-    hint: 'Ask again.',
+    message: `Loglet ${logletId} was removed from the chain of log ${ctx.logId} while its end was being determined. No entry was changed.`,
+    hint: 'Try again.',
   });
 }
 
@@ -107,9 +107,9 @@ export function unreadText(logId: string, { from, to, servers }: Unread): string
   const what = to === undefined ? `from ${from} on` : `${from} to ${to} (exclusive)`;
   const who =
     servers.length === 0
-      ? 'Their outcome is settled by the next reconfiguration.'
-      : `${servers.join(', ')} may have them, and ${servers.length === 1 ? 'does' : 'do'} not answer with the data.`;
-  return `Log ${logId} is not read to its end: positions ${what} cannot be read now. ${who}`;
+      ? 'The next reconfiguration will determine their outcome.'
+      : `${servers.join(', ')} may have them, but ${servers.length === 1 ? 'does' : 'do'} not respond with the data.`;
+  return `Log ${logId} was not read to its end: positions ${what} cannot be read now. ${who}`;
 }
 
 /**

@@ -99,7 +99,7 @@ export function firstDescriptor(
     throw new DrError('E_NO_ADMISSIBLE_NODESET', {
       message: `Log ${ctx.logId} cannot be placed: ${choice.problems.join(' ')}${inBrackets(live.complaints)} Nothing was changed.`,
       ...(live.unadmitted.length > 0 && {
-        hint: `New servers are let in one by one: ${live.unadmitted.map((id) => `\`vlog-dr admit ${id} --apply\``).join(', ')}.`,
+        hint: `Admit the new servers one at a time: ${live.unadmitted.map((id) => `\`vlog-dr admit ${id} --apply\``).join(', ')}.`,
       }),
     });
   const { choice: _, ...placed } = choice;
@@ -129,7 +129,7 @@ export async function provisionFirst(ctx: LogContext, descriptor: Descriptor): P
   const replies = await provision(ctx.logServers, descriptor.generation, descriptor);
   if (agreed(replies).size === descriptor.nodeset.length) return;
   throw new DrError('E_UNREACHABLE', {
-    message: `Log ${ctx.logId} was not created: ${describeReplies(replies)}. What was begun is empty and in nobody's way.`,
+    message: `Log ${ctx.logId} was not created: ${describeReplies(replies)}. The partly created loglet is empty and harmless.`,
     hint: 'Run the command again.',
   });
 }
@@ -155,13 +155,13 @@ export function firstChain(descriptor: Descriptor): Chain {
 }
 
 function exists(ctx: LogContext): DrError {
-  return new DrError('E_EXISTS', { message: `Log ${ctx.logId} exists already. It was not changed.` });
+  return new DrError('E_EXISTS', { message: `Log ${ctx.logId} already exists. It was not changed.` });
 }
 
 /** The error for a log whose register is empty although there is evidence that the log exists. */
 function metaStoreLost(logId: LogId, evidence: string, hint?: string): DrError {
   return new DrError('E_METASTORE_LOST', {
-    message: `The register of log ${logId} is empty, and ${evidence}: the log exists. Nothing was changed.`,
+    message: `The register of log ${logId} is empty, but the log exists: ${evidence}. Nothing was changed.`,
     ...(hint !== undefined && { hint }),
     context: { logId },
   });
@@ -206,7 +206,7 @@ async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promi
         throw metaStoreLost(
           logId,
           `${server.serverId} has its trim point`,
-          '`vlog-dr assess` says what is left of it. If nothing is, give the new log another name: positions of this one were given already.',
+          "Run `vlog-dr assess` to see what remains of the log. If nothing does, choose another name for the new log, because this log's positions were already used.",
         );
       if (item.item !== 'loglet') continue;
       if (!isUntouched(item.state))
@@ -216,8 +216,8 @@ async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promi
   } catch (error) {
     if (!isPortError(error)) throw error;
     throw new DrError('E_UNREACHABLE', {
-      message: `${server.serverId} does not answer, and could hold log ${logId} already. Nothing was changed.`,
-      hint: 'Start it, or leave it out by name if it cannot hold anything of this log.',
+      message: `${server.serverId} is unreachable, and might already hold log ${logId}. Nothing was changed.`,
+      hint: 'Start the server, or exclude it by name if it cannot hold any data of this log.',
       cause: error,
     });
   }
@@ -234,7 +234,7 @@ export function assertOurs(
 ): void {
   if (status.clusterId === undefined || status.clusterId === clusterId) return;
   throw new DrError('E_WRONG_CLUSTER', {
-    message: `${status.serverId} is of cluster ${status.clusterId}; the configuration is of ${clusterId}. Nothing was changed.`,
+    message: `${status.serverId} belongs to cluster ${status.clusterId}, but the configuration is for cluster ${clusterId}. Nothing was changed.`,
     context: { found: status.clusterId, configured: clusterId },
   });
 }
@@ -261,12 +261,12 @@ async function sealLeftOvers(
   for (const { descriptor } of leftOvers) {
     const answers = await openLoglet(toSegment(descriptor), ctx.logServers).seal(generation);
     if (!answers.copies.every((copy) => isUntouched(copy.state)))
-      throw metaStoreLost(ctx.logId, `loglet ${descriptor.logletId} of it was activated meanwhile`);
+      throw metaStoreLost(ctx.logId, `its loglet ${descriptor.logletId} was activated in the meantime`);
     const sealed = new Set(answers.copies.map((copy) => copy.serverId));
     if (isSealQuorum(quorumSystem(descriptor.durability, descriptor.nodeset), sealed)) continue;
     throw new DrError('E_UNREACHABLE', {
-      message: `An earlier creation of log ${ctx.logId} left loglet ${descriptor.logletId}, which cannot be sealed: ${describeReplies(answers.replies)}. No log was created.`,
-      hint: 'Bring them back. If their disks are gone, take another name: it cannot be shown that this log never took an entry.',
+      message: `An earlier attempt to create log ${ctx.logId} left loglet ${descriptor.logletId}, which cannot be sealed: ${describeReplies(answers.replies)}. No log was created.`,
+      hint: 'Bring those servers back. If their disks are gone, choose another name, because it cannot be proven that this log never accepted an entry.',
     });
   }
 }

@@ -98,7 +98,7 @@ function chooseFrom(all: NodesetOptions, mayServe: (candidate: Candidate) => boo
 }
 
 const NOT_ALLOWED =
-  'The last loglet does not allow a successor with that durability: a change of policy takes two reconfigurations.';
+  'The last loglet does not allow a successor with that durability: changing the policy takes two reconfigurations.';
 
 /** A policy to try, and the rule that allows it. */
 interface Attempt {
@@ -118,13 +118,13 @@ function listAttempts({ rules, configuredRules = [], durability, firm }: Nodeset
 
 function findProblems(options: NodesetOptions, attempt: Attempt, members: readonly Candidate[]): string[] {
   const missing = (options.servers ?? []).filter((id) => !members.some((member) => member.serverId === id));
-  if (missing.length > 0) return [`${missing.join(', ')} cannot be used: not live, or out of service.`];
+  if (missing.length > 0) return [`${missing.join(', ')} cannot be used: unreachable or out of service.`];
   const { durability, rule } = attempt;
   const problems = durabilityProblems(durability, members);
   if (problems.length > 0 || rule === undefined) return problems;
   if (isAdmissible([rule], { durability, nodeset: members.map(toMember) })) return [];
   const source = options.rules === undefined ? 'The configuration requires' : 'The last loglet allows';
-  return [`${source} ${describeRule(rule)}, and ${members.length} can be used.`];
+  return [`${source} ${describeRule(rule)}, but ${members.length} can be used.`];
 }
 
 function pickMembers(options: NodesetOptions, attempt: Attempt): readonly Candidate[] {

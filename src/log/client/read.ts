@@ -178,15 +178,15 @@ function assertNotBelow({ logId, segments }: Chain, position: Position): void {
   const [first] = segments;
   if (first === undefined || position >= first.start) return;
   throw new DrError('E_POSITIONS_LOST', {
-    message: `Position ${position} of log ${logId} lies before its first segment, which starts at ${first.start}: what was there was trimmed, or is lost. Nothing was changed.`,
-    hint: `Read from ${first.start} on.`,
+    message: `Position ${position} of log ${logId} is before its first segment, which starts at ${first.start}. The entry was trimmed or lost. Nothing was changed.`,
+    hint: `Start reading at ${first.start}.`,
     context: { position: String(position), first: String(first.start) },
   });
 }
 
 function trimmed({ logId }: Chain, position: Position, trimPoint: Position): DrError {
   return new DrError('E_TRIMMED', {
-    message: `Position ${position} of log ${logId} lies below its trim point, ${trimPoint}.`,
+    message: `Position ${position} of log ${logId} is below its trim point, ${trimPoint}.`,
     context: { position: String(position), trimPoint: String(trimPoint) },
   });
 }
@@ -200,8 +200,8 @@ function unreadable(
   const accepted = segment.lost?.find(({ from, to }) => position >= from && position < to);
   if (accepted !== undefined)
     return new DrError('E_POSITIONS_LOST', {
-      message: `Positions ${accepted.from} to ${accepted.to} (exclusive) of log ${chain.logId} are lost, and an operator accepted that. Nothing was changed.`,
-      hint: `Read on from ${accepted.to}.`,
+      message: `Positions ${accepted.from} to ${accepted.to} (exclusive) of log ${chain.logId} are lost, and an operator accepted the loss. Nothing was changed.`,
+      hint: `Continue reading at ${accepted.to}.`,
       context: { position: String(position), logletId: segment.logletId },
     });
   const code = found.damaged
@@ -210,7 +210,7 @@ function unreadable(
       ? 'E_UNREACHABLE'
       : 'E_POSITIONS_LOST';
   return new DrError(code, {
-    message: `Position ${position} was committed in loglet ${segment.logletId}, and no server gives it: ${describeReplies(found.replies)}. Nothing was changed.`,
+    message: `Position ${position} was committed in loglet ${segment.logletId}, but no server returned it: ${describeReplies(found.replies)}. Nothing was changed.`,
     // Every copy was tried, so there is no intact one to repair from.
     ...(found.damaged && { hint: ERROR_CATALOGUE.E_POSITIONS_LOST.hint }),
     context: { position: String(position), logletId: segment.logletId },

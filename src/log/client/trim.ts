@@ -47,7 +47,7 @@ export async function trim(ctx: LogContext, trimPoint: Position): Promise<Trimme
     return trimStores(ctx, current, chain);
   }
   throw new DrError('E_OUTCOME_UNKNOWN', {
-    message: `The chain of log ${ctx.logId} kept changing while it was trimmed. Nothing was trimmed by this client.`,
+    message: `The chain of log ${ctx.logId} kept changing during the trim. Nothing was trimmed by this client.`,
     hint: 'Run the command again.',
   });
 }
@@ -71,8 +71,8 @@ async function assertDetermined(ctx: LogContext, chain: Chain, trimPoint: Positi
   const bound = await determinedTail(ctx, chain);
   if (trimPoint <= bound) return;
   throw new DrError('E_USAGE', {
-    message: `Log ${ctx.logId} cannot be trimmed to ${trimPoint}: positions are known to be committed up to ${bound} only. Nothing was trimmed.`,
-    hint: `Trim to ${bound} at most, or wait for the servers that are missing.`,
+    message: `Log ${ctx.logId} cannot be trimmed to ${trimPoint}: positions are known to be committed only up to ${bound}. Nothing was trimmed.`,
+    hint: `Trim to ${bound} at most, or wait for the unreachable servers.`,
     context: { trimPoint: String(trimPoint), determined: String(bound) },
   });
 }
@@ -98,7 +98,7 @@ async function dropBelow(ctx: LogContext, chain: Chain, before: Chain): Promise<
 
 function frozen(chain: Chain): DrError {
   return new DrError('E_FROZEN', {
-    message: `Log ${chain.logId} was not trimmed: a recovery of it is not verified yet.`,
+    message: `Log ${chain.logId} was not trimmed, because its recovery has not been verified yet.`,
   });
 }
 
@@ -135,7 +135,9 @@ export async function dropOrphan(
   ];
   const retained = describeReplies(replies);
   if (retained !== '')
-    ctx.reporter.note(`Orphan ${descriptor.logletId} of log ${ctx.logId} stays on some: ${retained}.`);
+    ctx.reporter.note(
+      `Orphan ${descriptor.logletId} of log ${ctx.logId} remains on some servers: ${retained}.`,
+    );
   return true;
 }
 
@@ -144,7 +146,7 @@ export async function collectOrphans(ctx: LogContext): Promise<LogletId[]> {
   const chain = await ctx.view.fromRegister();
   if (chain.frozen === true)
     throw new DrError('E_FROZEN', {
-      message: `Nothing of log ${ctx.logId} was collected: a recovery is not verified yet.`,
+      message: `Garbage collection of log ${ctx.logId} was skipped, because its recovery has not been verified yet.`,
     });
   const servers = [...ctx.logServers.values()];
   const found = await Promise.all(servers.map((server) => provisionedOn(server, ctx)));

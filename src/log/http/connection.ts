@@ -134,8 +134,8 @@ export class Connection {
  */
 function overheard(url: string): DrError {
   return new DrError('E_CONFIG', {
-    message: `${url} is no address for a token: without TLS, others on the way can read it. Nothing was sent there.`,
-    hint: 'Give the https address of that server.',
+    message: `Refusing to send a token to ${url} without TLS, because others on the network could read it. Nothing was sent.`,
+    hint: 'Use the https address of that server.',
   });
 }
 
@@ -185,7 +185,7 @@ export async function* splitLines(
     const [head = '', ...rest] = decoder.decode(bytes, { stream: true }).split('\n');
     parts.push(head);
     length += head.length;
-    if (length > longest) throw new Error(`a line of more than ${longest} characters`);
+    if (length > longest) throw new Error(`a line is longer than ${longest} characters`);
     if (rest.length === 0) continue;
     yield parts.join('');
     yield* rest.slice(0, -1);

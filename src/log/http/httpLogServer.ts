@@ -187,7 +187,8 @@ export class HttpLogServer implements LogServer {
     if (reply.status === 409) return decodeAnswer(call, z.never(), reply);
     const { mark, entries } = decodeFrame(reply.body);
     const strange = entries.some((entry, at) => entry.position !== from + BigInt(at) || entry.position >= to);
-    if (strange) throw broken(call, `it holds other entries than [${from}, ${to})`);
+    if (strange)
+      throw broken(call, `it contains entries that do not match the requested range [${from}, ${to})`);
     return { ok: true, value: { entries, knownCommitted: mark } };
   }
 

@@ -159,16 +159,16 @@ class ItemOrder {
 
   check(item: InventoryItem): void {
     if (this.#remaining === 0) throw new Error('it continues after its end');
-    if (this.#isOpen === (item.item === 'server')) throw new Error('it does not open with the server');
+    if (this.#isOpen === (item.item === 'server')) throw new Error('it does not start with the server record');
     this.#isOpen = item.item !== 'end';
     if (item.item === 'loglet' || item.item === 'damaged') this.#loglets += 1;
     if (item.item !== 'end') return;
-    if (item.loglets !== this.#loglets) throw new Error('it was cut short');
+    if (item.loglets !== this.#loglets) throw new Error('it is truncated');
     this.#loglets = 0;
     this.#remaining -= 1;
   }
 
   checkEnd(): void {
-    if (this.#remaining > 0) throw new Error('it was cut short');
+    if (this.#remaining > 0) throw new Error('it is truncated');
   }
 }

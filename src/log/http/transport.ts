@@ -164,7 +164,7 @@ function namesOf(error: unknown): string[] {
 function unsent({ subject }: Call): PortError {
   return new PortError('unavailable', {
     subject,
-    message: 'the server has not answered for a whole time-out',
+    message: 'the server has not answered any request within the timeout',
   });
 }
 
@@ -172,7 +172,7 @@ function unsent({ subject }: Call): PortError {
 function refused(call: Call, status: number, text: string): PortError {
   const reason = explanation(text);
   const { subject } = call;
-  const message = reason?.message ?? `answered ${status} without an explanation: that is no LogServer`;
+  const message = reason?.message ?? `answered ${status} without an explanation, so it is not a LogServer`;
   if (status === 401 || status === 403) return new PortError('denied', { subject, message });
   if (reason?.code === 'corrupt') return new PortError('corrupt', { subject, message });
   if (reason !== undefined && isUnsupportedCall(status, reason))

@@ -240,7 +240,7 @@ function registerPath(dir: string, logId: LogId): string {
   if (!logIdSchema.safeParse(logId).success)
     throw new PortError('notFound', {
       subject: 'MetaStore',
-      message: `"${logId}" cannot be the id of a log.`,
+      message: `"${logId}" is not a valid log id.`,
     });
   return `${logsPath(dir)}/${logId}`;
 }
@@ -275,7 +275,7 @@ function assertExists(dir: string): void {
   if (isThere(logsPath(dir))) return;
   throw new PortError('unavailable', {
     subject: `MetaStore ${dir}`,
-    message: 'The directory is not there any more.',
+    message: 'The directory no longer exists.',
   });
 }
 
@@ -295,6 +295,6 @@ async function readRevision(register: string, logId: LogId, revision: number): P
   if (decoded.isUnknownVersion) throw new UnknownVersion(`register of log ${logId}`);
   throw new PortError('corrupt', {
     subject: `register of log ${logId}`,
-    message: `${path} is damaged. ${decoded.problem} Older values are beside it; none of them is the register.`,
+    message: `${path} is damaged. ${decoded.problem} The files next to it hold older values, which are not used in its place.`,
   });
 }

@@ -119,7 +119,7 @@ export class HttpMetaStore implements MetaStore {
         if ('failure' in line.value) throw refused(call, 200, toJson({ error: line.value }));
         if ('chain' in line.value) yield line.value.chain;
       }
-      throw new PortError('unavailable', { subject: call.subject, message: 'the answer was cut short' });
+      throw new PortError('unavailable', { subject: call.subject, message: 'the answer was truncated' });
     } catch (error) {
       throw toFailure(call, error);
     }
@@ -153,7 +153,7 @@ function refused(call: Call, status: number, text: string): PortError | DrError 
   const decoded = decodeJson(failureReplySchema, text);
   const subject = call.subject;
   if (!decoded.ok) {
-    const message = `answered ${status} without an explanation: that is no MetaStore server`;
+    const message = `answered ${status} without an explanation, so it is not a MetaStore server`;
     if (status === 401 || status === 403) return new PortError('denied', { subject, message });
     return new PortError(call.changes === true ? 'outcomeUnknown' : 'unavailable', { subject, message });
   }
@@ -173,7 +173,7 @@ function refused(call: Call, status: number, text: string): PortError | DrError 
  */
 function broken({ subject, changes }: Call, problem: string): PortError {
   const text = problem.replace(/\.$/, '');
-  const message = `the answer cannot be read (${text}): that is no MetaStore server, or one of another version`;
+  const message = `the answer cannot be read (${text}), so the server is not a MetaStore server, or runs a different version`;
   if (changes === true) return new PortError('outcomeUnknown', { subject, message });
   return new PortError('unavailable', { subject, message, isTransient: false });
 }

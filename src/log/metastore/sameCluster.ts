@@ -13,7 +13,7 @@ export function ofCluster(clusterId: ClusterId, store: MetaStore): MetaStore {
   const ours = <C extends Chain | undefined>(chain: C): C => {
     if (chain === undefined || chain.clusterId === clusterId) return chain;
     throw new DrError('E_WRONG_CLUSTER', {
-      message: `The MetaStore at ${store.description.endpoints.join(', ')} holds log ${chain.logId} of cluster ${chain.clusterId}; the configuration is of ${clusterId}. Nothing was changed.`,
+      message: `The MetaStore at ${store.description.endpoints.join(', ')} holds log ${chain.logId} of cluster ${chain.clusterId}, but the configuration is for cluster ${clusterId}. Nothing was changed.`,
       context: { found: chain.clusterId, configured: clusterId },
     });
   };
@@ -38,8 +38,8 @@ export function cacheOfCluster(clusterId: ClusterId, cache: ChainCache): ChainCa
       const chain = await cache.load(logId);
       if (chain === undefined || chain.clusterId === clusterId) return chain;
       throw new DrError('E_WRONG_CLUSTER', {
-        message: `The chain of log ${logId} that this machine used last is of cluster ${chain.clusterId}; the configuration is of ${clusterId}. Nothing was changed.`,
-        hint: 'Check `--config`. For another cluster give another `--state-dir` or `--chain-cache`.',
+        message: `The cached chain of log ${logId} on this machine belongs to cluster ${chain.clusterId}, but the configuration is for cluster ${clusterId}. Nothing was changed.`,
+        hint: 'Check `--config`. Use a separate `--state-dir` or `--chain-cache` for each cluster.',
         context: { found: chain.clusterId, configured: clusterId },
       });
     },

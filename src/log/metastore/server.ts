@@ -147,7 +147,10 @@ export function failureReply(error: unknown): FailureReply {
   const status = error instanceof Error && 'statusCode' in error ? Number(error.statusCode) : 500;
   if (status >= 400 && status < 500 && error instanceof Error)
     return reply(status, { failure: 'denied', message: error.message });
-  return reply(500, { failure: 'unavailable', message: 'The MetaStore server failed. Its log says why.' });
+  return reply(500, {
+    failure: 'unavailable',
+    message: 'The MetaStore server failed. See its log for the cause.',
+  });
 }
 
 function reply(status: number, error: FailureReply['body']['error']): FailureReply {

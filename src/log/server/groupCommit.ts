@@ -153,11 +153,11 @@ export class GroupCommit {
     const failed = { subject: 'LogServer store', cause };
     const unknown = new PortError('outcomeUnknown', {
       ...failed,
-      message: 'a commit failed; after a restart the store holds either all of it or nothing',
+      message: 'a commit failed; after a restart, the store holds either the entire commit or none of it',
     });
     this.#failure = new PortError('unavailable', {
       ...failed,
-      message: 'an earlier commit failed; this process touches the store no more',
+      message: 'an earlier commit failed, so this process no longer uses the store',
     });
     for (const { waiting } of settled) waiting.fail(unknown);
   }

@@ -100,7 +100,7 @@ export class Sequencer implements FeedSource {
     if (this.#window.sizeBytes > this.#options.queueBytes || this.#waiters.length >= LIMITS.batchEntries)
       return Promise.resolve({
         outcome: 'rejected',
-        refusal: { code: 'full', detail: `the sequencer of ${this.logletId} has too much waiting` },
+        refusal: { code: 'full', detail: `the sequencer of ${this.logletId} has too many pending appends` },
       });
     const from = this.#window.end;
     for (const payload of payloads) this.#window.push(payload, crc32c(payload));

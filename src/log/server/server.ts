@@ -55,12 +55,9 @@ class Metrics {
     'route',
     'status',
   ]);
-  readonly #commits = this.#counter(
-    'commits_total',
-    'Batches made durable, each with one flush of the disk.',
-  );
-  readonly #commands = this.#counter('commands_total', 'Commands that these batches held.');
-  readonly #writes = this.#counter('writes_total', 'Records and entries that these batches wrote.');
+  readonly #commits = this.#counter('commits_total', 'Batches committed durably, each with one disk flush.');
+  readonly #commands = this.#counter('commands_total', 'Commands in the committed batches.');
+  readonly #writes = this.#counter('writes_total', 'Records and entries written by the committed batches.');
 
   /** Called after each batch of the store. */
   readonly batch = ({ commands, writes }: { readonly commands: number; readonly writes: number }): void => {
@@ -76,7 +73,7 @@ class Metrics {
     );
     this.#gauge(
       'has_room',
-      '1 while its disk has room, 0.5 while it has little, 0 while entries are refused.',
+      'Disk space. 1: enough, 0.5: nearly full, 0: full, so entries are refused.',
       async () => ({ enough: 1, little: 0.5, none: 0 })[(await node.status()).room ?? 'enough'],
     );
     server.addHook('onResponse', async (request, reply) => {

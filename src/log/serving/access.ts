@@ -53,7 +53,7 @@ interface Entry {
 export function parseAccess(text: string): Access {
   const lines = text.split('\n').map((line, at) => ({ text: line.trim(), number: at + 1 }));
   const entries = lines.filter((line) => line.text !== '' && !line.text.startsWith('#')).map(parseLine);
-  if (entries.length === 0) throw unusable('It names nobody.');
+  if (entries.length === 0) throw unusable('It has no entries.');
   return {
     check({ authorization, certificate }, needed) {
       const given = digest(/^Bearer (.+)$/i.exec(authorization ?? '')?.[1] ?? '');
@@ -77,7 +77,9 @@ function parseLine({ text, number }: { readonly text: string; readonly number: n
   const [, names = '', rest = ''] = /^(\S+)\s+(.+)$/.exec(text) ?? [];
   const roles = names.split(',').flatMap((name) => ROLES.find((role) => role === name) ?? []);
   if (roles.length < names.split(',').length)
-    throw unusable(`Line ${number} does not begin with a role: ${ROLES.join(', ')}, or several with commas.`);
+    throw unusable(
+      `Line ${number} does not begin with a role: ${ROLES.join(', ')}, or several separated by commas.`,
+    );
   if (rest.startsWith(CERTIFICATE) && rest !== CERTIFICATE) return { who: rest, roles };
   const [token = '', name = `line ${number}`, ...more] = rest.split(/\s+/);
   if (token.length < SHORTEST_TOKEN || more.length > 0)

@@ -83,7 +83,7 @@ export function newHttpServer(serving: Serving, kind: Kind): HttpServer {
 function assertSafe({ host, socket, tls, access }: Serving, { name, harm }: Kind): void {
   if (socket !== undefined || isLoopback(host) || (tls !== undefined && access !== undefined)) return;
   throw new DrError('E_NEEDS_TLS', {
-    message: `The ${name} did not listen on ${host}: whoever reaches it there could ${harm}. Nothing was opened.`,
+    message: `The ${name} refuses to listen on ${host}, because anyone who can reach it there could ${harm}. Nothing was opened.`,
   });
 }
 
@@ -106,7 +106,7 @@ function newFastify({ tls, report }: Serving, { bodyLimit, failureReply }: Kind)
   const server = tls === undefined ? fastify({ ...common, http }) : overTls(tls, { ...common, https: http });
   server.setErrorHandler((error, _, reply) => fail(error, reply));
   server.setNotFoundHandler(() => {
-    throw new BadRequest('There is no such call.', { status: 404, code: 'NOT_FOUND' });
+    throw new BadRequest('There is no such route.', { status: 404, code: 'NOT_FOUND' });
   });
   server.removeContentTypeParser(['text/plain', 'application/json']);
   server.addContentTypeParser('application/json', { parseAs: 'string' }, async (_: unknown, body: unknown) =>
@@ -138,7 +138,7 @@ function guardRequests(server: FastifyInstance, { host, socket, access }: Servin
     // DNS rebinding: a web page in a local browser could send requests here under its own host name and read the
     // responses.
     if (isLocal && !isLoopback(nameIn(request.headers.host))) {
-      const message = 'This server answers to loopback addresses only.';
+      const message = 'This server accepts requests only for loopback addresses.';
       throw new BadRequest(message, { status: 421, code: 'E_DENIED' });
     }
     const { role } = request.routeOptions.config as { role?: Role };
@@ -149,8 +149,8 @@ function guardRequests(server: FastifyInstance, { host, socket, access }: Servin
     if (found.verdict === 'granted') return;
     if (role === 'operate') audit.denied(request);
     if (found.verdict === 'weak')
-      throw new BadRequest(`This needs the role ${role}.`, { status: 403, code: 'E_DENIED' });
-    const message = 'A token is needed, or a certificate that this server knows.';
+      throw new BadRequest(`This request requires the role ${role}.`, { status: 403, code: 'E_DENIED' });
+    const message = 'A token or a certificate that this server accepts is required.';
     throw new BadRequest(message, { status: 401, code: 'E_DENIED' });
   });
 }
@@ -190,8 +190,8 @@ async function listen(server: FastifyInstance, serving: Serving, { name }: Kind)
   } catch (cause) {
     if (!(cause instanceof Error) || !('syscall' in cause)) throw cause;
     throw new DrError('E_CONFIG', {
-      message: `The ${name} cannot listen on ${socket ?? `${host}:${port}`}: ${cause.message}. What it keeps is unchanged.`,
-      hint: 'Give another address, or stop what listens there.',
+      message: `The ${name} cannot listen on ${socket ?? `${host}:${port}`}: ${cause.message}. Its data is unchanged.`,
+      hint: 'Choose another address, or stop the process that is listening there.',
       cause,
     });
   }
@@ -246,10 +246,10 @@ const SHORT_BYTES = 4_096;
 /** Parses a request body as JSON, but first rejects one that would be disproportionately expensive to parse. */
 function parsedJson(text: string): unknown {
   const { values, depth } = measureJson(text);
-  if (depth > DEEPEST) throw new BadRequest(`The request is nested more than ${DEEPEST} times.`);
+  if (depth > DEEPEST) throw new BadRequest(`The request is nested more than ${DEEPEST} levels deep.`);
   if (text.length > SHORT_BYTES && values * SHORTEST_BYTES > text.length)
     throw new BadRequest(
-      `The request has ${values} values in ${text.length} bytes: no document of this server has.`,
+      `The request has ${values} values in ${text.length} bytes, which is more than any valid request.`,
     );
   try {
     return JSON.parse(text);

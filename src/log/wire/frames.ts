@@ -168,13 +168,13 @@ export async function* splitRecords(chunks: AsyncIterable<Uint8Array>): AsyncIte
 function endOf(bytes: Buffer, at: number): number | undefined {
   if (at + HEAD_BYTES > bytes.length) return undefined;
   const length = bytes.readUInt32BE(at + 1);
-  if (length > RECORD_BYTES_LIMIT) throw brokenInventory(`a record of ${length} bytes`);
+  if (length > RECORD_BYTES_LIMIT) throw brokenInventory(`a record of ${length} bytes is too large`);
   return at + HEAD_BYTES + length;
 }
 
 export function decodeItem({ kind, body }: InventoryRecord, descriptors: Descriptors): InventoryItem {
   if (kind === ITEM) return compiled(inventoryItemSchema).parse(JSON.parse(body.toString()));
-  if (kind !== LOGLET || body.length < 4) throw brokenInventory(`a record of the unknown kind ${kind}`);
+  if (kind !== LOGLET || body.length < 4) throw brokenInventory(`a record has the unknown kind ${kind}`);
   const split = 4 + body.readUInt32BE(0);
   const { state, logletId, descriptorDigest } = descriptors.copy(
     upgradeDamageLists(body.toString('utf8', 4, split)),

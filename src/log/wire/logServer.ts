@@ -110,7 +110,7 @@ export const LONGEST_PAUSE_MS = 2_000;
 export const JSON_CALLS = {
   adopt: {
     role: 'operate',
-    summary: 'Take a generation that is greater than the one held.',
+    summary: 'Move to a generation that is greater than the current one.',
     body: z.strictObject({ generation }),
     reply: serverStatusSchema,
   },
@@ -122,14 +122,14 @@ export const JSON_CALLS = {
   },
   pledge: {
     role: 'operate',
-    summary: 'Promise to stay: who looked at the store before, in order to retire it, is refused.',
+    summary:
+      'Promise to stay in service: a `retire` request based on an earlier inspection of the store is then refused.',
     body: z.strictObject({ generation }),
     reply: serverStatusSchema,
   },
   retire: {
     role: 'operate',
-    summary:
-      'Take the store out of service for good, unless somebody has come to rely on it since it was looked at.',
+    summary: 'Retire the store permanently, unless it has made a new pledge since it was inspected.',
     body: z.strictObject({
       generation,
       storeId: storeIdSchema,
@@ -145,7 +145,8 @@ export const JSON_CALLS = {
   },
   provisionCopy: {
     role: 'operate',
-    summary: 'Begin a later copy of a loglet that has ended: sealed and empty, to be filled by `repair`.',
+    summary:
+      'Start an additional copy of a loglet that has ended. The copy is sealed and empty until `repair` fills it.',
     body: z.strictObject({
       generation,
       descriptor: descriptorSchema,
@@ -157,13 +158,13 @@ export const JSON_CALLS = {
   },
   activate: {
     role: 'operate',
-    summary: 'Let the loglet take entries here.',
+    summary: 'Allow the loglet to accept entries on this server.',
     body: z.strictObject({ generation, logletId, chainVersion: versionSchema }),
     reply: logletStateSchema,
   },
   seal: {
     role: 'operate',
-    summary: 'End appends to these loglets here, for good.',
+    summary: 'Permanently stop appends to these loglets on this server.',
     body: z.strictObject({ generation, logletIds }),
     reply: sealedLoglets,
   },
@@ -181,13 +182,13 @@ export const JSON_CALLS = {
   },
   drop: {
     role: 'operate',
-    summary: 'Delete a loglet here.',
+    summary: 'Delete a loglet from this server.',
     body: z.strictObject({ generation, logletId }),
     reply: z.null(),
   },
   states: {
     role: 'monitor',
-    summary: 'The states of some loglets.',
+    summary: 'Get the states of the given loglets.',
     body: z.strictObject({ logletIds }),
     reply: sealedLoglets,
   },
@@ -201,7 +202,7 @@ export const JSON_CALLS = {
   },
   digest: {
     role: 'read',
-    summary: 'Read entries, and tell them by their digest: to compare copies without sending them.',
+    summary: 'Return the digests of entries, so that copies can be compared without transferring them.',
     body: z.strictObject({ logletId, from: positionSchema, to: positionSchema }),
     reply: z.strictObject({
       /** The exclusive end of the range that was read. A store limits how much it reads per call. */
@@ -214,13 +215,13 @@ export const JSON_CALLS = {
   },
   pause: {
     role: 'operate',
-    summary: 'Let appends to these loglets wait: of many logs at once, for a restore point.',
+    summary: 'Pause appends to these loglets, which may belong to many logs, for a restore point.',
     body: z.strictObject({ pauseId, logletIds, forMs: z.number().int().min(1).max(LONGEST_PAUSE_MS) }),
     reply: pausedLoglets,
   },
   resume: {
     role: 'operate',
-    summary: 'End a pause, and say whether it had lasted until then.',
+    summary: 'End a pause, and report whether it was still in effect.',
     body: z.strictObject({ pauseId, logletIds }),
     reply: pausedLoglets,
   },

@@ -149,8 +149,8 @@ export class RunsDirectory implements RunStore {
 
 function wrongCluster({ runId, cluster }: RunHead, config: AnyConfig): DrError {
   return new DrError('E_WRONG_CLUSTER', {
-    message: `Run ${runId} is of cluster ${cluster.name} (${cluster.id}); ${config.file} describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}). Nothing was done.`,
-    hint: 'Give the `--config` that the run was begun with.',
+    message: `Run ${runId} belongs to cluster ${cluster.name} (${cluster.id}), but ${config.file} describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}). Nothing was done.`,
+    hint: 'Pass the `--config` with which the run was started.',
     context: { runId },
   });
 }
@@ -301,8 +301,8 @@ function pathOf(directory: string, number: number): string {
 
 function lockedBy(held: Holder): DrError {
   return new DrError('E_LOCKED', {
-    message: `Run ${held.runId} (process ${held.process.pid} on ${held.process.host}) applies changes to this cluster. Nothing was done now.`,
-    hint: `Wait for it, or look at it with \`vlog-dr runs show ${held.runId}\`.`,
+    message: `Run ${held.runId} (process ${held.process.pid} on ${held.process.host}) is applying changes to this cluster. Nothing was done.`,
+    hint: `Wait for it to finish, or inspect it with \`vlog-dr runs show ${held.runId}\`.`,
     context: { runId: held.runId, pid: held.process.pid, host: held.process.host },
   });
 }

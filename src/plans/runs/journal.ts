@@ -153,7 +153,7 @@ class RecordedJournal implements Journal {
   }
 
   async step<T>(name: string, run: () => Promise<T>, decode?: (stored: unknown) => T): Promise<T> {
-    if (this.#reports.has(name)) throw new Error(`step ${name} was given twice`);
+    if (this.#reports.has(name)) throw new Error(`step ${name} is listed twice`);
     const before = this.#finished.get(name);
     if (before !== undefined) return this.#skip(name, before, decode);
     const startedAt = this.#clock.now();
@@ -188,7 +188,7 @@ class RecordedJournal implements Journal {
       return decode(before.result);
     } catch (cause) {
       throw new DrError('E_BAD_JOURNAL', {
-        message: `The journal of run ${this.runId} holds a result of step "${name}" that cannot be read. That step was done; nothing further was done now.`,
+        message: `The journal of run ${this.runId} holds an unreadable result for step "${name}". That step was completed; nothing further was done.`,
         context: { runId: this.runId, step: name },
         cause,
       });

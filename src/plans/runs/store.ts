@@ -76,7 +76,7 @@ export function decodeJournal(
   }
   const head = records[0];
   if (head === undefined || head.type !== 'run')
-    throw badJournal(runId, 'its first line does not say which run it is');
+    throw badJournal(runId, 'its first line does not identify the run');
   if (head.runId !== runId) throw badJournal(runId, `it belongs to run ${head.runId}`);
   return { head, records, soundBytes };
 }
@@ -97,7 +97,7 @@ function decodeLine(line: string, runId: string): JournalRecord[] | undefined {
 
 function badJournal(runId: string, what: string): DrError {
   return new DrError('E_BAD_JOURNAL', {
-    message: `The journal of run ${runId} cannot be trusted: ${what}. What that run applied to the cluster stays applied; nothing was done now.`,
+    message: `The journal of run ${runId} cannot be trusted: ${what}. The changes that the run already made to the cluster remain in effect; nothing further was done.`,
     context: { runId },
   });
 }

@@ -26,8 +26,8 @@ import {
 
 export function requireLogNames(names: readonly string[], options: Options): void {
   const isAll = options.flag('all');
-  if (isAll && names.length > 0) throw usageError('Name the logs, or give --all, not both.');
-  if (!isAll && names.length === 0) throw usageError('Name a log, several, or give --all.');
+  if (isAll && names.length > 0) throw usageError('Specify either logs or --all, not both.');
+  if (!isAll && names.length === 0) throw usageError('Specify one or more logs, or pass --all.');
 }
 
 /** A command that can be given several logs. */
@@ -221,7 +221,7 @@ export function severalLogsKind<P extends LogPlan>(verb: LogVerb<P>): PlanKind<S
         text: severalDoneText(plan, results),
         next:
           sealed.length > 0
-            ? `\`${commandOn('reconfigure', sealed)} --apply\`: these logs take appends again.`
+            ? `\`${commandOn('reconfigure', sealed)} --apply\`, so that these logs accept appends again.`
             : undefined,
         exit: isWhole ? EXIT.done : EXIT.attention,
       };

@@ -76,7 +76,7 @@ export function severalLogsText<P extends LogPlan>(
 ): string {
   const { command, logs, unplanned } = plan;
   if (logs.length + unplanned.length === 0)
-    return `No log needs it: \`vlog-dr assess\` asks for no \`${command}\`. No action is needed.`;
+    return `\`vlog-dr assess\` does not recommend \`${command}\` for any log. No action is needed.`;
   const ending = { ...plan, problems: [], needs: consentFlags(plan.needs), given: consentFlags(plan.given) };
   return [
     titleOf(plan, `${command} ${logsText([...logs, ...unplanned].map(({ logId }) => logId))}`),
@@ -88,7 +88,7 @@ export function severalLogsText<P extends LogPlan>(
             text: part.decision === 'nothing to do' ? 'nothing to do.' : describe(part),
           })),
         )),
-    ...byLogs(unplanned.map(({ logId, because }) => ({ logId, text: `LEFT AS IT IS. ${because}` }))),
+    ...byLogs(unplanned.map(({ logId, because }) => ({ logId, text: `NOT CHANGED. ${because}` }))),
     ...endingText(ending),
   ].join('\n');
 }
@@ -102,8 +102,8 @@ export function severalDoneText(plan: SeveralLogsPlan, results: readonly Several
   return listOf(
     well.length > 0 && `Done: ${names(well)} ${isSeal ? 'sealed' : 'reconfigured'}.`,
     attention.length > 0 &&
-      `${capital(names(attention))}: ${isSeal ? (plan.given.length > 0 ? 'sealed, with the loss that you accepted' : 'sealed, with fewer copies than it should have') : 'another client was quicker, and its loglet is not what was asked for'}.`,
+      `${capital(names(attention))}: ${isSeal ? (plan.given.length > 0 ? 'sealed, with the loss that you accepted' : 'sealed, with fewer copies than it should have') : 'another client reconfigured the log first, and its loglet differs from the one that you requested'}.`,
     ...byLogs(failed.map(({ logId, message = '' }) => ({ logId, text: `NOT DONE. ${message}` }))),
-    left.length > 0 && `Left as before: ${names(left)}.`,
+    left.length > 0 && `Not changed: ${names(left)}.`,
   ).join('\n');
 }

@@ -138,7 +138,9 @@ export function decodeDataManifest(bytes: Uint8Array): Decoded<DataManifest> {
   const isWhole = spans.every(
     (span) => span.from >= start && span.to <= end && coverageOf(objects, span).gaps.length === 0,
   );
-  return isWhole ? decoded : { ok: false, problem: 'Its list of objects does not match its range of positions.' };
+  return isWhole
+    ? decoded
+    : { ok: false, problem: 'Its list of objects does not match its range of positions.' };
 }
 
 /**
@@ -199,7 +201,8 @@ export function decodeDataObject(bytes: Buffer, expected: DataHead & { readonly 
   for (let position = expected.from; position < expected.to; position += 1n) {
     const length = at + ENTRY_BYTES <= bytes.length ? bytes.readUInt32BE(at) : Number.POSITIVE_INFINITY;
     const from = at + ENTRY_BYTES;
-    if (length > LIMITS.entryBytes || from + length > bytes.length) throw broken(`it is truncated at position ${position}`);
+    if (length > LIMITS.entryBytes || from + length > bytes.length)
+      throw broken(`it is truncated at position ${position}`);
     const payload = bytes.subarray(from, from + length);
     const crc = bytes.readUInt32BE(at + 4);
     if (crc32c(payload) !== crc) throw broken(`entry ${position} fails its checksum`);

@@ -62,7 +62,11 @@ export class RestorePoints {
     if (ref === undefined) throw new Error(`${key} is not a valid restore point key`);
     const written = await this.read(ref);
     if ('point' in written && written.point.digest === document.digest) return point;
-    throw bad(this.repository, ref, 'problem' in written ? written.problem : 'A different restore point is stored under its name.');
+    throw bad(
+      this.repository,
+      ref,
+      'problem' in written ? written.problem : 'A different restore point is stored under its name.',
+    );
   }
 
   /** Lists the points of one cluster (by `clusterKey`) or of all clusters, oldest first. */

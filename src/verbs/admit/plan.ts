@@ -120,9 +120,7 @@ function generationProblems({ observation, server }: AdmitPlanInput, seen: Gener
       silent.length > 0
         ? `these servers are unreachable: ${names(silent.map((one) => one.serverId))}`
         : 'no server has a generation';
-    return [
-      `The highest generation of the cluster is unknown: the MetaStore ${metaStore}, and ${servers}.`,
-    ];
+    return [`The highest generation of the cluster is unknown: the MetaStore ${metaStore}, and ${servers}.`];
   }
   if (registered !== undefined && compareGenerations(registered, generation) < 0)
     return [

@@ -34,7 +34,9 @@ const OF_FOLLOW = [
 export const backupCommand: Command<BackupApp> = async (app, _, options) => {
   const isFollow = options.flag('follow');
   if (!isFollow && OF_FOLLOW.some((name) => options.text(name) !== undefined))
-    throw usageError('The options for checks, metrics, heartbeats, webhooks and regular restore points require --follow.');
+    throw usageError(
+      'The options for checks, metrics, heartbeats, webhooks and regular restore points require --follow.',
+    );
   const connection = await app.connectAny({ create: true });
   if (isFollow) return await follow(app, connection, options);
   if (connection.engine === 'restate') return await backupRegisters(app, connection, options);

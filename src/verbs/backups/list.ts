@@ -141,8 +141,7 @@ export function diffChains(from: Chain, to: Chain): ChainChange[] {
   for (const store of to.retired)
     if (!from.retired.includes(store)) add('storeRetired', `Store ${store} was retired.`);
   for (const store of from.retired)
-    if (!to.retired.includes(store))
-      add('storeReturned', `Store ${store} is no longer listed as retired.`);
+    if (!to.retired.includes(store)) add('storeReturned', `Store ${store} is no longer listed as retired.`);
   if (!same(from.nextRules, to.nextRules)) add('rules', 'The rules for the next loglet changed.');
   if (!same(from.snapshots, to.snapshots))
     add('snapshots', `The snapshot mode changed from ${from.snapshots.mode} to ${to.snapshots.mode}.`);

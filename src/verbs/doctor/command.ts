@@ -229,7 +229,11 @@ async function checkRepository({ snapshots }: Cluster): Promise<DoctorCheck> {
   if (isPortError(probed)) return { check, state: 'failed', detail: reasonOf(probed) };
   const { problems } = probed;
   if (problems.length > 0) return { check, state: 'failed', detail: problems.join(' ') };
-  return { check, state: 'ok', detail: 'never overwrites an existing key; new objects can be read and listed at once' };
+  return {
+    check,
+    state: 'ok',
+    detail: 'never overwrites an existing key; new objects can be read and listed at once',
+  };
 }
 
 /**
@@ -250,7 +254,11 @@ async function checkRestorePoint(connection: AnyConnection): Promise<DoctorCheck
     const isNone = error instanceof DrError && error.code === 'E_UNKNOWN_POINT';
     // Restore points are optional, so a cluster without one still counts as ready.
     return isNone
-      ? { check, state: 'ok', detail: 'none; `vlog-dr restore-point create` records one consistent moment of all logs' }
+      ? {
+          check,
+          state: 'ok',
+          detail: 'none; `vlog-dr restore-point create` records one consistent moment of all logs',
+        }
       : { check, state: 'failed', detail: error.message };
   }
 }

@@ -224,9 +224,7 @@ export function fenceText(plan: FencePlan): string {
     ...plan.quarantine.flatMap(outsideText),
     ...plan.servers
       .filter((server) => server.state === 'not admitted' && server.detail === undefined)
-      .map(
-        (server) => `${server.id} has a new store. Admit it with \`vlog-dr admit ${server.id} --apply\`.`,
-      ),
+      .map((server) => `${server.id} has a new store. Admit it with \`vlog-dr admit ${server.id} --apply\`.`),
     ...endingText(plan),
   ].join('\n');
 }
@@ -251,7 +249,8 @@ export function fencedText(plan: FencePlan, result: FenceResult): string {
   const silent = plan.servers.filter((server) => server.state === 'silent').map((server) => server.id);
   return listOf(
     `Now at generation ${describeGeneration(plan.generation)}: ${names(result.fenced)}.`,
-    result.sealedOn.length > 0 && `Loglets that are not in the chain were sealed on ${names(result.sealedOn)}. Their entries are kept but not served.`,
+    result.sealedOn.length > 0 &&
+      `Loglets that are not in the chain were sealed on ${names(result.sealedOn)}. Their entries are kept but not served.`,
     silent.length > 0 && `NOT FENCED: ${names(silent)} did not answer.`,
   ).join('\n');
 }

@@ -227,7 +227,9 @@ function choiceText({ start, survivors, token }: ForceNewClusterPlan): string[] 
     return [`No survivor can be restored, so an empty etcd is filled from the loglets (${token}).`];
   const rivals = survivors.filter(({ engine, chosen }) => engine === 'etcd' && !chosen).length;
   const best =
-    rivals === 0 ? 'The chosen survivor is the only usable one' : 'The chosen survivor has the newest chains, with ties decided by the highest revision';
+    rivals === 0
+      ? 'The chosen survivor is the only usable one'
+      : 'The chosen survivor has the newest chains, with ties decided by the highest revision';
   return [`${best}; it is ${why}.`];
 }
 
@@ -236,7 +238,9 @@ function placementText({ placement }: ForceNewClusterPlan): string[] {
   const names = placement.members.map(({ name, location }) =>
     location === null ? name : `${name} in ${location}`,
   );
-  return [`Its members: ${names.join(', ')}; the majority is lost with ${fatalText(placement.fatal)}.`];
+  return [
+    `Its members: ${names.join(', ')}. It loses its majority with the loss of: ${fatalText(placement.fatal)}.`,
+  ];
 }
 
 function reconcileText({ rebuild, start }: ForceNewClusterPlan): string[] {
@@ -264,7 +268,9 @@ function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
     ...result.members.map(({ name, clientUrl, state }) => `Member ${name} at ${clientUrl}: ${state}`),
     ...resultLines(plan.rebuild, result.logs),
     ...result.moved.flatMap(({ name, movedTo }) =>
-      movedTo === undefined ? [] : [`The old data of ${name} is kept in ${movedTo}; never start etcd on it again.`],
+      movedTo === undefined
+        ? []
+        : [`The old data of ${name} is kept in ${movedTo}; never start etcd on it again.`],
     ),
   ].join('\n');
 }

@@ -46,10 +46,18 @@ async function confirmAddresses(
     ...logServers.map((server) => `${server.id} ${server.url}`),
     `MetaStore ${describeLocation(metaStore)}`,
   ];
-  const unsigned = signed ? '' : ' The repository is unsigned, so anyone with write access could have written them.';
+  const unsigned = signed
+    ? ''
+    : ' The repository is unsigned, so anyone with write access could have written them.';
   const message = `These addresses come from ${url}.${unsigned}\n  ${addresses.join('\n  ')}`;
   if (app.flags.yes) return app.reporter.text(message);
-  if (await app.prompter.confirm({ message: `${message}\nDo these addresses belong to the cluster?`, flag: '--yes' })) return;
+  if (
+    await app.prompter.confirm({
+      message: `${message}\nDo these addresses belong to the cluster?`,
+      flag: '--yes',
+    })
+  )
+    return;
   throw new DrError('E_CONSENT_MISSING', {
     message: 'The addresses were not confirmed. No file was written, and nothing was sent to them.',
     hint: 'Use `vlog-dr init --address URL` to query a LogServer that you know.',

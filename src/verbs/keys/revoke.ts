@@ -82,7 +82,9 @@ function assertRevocable({ keys }: Signers, revoked: string): void {
   if (keys.own === undefined)
     throw usageError('This machine has no private key (`repository.keys.file`) to sign the list with.');
   if (revoked === keys.own.text)
-    throw usageError('This machine signs with that key. Create the next key with `vlog-dr keys rotate` first.');
+    throw usageError(
+      'This machine signs with that key. Create the next key with `vlog-dr keys rotate` first.',
+    );
   if (revoked !== UNSIGNED && !keys.trusted.some(({ text }) => text === revoked))
     throw usageError(
       `${revoked} is not in \`repository.keys.trusted\`. Keep it there until it is revoked, because it is needed to identify the objects that it signed.`,
@@ -119,8 +121,7 @@ export async function listRetained(
       if (!isOfKey && held?.sha256 === undefined) continue;
       const problem = isOfKey ? await tooLate(signers, name, before) : undefined;
       const digest = problem === undefined ? await digestOf(signers, held ?? { name }) : undefined;
-      if (digest === undefined)
-        unused.push({ name, problem: problem ?? 'It does not match its signature.' });
+      if (digest === undefined) unused.push({ name, problem: problem ?? 'It does not match its signature.' });
       else objects[name] = digest;
     }
   return { objects, unused };

@@ -64,7 +64,9 @@ async function listPrefixes(config: AnyConfig, raw: Repository): Promise<string[
   if (fingerprint !== undefined)
     return [`restate/${fingerprint}/`, `restate-bases/${fingerprint}/`, `restore-points/${fingerprint}/`];
   for await (const _ of raw.list('clusters/'))
-    throw usageError("Other clusters use this repository. Add this cluster's `fingerprint` under `cluster` in the configuration.");
+    throw usageError(
+      "Other clusters use this repository. Add this cluster's `fingerprint` under `cluster` in the configuration.",
+    );
   return ['restate/', 'restate-bases/', 'restore-points/'];
 }
 
@@ -124,8 +126,7 @@ function textOf(
     ]),
     ...(kept > 0 ? [['', 'signed by a revoked key, and kept', String(kept)]] : []),
   ];
-  const more =
-    unused.length > NAMED ? [`  … and ${unused.length - NAMED} more (--json lists all)`] : [];
+  const more = unused.length > NAMED ? [`  … and ${unused.length - NAMED} more (--json lists all)`] : [];
   return listOf(
     table(['key', '', 'objects'], rows),
     recipients.length > 0 && `This machine encrypts new objects for ${recipients.join(', ')}.`,

@@ -25,7 +25,8 @@ import { dismissKind, planDismiss } from './dismissal.ts';
  * export`.
  */
 export const logAppendCommand: Command<PlanApp> = async (app, [name = ''], options) => {
-  if (app.stdin.isTerminal) throw usageError('`log append` reads lines from stdin, but stdin is a terminal. Use a pipe or a file.');
+  if (app.stdin.isTerminal)
+    throw usageError('`log append` reads lines from stdin, but stdin is a terminal. Use a pipe or a file.');
   const log = openLog(await app.connect(), parseLogId(name));
   const lines = untilInterrupted(splitLines(app.stdin.chunks), app.signal);
   const appended = await appendAll(log, options.flag('exported') ? exportedEntries(lines) : lines);

@@ -41,7 +41,9 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
     cluster: { id: cluster.clusterId, name: cluster.name },
     decision,
     problems: isForked
-      ? [`Log ${logId} is forked. Choose one side of the fork first with \`vlog-dr rebuild-metastore --from-loglets\`.`]
+      ? [
+          `Log ${logId} is forked. Choose one side of the fork first with \`vlog-dr rebuild-metastore --from-loglets\`.`,
+        ]
       : [],
     needs: [],
     given: [],

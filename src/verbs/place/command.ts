@@ -83,8 +83,12 @@ export async function readChains(
   if (typeof registers !== 'string')
     return { chains: registers.map((chain) => ({ chain, from: 'register' })), problems: [] };
   const chains = await fromSnapshots(cluster);
-  const instead = chains.length === 0 ? 'No log was checked' : 'The chains are taken from the newest snapshots';
-  return { chains, problems: [`Cannot read the placement of the logs from the MetaStore: ${registers}. ${instead}.`] };
+  const instead =
+    chains.length === 0 ? 'No log was checked' : 'The chains are taken from the newest snapshots';
+  return {
+    chains,
+    problems: [`Cannot read the placement of the logs from the MetaStore: ${registers}. ${instead}.`],
+  };
 }
 
 /**
@@ -327,6 +331,6 @@ function placeless(members: readonly PlacedMember[]): string[] {
   const unknown = members.filter(({ location }) => location === undefined).map(({ id }) => id);
   if (unknown.length === 0) return [];
   return [
-    `Where ${unknown.join(', ')} of the MetaStore ${unknown.length === 1 ? 'stands' : 'stand'} is not configured: what the loss of a zone or a region does to ${unknown.length === 1 ? 'it' : 'them'} is not known.`,
+    `No location is configured for MetaStore ${unknown.length === 1 ? 'member' : 'members'} ${unknown.join(', ')}, so it is unknown how the loss of a zone or a region affects ${unknown.length === 1 ? 'it' : 'them'}.`,
   ];
 }

@@ -49,7 +49,9 @@ function metaStoreText({ metaStore }: PlaceReport): string[] {
   const answer = { kept: 'keeps its majority', lost: 'LOSES ITS MAJORITY', unknown: 'MAJORITY UNKNOWN' };
   return [
     `MetaStore ${kind}: ${names.join(', ')}`,
-    ...(quorum === null ? [`  loses its majority with ${fatalText(fatal)}`] : [`  ${answer[quorum]}`]),
+    ...(quorum === null
+      ? [`  loses its majority with the loss of: ${fatalText(fatal)}`]
+      : [`  ${answer[quorum]}`]),
   ];
 }
 
@@ -60,11 +62,11 @@ function logletText(log: PlacedLogletReport, isAsked: boolean): string {
   const what =
     !isAsked || outcome === null
       ? [
-          `acknowledged entries may be lost, and it cannot be sealed, with ${fatalText(fatalForData)}`,
-          `appends end with ${fatalText(fatalForAppends)}`,
+          `acknowledged entries may be lost, and the loglet cannot be sealed, with the loss of: ${fatalText(fatalForData)}`,
+          `appends stop with the loss of: ${fatalText(fatalForAppends)}`,
         ]
       : [
-          `acknowledged entries ${outcome.sealable ? 'safe, sealable' : 'MAY BE LOST, NOT SEALABLE'}; ${outcome.canHost ? 'a new loglet can be placed' : 'NO ROOM for a successor'}`,
+          `acknowledged entries ${outcome.sealable ? 'safe, sealable' : 'MAY BE LOST, NOT SEALABLE'}; ${outcome.canHost ? 'a new loglet can be placed' : 'NO ROOM for a new loglet'}`,
           `appends ${outcome.appends === 'stop' ? 'STOP' : outcome.appends}; if the MetaStore were lost too, a rebuild would be ${outcome.rebuildProven ? 'proven' : 'UNPROVEN without a repository'}`,
         ];
   return [`${durability} on ${where}`, ...what].join('\n  ');
@@ -72,7 +74,7 @@ function logletText(log: PlacedLogletReport, isAsked: boolean): string {
 
 /** Formats fatal losses, such as `region eu; zone eu/a+eu/b, eu/a+us/c; server s1+s2`. Each set is fatal by itself. */
 export function fatalText({ losses, complete }: Fatal): string {
-  if (losses.length === 0) return 'no loss at all';
+  if (losses.length === 0) return '(no such loss was found)';
   const levels = [...new Set(losses.map(({ level }) => level))];
   const texts = levels.map((level) => {
     const sets = losses.filter((loss) => loss.level === level);
@@ -106,14 +108,16 @@ function together(all: readonly NotSurvived[], isBrief: boolean): string[] {
 }
 
 function notSurvivedText({ what, losses, tolerated }: NotSurvived): string {
-  const why = tolerated ? ', which the configuration requires it to survive' : '';
+  const why = tolerated ? ', although `tolerate` requires the cluster to survive that' : '';
   return `${COSTS[what]} with the loss of ${describeLosses(losses)}${why}.`;
 }
 
 function endText({ asked, tolerate, verdict, logs }: PlaceReport): string {
   if (verdict === 'attention') return 'The cluster would not survive all of the specified losses.';
   if (asked.length > 0)
-    return logs.length === 0 ? 'A new loglet would survive this loss.' : 'The cluster would survive this loss.';
+    return logs.length === 0
+      ? 'A new loglet would survive this loss.'
+      : 'The cluster would survive this loss.';
   return tolerate === null
     ? 'To test one scenario, see `vlog-dr place --help`. To check certain losses on every run, set `tolerate` in the configuration.'
     : 'The cluster would survive every loss listed in `tolerate`.';

@@ -125,7 +125,7 @@ function findProblems(
   return listOf(
     !sealable &&
       loss === undefined &&
-      `Loglet ${logletId} cannot be sealed. Any of these servers would resolve this by returning: ${anyOfText(wouldSettle)}. To continue without them, run \`vlog-dr seal ${chain.logId} --accept-loss ${chain.logId}\`.`,
+      `Loglet ${logletId} cannot be sealed. To resolve this, bring back any of these: ${anyOfText(wouldSettle)}. To continue without them, run \`vlog-dr seal ${chain.logId} --accept-loss ${chain.logId}\`.`,
     problem,
   );
 }

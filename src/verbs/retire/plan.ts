@@ -235,7 +235,7 @@ function withoutEnd(input: RetirePlanInput, logs: readonly LogView[]): string[] 
     const answering = new Set(copiesOf(input, last).map((copy) => copy.serverId));
     if (recorded.has(logId) || last.loss !== undefined || isSealQuorum(system, answering)) return [];
     const settle = anyOfText(setsThatWouldSeal(system, answering));
-    return `Log ${logId} cannot record the retirement, because its last loglet cannot be sealed with the reachable servers. Any of these servers would resolve this by returning: ${settle}.`;
+    return `Log ${logId} cannot record the retirement, because its last loglet cannot be sealed with the reachable servers. To resolve this, bring back any of these: ${settle}.`;
   });
 }
 

@@ -18,7 +18,8 @@ export const sealCommand: Command<PlanApp> = async (app, names, options) => {
   if (connection.engine === 'restate')
     return endLog(app, connection, { logs: names, command: 'seal' }, options);
   const loglet = options.text('loglet');
-  if (loglet !== undefined && new Set(names).size !== 1) throw usageError('--loglet requires exactly one log.');
+  if (loglet !== undefined && new Set(names).size !== 1)
+    throw usageError('--loglet requires exactly one log.');
   const request = { names, kind: sealKind };
   return planForLogs(app, connection, request, options, async (cluster, logId, logs) =>
     planSeal({
@@ -43,7 +44,8 @@ export async function endLog(
   options: Options,
 ): Promise<ExitCode> {
   const log = theOnly(logs, options);
-  if (!/^\d{1,9}$/.test(log)) throw usageError(`Restate logs are identified by numbers, not ${JSON.stringify(log)}.`);
+  if (!/^\d{1,9}$/.test(log))
+    throw usageError(`Restate logs are identified by numbers, not ${JSON.stringify(log)}.`);
   refuseOthers(options);
   const replication = replicationIn(options);
   const servers = options.texts('servers').flatMap((text) => text.split(','));
@@ -63,7 +65,11 @@ export async function endLog(
 /** Rejects flags that do not apply to Restate, because ignoring them would mislead the operator. */
 function refuseOthers(options: Options): void {
   for (const [name, flag, why] of [
-    ['acceptLoss', '--accept-loss', 'use `rebuild-metastore --without-silent` to give up records that only lost nodes had'],
+    [
+      'acceptLoss',
+      '--accept-loss',
+      'use `rebuild-metastore --without-silent` to give up records that only lost nodes had',
+    ],
     ['loglet', '--loglet', 'Restate can seal only the last loglet of a log'],
     ['durability', '--durability', 'give `--replication`'],
     ['nodesetSize', '--nodeset-size', 'give `--servers`'],

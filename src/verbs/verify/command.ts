@@ -40,7 +40,8 @@ import {
 export const verifyCommand: Command<Cli & Files & Clusters> = async (app, _, options) => {
   const file = options.text('acked');
   if (file === undefined) return verifyAll(app, options);
-  if (options.flag('apply')) throw usageError('--apply covers the whole cluster, and cannot be combined with --acked.');
+  if (options.flag('apply'))
+    throw usageError('--apply covers the whole cluster, and cannot be combined with --acked.');
   return verifyFile(app, file);
 };
 
@@ -58,7 +59,8 @@ async function verifyAll(app: Cli & Files & Clusters, options: Options): Promise
 }
 
 function restateRequest(connection: RestateConnection, options: Options): RestateVerifyRequest {
-  if (options.flag('apply')) throw usageError('--apply does not apply to Restate, because recoveries do not freeze its logs.');
+  if (options.flag('apply'))
+    throw usageError('--apply does not apply to Restate, because recoveries do not freeze its logs.');
   return { deps: restateDeps(connection), clock: connection.clock, probe: options.flag('probe') };
 }
 

@@ -156,7 +156,8 @@ export function verifyText(result: Verification): string {
     ...(cluster.engine === 'restate' ? lookedFor(checked) : readText(checked)),
     ...shown.flatMap(problemText),
     all.length > shown.length && `  … and ${all.length - shown.length} more (--json lists all)`,
-    released.length > 0 && `${capital(logsText(released))}: trimming and garbage collection are allowed again.`,
+    released.length > 0 &&
+      `${capital(logsText(released))}: trimming and garbage collection are allowed again.`,
     ...accepted.map(
       ({ logId, positions }) =>
         `Log ${logId}: its chain now records the accepted loss of ${intervals(positions)}.`,

@@ -132,7 +132,8 @@ function nodeValue(node: ClusterNode): Value {
 
 function segmentValue(segment: Segment): Value {
   const index = BigInt(segment.index);
-  if (segment.kind === 'other') throw new Error(`cannot encode a segment of kind ${segment.name}; it can only be copied`);
+  if (segment.kind === 'other')
+    throw new Error(`cannot encode a segment of kind ${segment.name}; it can only be copied`);
   if (segment.kind === 'sealed') {
     const params = JSON.stringify({ permanent_seal: segment.permanent, sealed_at: Number(MODIFIED_AT) });
     return { created_at: null, index, kind: 'sealed', params };

@@ -34,8 +34,7 @@ export function encodeAsNewest(bytes: Uint8Array, { id }: PartitionSnapshot): De
   const { retained_snapshots: retained } = latest.value;
   const from = retained.findIndex((one) => one.snapshot_id === id);
   const newest = from < 0 ? latest.value : retained[from];
-  if (newest?.snapshot_id !== id)
-    return { ok: false, problem: `It no longer retains snapshot ${id}.` };
+  if (newest?.snapshot_id !== id) return { ok: false, problem: `It no longer retains snapshot ${id}.` };
   const changed = { ...latest.value, ...newest, retained_snapshots: from < 0 ? [] : retained.slice(from) };
   return { ok: true, value: new TextEncoder().encode(formatJson(changed as unknown as Value)) };
 }

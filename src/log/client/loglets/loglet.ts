@@ -132,11 +132,14 @@ export class Loglet {
       // Any copy will do, because a single sequencer assigned each position once, so all copies of a loglet agree.
       const chunk = await readCopy(sources, { from, to: source.tail, determined: true });
       if (chunk.read === 'none')
-        throw new PortError('unavailable', { subject: 'repair', message: `no copy gives position ${from}` });
+        throw new PortError('unavailable', { subject: 'repair', message: `no copy has position ${from}` });
       const answer = await target.repair(generation, this.segment.logletId, chunk.entries);
       if (!answer.ok || answer.value.localTail >= source.tail) return answer;
       if (answer.value.localTail <= from)
-        throw new PortError('corrupt', { subject: 'repair', message: `${target.serverId} stays at ${from}` });
+        throw new PortError('corrupt', {
+          subject: 'repair',
+          message: `${target.serverId} does not advance beyond ${from}`,
+        });
       from = answer.value.localTail;
     }
   }
@@ -165,7 +168,7 @@ export class Loglet {
     const server = serverId && this.#servers.get(serverId);
     if (server) return server;
     // The sequencer is unknown if the segment was rebuilt and none of its stores survived.
-    const message = serverId === undefined ? 'its sequencer is not known' : `${serverId} has no address`;
+    const message = serverId === undefined ? 'its sequencer is unknown' : `${serverId} has no address`;
     throw new PortError('unavailable', { subject, message });
   }
 
@@ -251,7 +254,7 @@ function differs(reply: { serverId: ServerId; value: LogletState }): Reply<Logle
 function only(results: readonly { readonly answer: Answer<LogletState> }[]): Answer<LogletState> {
   const first = results[0];
   if (first === undefined)
-    throw new PortError('corrupt', { subject: 'states', message: 'no answer for the loglet asked for' });
+    throw new PortError('corrupt', { subject: 'states', message: 'the reply omits the requested loglet' });
   return first.answer;
 }
 
@@ -292,7 +295,7 @@ export function stopIfFenced(generation: Generation, replies: readonly Reply<unk
   for (const reply of replies) {
     if (reply.kind !== 'no' || reply.refusal.code !== 'staleGeneration') continue;
     throw new DrError('E_STALE_GENERATION', {
-      message: `${reply.serverId} stands under generation ${describeGeneration(reply.refusal.held)}, this chain under ${describeGeneration(generation)}. What was not done yet stays undone; no entry was changed.`,
+      message: `${reply.serverId} is at generation ${describeGeneration(reply.refusal.held)}, but this chain is at generation ${describeGeneration(generation)}. The remaining steps were not performed; no entry was changed.`,
       context: { serverId: reply.serverId, held: reply.refusal.held, generation },
     });
   }

@@ -13,7 +13,7 @@ type Servers = ReadonlyMap<ServerId, LogServer>;
 export function openLoglet(segment: Segment, servers: Servers, source?: ArchiveSource): Loglet {
   if (segment.kind === 'native') return new Loglet(segment, servers);
   const { archive } = segment;
-  if (archive === undefined) throw new Error(`segment ${segment.index} names no archive`);
+  if (archive === undefined) throw new Error(`segment ${segment.index} has no archive`);
   return new ArchiveLoglet({ ...segment, archive }, servers, source);
 }
 
@@ -78,7 +78,7 @@ class ArchiveLoglet extends Loglet {
   #requireSource(): ArchiveSource {
     if (this.#source !== undefined) return this.#source;
     throw new DrError('E_CONFIG', {
-      message: `Segment ${this.segment.index} is read from repository ${this.#place.repositoryId}, and none is configured. Nothing was changed.`,
+      message: `Segment ${this.segment.index} is read from repository ${this.#place.repositoryId}, but no repository is configured. Nothing was changed.`,
       hint: 'Add that repository to the configuration.',
     });
   }
@@ -87,7 +87,7 @@ class ArchiveLoglet extends Loglet {
 function unusable({ index, logletId }: Segment, { from }: ReadRequest, error: PortError): DrError {
   const isGone = error.failure === 'corrupt' || error.failure === 'notFound';
   return new DrError(isGone ? 'E_BAD_DATA' : 'E_REPOSITORY_UNAVAILABLE', {
-    message: `Position ${from}, in segment ${index} (${logletId}), is read from the repository, and that does not give it: ${error.message}. Nothing was changed.`,
+    message: `Position ${from}, in segment ${index} (${logletId}), is stored in the repository, but cannot be read from it: ${error.message}. Nothing was changed.`,
     context: { position: String(from), logletId },
     cause: error,
   });

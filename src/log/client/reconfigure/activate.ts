@@ -14,7 +14,7 @@ async function activate(ctx: LogContext, chain: Chain): Promise<void> {
   const answers = await openLoglet(segment, ctx.logServers).activate(chain.generation, chain.version);
   if (!ctx.knownActive.has(segment.logletId) && !showsActive(segment, answers.copies))
     throw new DrError('E_UNREACHABLE', {
-      message: `Loglet ${segment.logletId} of log ${ctx.logId} is installed and could not be activated on a commit quorum: ${describeReplies(answers.replies)}. The log takes no appends until it is; no entry was changed.`,
+      message: `Loglet ${segment.logletId} of log ${ctx.logId} is installed, but could not be activated on a commit quorum: ${describeReplies(answers.replies)}. The log accepts no appends until it is activated; no entry was changed.`,
       context: { logletId: segment.logletId },
     });
   ctx.knownActive.add(segment.logletId);
@@ -70,7 +70,7 @@ async function closeEnds(ctx: LogContext, chain: Chain, ends: readonly OpenEnd[]
     );
     if (refused.length > 0)
       ctx.reporter.warn(
-        `The end of loglet ${segment.logletId} of log ${ctx.logId} was not recorded everywhere: ${describeReplies(refused)}.`,
+        `The end of loglet ${segment.logletId} of log ${ctx.logId} was not recorded on every server: ${describeReplies(refused)}.`,
       );
   }
 }

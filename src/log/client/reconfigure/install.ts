@@ -77,20 +77,20 @@ function isForGood(error: PortError): boolean {
 function settle(to: Chain, current: Chain | undefined): Installed {
   if (current === undefined)
     throw new DrError('E_METASTORE_LOST', {
-      message: `The register of log ${to.logId} is empty where version ${to.version} was to follow another. Nothing was written.`,
+      message: `The register of log ${to.logId} is empty, although version ${to.version} was meant to replace an earlier version. Nothing was written.`,
     });
   if (compareMoments(current, to) === 0 && chainDigest(current) === chainDigest(to))
     return { installed: true, current };
   if (compareMoments(current, to) >= 0) return { installed: false, current };
   throw new DrError('E_STALE_REGISTER', {
-    message: `The register of log ${to.logId} went back to version ${current.version} while ${to.version} was installed. Nothing was written.`,
+    message: `The register of log ${to.logId} went back to version ${current.version} while version ${to.version} was being installed. Nothing was written.`,
   });
 }
 
 function unknown(to: Chain, cause: PortError): DrError {
   return new DrError('E_OUTCOME_UNKNOWN', {
-    message: `The MetaStore did not say whether version ${to.version} of log ${to.logId} was installed (${cause.message}). Either way no entry is lost.`,
-    hint: 'Run the command again when the MetaStore answers: it finishes what was begun.',
+    message: `The MetaStore did not confirm whether version ${to.version} of log ${to.logId} was installed (${cause.message}). Either way no entry is lost.`,
+    hint: 'Run the command again when the MetaStore is reachable, to finish the operation.',
     cause,
   });
 }
@@ -106,7 +106,7 @@ export async function snapshotInstalled(
   repositoryId: string | undefined,
 ): Promise<void> {
   if (lastSegment(chain).snapshotRequired !== true) return await snapshotBestEffort(ctx, chain);
-  const effect = `Version ${chain.version} is installed and not active: the log takes no appends until the repository answers.`;
+  const effect = `Version ${chain.version} is installed but not active, so the log accepts no appends until the repository is reachable.`;
   await writeRequired(ctx, chain, repositoryId, effect);
 }
 
@@ -132,7 +132,7 @@ export async function writeRequired(
 ): Promise<void> {
   if (ctx.snapshots === undefined)
     throw new DrError('E_REPOSITORY_UNAVAILABLE', {
-      message: `Log ${ctx.logId} requires a snapshot of version ${chain.version}, and no repository is configured. ${effect}`,
+      message: `Log ${ctx.logId} requires a snapshot of version ${chain.version}, but no repository is configured. ${effect}`,
       hint: 'Configure the repository of this cluster.',
     });
   try {

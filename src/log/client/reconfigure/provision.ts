@@ -29,7 +29,7 @@ export interface SuccessorRequest {
 type Chosen = Extract<NodesetChoice, { choice: 'nodeset' }>;
 
 /** Describes the state of a log whose reconfiguration stopped between the seal and the install. */
-export const SEALED = 'The log is sealed and takes no appends until it is reconfigured; no entry is lost.';
+export const SEALED = 'The log is sealed and accepts no appends until it is reconfigured; no entry is lost.';
 
 /**
  * Chooses a nodeset from the live servers. This happens before the seal, so that a log is not sealed if it has nowhere
@@ -54,7 +54,7 @@ export function chooseSuccessor(
   });
   if (choice.choice === 'nodeset') return choice;
   throw new DrError('E_NO_ADMISSIBLE_NODESET', {
-    message: `No successor of loglet ${lastSegment(chain).logletId} can be made: ${choice.problems.join(' ')}${inBrackets(live.complaints)} ${effect}`,
+    message: `Cannot create a successor of loglet ${lastSegment(chain).logletId}: ${choice.problems.join(' ')}${inBrackets(live.complaints)} ${effect}`,
     context: { candidates: live.candidates.map((one) => one.serverId) },
   });
 }
@@ -78,7 +78,7 @@ export async function provisionSuccessor(
     const holding = agreed(replies);
     if (holding.size === descriptor.nodeset.length) return descriptor;
     ctx.reporter.note(
-      `Loglet ${descriptor.logletId} was not provisioned everywhere (${describeReplies(replies)}): another is made.`,
+      `Loglet ${descriptor.logletId} was not provisioned on every server (${describeReplies(replies)}). Creating another loglet.`,
     );
     for (const { serverId } of descriptor.nodeset) if (!holding.has(serverId)) failed.add(serverId);
     const live = await probeServers(ctx, chain.clusterId);
@@ -161,7 +161,7 @@ export function stopIfLater(live: LiveServers, generation: Generation): void {
   const held = live.generation;
   if (held === undefined || compareGenerations(held, generation) <= 0) return;
   throw new DrError('E_STALE_GENERATION', {
-    message: `A server stands under generation ${describeGeneration(held)}, this chain under ${describeGeneration(generation)}: a recovery holds the cluster. Nothing was changed.`,
+    message: `A server is at generation ${describeGeneration(held)}, but this chain is at generation ${describeGeneration(generation)}, so a recovery has taken over the cluster. Nothing was changed.`,
     context: { held, generation },
   });
 }

@@ -75,7 +75,7 @@ export async function reconfigure(ctx: LogContext, request: ReconfigureRequest):
     if (result !== 'again') return result;
   }
   throw new DrError('E_OUTCOME_UNKNOWN', {
-    message: `The chain of log ${ctx.logId} kept changing while it was reconfigured; nothing was installed by this client. No entry was changed.`,
+    message: `The chain of log ${ctx.logId} kept changing during the reconfiguration, and this client installed nothing. No entry was changed.`,
     hint: 'Run the command again.',
   });
 }
@@ -126,7 +126,7 @@ async function assertNotOutdated(ctx: LogContext, chain: Chain, successor: Logle
   if (again.version !== chain.version) return;
   if (again.segments.some((segment) => segment.logletId === successor)) return;
   throw new DrError('E_STALE_REGISTER', {
-    message: `Loglet ${lastSegment(chain).logletId} was succeeded by ${successor}, and version ${again.version} of the register does not have it: the register is older than the log. Nothing was changed but a seal that was there before.`,
+    message: `Loglet ${lastSegment(chain).logletId} was succeeded by ${successor}, which is not in version ${again.version} of the register, so the register is out of date. The loglet was already sealed; nothing else was changed.`,
     context: { logletId: lastSegment(chain).logletId, successor, registerVersion: again.version },
   });
 }

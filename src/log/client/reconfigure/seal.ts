@@ -47,7 +47,7 @@ export async function sealLast(ctx: LogContext, chain: Chain): Promise<Sealed> {
   const underReplicated = !containsCommitQuorum(quorumSystem(segment.durability, segment.nodeset), whole);
   if (underReplicated && inferred.tail > segment.start)
     ctx.reporter.warn(
-      `Loglet ${segment.logletId} of log ${ctx.logId} is under-replicated below ${inferred.tail}: all of it is only on ${[...whole].join(', ')}.`,
+      `Loglet ${segment.logletId} of log ${ctx.logId} is under-replicated below ${inferred.tail}: only ${[...whole].join(', ')} can supply a complete copy.`,
     );
   return { sealed: 'yes', tail: inferred.tail, committed: inferred.committed, whole, underReplicated };
 }
@@ -86,7 +86,7 @@ function unsealable(
 ): DrError {
   const sets = wouldSettle.map((set) => set.join('+')).join(', or ');
   return new DrError('E_UNSEALABLE', {
-    message: `Loglet ${segment.logletId} cannot be sealed (${complaints || 'its stores are gone'}): entries may have been acknowledged on the servers that are silent. No entry was changed. Any of these would settle it: ${sets}.`,
+    message: `Loglet ${segment.logletId} cannot be sealed (${complaints || 'its stores are gone'}), because some acknowledged entries may exist only on the unreachable servers. No entry was changed. To resolve this, bring back any of these: ${sets}.`,
     context: { logletId: segment.logletId, wouldSettle },
   });
 }
@@ -97,7 +97,7 @@ export function contradicted(segment: Segment, gap: Contradiction, effect: strin
     hint:
       gap.lackedBy.length > 0
         ? `Stop ${gap.lackedBy.join(', ')}, then run the command again.`
-        : '`vlog-dr assess` shows who had these positions; bring those servers back.',
+        : 'Run `vlog-dr assess` to see which servers had these positions, and bring them back.',
     context: { logletId: segment.logletId, from: String(gap.from), to: String(gap.to) },
   });
 }
@@ -124,7 +124,7 @@ async function proveWritable(ctx: LogContext): Promise<void> {
     await ctx.metaStore.proveWritable(ctx.logId);
   } catch (error) {
     if (!isPortError(error)) throw error;
-    throw metaStoreFailed(error, 'Nothing was sealed; appends go on with the chain known.');
+    throw metaStoreFailed(error, 'Nothing was sealed; appends continue with the last known chain.');
   }
 }
 

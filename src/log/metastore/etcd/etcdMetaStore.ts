@@ -117,8 +117,8 @@ export class EtcdMetaStore implements MetaStore {
   #assertFits(logId: LogId, sizeBytes: number, roomBytes: number): void {
     const most = (this.#options.maxRequestBytes ?? MAX_REQUEST_BYTES) - AROUND_BYTES;
     if (sizeBytes + roomBytes <= most) return;
-    const room = roomBytes > 0 ? ` and needs room for ${roomBytes} more` : '';
-    throw tooLarge(logId, sizeBytes, `it has${room}, and etcd takes ${most}`);
+    const room = roomBytes > 0 ? `, it needs room for ${roomBytes} more` : '';
+    throw tooLarge(logId, sizeBytes, `that is its size${room}, and etcd accepts at most ${most}`);
   }
 }
 
@@ -154,7 +154,7 @@ async function revisionsAfter(
 
 function tooLarge(logId: LogId, sizeBytes: number, why: string): DrError {
   return new DrError('E_CHAIN_TOO_LARGE', {
-    message: `The chain of log ${logId} is too large for etcd: ${sizeBytes} bytes (${why}). Nothing was written, and the register is as it was.`,
+    message: `The chain of log ${logId} is too large for etcd: ${sizeBytes} bytes (${why}). Nothing was written, and the register is unchanged.`,
     context: { logId, sizeBytes },
   });
 }
@@ -193,7 +193,7 @@ async function compareAndSet(
   }
   throw new PortError('unavailable', {
     subject: `etcd compareAndSet ${logId}`,
-    message: `the same value was written again ${TRIES} times meanwhile. Nothing was written`,
+    message: `the same value was rewritten concurrently ${TRIES} times. Nothing was written`,
   });
 }
 

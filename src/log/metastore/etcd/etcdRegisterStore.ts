@@ -67,7 +67,7 @@ export class EtcdRegisterStore implements RegisterStore {
       if (value === undefined || number === undefined)
         throw new PortError('corrupt', {
           subject: `etcd get ${key}`,
-          message: 'a value without its version, or a version without its value. Nothing was changed',
+          message: 'found a value without its version, or a version without its value. Nothing was changed',
         });
       return { version: number, bytes: value };
     });
@@ -104,7 +104,7 @@ export class EtcdRegisterStore implements RegisterStore {
     if (differs !== undefined)
       throw new PortError('conflict', {
         subject: 'etcd fill',
-        message: `it is not empty: ${differs} holds something else. Nothing was written`,
+        message: `the store is not empty: ${differs} holds a different value. Nothing was written`,
       });
     const missing = inFillOrder(set).filter(([key]) => !there.has(key));
     for (const part of toChunks(missing, FILL_AT_ONCE)) {
@@ -113,7 +113,7 @@ export class EtcdRegisterStore implements RegisterStore {
       if (await this.#change('fill', compare, puts)) continue;
       throw new PortError('unavailable', {
         subject: 'etcd fill',
-        message: 'something else was written there meanwhile. What was filled in so far stays',
+        message: 'another process wrote to the store concurrently. The registers written so far remain',
       });
     }
   }

@@ -41,8 +41,8 @@ const SAID: readonly (readonly [RegExp, Reason])[] = [
 const WITHOUT_LEADER = /no leader|leader changed|leader failure/;
 
 const MEANING: Partial<Record<Reason, string>> = {
-  full: 'the database is full, and takes no writes until it is compacted, defragmented, and its NOSPACE alarm is disarmed',
-  noGateway: 'no etcd of version 3.4 or later answers here, or its JSON gateway is switched off',
+  full: 'the database is full, and accepts no writes until it is compacted, defragmented, and its NOSPACE alarm is disarmed',
+  noGateway: 'this address is not an etcd of version 3.4 or later, or its JSON gateway is disabled',
 };
 
 /** Classifies an error response. Only a known kind of refusal guarantees that etcd did nothing. */
@@ -72,12 +72,12 @@ export function noAnswer(endpoint: string, error: unknown, certificate?: string)
   const expiry = certificate === undefined ? undefined : expiredAt(certificate);
   // A server that rejects our certificate closes the connection without giving a reason.
   if (expiry !== undefined && codes.includes('UND_ERR_SOCKET')) {
-    const why = `our certificate expired on ${expiry}, by this machine's clock: renew it, or set the clock`;
+    const why = `the client certificate expired on ${expiry}, according to this machine's clock: renew it, or correct the clock`;
     return new EtcdError('lost', 'denied', `${message} (${why})`, error);
   }
   const hint =
     endpoint.startsWith('https:') && codes.includes('UND_ERR_SOCKET')
-      ? ' (so does a server that wants another client certificate)'
+      ? ' (this also happens if the server requires a different client certificate)'
       : '';
   return new EtcdError('lost', 'unreachable', `${message}${hint}`, error);
 }

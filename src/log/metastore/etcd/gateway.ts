@@ -268,7 +268,11 @@ function encodeBody<Request>(call: Call<Request, unknown>, request: Request): st
 function decode<Reply>(call: Call<unknown, Reply>, text: string): Reply {
   const decoded = decodeJson(call.reply, text);
   if (decoded.ok) return decoded.value;
-  throw new EtcdError('lost', 'unreachable', `the answer to ${call.path} is not etcd's. ${decoded.problem}`);
+  throw new EtcdError(
+    'lost',
+    'unreachable',
+    `the reply to ${call.path} is not a valid etcd reply. ${decoded.problem}`,
+  );
 }
 
 function parseMessage(body: string): string {

@@ -182,7 +182,7 @@ export class EtcdRegisters {
     if (!decoded.ok)
       throw new PortError('corrupt', {
         subject: `etcd register ${logId}`,
-        message: `the value of ${this.keys.register(logId)} at revision ${written.place} is damaged. ${decoded.problem} It was not used, and not changed`,
+        message: `the value of ${this.keys.register(logId)} at revision ${written.place} is damaged. ${decoded.problem} It was not used or changed`,
       });
     this.assertBelongs(decoded.value.clusterId, this.#clusterId);
     return decoded.value;
@@ -224,7 +224,7 @@ export class EtcdRegisters {
     if (decoded.success) return decoded.data;
     throw new PortError('corrupt', {
       subject: 'etcd list',
-      message: `${JSON.stringify(key)} is no register: something else writes under this prefix. Nothing was changed`,
+      message: `${JSON.stringify(key)} is not a register, so another application is writing under this prefix. Nothing was changed`,
     });
   }
 }

@@ -81,7 +81,7 @@ export const ENDPOINTS = {
   store: {
     url: '/v1/loglets/:logletId/store',
     role: 'operate',
-    summary: 'Add entries; sent by a sequencer only.',
+    summary: 'Store entries. Only a sequencer sends this request.',
     body: entries,
     reply: json(localTailSchema),
   },
@@ -103,26 +103,26 @@ export const ENDPOINTS = {
   read: {
     url: '/v1/loglets/:logletId/entries',
     role: 'read',
-    summary: 'Entries, as many as fit.',
+    summary: 'Read entries, as many as fit in one reply.',
     query: readQuerySchema,
     reply: entries,
   },
   acknowledgedTail: {
     url: '/v1/loglets/:logletId/acknowledged-tail',
     role: 'monitor',
-    summary: 'What the loglet’s sequencer has acknowledged.',
+    summary: 'Get the tail that the loglet’s sequencer has acknowledged.',
     reply: json(tailSchema),
   },
   status: {
     url: '/v1/status',
     role: 'monitor',
-    summary: 'Who this is and under which generation it stands.',
+    summary: 'Get the identity and the generation of this server.',
     reply: json(serverStatusSchema),
   },
   inventory: {
     url: '/v1/inventory',
     role: 'monitor',
-    summary: 'Everything but entries; complete when the last line is `end`.',
+    summary: 'List the server’s state, without entries. The list is complete if its last line is `end`.',
     query: inventoryQuerySchema,
     // A client that accepts the binary format receives it instead of JSON lines.
     reply: { ...lines(inventoryItemSchema), [INVENTORY_TYPE]: bytes },
@@ -138,14 +138,14 @@ export const ENDPOINTS = {
   quarantine: {
     url: '/v1/quarantine',
     role: 'monitor',
-    summary: 'Entries at or above a final end.',
+    summary: 'List the entries at or above a loglet’s final end.',
     query: quarantineQuerySchema,
     reply: lines(quarantineItemSchema),
   },
   health: {
     url: '/v1/health',
     summary:
-      'Whether the store can be written, and whether its disk has `little` room for entries or `none`.',
+      'Report whether the store is writable, and whether its disk has `little` room for entries or `none`.',
     reply: json(z.strictObject({ health: z.enum(['ok', 'failed']), room: serverStatusSchema.shape.room })),
   },
   metrics: {
@@ -198,9 +198,9 @@ function describe(id: string, { url, role, summary, query, body, reply }: Endpoi
     ...(body && { requestBody: { required: true, content: contentOf(body) } }),
     responses: {
       200: { description: 'Done.', content: contentOf(reply) },
-      409: { description: 'Refused: certainly not done.', content: contentOf(json(refusedSchema)) },
+      409: { description: 'Refused: the request had no effect.', content: contentOf(json(refusedSchema)) },
       default: {
-        description: 'Not understood, not allowed, or failed.',
+        description: 'The request was invalid, was not allowed, or failed.',
         content: contentOf(json(errorBodySchema)),
       },
     },

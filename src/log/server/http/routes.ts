@@ -64,7 +64,7 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
   on('append', async ({ params, body }, reply) => {
     const logletId = logletIn(params);
     const { entries } = parseFrame(body);
-    if (entries.length === 0) throw new BadRequest('The body is not usable: it holds no entry.');
+    if (entries.length === 0) throw new BadRequest('The body is invalid: it holds no entry.');
     const payloads = entries.map(({ payload }) => payload);
     return sendJson(reply, await node.append(logletId, payloads));
   });
@@ -116,7 +116,7 @@ function logletIn(params: unknown): LogletId {
 
 /** Decodes a frame. One that was damaged in transit gets a 400: nothing was done, and the sender must send it again. */
 function parseFrame(body: unknown): Frame {
-  if (!Buffer.isBuffer(body)) throw new BadRequest(`The body is not of the type ${FRAME_TYPE}.`);
+  if (!Buffer.isBuffer(body)) throw new BadRequest(`The body must have the type ${FRAME_TYPE}.`);
   try {
     return decodeFrame(body);
   } catch (error) {
@@ -242,7 +242,7 @@ export function failureReply(error: unknown): FailureReply {
   return reply(
     500,
     'E_UNEXPECTED',
-    'The LogServer failed. Read back before trying again; its log may say why.',
+    'The LogServer failed. Check whether the request took effect before you retry. The server log may show the cause.',
   );
 }
 
@@ -254,7 +254,7 @@ function reply(status: number, code: string, message: string): FailureReply {
 function parse<T>(schema: z.ZodType<T>, what: string, given: unknown): T {
   const parsed = compiled(schema).safeParse(given, UNTIL_FIRST_PROBLEM);
   if (parsed.success) return parsed.data;
-  throw new BadRequest(`The ${what} is not usable: ${z.prettifyError(parsed.error)}`);
+  throw new BadRequest(`The ${what} is invalid: ${z.prettifyError(parsed.error)}`);
 }
 
 /** A refusal is an answer rather than an error. It is sent as a 409 that describes the actual state. */

@@ -166,21 +166,21 @@ function write(root: Databases['root'], records: Databases['records'], record: S
 function unformatted(dataDir: string): DrError {
   return new DrError('E_STORE_UNFORMATTED', {
     message: `There is no formatted store in ${dataDir}; nothing was written. If a disk was replaced, the new one must be formatted and admitted.`,
-    hint: 'Check the directory. For a new store start the server with `--format` once; `vlog-dr assess` then says how it joins.',
+    hint: 'Check the directory. For a new store, start the server with `--format` once, and then run `vlog-dr assess` to see how to admit it.',
     context: { dataDir },
   });
 }
 
 export function locked(dataDir: string): DrError {
   return new DrError('E_STORE_LOCKED', {
-    message: `A running process holds the store in ${dataDir}; it was not touched.`,
+    message: `A running process has locked the store in ${dataDir}. The store was not changed.`,
     context: { dataDir },
   });
 }
 
 function wrongStore(dataDir: string, held: ServerRecord, wanted: StoreOptions): DrError {
   return new DrError('E_WRONG_STORE', {
-    message: `The store in ${dataDir} is that of server ${held.serverId} of cluster ${held.clusterId}, not of ${wanted.serverId} of ${wanted.clusterId}. It was not changed.`,
+    message: `The store in ${dataDir} belongs to server ${held.serverId} of cluster ${held.clusterId}, not to server ${wanted.serverId} of cluster ${wanted.clusterId}. It was not changed.`,
     context: { dataDir, serverId: held.serverId, clusterId: held.clusterId },
   });
 }
@@ -195,10 +195,10 @@ export function unusable(dataDir: string, cause: unknown): DrError {
       cause,
     });
   if (cause instanceof Error && 'syscall' in cause)
-    return new DrError('E_DISK', { message: `The store in ${dataDir} was not opened: ${message}.`, cause });
+    return new DrError('E_DISK', { message: `Cannot open the store in ${dataDir}: ${message}.`, cause });
   return new DrError('E_CORRUPT', {
     message: `The store in ${dataDir} cannot be read: ${message}. Nothing was changed in it.`,
-    hint: 'Keep a copy of the directory. Then treat the disk as lost: format a new store; `vlog-dr assess` then says how it joins.',
+    hint: 'Keep a copy of the directory, and treat the disk as lost. Format a new store, and then run `vlog-dr assess` to see how to admit it.',
     cause,
   });
 }
@@ -231,7 +231,7 @@ function assertLmdb(path: string): void {
     // The file is new.
     if (size === 0) return;
     const first = readHead(file, 0);
-    if (first === undefined) throw new Error(`${path} is no LMDB file`);
+    if (first === undefined) throw new Error(`${path} is not an LMDB file`);
     const pageBytes = first.readUInt32LE(AT.pageBytes);
     const second = readHead(file, pageBytes);
     const newest = second && commitOf(second) > commitOf(first) ? second : first;
@@ -239,7 +239,7 @@ function assertLmdb(path: string): void {
     const needed = Math.max(...[AT.freeRoot, AT.root].map((at) => endOf(newest.readBigUInt64LE(at))));
     const missing = endOf(newest.readBigUInt64LE(AT.lastPage)) - size;
     if (second === undefined || needed > size || missing > UNWRITTEN_BYTES)
-      throw new Error(`${path} was cut short: ${size} bytes are left`);
+      throw new Error(`${path} is truncated: only ${size} bytes remain`);
     // An intact file can lack a few trailing pages that a commit counted but did not need, so pad it with zeros. If the
     // pages were needed, LMDB reports them as damaged. Only append, because another process may have the file open and
     // extend it.

@@ -28,7 +28,8 @@ export type BackupApp = Cli & Files & Clusters & Endpoints & Servers;
  * Exits with 0 if everything is backed up, and with 3 otherwise.
  */
 export async function follow(app: BackupApp, connection: AnyConnection, options: Options): Promise<ExitCode> {
-  if (options.texts('log').length > 0) throw usageError('--log cannot be combined with --follow, which backs up every log.');
+  if (options.texts('log').length > 0)
+    throw usageError('--log cannot be combined with --follow, which backs up every log.');
   const webhook = await openWebhook(app, options);
   const emit = (event: FollowEvent) => {
     app.out.line(event, formatEvent(event));

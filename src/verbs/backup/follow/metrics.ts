@@ -34,7 +34,12 @@ const OF_LOG: readonly OfLog[] = [
   ],
   ['snapshots_total', 'counter', 'Snapshots written by this follower.', (log) => log.snapshots],
   ['bytes_total', 'counter', 'Bytes of the snapshots written by this follower.', (log) => log.bytes],
-  ['gaps_total', 'counter', 'Versions that could not be backed up because they no longer existed anywhere.', (log) => log.gaps],
+  [
+    'gaps_total',
+    'counter',
+    'Versions that could not be backed up because they no longer existed anywhere.',
+    (log) => log.gaps,
+  ],
   [
     'reconstructed_total',
     'counter',

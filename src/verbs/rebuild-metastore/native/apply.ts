@@ -170,7 +170,7 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
 function whyRefused(log: LogPlan): string {
   const settle = anyOfText(log.wouldSettle);
   const reasons = log.problems.map((problem) => problem.message).join(' ');
-  return `Log ${log.logId} is ${log.verdict}: ${reasons}${settle === '' ? '' : ` Any of these servers would resolve this by returning: ${settle}.`}`;
+  return `Log ${log.logId} is ${log.verdict}: ${reasons}${settle === '' ? '' : ` To resolve this, bring back any of these: ${settle}.`}`;
 }
 
 function contradiction(log: LogPlan): DrError {

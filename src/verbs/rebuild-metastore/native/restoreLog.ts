@@ -245,7 +245,7 @@ async function sealTip(
 
 function noLongerSealable(log: LogPlan, sealedOn: readonly ServerId[]): DrError {
   return new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `Log ${log.logId} was sealable when the plan was made, but too few servers answered now (${sealedOn.join(', ') || 'nobody'}). It is sealed on those servers; its register was not changed.`,
+    message: `Log ${log.logId} was sealable when the plan was made, but too few servers answered now (${sealedOn.join(', ') || 'none'}). It is sealed on those servers; its register was not changed.`,
     hint: 'Bring the other servers back and resume, or plan again.',
   });
 }

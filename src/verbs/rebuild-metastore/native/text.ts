@@ -73,8 +73,7 @@ function logText(log: LogPlan, isVerbose: boolean): string[] {
       (problem) =>
         `  ${problem.weighs === 'contradiction' ? 'CONTRADICTION' : 'UNPROVEN'}: ${problem.message}`,
     ),
-    log.wouldSettle.length > 0 &&
-      `  Any of these servers would resolve this by returning: ${anyOfText(log.wouldSettle)}`,
+    log.wouldSettle.length > 0 && `  To resolve this, bring back any of these: ${anyOfText(log.wouldSettle)}`,
     ...log.changes.map((change) => `  ${change}`),
     log.needs.length > 0 && `  Requires: ${log.needs.join(' ')}`,
   );
@@ -95,7 +94,7 @@ function briefText(log: LogPlan): string {
   return listOf(
     `${log.verdict.toUpperCase()}, ${what}.`,
     lost !== undefined && `Some of its entries are ${lost}; \`--verbose\` lists them.`,
-    wouldSettle.length > 0 && `Any of these servers would resolve this by returning: ${anyOfText(wouldSettle)}.`,
+    wouldSettle.length > 0 && `To resolve this, bring back any of these: ${anyOfText(wouldSettle)}.`,
     needs.length > 0 && `Needs ${needs.map((flag) => flag.replace(` ${log.logId}`, '')).join(', ')}.`,
   ).join(' ');
 }
@@ -118,7 +117,9 @@ function decisionText(log: LogPlan): string {
     case 'left out':
       return 'cannot be rebuilt in its current state, and is left out';
     case 'refuse':
-      return log.verdict === 'contradiction' ? 'nothing may be applied' : 'cannot be applied in its current state';
+      return log.verdict === 'contradiction'
+        ? 'nothing may be applied'
+        : 'cannot be applied in its current state';
   }
 }
 

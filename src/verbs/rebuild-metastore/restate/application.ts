@@ -79,7 +79,11 @@ async function checkInvocations(messaging: Messaging): Promise<ApplicationResult
     if (hasFillers(plan)) await removeProbes(messaging);
     const stuck = [
       ...calls.unanswered.map(({ callerId, callerTarget, calleeId }) =>
-        describeStuck(callerId, callerTarget, `it is waiting for ${calleeId}, of which Restate has no record`),
+        describeStuck(
+          callerId,
+          callerTarget,
+          `it is waiting for ${calleeId}, of which Restate has no record`,
+        ),
       ),
       ...pinned.map(({ id, target, deployment }) =>
         describeStuck(id, target, `it is pinned to the lost deployment ${deployment}`),

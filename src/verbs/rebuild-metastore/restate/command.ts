@@ -71,7 +71,9 @@ export async function rebuildRegisters(
 /** Rejects the flags that apply only to native clusters. Silently ignoring them would mislead the operator. */
 function refuseOthers(options: Options): void {
   if (options.flag('reconfigure'))
-    throw usageError('--reconfigure does not apply to Restate, whose nodes reconfigure their logs themselves.');
+    throw usageError(
+      '--reconfigure does not apply to Restate, whose nodes reconfigure their logs themselves.',
+    );
   for (const [name, flag] of [
     ['fromCaches', '--from-caches'],
     ['fromMetastore', '--from-metastore'],
@@ -207,7 +209,8 @@ function plainTogether(logs: readonly RestateLogPlan[]): string[] {
     text: listOf(
       `${verdict.toUpperCase()}; the last segment is ${lastSegment}`,
       completed > 0 && 'segments that are missing from every register were found on the log-servers',
-      loss.possiblyLost.length > 0 && 'records stored at the end are kept, although they may never have been acknowledged',
+      loss.possiblyLost.length > 0 &&
+        'records stored at the end are kept, although they may never have been acknowledged',
     ).join('; '),
   }));
   return [
@@ -237,8 +240,7 @@ function logText(log: RestateLogPlan, segments = log.segments): string[] {
     ...describeLoss(log),
     log.loss.possiblyLost.length > 0 &&
       `  Stored at the end, perhaps never acknowledged, kept: ${intervals(log.loss.possiblyLost)}`,
-    log.wouldSettle.length > 0 &&
-      `  Any of these nodes would resolve this by returning: ${anyOfText(log.wouldSettle)}`,
+    log.wouldSettle.length > 0 && `  To resolve this, bring back any of these: ${anyOfText(log.wouldSettle)}`,
   );
 }
 

@@ -178,7 +178,11 @@ export async function findTails(input: RegistersApplyInput, patienceMs: number):
   const unheard = await awaitHeard(input, answering);
   return results.map((result) =>
     unheard.includes(Number(result.logId))
-      ? { ...result, writable: false, detail: `the nodes do not know the leader of partition ${result.logId}` }
+      ? {
+          ...result,
+          writable: false,
+          detail: `the nodes do not know the leader of partition ${result.logId}`,
+        }
       : result,
   );
 }

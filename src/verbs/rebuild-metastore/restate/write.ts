@@ -50,8 +50,11 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
         ),
       ),
     ...started.map(({ name }) =>
-      nodeStep(name, `start ${name}`, `Start ${name}, which then waits for a metadata store.`, (processControl, node) =>
-        processControl.start(node),
+      nodeStep(
+        name,
+        `start ${name}`,
+        `Start ${name}, which then waits for a metadata store.`,
+        (processControl, node) => processControl.start(node),
       ),
     ),
     {
@@ -95,13 +98,15 @@ export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions)
   const attempt = (turn: number): WriteStep[] => {
     const suffix = turn === 1 ? '' : ` ${turn}`;
     const retrying =
-      turn > 1 && 'If a node has written a register in the meantime, plan again and write the updated values.';
+      turn > 1 &&
+      'If a node has written a register in the meantime, plan again and write the updated values.';
     return listOf<WriteStep>(
       retrying &&
         saved.from({
           name: `keep${suffix}`,
           describe: retrying,
-          run: (input) => replanAndSave(now(input), 'Some registers were written, and each of them is valid on its own.'),
+          run: (input) =>
+            replanAndSave(now(input), 'Some registers were written, and each of them is valid on its own.'),
         }),
       options.describeFillers !== undefined && {
         name: `store fillers${suffix}`,
@@ -146,6 +151,8 @@ export function describeFill(plan: Draft<RegistersPlan>): string {
   if (registers.every(({ before }) => before === null))
     return `Write ${keys} into the empty store${store.kind === 'etcd' ? ', in one transaction' : ''}.`;
   const order =
-    store.state === 'empty' ? ' The epochs are written first, and the rest after the running nodes have read them.' : '';
+    store.state === 'empty'
+      ? ' The epochs are written first, and the rest after the running nodes have read them.'
+      : '';
   return `Write ${keys}, each only if its current value is still the one that was read.${order}`;
 }

@@ -95,7 +95,8 @@ async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promis
       throw outOfDate(input.plan, `loglet ${logletId} is no longer its last loglet`);
     }
     if (last.loss?.from === end) return undefined;
-    if (last.loss !== undefined) throw outOfDate(input.plan, `a loss starting at ${last.loss.from} is already recorded`);
+    if (last.loss !== undefined)
+      throw outOfDate(input.plan, `a loss starting at ${last.loss.from} is already recorded`);
     return withSegment(chain, { ...last, loss: toAcceptedLoss(input.plan, logletId, end) });
   });
 }
@@ -112,7 +113,10 @@ async function assertStillLost(
   const answering = new Set(copies.map(({ serverId }) => serverId));
   const isSealable = isSealQuorum(quorumSystem(last.durability, last.nodeset), answering);
   if (isSealable || copies.some(({ state }) => state.localTail > end))
-    throw outOfDate(plan, `${[...answering].join(', ')} can be reached again, so fewer entries have to be given up`);
+    throw outOfDate(
+      plan,
+      `${[...answering].join(', ')} can be reached again, so fewer entries have to be given up`,
+    );
 }
 
 async function continueLog({ cluster, plan }: RestoreInput, { logletId, end }: RestoredSegment) {

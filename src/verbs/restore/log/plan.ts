@@ -217,9 +217,13 @@ function nothingHeld(logId: LogId, segments: readonly RestoredSegment[]): string
 function describeLoss({ index, place, left, end, silent }: RestoredSegment): string {
   const gaps = left.length > 0 ? [`positions ${ranges(left)} (exclusive) were not backed up`] : [];
   const open =
-    place === 'last' ? [`it is unknown which entries were acknowledged after the last backup, starting at position ${end}`] : [];
+    place === 'last'
+      ? [`it is unknown which entries were acknowledged after the last backup, starting at position ${end}`]
+      : [];
   const who =
-    silent.length > 0 ? ` ${silent.join(', ')} may still have them: if possible, bring one of these servers back instead of continuing.` : '';
+    silent.length > 0
+      ? ` ${silent.join(', ')} may still have them: if possible, bring one of these servers back instead of continuing.`
+      : '';
   return `In segment ${index}, ${[...gaps, ...open].join(', and ')}.${who}`;
 }
 

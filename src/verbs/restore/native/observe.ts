@@ -101,9 +101,7 @@ export async function heldLog(archive: LogArchive, log: NativePoint['logs'][numb
       objects += used.length;
       bytes += used.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
       for (const one of [...gaps, ...gone])
-        problems.push(
-          `Positions ${one.from} to ${one.to} of log ${logId} are no longer in the repository.`,
-        );
+        problems.push(`Positions ${one.from} to ${one.to} of log ${logId} are no longer in the repository.`);
     } catch (error) {
       if (!isPortError(error, 'corrupt', 'notFound')) throw error;
       problems.push(`Positions ${from} to ${to} of log ${logId}: ${error.message}.`);

@@ -128,7 +128,8 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       }),
       {
         name: 'back up',
-        describe: 'Back up these registers, because a rebuild from the log-servers alone would bring back the records that were left out.',
+        describe:
+          'Back up these registers, because a rebuild from the log-servers alone would bring back the records that were left out.',
         run: backUp,
       },
       tails.from({

@@ -111,7 +111,7 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   if (inferred.kind === 'tail') return { ...base, tail: inferred.tail, committed: inferred.committed };
   if (!isLossAccepted(plan))
     throw new DrError('E_UNSEALABLE', {
-      message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(whole)}, which is not a seal quorum, so some acknowledged entries may exist only on the unreachable servers. No entry and no register was changed. Any of these servers would resolve this by returning: ${anyOfText(inferred.wouldSettle)}.`,
+      message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(whole)}, which is not a seal quorum, so some acknowledged entries may exist only on the unreachable servers. No entry and no register was changed. To resolve this, bring back any of these: ${anyOfText(inferred.wouldSettle)}.`,
       context: { logletId: plan.logletId, wouldSettle: inferred.wouldSettle },
     });
   assertNoNewLoss(plan, whole);

@@ -224,7 +224,7 @@ function findProblems(state: SealState, analysis: Analysis, consent: SealConsent
     analysis.answers.length === 0 && `No reachable server has a copy of loglet ${segment.logletId}.`,
     !analysis.sealable &&
       segment.loss === undefined &&
-      `Loglet ${segment.logletId} cannot be sealed, because some acknowledged entries may exist only on unreachable servers. Any of these servers would resolve this by returning: ${anyOfText(analysis.wouldSettle)}.`,
+      `Loglet ${segment.logletId} cannot be sealed, because some acknowledged entries may exist only on unreachable servers. To resolve this, bring back any of these: ${anyOfText(analysis.wouldSettle)}.`,
     isBeyondQuorum(state, analysis) &&
       !state.canGoOn &&
       `Accepting a loss would not help, because too few servers are reachable for the next loglet (${chain.nextRules.map(describeRule).join(', or ')}). Start more servers first.`,
@@ -251,9 +251,11 @@ function listAssumptions(state: SealState, analysis: Analysis): string[] {
 export function sealText(plan: SealPlan): string {
   return [
     titleOf(plan, `seal loglet ${plan.logletId} of log ${plan.logId}`),
-    `It is ${placeText(plan)}, segment ${plan.index}, from ${plan.start} on (${describeDurability(plan.durability)}), as ${plan.chain.from} tell${plan.chain.from === 'the register' ? 's' : ''}.`,
+    `It is ${placeText(plan)}, segment ${plan.index}, from ${plan.start} on (${describeDurability(plan.durability)}), according to ${plan.chain.from}.`,
     ...plan.members.map(memberText),
-    plan.sealable ? marginText(plan) : 'NOT SEALABLE: some acknowledged entries may exist only on unreachable servers.',
+    plan.sealable
+      ? marginText(plan)
+      : 'NOT SEALABLE: some acknowledged entries may exist only on unreachable servers.',
     `It currently ends at ${plan.tail}. All entries below ${plan.committed} are on a commit quorum.`,
     ...(plan.tail > plan.committed && plan.sealable
       ? [`Stored, perhaps never acknowledged, kept: ${plan.committed} to ${plan.tail}`]
@@ -283,7 +285,8 @@ export function sealedText(plan: SealPlan, step: SealStep): string {
   return listOf(
     `Loglet ${plan.logletId} is sealed; log ${plan.logId} ends at ${step.tail} and accepts no appends.`,
     `All entries up to that position are stored on ${names(step.whole)}.`,
-    step.lossFrom !== undefined && `RECORDED: acknowledged entries starting at ${step.lossFrom} may be missing.`,
+    step.lossFrom !== undefined &&
+      `RECORDED: acknowledged entries starting at ${step.lossFrom} may be missing.`,
     ...(step.underReplicated ? ['UNDER-REPLICATED: these servers are fewer than a commit quorum.'] : []),
   ).join('\n');
 }
@@ -292,7 +295,5 @@ export function sealedText(plan: SealPlan, step: SealStep): string {
 export function sealSummary({ sealable, decision, problems, wouldSettle, tail }: SealPlan): string {
   if (!sealable)
     return `some acknowledged entries may exist only on unreachable servers.${settleText(wouldSettle)} Without them the log ends at ${tail}. POSSIBLY LOST: from ${tail} on.`;
-  return decision === 'apply'
-    ? 'can be sealed without loss.'
-    : `NOT CHANGED. ${problems.join(' ')}`;
+  return decision === 'apply' ? 'can be sealed without loss.' : `NOT CHANGED. ${problems.join(' ')}`;
 }

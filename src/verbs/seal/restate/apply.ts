@@ -103,8 +103,7 @@ function endLogText(plan: EndLogPlan): string {
     titleOf(plan, `${plan.command} log ${plan.logId}`),
     `Its last loglet is ${last.logletId}, segment ${last.index}, from ${last.start} on, on ${names(last.nodeset)} ${last.replication}${last.sealedInChain ? '; the chain marks it as sealed' : ''}.`,
     `Answering: ${names(last.responders)}: ${majority[last.majority]}.${last.silent.length > 0 ? ` Unreachable: ${names(last.silent)}.` : ''}`,
-    last.wouldSettle.length > 0 &&
-      `Any of these nodes would resolve this by returning: ${anyOfText(last.wouldSettle)}`,
+    last.wouldSettle.length > 0 && `To resolve this, bring back any of these: ${anyOfText(last.wouldSettle)}`,
     extension !== undefined &&
       `The log will continue on ${names(extension.nodeset)} with ${formatReplication(extension.replication)}.`,
     `Metadata store: ${store.state === 'serves' ? 'serves' : 'NOT SERVING'}`,

@@ -152,7 +152,7 @@ function findProblems(input: EndLogPlanInput, extension: EndLogPlan['extension']
     store.state !== 'serves' &&
       `The metadata store ${store.state === 'empty' ? 'is empty' : `is not serving (${store.detail ?? 'no answer'})`}. Restate seals the log-servers first and writes the chain second, so sealing now would stop log ${state.logId} from accepting records until the store is back. Run \`vlog-dr rebuild-metastore\` first.`,
     end.majority === 'no' &&
-      `Without ${end.silent.join(', ')}, loglet ${logletName(last.logletId)} has no reachable f-majority, so some acknowledged records may exist only on those nodes. Any of these nodes would resolve this by returning: ${anyOfText(end.wouldSettle)}. If they are permanently lost, \`vlog-dr rebuild-metastore --without-silent\` makes one plan for all logs, and shows what is lost.`,
+      `Without ${end.silent.join(', ')}, loglet ${logletName(last.logletId)} has no reachable f-majority, so some acknowledged records may exist only on those nodes. To resolve this, bring back any of these: ${anyOfText(end.wouldSettle)}. If they are permanently lost, \`vlog-dr rebuild-metastore --without-silent\` makes one plan for all logs, and shows what is lost.`,
     isExtended &&
       nodeset.length === 0 &&
       'No log-server that could store the new segment is reachable. Start one, or specify other servers.',
