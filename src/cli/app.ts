@@ -190,7 +190,7 @@ export interface Servers {
   startWatchdog(command: readonly string[]): Promise<(() => void) | undefined>;
 }
 
-/** What a command does once its line is parsed. `A` is the part of the application that it needs. */
+/** The handler of a parsed command line. `A` is the part of the application that it needs. */
 export type Command<A> = (app: A, args: readonly string[], options: Options) => Promise<ExitCode>;
 
 /**

@@ -45,7 +45,7 @@ export function folded(text: string, label: string, indent = ' '.repeat(label.le
   return wrapped(text.match(/`[^`]*`\S*|\S+/g) ?? [], { label, indent, width: WIDTH });
 }
 
-/** What the operator should do after a command: one command, or a sentence if there is more to say. */
+/** The operator's next step after a command: one command, or a sentence if there is more to say. */
 export type Advice = NextCommand | string;
 
 export function adviceText(next: Advice): string {

@@ -85,7 +85,7 @@ export interface RepositoryGuarantees {
   readonly createIfAbsent: boolean;
   readonly readAfterWrite: boolean;
   readonly listAfterWrite: boolean;
-  /** What is not guaranteed, in whole sentences. */
+  /** The guarantees that are missing, as full sentences. */
   readonly problems: readonly string[];
 }
 

@@ -173,7 +173,7 @@ async function holdsSomething(dir: string): Promise<boolean> {
 
 /**
  * Whether a file repository was never created at this address. An unmounted disk does not count, because its directory
- * exists and is empty. For other kinds of repository this is false, because their own responses tell.
+ * exists and is empty. For other kinds of repository this is false, because their own responses show it.
  */
 export async function isNotMade(url: string): Promise<boolean> {
   if (!url.startsWith('file:')) return false;

@@ -55,9 +55,9 @@ describe('assess, verify and repair on real processes', () => {
     const { stderr } = await sandbox.must(4, 'retire', victim, '--apply', '--yes');
     expect(stderr).toContain('E_STILL_NEEDED');
     expect(stderr).toContain(
-      `next: Start ${victim}: \`vlog-dr repair --replace ${victim} --apply --config ${sandbox.file('vlog-dr.yaml')}\` copies what only ${victim} holds`,
+      `next: Start ${victim}: \`vlog-dr repair --replace ${victim} --apply --config ${sandbox.file('vlog-dr.yaml')}\` copies the entries that only ${victim} holds`,
     );
-    expect(stderr).toMatch(/Only where every disk of s\d is destroyed: --destroyed/);
+    expect(stderr).toMatch(/Only if every disk of s\d is destroyed, add --destroyed/);
   });
 
   it('repairs a server that missed entries and the end of a segment', async () => {

@@ -49,11 +49,11 @@ async function failure(config: string, args: readonly string[], stdin = 'x\n'): 
 
 /** Matches the part of an error message that tells the user the current state of the data. */
 const TRUTH =
-  /nothing (was|is) (read|written|changed|done|started|overwritten)|not changed|unchanged|has no chain|knows it|were not used|No register was changed|no entry/i;
+  /nothing (was|is) (read|written|changed|done|started|overwritten)|not changed|unchanged|has no chain|does not exist in the MetaStore|was not used|were not used|No register was changed|no entry/i;
 
 const CONFIGURATION: readonly (readonly [file: string, problem: RegExp])[] = [
   ['not-there.yaml', /does not exist/],
-  ['no-yaml.yaml', /not YAML/],
+  ['no-yaml.yaml', /not valid YAML/],
   ['empty.yaml', /problem/],
   ['misspelt.yaml', /logservers: expected no such key/],
   ['bad-url.yaml', /htp/],

@@ -19,12 +19,12 @@ describeWith('etcd', 'place, on six servers and three members in three zones', (
   it('lists the minimal harmful losses when no loss is given', async () => {
     expect(await sandbox.here(0, ['place'])).toBe(`sandbox
 MetaStore etcd: m1 in local/z1, m2 in local/z2, m3 in local/z3
-  loses its majority with region local; zone local/z1+local/z2, local/z1+local/z3, local/z2+local/z3; server m1+m2, m1+m3, m2+m3
+  loses its majority with the loss of: region local; zone local/z1+local/z2, local/z1+local/z3, local/z2+local/z3; server m1+m2, m1+m3, m2+m3
 Log 1: all on s1 in local/z1/r1, s4 in local/z1/r4, s5 in local/z2/r5
-  acknowledged entries may be lost, and it cannot be sealed, with region local; zone local/z1+local/z2; server s1+s4+s5
-  appends end with region local; zone local/z1+local/z2, local/z1+local/z3, local/z2+local/z3; server s1+s4+s5, s1+s2+s3+s4, s1+s2+s3+s5, s1+s2+s3+s6, s1+s2+s4+s6, s1+s2+s5+s6 or 7 others
+  acknowledged entries may be lost, and the loglet cannot be sealed, with the loss of: region local; zone local/z1+local/z2; server s1+s4+s5
+  appends stop with the loss of: region local; zone local/z1+local/z2, local/z1+local/z3, local/z2+local/z3; server s1+s4+s5, s1+s2+s3+s4, s1+s2+s3+s5, s1+s2+s3+s6, s1+s2+s4+s6, s1+s2+s5+s6 or 7 others
 
-To ask about one loss: \`vlog-dr place --help\`. To have losses checked each time: \`tolerate\` in the configuration.
+To test one scenario, see \`vlog-dr place --help\`. To check certain losses on every run, set \`tolerate\` in the configuration.
 `);
   });
 
@@ -79,7 +79,7 @@ To ask about one loss: \`vlog-dr place --help\`. To have losses checked each tim
     const config = await withTolerance('zone: 1, server: 1');
     const refused = await runMain(['place', '--json', ...config]);
     expect(refused.code).toBe(2);
-    expect(refused.stdout).toContain('would not survive that of zone local/z1');
+    expect(refused.stdout).toContain('would not survive the loss of zone local/z1');
     const strict = text
       .replace(/minZones: \d/, 'minZones: 3')
       .replace(/minNodesetSize: \d/, 'minNodesetSize: 3');
@@ -103,11 +103,11 @@ To ask about one loss: \`vlog-dr place --help\`. To have losses checked each tim
     const { logs, newLoglet, problems } = await asked(0, '--config', file);
     expect(logs).toEqual([]);
     expect(newLoglet?.nodeset).toHaveLength(3);
-    expect(problems[0]).toContain('The MetaStore does not say where logs lie');
+    expect(problems[0]).toContain('Cannot read the placement of the logs from the MetaStore');
   });
 
   it.each([
-    ['zone=z9', 'There is no zone z9; there is local/z1, local/z2, local/z3.'],
+    ['zone=z9', 'There is no zone z9. Known: local/z1, local/z2, local/z3.'],
     ['disk=1', '--lose takes region|zone|rack|server=NAME'],
     ['zone', '--lose takes'],
   ])('rejects --lose %s', async (lose, message) => {

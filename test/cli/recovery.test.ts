@@ -39,8 +39,8 @@ describe('rebuild-metastore and apply', () => {
   it('report that no action is needed when every register is correct', async () => {
     const { code, stdout } = await run('rebuild-metastore', '--from-loglets');
     expect(code).toBe(0);
-    expect(stdout).toMatch(/^Log 1: PROVEN, its register is right$/m);
-    expect(stdout).toMatch(/^Every register is right: no action is needed\.$/m);
+    expect(stdout).toMatch(/^Log 1: PROVEN, its register is correct$/m);
+    expect(stdout).toMatch(/^Every register is correct: no action is needed\.$/m);
     expect(await json(0, 'rebuild-metastore', '--apply', '--yes')).toMatchObject({ applied: false });
     // A refusal suggests `all` when it concerns many logs.
     const forced = await json(0, 'force-new-cluster', '--accept-loss', 'all', '--accept-unproven', 'all');
@@ -55,7 +55,7 @@ describe('rebuild-metastore and apply', () => {
     expect(stdout).toMatch(/^Log 1: PROVEN, 3 segments become version 1003$/m);
     expect(stdout).toMatch(/^ {2}Safe: from 0 on$/m);
     expect(stdout).toMatch(/^ {2}5\. Write the chain of 3 segments as version 1003\.$/m);
-    expect(stdout).toMatch(/^This rests on:$/m);
+    expect(stdout).toMatch(/^This plan assumes:$/m);
     const asked = await run('apply', file);
     expect(asked.code).toBe(2);
     expect(asked.stderr).toMatch(/Write the chain of 3 segments[\s\S]*E_NO_INPUT[\s\S]*Give --yes\./);
@@ -151,7 +151,7 @@ describe('rebuild-metastore and apply', () => {
     ]);
     stop.abort();
     const { stderr } = await watch;
-    expect(stderr).toMatch(/Not fenced yet: Run \S+ .* applies changes to this cluster/);
+    expect(stderr).toMatch(/Not fenced yet: Run \S+ .* is applying changes to this cluster/);
     expect((await run('fence')).stdout).toMatch(/s1 +CURRENT/);
   });
 
@@ -184,7 +184,7 @@ describe('seal and reconfigure', () => {
     expect(sealed).toMatchObject({ applied: true, result: { lossFrom: '30', tail: '30' } });
     const { code, stdout } = await run('reconfigure', '1', '--apply', '--yes');
     expect(code).toBe(0);
-    expect(stdout).toMatch(/^Log 1: version \d+, 4 segments\. Appends go on from 30 in loglet /);
+    expect(stdout).toMatch(/^Log 1: version \d+, 4 segments\. Appends continue from 30 in loglet /);
     await sandbox.must(0, 'sandbox', 'start', ...victims);
   });
 
@@ -217,7 +217,7 @@ describe('fence, admit and retire', () => {
     expect(code).toBe(0);
     expect(stdout).toMatch(/^ {2}s4 {2}NOT ADMITTED$/m);
     expect(stdout).toMatch(
-      /^A new store waits on s4: `vlog-dr admit s4 --apply --config \S+` lets it join\.$/m,
+      /^s4 has a new store\. Admit it with `vlog-dr admit s4 --apply --config \S+`\.$/m,
     );
     expect(await json(0, 'admit', 's4', '--apply', '--yes')).toMatchObject({ result: { server: 's4' } });
     expect((await run('fence')).stdout).toMatch(/^ {2}s4 {2}CURRENT/m);

@@ -109,7 +109,7 @@ describe('an object of entries', () => {
         // A truncated object is rejected even if its digest was recomputed to match.
         expect(() => decodeDataObject(cut, { ...head, sha256: sha256(cut) })).toThrow();
         const other = { ...named, logId: logId('2') };
-        expect(() => decodeDataObject(bytes, other)).toThrow(/does not say itself/);
+        expect(() => decodeDataObject(bytes, other)).toThrow(/header does not match its name/);
       }),
     );
   });

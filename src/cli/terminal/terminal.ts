@@ -66,10 +66,10 @@ export function paint(
 
 const MARKS: readonly (readonly [RegExp, keyof typeof CODES])[] = [
   [
-    /\b(?:CRITICAL|CONTRADICTION|(?:POSSIBLY )?LOST|NOT DONE|DOES NOT SERVE|TAKES NO WRITES)\b(?![_-])/g,
+    /\b(?:CRITICAL|CONTRADICTION|(?:POSSIBLY )?LOST|NOT DONE|NOT SERVING|ACCEPTS NO WRITES)\b(?![_-])/g,
     'red',
   ],
-  [/\b(?:WARN|ATTENTION|UNPROVEN|UNKNOWN|LEFT AS IT IS)\b(?![_-])/g, 'yellow'],
+  [/\b(?:WARN|ATTENTION|UNPROVEN|UNKNOWN|NOT CHANGED)\b(?![_-])/g, 'yellow'],
   [/\b(?:OK|PROVEN)\b(?![_-])/g, 'green'],
   [/^Next:/gm, 'bold'],
 ];

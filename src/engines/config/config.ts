@@ -80,7 +80,7 @@ export interface RestateConfig extends CommonConfig {
   readonly localRunDir?: string;
   /** How an operator stops and starts nodes that run elsewhere. */
   readonly processControl: ProcessControl;
-  /** Where the engine itself keeps snapshots of its partitions. */
+  /** The location of the engine's own partition snapshots. */
   readonly partitionSnapshots?: RepositoryConfig;
   readonly timeouts: { readonly requestMs: number };
   readonly tls?: { readonly caFile?: string; readonly certFile?: string; readonly keyFile?: string };

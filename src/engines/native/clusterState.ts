@@ -128,7 +128,7 @@ class TolerantReading {
 }
 
 /**
- * What the sequencers report about their loglets. A sequencer can stop while its process keeps running, and only the
+ * The sequencers' reports about their loglets. A sequencer can stop while its process keeps running, and only the
  * sequencer itself can report that.
  */
 export interface Sequencers {

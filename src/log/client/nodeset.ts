@@ -124,7 +124,7 @@ function findProblems(options: NodesetOptions, attempt: Attempt, members: readon
   if (problems.length > 0 || rule === undefined) return problems;
   if (isAdmissible([rule], { durability, nodeset: members.map(toMember) })) return [];
   const source = options.rules === undefined ? 'The configuration requires' : 'The last loglet allows';
-  return [`${source} ${describeRule(rule)}, but ${members.length} can be used.`];
+  return [`${source} ${describeRule(rule)}, but the number of usable servers is ${members.length}.`];
 }
 
 function pickMembers(options: NodesetOptions, attempt: Attempt): readonly Candidate[] {

@@ -240,7 +240,7 @@ export class Sequencer implements FeedSource {
     this.stop(refusal, `${server} answered ${refusal.code}`);
   }
 
-  /** The largest position below which every entry lies on a commit quorum. */
+  /** The largest position below which every entry is on a commit quorum. */
   #committedBelow(): Position {
     const tails = [...new Set(this.#held.values())].sort((a, b) => (a > b ? -1 : 1));
     for (const tail of tails) {

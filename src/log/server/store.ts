@@ -29,7 +29,7 @@ export type Write =
   | { readonly write: 'loglet'; readonly record: LogletRecord }
   | { readonly write: 'entry'; readonly copy: number; readonly entry: Entry }
   | { readonly write: 'forget'; readonly logletId: LogletId; readonly logId: LogId }
-  /** Entries that nothing refers to any more. May be deleted later, a few at a time. */
+  /** Entries that are no longer referenced. They may be deleted later, a few at a time. */
   | {
       readonly write: 'discard';
       readonly copy: number;

@@ -16,7 +16,7 @@ export interface ServerTls {
   readonly ca?: string;
 }
 
-/** Where a server listens, and which clients it accepts. */
+/** A server's address, and the clients that it accepts. */
 export interface Serving {
   readonly host: string;
   /** 0 picks a free port. */

@@ -149,7 +149,7 @@ export function decodeDataManifest(bytes: Uint8Array): Decoded<DataManifest> {
  *   head     "VLD1" · u32 length · JSON {clusterId, logId, logletId, from, to}
  *   entries  u32 length · u32 CRC-32C of the payload · payload; from `from` on, without a hole
  *
- * Nothing else is in it, so that the same entries are the same bytes whoever writes them. Its SHA-256 is in its name
+ * It contains nothing else, so the same entries give the same bytes for every writer. Its SHA-256 is in its name
  * and in the manifest.
  */
 const MAGIC = 0x564c4431;

@@ -31,14 +31,14 @@ const PLACES = 16_384;
 const NAMED = 1_000;
 
 /**
- * A repository that gives out what trusted keys signed, and nothing else, whoever may write to it:
+ * A repository that returns only objects that a trusted key has signed, no matter who can write to it:
  *
  *   name      `<key>.<signature of the key>`
  *   content   the bytes, then a line `signed <signature of the key and of their SHA-256>`
  *
- * The signature in the name is the point. Nobody else can make a name that is believed, nor foresee the next one and occupy it. A
- * listing is checked without reading anything. And all who write with one key give an object the same name, so that
- * create-if-absent holds as it does below.
+ * Because the name is signed, a writer without the key can neither create a trusted name nor predict and occupy the next
+ * one, and a listing can be checked without reading any object. Writers that share a key give an object the same name,
+ * so create-if-absent works as it does in the underlying repository.
  */
 export class SignedRepository implements Repository {
   readonly url: string;

@@ -58,7 +58,7 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
 
 type HistoryEntry = Prunable & { readonly ref: SnapshotRef; readonly chain?: Chain };
 
-/** What a prune would delete from each log's backups. */
+/** The objects that a prune would delete from each log's backups. */
 interface PrunePlan {
   readonly repository: string;
   readonly logs: readonly {

@@ -56,7 +56,7 @@ export const forceNewClusterResultSchema = plannedResult(forceNewClusterPlanSche
   results: rebuildResultSchema.shape.results,
   /** The state that each member reported at the end of the run. */
   health: healthSchema,
-  /** Where the previous data directories were moved. Nothing is deleted. */
+  /** The new locations of the previous data directories. Nothing is deleted. */
   moved: z.array(startedMemberSchema),
   durationMs: z.number(),
 });

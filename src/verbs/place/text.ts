@@ -55,6 +55,12 @@ function metaStoreText({ metaStore }: PlaceReport): string[] {
   ];
 }
 
+const APPENDS = {
+  'go on': 'continue',
+  'go on after a reconfiguration': 'continue after a reconfiguration',
+  stop: 'STOP',
+} as const;
+
 function logletText(log: PlacedLogletReport, isAsked: boolean): string {
   const { durability, nodeset, outcome, fatalForData, fatalForAppends } = log;
   const members = [...nodeset].sort((a, b) => byName(a.serverId, b.serverId));
@@ -67,7 +73,7 @@ function logletText(log: PlacedLogletReport, isAsked: boolean): string {
         ]
       : [
           `acknowledged entries ${outcome.sealable ? 'safe, sealable' : 'MAY BE LOST, NOT SEALABLE'}; ${outcome.canHost ? 'a new loglet can be placed' : 'NO ROOM for a new loglet'}`,
-          `appends ${outcome.appends === 'stop' ? 'STOP' : outcome.appends}; if the MetaStore were lost too, a rebuild would be ${outcome.rebuildProven ? 'proven' : 'UNPROVEN without a repository'}`,
+          `appends ${APPENDS[outcome.appends]}; if the MetaStore were lost too, a rebuild would be ${outcome.rebuildProven ? 'proven' : 'UNPROVEN without a repository'}`,
         ];
   return [`${durability} on ${where}`, ...what].join('\n  ');
 }

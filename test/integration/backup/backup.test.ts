@@ -114,7 +114,7 @@ describe('backups of a cluster', () => {
       ok: false,
       logs: [{ outcome: 'refused', problem: { code: 'E_CONTRADICTION' } }, { outcome: 'written' }],
     });
-    expect(result.logs[0]?.problem?.message).toContain('it is no backup');
+    expect(result.logs[0]?.problem?.message).toContain('is not treated as a backup');
     expect(await deps.snapshots.newest(LOG)).toMatchObject({ document: { chain: forked } });
     printed(results.backupResultSchema, result);
   });

@@ -108,7 +108,7 @@ test('close() waits for pending appends, ends every reader and rejects later cal
   await cluster.close();
   expect(await appended).toBe(1n);
   await following;
-  const closed = { code: 'E_USAGE', message: expect.stringContaining('was closed') as string };
+  const closed = { code: 'E_USAGE', message: expect.stringContaining('is already closed') as string };
   await expect(reading.next()).rejects.toMatchObject(closed);
   await expect(log.append('c')).rejects.toMatchObject(closed);
   await expect(log.checkTail()).rejects.toMatchObject(closed);

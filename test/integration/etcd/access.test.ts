@@ -87,7 +87,7 @@ describeWith(['etcd', 'openssl'], 'an etcd that wants certificates', () => {
     const store = etcd.store({ tls: tls.client });
     await expect(store.get(LOG)).rejects.toMatchObject({
       failure: 'denied',
-      message: expect.stringContaining('certificates do not fit'),
+      message: expect.stringContaining('TLS certificates could not be verified'),
     });
   });
 

@@ -193,7 +193,7 @@ test('reports a permanent error when the endpoint is not an etcd server', async 
   const store = new EtcdMetaStore({ endpoints, prefix: '/x', requestTimeoutMs: 60_000 });
   await expect(store.get(LOG)).rejects.toMatchObject({
     isTransient: false,
-    message: expect.stringContaining('no etcd of version 3.4 or later'),
+    message: expect.stringContaining('not an etcd of version 3.4 or later'),
   });
   await store.close();
   server.close();

@@ -27,7 +27,7 @@ describeWith(['etcd', 'etcdctl'], 'members on hosts that the tool cannot reach',
   /** Runs the commands printed for one host. In place of `systemctl`, it kills the member that the sandbox started. */
   async function obey(block: string): Promise<void> {
     const [, host = ''] = /^· On the host of (\S+)/.exec(block) ?? [];
-    const saved = /# copy (\S+) of this machine there, as recovered.db/.exec(block)?.[1];
+    const saved = /# copy (\S+) from this machine to that host as recovered.db/.exec(block)?.[1];
     for (const line of block
       .split('\n')
       .slice(1)

@@ -101,8 +101,8 @@ describeWith(['etcd', 'openssl', 'faketime'], 'certificates that have expired', 
   });
 
   it.each([
-    ['server', /certificate has expired, or the clock of this machine runs ahead/],
-    ['client', /our certificate expired on/],
+    ['server', /certificate has expired, or this machine's clock is ahead/],
+    ['client', /the client certificate expired on/],
   ] as const)(
     'make commands exit with 2 and report the expiry of the %s certificate',
     async (expired, said) => {

@@ -41,7 +41,7 @@ describeWith(['etcd', 'etcdctl'], 'members that are silent from here, and live',
     expect(plan).toMatchObject({ decision: 'refuse', needs: [DESTROYED], given: [], actions: [] });
     const { error } = await sandbox.json<Failure>(4, ...APPLY, '--config', file);
     expect(error.code).toBe('E_CONSENT_MISSING');
-    expect(error.message).toMatch(/m1, m2, m3 do not answer from here.*old registers/);
+    expect(error.message).toMatch(/m1, m2, m3 are unreachable from this machine.*old registers/);
     expect(error.hint).toContain(DESTROYED);
     // The members are still running and were not changed.
     expect(await sandbox.json<Plan>(0, ...FORCE)).toMatchObject({ decision: 'nothing to do' });
@@ -54,7 +54,7 @@ describeWith(['etcd', 'etcdctl'], 'members that are silent from here, and live',
   it('are replaced only with --old-metastore-destroyed when they are paused on this machine', async () => {
     await sandbox.must(0, 'sandbox', 'pause', 'm2', 'm3');
     const { error } = await sandbox.json<Failure>(4, ...APPLY);
-    expect(error.message).toContain('m2, m3 do not answer from here');
+    expect(error.message).toContain('m2, m3 are unreachable from this machine');
     await sandbox.must(0, 'sandbox', 'resume', 'm2', 'm3');
     expect(await sandbox.json<Plan>(0, ...FORCE)).toMatchObject({ decision: 'nothing to do' });
     await sandbox.must(0, 'sandbox', 'pause', 'm2', 'm3');
@@ -81,6 +81,6 @@ describeWith(['etcd', 'etcdctl'], 'members that are silent from here, and live',
     ]);
     expect(three.placement?.fatal.losses).toContainEqual({ level: 'zone', names: ['local/z1', 'local/z2'] });
     const one = await planned('1', 3);
-    expect(one.problems.join()).toContain('zone local/z1, which the configuration tolerates');
+    expect(one.problems.join()).toContain('zone local/z1, which the configuration requires it to survive');
   }, 120_000);
 });

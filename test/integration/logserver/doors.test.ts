@@ -112,12 +112,12 @@ describe('a plain HTTP listener at a non-loopback address', () => {
     expect(await run(...init)).toMatchObject({ code: 2, stderr: expect.stringContaining(`s1 ${address}`) });
     expect(await run(...init, '--yes')).toMatchObject({ code: 0 });
     const { code, stderr } = await run('assess', '--config', 'forged.yaml');
-    expect([code, stderr]).toEqual([2, expect.stringContaining('https, since a token is sent there')]);
+    expect([code, stderr]).toEqual([2, expect.stringContaining('https, because a token is sent to this address')]);
   });
 
   it('receives no credentials when the operator supplies its address', async () => {
     const { code, stderr } = await run('init', '--address', address);
-    expect([code, stderr]).toEqual([2, expect.stringContaining('is no address for a token')]);
+    expect([code, stderr]).toEqual([2, expect.stringContaining('Refusing to send a token')]);
     const metaStore = new HttpMetaStore({ url: address, credentials: () => ({ token: 'a-token' }) });
     await expect(metaStore.list()).rejects.toMatchObject({ code: 'E_CONFIG' });
     await metaStore.close();

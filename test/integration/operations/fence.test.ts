@@ -101,7 +101,7 @@ describe('a fence', () => {
     await first?.adopt({ number: 2, recoveryId: operationsOn(cluster).random.ulid() as never });
     const plan = await fencePlan(operationsOn(cluster));
     expect(plan.decision).toBe('refuse');
-    expect(plan.problems.join()).toContain('not finished');
+    expect(plan.problems.join()).toContain('a recovery is unfinished');
   });
 });
 

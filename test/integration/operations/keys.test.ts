@@ -54,7 +54,7 @@ async function snapshotsDir(): Promise<string> {
 
 test('keeps existing backups valid when a signing key is added and rotated, and reports objects added by others', async () => {
   const unsigned = await sandbox.json<Plan>(0, 'rebuild-metastore', '--from-loglets');
-  expect(unsigned.assumptions.join()).toContain('The repository is unsigned');
+  expect(unsigned.assumptions.join()).toContain('It is unsigned');
   const first = (await run(0, 'create')) as unknown as Made;
   expect((await stat(first.file)).mode & 0o777).toBe(0o600);
   await configure({ trusted: [first.key], file: first.file });
@@ -81,9 +81,9 @@ test('keeps existing backups valid when a signing key is added and rotated, and 
   await sandbox.must(0, 'sandbox', 'lose-metastore');
   const { assumptions } = await sandbox.json<Plan>(0, 'rebuild-metastore', '--from-loglets');
   expect(assumptions.join()).toContain(
-    'What no trusted key signed was not written by a client of this cluster',
+    'Objects that no trusted key has signed were not written by a client of this cluster',
   );
-  expect(assumptions.join()).not.toContain('The repository is unsigned');
+  expect(assumptions.join()).not.toContain('It is unsigned');
   await sandbox.must(0, 'rebuild-metastore', '--from-loglets', '--apply', '--yes');
   await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
   expect(await run(3, 'list')).toMatchObject({ unused: [{ name: expect.stringContaining('0999.json') }] });
@@ -137,7 +137,7 @@ test('encrypts backups for the configured recipients, and recovers from them wit
   await configure({ trusted, file });
   const missing = await sandbox.run(['backup']);
   expect([wrong.code, missing.code]).not.toContain(0);
-  expect(wrong.stderr).toMatch(/encrypted for others.*Copy `recipients`.*vlog-dr backups verify/);
+  expect(wrong.stderr).toMatch(/not encrypted for this machine's identity.*Copy `recipients`.*vlog-dr backups verify/);
   expect(missing.stderr).toMatch(/has no identity.*Copy `recipients`/);
   await appendFile(mine.file, await readFile(next.file));
   await configure({ trusted, file, recipients: [next.key], identity: mine.file });
@@ -161,5 +161,5 @@ test('rejects a private key that is not among the trusted keys', async () => {
   const made = (await run(0, 'rotate', '--out', sandbox.file('open.pem'))) as unknown as Made;
   const { trusted } = parse(await sandbox.text('vlog-dr.yaml')).repository.keys;
   await configure({ trusted, file: made.file });
-  expect((await sandbox.run(['keys', 'list'])).stderr).toContain('does not name it');
+  expect((await sandbox.run(['keys', 'list'])).stderr).toContain('which is not in `repository.keys.trusted`');
 });

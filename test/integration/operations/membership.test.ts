@@ -134,7 +134,7 @@ describe('admit', () => {
     wiped(cluster, 's5');
     const plan = await admitPlan(ops, 's5');
     expect(plan.decision).toBe('refuse');
-    expect(plan.problems.join()).toContain('taken out of service');
+    expect(plan.problems.join()).toContain('permanently retired');
   });
 
   it('rejects the plan when the disk was replaced after planning', async () => {
@@ -156,7 +156,7 @@ describe('admit', () => {
     expect(await admitPlan(ops, 's1')).toMatchObject({
       decision: 'apply',
       generation: FIRST_GENERATION,
-      assumptions: [expect.stringMatching(/^This cluster was never used/)],
+      assumptions: [expect.stringMatching(/^This cluster has never been used/)],
     });
     cluster.server('s4').kill();
     expect(await admitPlan(ops, 's1')).toMatchObject({ decision: 'refuse' });
@@ -264,7 +264,7 @@ describe('retire', () => {
     loseTwo();
     expect(await retirePlan(ops, 's1')).toMatchObject({
       decision: 'refuse',
-      problems: [expect.stringMatching(/^Log 1 cannot record it: .* s2, or s3\.$/)],
+      problems: [expect.stringMatching(/^Log 1 cannot record the retirement, .* s2, or s3\.$/)],
     });
   });
 
@@ -281,7 +281,7 @@ describe('retire', () => {
     const first = memoryJournal({ runId: 'r', clock: ops.clock });
     await expect(applyRetire({ cluster: ops, plan, journal: first.journal })).rejects.toMatchObject({
       code: 'E_UNSEALABLE',
-      message: expect.stringMatching(/^s1 is out of service, and not recorded so in log 1: /),
+      message: expect.stringMatching(/^s1 is out of service, but this is not yet recorded in log 1: /),
     });
     expect(await recordedIn()).toEqual(['2']);
     cluster.server('s2').restart();

@@ -84,7 +84,7 @@ describe('verify reads every entry', () => {
     expect(result.problems).toMatchObject([
       {
         kind: 'damaged',
-        message: expect.stringContaining('1177 positions from 900 on'),
+        message: expect.stringContaining('1177 positions starting at 900'),
         positions: [{ from: 900n, to: 2_077n }],
       },
     ]);
@@ -287,8 +287,8 @@ describe('the chain', () => {
     expect(after).toMatchObject({ verdict: 'ok', next: null });
     await expect(texts(cluster.client())).rejects.toMatchObject({
       code: 'E_POSITIONS_LOST',
-      message: expect.stringContaining('an operator accepted that'),
-      hint: 'Read on from 6.',
+      message: expect.stringContaining('an operator accepted the loss'),
+      hint: 'Continue reading at 6.',
     });
     const told = after.findings.find(({ code }) => code === 'LOSS_RECORDED');
     expect(told?.message).toContain('Positions 5 to 6 (exclusive) of log 1');
@@ -338,7 +338,7 @@ describe('backups', () => {
     }
     const found = (await verified(cluster)).problems.filter((one) => one.kind === 'backup');
     expect(found).toHaveLength(1);
-    expect(found[0]?.message).toContain('Segment 2 was made from another version 2');
+    expect(found[0]?.message).toContain('Segment 2 was created from a version 2 of the chain of log 1 that differs');
   });
 });
 

@@ -159,7 +159,7 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
     await open('guide', { TERM: 'dumb', LANG: 'C' });
     await terminal.shows(/1\. Begin \[Enter\]/);
     await terminal.type('nonsense');
-    await terminal.shows(/"nonsense" is none of the answers/);
+    await terminal.shows(/"nonsense" is not one of the answers/);
     await terminal.type('?');
     await terminal.shows(/No entry is lost/);
     await terminal.type('1');

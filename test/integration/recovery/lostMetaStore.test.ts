@@ -37,7 +37,7 @@ describe('when the MetaStore and all backups are lost', () => {
     await sandbox.must(0, 'sandbox', 'lose-metastore');
     const { stdout } = await sandbox.run([...REBUILD, '--into', sandbox.file('new'), '--apply', '--yes']);
     const [, verify = ''] = /`vlog-dr (verify [^`]+)`/.exec(stdout) ?? [];
-    expect(stdout).toContain(`The logs are in ${sandbox.file('new')} now`);
+    expect(stdout).toContain(`The logs are now in ${sandbox.file('new')}.`);
     await sandbox.must(0, ...verify.split(' '));
   });
 

@@ -192,7 +192,7 @@ describe('an S3 server that misbehaves', () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     stops.push(async () => vi.useRealTimers());
     for (const look of [() => silent.get('k'), () => collect(silent.list('')), () => silent.probe()])
-      await expect(look()).rejects.toThrow(`no answer: nothing came within ${LONG_MS} ms`);
+      await expect(look()).rejects.toThrow(`no answer: no response within ${LONG_MS} ms`);
     expect(runOut).toHaveBeenCalledTimes(1);
     vi.setSystemTime(Date.now() + 60_000);
     await expect(silent.get('k')).rejects.toThrow();

@@ -36,7 +36,7 @@ test('seal and reconfigure are refused while the metadata store is down, and cal
   for (const command of ['seal', 'reconfigure']) {
     const refused = await sandbox.cli.run([command, '0', '--apply', '--yes']);
     expect(refused.code, refused.stderr).toBe(5);
-    expect(refused.stderr).toContain('seals on the log-servers first');
+    expect(refused.stderr).toContain('seals the log-servers first');
   }
   await sandbox.until(load, 40);
   await sandbox.stopLoad();

@@ -179,7 +179,7 @@ async function restoreNewest(
   for (const point of points.toReversed()) {
     const { code, stdout, stderr } = await cli.run(['restore', '--to', point.id, '--apply', '--yes']);
     if (code === 0) return point;
-    expect(stderr, stdout).toContain('The copies lack records from before the point: ');
+    expect(stderr, stdout).toContain('The copies lack records from before the restore point: ');
     expect(point.at).toBeGreaterThan(copiedFrom);
   }
   throw new Error('no point could be restored');

@@ -137,9 +137,9 @@ it('reports how much verify read, the damage it found and the repair plan', asyn
   cluster.server(member.serverId).disk.damage(segment.logletId, 1n);
   const verified = await verify(ops);
   expect(withNext(verifyText(verified), nextAfterVerify(verified))).toMatchInlineSnapshot(`
-    "test: ATTENTION, nothing is lost, and something is to be done
+    "test: ATTENTION, nothing is lost, but action is needed
     Read 11 entries (11 B) of 6 copies: 4 positions of 2 segments in 1 log.
-    Held against each other: 6 descriptors, 0 snapshots.
+    Compared: 6 descriptors, 0 snapshots.
       WARN DAMAGED: s1 holds damaged entries of segment 0 of log 1: position 1. They
            are not served. (1 to 2)
 

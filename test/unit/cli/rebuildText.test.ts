@@ -17,7 +17,7 @@ async function long(): Promise<TestCluster> {
 it('abridges a long chain to its ends, and says how much is left out', async () => {
   const text = rebuildText(await planned(operationsOn(await long())));
   expect(text).toMatch(/^ {2}0 {2}0 to 1 {2}SEALED/m);
-  expect(text).toMatch(/^ {2}… 18 sealed segments, whole and proven$/m);
+  expect(text).toMatch(/^ {2}… 18 sealed segments, complete and proven$/m);
   expect(text).toMatch(/^ {2}19 {2}19 on {2}ACTIVE/m);
 });
 
@@ -25,10 +25,10 @@ it('shows in plain text what may be lost, which servers would settle it, and the
   const cluster = await long();
   for (const member of await cluster.members()) member.kill();
   const text = rebuildText(await planned(operationsOn(cluster)));
-  expect(text).toMatch(/^Log 1: UNPROVEN, cannot be applied as it stands$/m);
+  expect(text).toMatch(/^Log 1: UNPROVEN, cannot be applied in its current state$/m);
   expect(text).toMatch(/^ {2}POSSIBLY LOST: /m);
-  expect(text).toMatch(/^ {2}The return of any of these would settle it: /m);
-  expect(text).toMatch(/^ {2}Applied only with: .*--accept-/m);
+  expect(text).toMatch(/^ {2}To resolve this, bring back any of these: /m);
+  expect(text).toMatch(/^ {2}Requires: .*--accept-/m);
 });
 
 it('says that entries held only by unreachable servers are lost unless the servers return', async () => {

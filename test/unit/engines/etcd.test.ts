@@ -59,7 +59,7 @@ test('rejects incomplete credentials, a password in a URL, an invalid prefix, an
     'metaStore: both username and passwordFile, or neither',
   ]);
   expect(problems(`{kind: etcd, endpoints: ['http://a:1'], prefix: x/}`)).toEqual([
-    'metaStore.prefix: /name, /name/name …, without a slash at its end',
+    'metaStore.prefix: /name, /name/name …, without a trailing slash',
   ]);
   expect(problems(`{kind: etcd, endpoints: ['http://a:1'], password: x}`)).toEqual([
     'metaStore.password: no such key',

@@ -97,7 +97,7 @@ const SHAPES: [what: string, change: (text: string) => string, path: string, sai
     'a secret',
     (text) => `${text}secretAccessKey: x\n`,
     'secretAccessKey',
-    'a secret that does not belong here',
+    'a secret that does not belong in this file',
   ],
   ['an id that is no UUID', (text) => text.replace(/id: 0b5f.*}/, 'id: x}'), 'cluster.id', 'a UUID | "x"'],
   [
@@ -142,7 +142,7 @@ test.each([
   if (isHeld) expect(read(text)).toMatchObject({ tolerate: { region: 0 } });
   else
     expect(problems(text).durability).toMatch(
-      /a loss within `tolerate` costs no acknowledged entry.*would not survive that of (region|zone|server)/,
+      /keeps every acknowledged entry through the failures listed in `tolerate`.*would not survive the loss of (region|zone|server)/,
     );
 });
 
@@ -190,7 +190,7 @@ test('requires https for a remote server when a token is configured', () => {
   const remote = healthy.replace('http://127.0.0.1:4002', 'http://s2.example:4002');
   expect(problems(remote)).toEqual({});
   expect(problems(`${remote}tokenFile: token\n`)).toEqual({
-    'logServers[1].url': 'https, since a token is sent there | "http://s2.example:4002"',
+    'logServers[1].url': 'https, because a token is sent to this address | "http://s2.example:4002"',
   });
   const secured = remote.replace('http://s2', 'https://s2');
   expect(problems(`${secured}tokenFile: token\n`)).toEqual({});
@@ -207,8 +207,8 @@ test('accepts a unix socket with an absolute path as a server URL', () => {
 test('rejects a duplicate key, even among 20,000 keys', () => {
   const many = Array.from({ length: 20_000 }, (_, at) => `k${at}: 1`);
   expect(Object.keys(parseYaml(many.join('\n')) as object)).toHaveLength(20_000);
-  expect(() => parseYaml([...many, 'k7: 2'].join('\n'))).toThrow('"k7" is there twice');
-  expect(() => parseYaml('a: {b: 1, c: 2, b: 3}')).toThrow('"b" is there twice');
+  expect(() => parseYaml([...many, 'k7: 2'].join('\n'))).toThrow('"k7" appears twice');
+  expect(() => parseYaml('a: {b: 1, c: 2, b: 3}')).toThrow('"b" appears twice');
 });
 
 test('hides a password in a URL from the error message', () => {

@@ -35,13 +35,13 @@ async function told(processControl: ProcessControl, place: NodeLocation = PLACE)
 test('prints the commands for systemd', async () => {
   expect(await told({ kind: 'systemd', unit: 'restate-server' })).toEqual([
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
-    # stop the node, so that it is not started again:
+    # stop the node and prevent it from restarting:
     systemctl stop restate-server`,
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
-    # while it is stopped: keep its part of the metadata store, and take it out of its place
+    # while the node is stopped, move its copy of the metadata store aside
     (cd /var/lib/restate/restate-1 && { [ ! -e replicated-metadata-server ] || [ -e replicated-metadata-server.01RUN.old ] || mv replicated-metadata-server replicated-metadata-server.01RUN.old; })`,
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
-    # start it again, as it was:
+    # start the node again with the same settings:
     systemctl start restate-server`,
   ]);
 });
@@ -50,13 +50,13 @@ test('prints the commands for Docker, with the image and the container name of t
   const place = { ...PLACE, container: 'shop-restate-1', dataDir: '/restate data' };
   expect(await told({ kind: 'docker' }, place)).toEqual([
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
-    # stop the node, so that it is not started again:
+    # stop the node and prevent it from restarting:
     docker stop -t 60 shop-restate-1`,
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
-    # while it is stopped: keep its part of the metadata store, and take it out of its place
+    # while the node is stopped, move its copy of the metadata store aside
     docker run --rm --volumes-from shop-restate-1 --entrypoint sh "$(docker inspect --format '{{.Config.Image}}' shop-restate-1)" -c '(cd '\\''/restate data/restate-1'\\'' && { [ ! -e replicated-metadata-server ] || [ -e replicated-metadata-server.01RUN.old ] || mv replicated-metadata-server replicated-metadata-server.01RUN.old; })'`,
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
-    # start it again, as it was:
+    # start the node again with the same settings:
     docker start shop-restate-1`,
   ]);
 });
@@ -69,16 +69,16 @@ test("prints Kubernetes commands that keep Restate's operator from restarting th
   } as const;
   expect(await told(control)).toEqual([
     `For pod restate-1 (http://restate-1.restate-cluster:5122):
-    # stop the node, so that it is not started again:
+    # stop the node and prevent it from restarting:
     kubectl -n restate-operator scale deployment --all --replicas=0
     kubectl -n restate delete statefulset restate --cascade=orphan --ignore-not-found
     kubectl -n restate delete pod restate-1 --ignore-not-found`,
     `For pod restate-1 (http://restate-1.restate-cluster:5122):
-    # while it is stopped: keep its part of the metadata store, and take it out of its place
+    # while the node is stopped, move its copy of the metadata store aside
     kubectl -n restate run restate-1-volume --rm -i --restart=Never --image="$(kubectl get restatecluster restate -o jsonpath='{.spec.compute.image}')" --override-type=strategic --overrides '{"spec":{"securityContext":{"runAsUser":1000,"runAsGroup":3000,"fsGroup":2000},"containers":[{"name":"restate-1-volume","volumeMounts":[{"name":"storage","mountPath":"/restate-data"}]}],"volumes":[{"name":"storage","persistentVolumeClaim":{"claimName":"storage-restate-1"}}]}}' --command -- sh -c '(cd /restate-data/restate-1 && { [ ! -e replicated-metadata-server ] || [ -e replicated-metadata-server.01RUN.old ] || mv replicated-metadata-server replicated-metadata-server.01RUN.old; })'`,
     `For pod restate-1 (http://restate-1.restate-cluster:5122):
-    # start it again, as it was:
-    # Restate's operator makes the StatefulSet again, which starts every pod that is missing:
+    # start the node again with the same settings:
+    # Restate's operator recreates the StatefulSet, which starts all missing pods:
     kubectl -n restate-operator scale deployment --all --replicas=1`,
   ]);
 });

@@ -183,7 +183,7 @@ describe('ensureSnapshot', () => {
     const [first, second] = chainVersions(aChain(), 2) as [Chain, Chain];
     for (const chain of [first, second]) await snapshots.ensureSnapshot(chain);
     await repository.put(keyOf(second), (await repository.get(keyOf(first))) as Uint8Array);
-    expect(await versionsThere()).toEqual([1, expect.stringContaining('another key')]);
+    expect(await versionsThere()).toEqual([1, expect.stringContaining('a different key')]);
   });
 
   test('reports a damaged newest snapshot instead of falling back to an older one', async () => {

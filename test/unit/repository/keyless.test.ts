@@ -25,7 +25,7 @@ async function upgraded(): Promise<Repository> {
 
 test('refuses to list a signing cluster without a key, instead of showing only its unsigned objects', async () => {
   const repository = await upgraded();
-  const refused = { code: 'E_CONFIG', message: expect.stringContaining('names no key') };
+  const refused = { code: 'E_CONFIG', message: expect.stringContaining('has no keys') };
   for (const prefix of ['clusters/a/', 'clusters/a/logs/', 'clusters/'])
     await expect(collect(repository.list(prefix))).rejects.toMatchObject(refused);
   expect(await collect(repository.list('clusters/b/'))).toEqual(['clusters/b/logs/1.json']);

@@ -88,7 +88,7 @@ test('lets only recipients read encrypted objects, and rejects writes from other
   expect(text(await below.get(name))).not.toContain('secret');
 
   const stranger = new SignedRepository(encryptedFor(below, await newIdentity()), keys);
-  await expect(stranger.get('a/b/c.json')).rejects.toThrow(/encrypted for others/);
+  await expect(stranger.get('a/b/c.json')).rejects.toThrow(/not encrypted for this machine's identity/);
   const unaware = new SignedRepository(new EncryptedRepository(below), keys);
   await expect(unaware.get('a/b/c.json')).rejects.toThrow(/repository\.keys\.identity/);
   for (const one of [stranger, unaware])

@@ -63,7 +63,7 @@ it('summarizes the findings, plan and result for a dead server, and reconfigures
     30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): a new last loglet on s3,s4,s5 (all).
 
     What will be done:
-      1. 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): check the plan; end the last loglet, and go on in a new one"
+      1. 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): check the plan; seal the last loglet, and continue in a new one"
   `);
   const { journal } = memoryJournal({ runId: 'run', clock: cluster.clock });
   const results = await applySeveral(reconfigureKind, { cluster: ops, plan, journal });
@@ -143,7 +143,7 @@ it('skips a log that cannot be planned, and plans the others', async () => {
   const plan = planSeveral({ cluster: clusterOfPlan(ops), command: 'reconfigure', ...planned });
   expect(plan.decision).toBe('apply');
   expect(plan.logs.map((part) => part.logId)).toEqual(['1', '3']);
-  expect(severalLogsText(plan, reconfigureKind.summary, false)).toContain('Log 2: LEFT AS IT IS.');
+  expect(severalLogsText(plan, reconfigureKind.summary, false)).toContain('Log 2: NOT CHANGED.');
   // If no log can be planned, the error is thrown as it is for a single log.
   const alone = planEach([logId('2')], (log) => partFor(ops, log));
   await expect(alone).rejects.toMatchObject({ code: 'E_STALE_REGISTER' });

@@ -53,7 +53,7 @@ describe('a rebuild restores the registers of the other logs', () => {
     expect(rebuildKind.exitCode?.(plan)).toBe(3);
     const results = await applied(ops, plan, { into });
     expect(results.every(({ writable }) => writable)).toBe(true);
-    expect(restoredText(plan, results)).toMatch(/^Logs .*: LEFT OUT, without a register as before\./m);
+    expect(restoredText(plan, results)).toMatch(/^Logs .*: LEFT OUT, and still without a register\./m);
     expect(await into.list()).toHaveLength(10 - waiting.length);
     const { findings } = await assess(ops);
     const lost = findings.filter(({ code }) => code === 'METASTORE_LOST');

@@ -57,7 +57,7 @@ it('distinguishes a MetaStore that lost its registers from a cluster without log
   const lost = operationsOn(cluster, { metaStore: new MemoryMetaStore() });
   expect(await readChains(lost)).toMatchObject({
     chains: [{ from: 'snapshot' }],
-    problems: [expect.stringContaining('it knows none, and servers were given loglets')],
+    problems: [expect.stringContaining('it holds no logs, although the servers have been given loglets')],
   });
   expect(await readChains(operationsOn(await TestCluster.empty()))).toEqual({ chains: [], problems: [] });
 });

@@ -40,13 +40,13 @@ test('a proof from an older copy of the repository states its assumption, and fa
   const plan = await planned(cluster, { into });
   expect(plan.logs).toMatchObject([{ verdict: 'proven', endProof: 'repository fence' }]);
   expect(plan.assumptions.join('\n')).toMatch(
-    /not a copy restored from earlier.*newest snapshot of log 1 is version 2, written \d{4}-\d\d-\d\d \d\d:\d\d UTC/,
+    /not a restored older copy.*newest snapshot of log 1 is version 2, written \d{4}-\d\d-\d\d \d\d:\d\d UTC/,
   );
   if (cached === undefined) throw new Error('no chain');
   const caches = [{ source: 'cache' as const, name: 'the cache of this machine', chain: cached }];
   const again = await planned(cluster, { into, extra: { caches } });
   expect(again.logs).toMatchObject([{ verdict: 'unproven', decision: 'refuse' }]);
-  expect(again.rejectedEvidence.join('\n')).toContain('may be a copy restored from earlier');
+  expect(again.rejectedEvidence.join('\n')).toContain('may be a restored older copy');
 });
 
 test('a forged snapshot with a higher trim point does not hide entries that the servers hold', async () => {

@@ -12,8 +12,8 @@ import { prove, type Sealed, sealLast } from './seal.ts';
 import { checkSiblings } from './siblings.ts';
 
 /**
- * A reconfiguration (protocol §3): the last loglet is ended and a new one takes appends. Any client may start it, or
- * finish another's; killed after any step, the next client goes on from what is durable.
+ * A reconfiguration (protocol §3): the last loglet is sealed, and a new one accepts appends. Any client may start one, or
+ * finish another client's. If a client is killed after any step, the next one continues from the durable state.
  *
  *   0. prove     the MetaStore takes writes, enough servers answer.         Killed: nothing happened.
  *   1. seal      the last loglet; infer T; repair to T.       Killed: sealed, no writer; the next seals the same again.

@@ -78,7 +78,7 @@ export class EtcdRegisters {
     return writtenIn(reply.kvs[0]);
   }
 
-  /** The value written at exactly this revision; `undefined` when etcd does not keep it any more. */
+  /** The value written at exactly this revision; `undefined` if etcd no longer keeps it. */
   async writtenAt(logId: LogId, place: bigint): Promise<Written | undefined> {
     const written = await this.read(logId, place).catch(ignoreCompacted);
     return written?.place === place ? written : undefined;

@@ -8,7 +8,7 @@ import type { SnapshotDocument } from '../../../repository/snapshots/format.ts';
 import type { Snapshots } from '../../../repository/snapshots/Snapshots.ts';
 import type { Clock, Random } from '../../../system/ports.ts';
 
-/** What the follower knows of one log. */
+/** The follower's status of one log. */
 export interface LogStatus {
   readonly logId: LogId;
   /** The newest snapshot known to be in the repository. Only one per log stays in memory, however many are written. */
@@ -28,7 +28,7 @@ export interface LogStatus {
    * The number of server losses that makes the last loglet unsealable. `null` if no loss can, absent if not assessed.
    */
   margin?: number | null;
-  /** What a rebuild would find if the MetaStore were lost now. */
+  /** The verdict of a rebuild if the MetaStore were lost now. */
   verdict?: 'proven' | 'unproven' | 'contradiction';
 }
 

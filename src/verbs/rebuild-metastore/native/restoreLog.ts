@@ -280,7 +280,7 @@ async function setAside({ cluster, plan }: ApplyInput, log: LogPlan): Promise<vo
   }
 }
 
-/** A server that dropped its copy cannot activate it any more. */
+/** A server that dropped its copy can no longer activate it. */
 function isSetAside(replies: readonly Reply<LogletState>[]): boolean {
   const out = replies.filter(
     (reply) => reply.kind === 'yes' || (reply.kind === 'no' && reply.refusal.code === 'notProvisioned'),

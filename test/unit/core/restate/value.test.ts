@@ -182,7 +182,7 @@ describe('encoded registers', () => {
     expect(decodeChains(new Uint8Array())).toMatchObject({ ok: false });
     expect(decodeChains(Uint8Array.of(9, 1))).toEqual({
       ok: false,
-      problem: 'It cannot be read: nothing is known of encoding 9.',
+      problem: 'It cannot be read: unknown encoding 9.',
     });
   });
 

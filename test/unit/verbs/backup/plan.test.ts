@@ -91,7 +91,7 @@ describe('diffChains', () => {
 
   test('reports a segment that vanished or was modified', () => {
     const vanished = { ...third, segments: third.segments.slice(1) };
-    expect(diffChains(third, vanished)[0]?.message).toContain('gone though nothing trimmed it');
+    expect(diffChains(third, vanished)[0]?.message).toContain('missing although it was not trimmed');
     const moved = {
       ...first,
       segments: first.segments.map((one) => ({ ...one, durability: { kind: 'majority' } as const })),

@@ -25,7 +25,7 @@ test('stops at an oversized line, and reports that all earlier lines were append
   await expect(appendAll(cluster.client(), lines())).rejects.toMatchObject({
     code: 'E_USAGE',
     message: expect.stringMatching(
-      /^Line 1501 .* Neither it .* was appended; all before it were\.$/,
+      /^Line 1501 .* All earlier lines were appended; this line and later ones were not\.$/,
     ) as string,
   });
   expect(await cluster.client().checkTail()).toMatchObject({ tail: 1_500n });

@@ -66,7 +66,7 @@ describe('repair of a Restate cluster that lost copies', () => {
         answering: new Set([1]),
         replicas: [{ ...replica(1), appliedLsn: 30n }],
       }).problems.join(),
-    ).toContain('may be on silent nodes alone');
+    ).toContain('may exist only on unreachable nodes');
   });
 
   it('replaces a second node only if a snapshot can cover the records that no reachable log-server has', () => {
@@ -81,9 +81,9 @@ describe('repair of a Restate cluster that lost copies', () => {
     };
     expect(planCopies(next, { replace: ['n2'] }).problems).toEqual([]);
     const behind = { ...next, replicas: [{ ...replica(3), appliedLsn: 30n }] };
-    expect(planCopies(behind, { replace: ['n2'] }).problems.join()).toContain('on silent nodes alone');
+    expect(planCopies(behind, { replace: ['n2'] }).problems.join()).toContain('only on unreachable nodes');
     const unkept = { ...next, snapshots: 'none' as const };
-    expect(planCopies(unkept, { replace: ['n2'] }).problems.join()).toContain('on silent nodes alone');
+    expect(planCopies(unkept, { replace: ['n2'] }).problems.join()).toContain('only on unreachable nodes');
   });
 
   it('moves a log off lost nodes to a nodeset of at most the same size, if enough nodes are available', () => {
@@ -103,7 +103,7 @@ describe('repair of a Restate cluster that lost copies', () => {
 
   it('reports why a partition is under-replicated', () => {
     expect(copiesOf(afterLostMajority([4], { nodeset: [1, 2, 4] }), 0, TWO).problems).toEqual([
-      'Its log still counts on N2.',
+      'Its log still depends on N2.',
       'Too few working nodes have its state: N1.',
     ]);
     expect(copiesOf(afterLostMajority([4]), 0, TWO).problems).toContain('Its log still has {node: 1}.');

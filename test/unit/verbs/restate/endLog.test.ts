@@ -44,7 +44,7 @@ describe('the metadata store must accept writes before a log is sealed', () => {
     for (const command of ['seal', 'reconfigure'] as const) {
       const refused = plan(clusterState([1, 2, 3], { store: { state } }), {}, command);
       expect(refused.decision).toBe('refuse');
-      expect(refused.problems.join()).toContain('seals on the log-servers first and writes the chain second');
+      expect(refused.problems.join()).toContain('seals the log-servers first and writes the chain second');
     }
   });
 
@@ -76,7 +76,7 @@ describe('when too few log-servers are available', () => {
 
   test('refuses when one of the named servers cannot hold the segment, instead of using only the others', () => {
     const refused = plan(clusterState([1, 2, 3]), { servers: ['n1', 'N2', 'n9'] });
-    expect(refused.problems).toEqual([expect.stringContaining('n9 cannot have the new segment')]);
+    expect(refused.problems).toEqual([expect.stringContaining('n9 cannot store the new segment')]);
     expect(plan(clusterState([1, 2, 3]), { servers: ['n1', 'N2'] }).extension?.nodeset).toEqual(['N1', 'N2']);
   });
 });

@@ -48,5 +48,5 @@ test('a plan for 24 logs groups the unremarkable ones on one line, and details t
   const needs = logs.map((one) => `--accept-loss ${one.logId}`);
   const refused = { ...plan, logs, needs, given: [], decision: 'refuse' as const, problems: [] };
   const text = registersKind.text(refused, { isVerbose: false } as never);
-  expect(text).toContain('Applied only with: --accept-loss all\n');
+  expect(text).toContain('Requires: --accept-loss all\n');
 });

@@ -106,7 +106,7 @@ describe('when the cluster changes between plan and apply', () => {
   });
 
   test.each<[string, () => unknown, string]>([
-    ['more is lost', () => Object.assign(now, { tail: 5n }), 'log 0 would lose records from 5 on'],
+    ['more is lost', () => Object.assign(now, { tail: 5n }), 'log 0 would lose records starting at 5'],
     [
       'a lost node answers',
       () => Object.assign(now.held, { 2: [exists(1n, 9n)] }),

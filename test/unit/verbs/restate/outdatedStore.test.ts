@@ -47,12 +47,12 @@ describe.each<[string, RegisterSet, string]>([
   [
     'an old copy was put back',
     new Map([...now, [CHAINS, { version: 5, bytes: encodeChains(old) }]]),
-    'version 5 of bifrost_config, and nodes remember version 7',
+    'version 5 of bifrost_config, but nodes have cached version 7',
   ],
   [
     'it was emptied in part',
     new Map([...now].filter(([key]) => key === NODES)),
-    'no bifrost_config, and nodes remember version 7',
+    'no bifrost_config, but nodes have cached version 7',
   ],
 ])('a writable metadata store that is behind the nodes because %s', (_, store, says) => {
   test('is reported as stale, and blocks a reconfiguration', async () => {

@@ -21,7 +21,7 @@ describe('an unknown found when a plan is applied', () => {
 
   test('is rejected if a different unknown was reviewed with the same wording', () => {
     expect(changes({ code: 'RULES' }, { code: 'PARTITION_TABLE' })).toEqual([
-      'nobody tells the table any more',
+      'no source reports the table now',
     ]);
   });
 

@@ -196,7 +196,7 @@ test('a test restore reads back every entry of a point, and reports the missing 
     if (named.kind === 'object' && named.object.from === 0n) await archive.remove(named.key);
   expect(await tried()).toMatchObject({
     ok: false,
-    problems: ['Positions 0 to 3 of log 1 are not in the repository any more.'],
+    problems: ['Positions 0 to 3 of log 1 are no longer in the repository.'],
   });
 });
 
@@ -204,12 +204,12 @@ test('refuses to restore into the original cluster, or into one that has logs wi
   const lost = await cluster();
   await created(lost);
   const point = await pointOf(lost);
-  expect((await restored(point, lost)).problems[0]).toMatch(/id of its own/);
+  expect((await restored(point, lost)).problems[0]).toMatch(/needs a new id/);
   const used = await TestCluster.empty({ clusterId: OTHER, repository: lost.repository });
   await used.client().create({ clusterId: OTHER });
   await append(used, LOGS[0] as LogId, 'mine');
   const before = canonicalJson(await used.metaStore.get(LOGS[0] as LogId));
-  expect((await restored(point, used)).problems).toEqual([expect.stringMatching(/same names already: 1/)]);
+  expect((await restored(point, used)).problems).toEqual([expect.stringMatching(/already has logs with the same names: 1/)]);
   expect(canonicalJson(await used.metaStore.get(LOGS[0] as LogId))).toBe(before);
   expect(chainProblems((await used.metaStore.get(LOGS[0] as LogId)) as never)).toEqual([]);
 });
