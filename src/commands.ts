@@ -54,7 +54,7 @@ function startText(): string {
     '',
     ...WANTED.map(([what, commands]) => `${what.padEnd(27)}${commands.join(', ')}`),
     '',
-    '`vlog-dr COMMAND --help` explains a command, and `vlog-dr --help` lists all commands.',
+    '`vlog-dr COMMAND --help` explains a command; `vlog-dr --help` lists them all.',
     '',
   ].join('\n');
 }

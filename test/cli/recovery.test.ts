@@ -216,9 +216,7 @@ describe('fence, admit and retire', () => {
     const { code, stdout } = await run('fence');
     expect(code).toBe(0);
     expect(stdout).toMatch(/^ {2}s4 {2}NOT ADMITTED$/m);
-    expect(stdout).toMatch(
-      /^s4 has a new store\. Admit it with `vlog-dr admit s4 --apply --config \S+`\.$/m,
-    );
+    expect(stdout).toMatch(/^s4 has a new store\. Admit it with `vlog-dr admit s4 --apply --config \S+`\.$/m);
     expect(await json(0, 'admit', 's4', '--apply', '--yes')).toMatchObject({ result: { server: 's4' } });
     expect((await run('fence')).stdout).toMatch(/^ {2}s4 {2}CURRENT/m);
   });

@@ -242,7 +242,7 @@ function outsideText(loglet: FencePlan['quarantine'][number]): string[] {
 function serverText(server: FencePlan['servers'][number]): string {
   const held = server.generation === undefined ? '' : `, generation ${describeGeneration(server.generation)}`;
   const detail = server.detail === undefined ? '' : `: ${server.detail}`;
-  return `  ${server.id}  ${server.state.toUpperCase()}${held}${detail}`;
+  return `  ${server.id}  ${server.state === 'silent' ? 'UNREACHABLE' : server.state.toUpperCase()}${held}${detail}`;
 }
 
 export function fencedText(plan: FencePlan, result: FenceResult): string {

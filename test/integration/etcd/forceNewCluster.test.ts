@@ -144,7 +144,9 @@ describeWith(['etcd', 'etcdctl'], 'all members and their data are gone', () => {
     // The exit code is 3 because no reachable server has the entries of some earlier segments.
     const plan = await sandbox.json<Plan>(3, ...FORCE, ...given);
     expect(plan.survivors.filter((one) => one.chosen).map(({ name }) => name)).toEqual([newer]);
-    expect(plan.survivors.find(({ name }) => name === damaged)?.problems[0]).toContain('its checksum does not match');
+    expect(plan.survivors.find(({ name }) => name === damaged)?.problems[0]).toContain(
+      'its checksum does not match',
+    );
     expect(plan.stale[0]?.segmentsUnknown).toBeGreaterThan(0);
     expect(plan.rebuild.logs[0]).toMatchObject({ verdict: 'proven', endProof: 'repository fence' });
     expect(plan.rebuild.logs[0]?.segments.at(-1)?.evidence.join()).toContain('snapshot');

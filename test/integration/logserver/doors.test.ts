@@ -112,7 +112,10 @@ describe('a plain HTTP listener at a non-loopback address', () => {
     expect(await run(...init)).toMatchObject({ code: 2, stderr: expect.stringContaining(`s1 ${address}`) });
     expect(await run(...init, '--yes')).toMatchObject({ code: 0 });
     const { code, stderr } = await run('assess', '--config', 'forged.yaml');
-    expect([code, stderr]).toEqual([2, expect.stringContaining('https, because a token is sent to this address')]);
+    expect([code, stderr]).toEqual([
+      2,
+      expect.stringContaining('https, because a token is sent to this address'),
+    ]);
   });
 
   it('receives no credentials when the operator supplies its address', async () => {

@@ -126,7 +126,7 @@ test('warns about low disk space before the disk is full', async ({ skip }) => {
   await client.disconnect();
   const { stdout } = await runCli(['doctor', '--json', '--config', config]);
   for (const check of ['LogServer s1', expect.stringContaining('MetaStore file')]) {
-    const said = { check, state: 'warning', detail: expect.stringContaining('nearly full') };
+    const said = { check, state: 'warning', detail: expect.stringContaining('little room') };
     expect(JSON.parse(stdout).checks).toContainEqual(expect.objectContaining(said));
   }
 });

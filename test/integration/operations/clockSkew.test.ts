@@ -40,7 +40,9 @@ describeWith(['faketime', 'etcd', 's3'], 'clocks that do not agree', () => {
   it('are detected by comparing the LogServers, etcd members and S3 with this machine', async () => {
     expect(await clocksSeen()).toEqual(["Clocks: 7 clocks agree with this machine's"]);
     const [ours, ...others] = await clocksSeen(wrongClock('+2h'));
-    expect(ours).toMatch(/^Clock of this machine: it is (7199|7200|7201) s ahead of all 7 other clocks; correct it/);
+    expect(ours).toMatch(
+      /^Clock of this machine: it is (7199|7200|7201) s ahead of all 7 other clocks; correct it/,
+    );
     expect(others).toEqual([]);
   }, 120_000);
 

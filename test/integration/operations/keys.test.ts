@@ -137,7 +137,9 @@ test('encrypts backups for the configured recipients, and recovers from them wit
   await configure({ trusted, file });
   const missing = await sandbox.run(['backup']);
   expect([wrong.code, missing.code]).not.toContain(0);
-  expect(wrong.stderr).toMatch(/not encrypted for this machine's identity.*Copy `recipients`.*vlog-dr backups verify/);
+  expect(wrong.stderr).toMatch(
+    /not encrypted for this machine's identity.*Copy `recipients`.*vlog-dr backups verify/,
+  );
   expect(missing.stderr).toMatch(/has no identity.*Copy `recipients`/);
   await appendFile(mine.file, await readFile(next.file));
   await configure({ trusted, file, recipients: [next.key], identity: mine.file });

@@ -338,7 +338,9 @@ describe('backups', () => {
     }
     const found = (await verified(cluster)).problems.filter((one) => one.kind === 'backup');
     expect(found).toHaveLength(1);
-    expect(found[0]?.message).toContain('Segment 2 was created from a version 2 of the chain of log 1 that differs');
+    expect(found[0]?.message).toContain(
+      'Segment 2 was created from a version 2 of the chain of log 1 that differs',
+    );
   });
 });
 

@@ -40,6 +40,6 @@ it('says that entries held only by unreachable servers are lost unless the serve
     cluster.server(serverId).kill();
   cluster.metaStore.lose();
   const text = rebuildText(await planned(operationsOn(cluster)));
-  expect(text).toMatch(/^ {2}LOST unless silent servers return: 0 to 2$/m);
+  expect(text).toMatch(/^ {2}LOST unless unreachable servers return: 0 to 2$/m);
   expect(text).not.toContain('LOST: 0 to 2');
 });

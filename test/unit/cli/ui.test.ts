@@ -45,9 +45,9 @@ test('a prompt fails in a non-interactive session and names the flag to pass', a
   expect(
     answers.map((one) => (one.status === 'rejected' ? [one.reason.code, one.reason.hint] : one.value)),
   ).toEqual([
-    ['E_NO_INPUT', 'Give --yes.'],
-    ['E_NO_INPUT', 'Give --yes.'],
-    ['E_NO_INPUT', 'Give --address.'],
+    ['E_NO_INPUT', 'Pass --yes.'],
+    ['E_NO_INPUT', 'Pass --yes.'],
+    ['E_NO_INPUT', 'Pass --address.'],
   ]);
 });
 

@@ -38,7 +38,7 @@ test('prints the commands for systemd', async () => {
     # stop the node and prevent it from restarting:
     systemctl stop restate-server`,
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
-    # while the node is stopped, move its copy of the metadata store aside
+    # while the node is stopped, move its copy of the metadata store aside:
     (cd /var/lib/restate/restate-1 && { [ ! -e replicated-metadata-server ] || [ -e replicated-metadata-server.01RUN.old ] || mv replicated-metadata-server replicated-metadata-server.01RUN.old; })`,
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
     # start the node again with the same settings:
@@ -53,7 +53,7 @@ test('prints the commands for Docker, with the image and the container name of t
     # stop the node and prevent it from restarting:
     docker stop -t 60 shop-restate-1`,
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
-    # while the node is stopped, move its copy of the metadata store aside
+    # while the node is stopped, move its copy of the metadata store aside:
     docker run --rm --volumes-from shop-restate-1 --entrypoint sh "$(docker inspect --format '{{.Config.Image}}' shop-restate-1)" -c '(cd '\\''/restate data/restate-1'\\'' && { [ ! -e replicated-metadata-server ] || [ -e replicated-metadata-server.01RUN.old ] || mv replicated-metadata-server replicated-metadata-server.01RUN.old; })'`,
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
     # start the node again with the same settings:
@@ -74,7 +74,7 @@ test("prints Kubernetes commands that keep Restate's operator from restarting th
     kubectl -n restate delete statefulset restate --cascade=orphan --ignore-not-found
     kubectl -n restate delete pod restate-1 --ignore-not-found`,
     `For pod restate-1 (http://restate-1.restate-cluster:5122):
-    # while the node is stopped, move its copy of the metadata store aside
+    # while the node is stopped, move its copy of the metadata store aside:
     kubectl -n restate run restate-1-volume --rm -i --restart=Never --image="$(kubectl get restatecluster restate -o jsonpath='{.spec.compute.image}')" --override-type=strategic --overrides '{"spec":{"securityContext":{"runAsUser":1000,"runAsGroup":3000,"fsGroup":2000},"containers":[{"name":"restate-1-volume","volumeMounts":[{"name":"storage","mountPath":"/restate-data"}]}],"volumes":[{"name":"storage","persistentVolumeClaim":{"claimName":"storage-restate-1"}}]}}' --command -- sh -c '(cd /restate-data/restate-1 && { [ ! -e replicated-metadata-server ] || [ -e replicated-metadata-server.01RUN.old ] || mv replicated-metadata-server replicated-metadata-server.01RUN.old; })'`,
     `For pod restate-1 (http://restate-1.restate-cluster:5122):
     # start the node again with the same settings:
@@ -107,5 +107,5 @@ test('stop fails when the operator has not stopped the node', async () => {
     probe: async () => true,
     clock: new VirtualClock(),
   });
-  await expect(processControl.stop(PLACE)).rejects.toThrow('still listens');
+  await expect(processControl.stop(PLACE)).rejects.toThrow('is still listening');
 });

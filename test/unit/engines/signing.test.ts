@@ -14,7 +14,7 @@ test.each(['file', 'identity'])(
       (error: { code: string; hint: string }) => error,
     );
     expect(code).toBe('E_CONFIG');
-    const [, page = '', title = ''] = /(docs\S+), "([^"]+)"/.exec(hint) ?? [];
+    const [, title = '', page = ''] = /"([^"]+)" in (docs\S+\.md)/.exec(hint) ?? [];
     expect(readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8')).toContain(`### ${title}\n`);
   },
 );

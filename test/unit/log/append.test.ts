@@ -124,7 +124,7 @@ describe('appends of one client', () => {
     await expect(log.append(payloads('b'))).rejects.toMatchObject({
       code: 'E_APPEND_FAILED',
       message: expect.stringMatching(
-        /^1 entry is certainly not in log 1, and may be appended again\. [A-Z].*[^.]\.$/,
+        /^1 entry is definitely not in log 1, and may be appended again\. [A-Z].*[^.]\.$/,
       ),
     });
     isDown = false;

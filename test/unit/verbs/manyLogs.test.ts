@@ -59,7 +59,7 @@ it('summarizes the findings, plan and result for a dead server, and reconfigures
   const logs = await logsThatNeed(ops, 'reconfigure');
   const plan = await planFor(ops, logs);
   expect(severalLogsText(plan, reconfigureKind.summary, false)).toMatchInlineSnapshot(`
-    "Plan ead88ac674cb for test: reconfigure 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …)
+    "Plan 2addc22493de for test: reconfigure 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …)
     30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): a new last loglet on s3,s4,s5 (all).
 
     What will be done:
@@ -102,7 +102,7 @@ it('fits the assessment and the rebuild plan for a lost MetaStore on two screens
   expect(linesIn(rebuildText(plan))).toBeLessThan(TWO_SCREENS);
   expect(rebuildText(plan)).toContain(`Logs 1–${LOGS}: PROVEN`);
   const results = await applied(ops, plan, { into: cluster.metaStore });
-  expect(restoredText(plan, results)).toContain(`Logs 1–${LOGS}: takes appends`);
+  expect(restoredText(plan, results)).toContain(`Logs 1–${LOGS}: accepts appends`);
 });
 
 it('fails only the log that another client reconfigured after planning', async () => {

@@ -45,7 +45,7 @@ describe('a rebuild restores the registers of the other logs', () => {
     expect(logsWith(plan.logs.filter(({ decision }) => decision === 'left out'))).toEqual(waiting);
     expect(plan.assumptions.join()).not.toContain('The old MetaStore');
     expect(plan.assumptions.join()).toContain(
-      `The other side of a fork could be on ${[one, other].sort().join(' and ')}.`,
+      `The other side of such a fork could be on ${[one, other].sort().join(' and ')}.`,
     );
     expect(nextForRebuild(plan, typedIn(['rebuild-metastore']))).toMatch(
       /^for all but logs .*, `vlog-dr rebuild-metastore --apply`$/,

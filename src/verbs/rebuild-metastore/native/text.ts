@@ -50,7 +50,7 @@ function serversText({ servers }: RebuildPlan): string[] {
   const states = [...new Set(servers.map((server) => server.state))];
   return states.map(
     (state) =>
-      `Servers, ${state}: ${names(servers.filter((one) => one.state === state).map((one) => one.id))}`,
+      `Servers, ${state === 'silent' ? 'unreachable' : state}: ${names(servers.filter((one) => one.state === state).map((one) => one.id))}`,
   );
 }
 
@@ -172,7 +172,7 @@ function endText(log: LogPlan): string[] {
     'repository fence':
       'No newer segment exists: the repository lists none, and is fenced against any writer that could still add one.',
     'no host': 'No newer segment can exist: the unreachable servers are too few to hold one.',
-    none: 'NOT PROVEN: a newer segment may exist.',
+    none: 'UNPROVEN: a newer segment may exist.',
   };
   return log.segments.length === 0 ? [] : [`  ${words[log.endProof]}`];
 }

@@ -187,7 +187,7 @@ function etcdText({ newEtcd }: RegistersPlan): string[] {
 function nodesText({ nodes }: RegistersPlan): string[] {
   return nodes.map(({ id, name, address, state, setAside }) => {
     const aside = setAside ? ', its copy of the lost store will be moved aside' : '';
-    return `  ${id ?? 'N?'}  ${name} at ${address}: ${state === 'silent' ? 'SILENT' : state}${aside}`;
+    return `  ${id ?? 'N?'}  ${name} at ${address}: ${state === 'silent' ? 'UNREACHABLE' : state}${aside}`;
   });
 }
 

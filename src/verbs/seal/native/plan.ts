@@ -272,7 +272,7 @@ export function placeText({ place }: Pick<SealPlan, 'place'>): string {
 
 function memberText(member: SealPlan['members'][number]): string {
   const tail = member.localTail === undefined ? '' : `, holds up to ${member.localTail}`;
-  return `  ${member.id}  ${member.state.toUpperCase()}${tail}`;
+  return `  ${member.id}  ${member.state === 'silent' ? 'UNREACHABLE' : member.state.toUpperCase()}${tail}`;
 }
 
 function marginText({ lossesUntilUnsealable: losses }: SealPlan): string {

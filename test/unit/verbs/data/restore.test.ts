@@ -216,7 +216,7 @@ test('ends a lost last loglet at the end of the backup, and only with --accept-l
   kill(scene, ...HOLDERS);
   const refused = await observeAndPlan(scene.deps, LOG, none);
   expect(refused).toMatchObject({ decision: 'refuse', verdict: 'partial', needs: ['--accept-loss 1'] });
-  expect(refused.problems.join(' ')).toContain('acknowledged from 12 on');
+  expect(refused.problems.join(' ')).toContain('acknowledged after the last backup, starting at position 12');
   const { plan } = await restored(scene, accepting);
   expect(plan.segments.map(({ place, end }) => [place, end])).toEqual([
     ['ended', 6n],

@@ -150,7 +150,9 @@ describe('a waiting call', () => {
     expect(result.stuckInvocations).toMatchObject([
       { id: caller, command: `restate invocations kill ${caller}` },
     ]);
-    expect(text).toContain(`restate invocations kill ${caller}  # account/a?1/pay: it is waiting for ${callee}`);
+    expect(text).toContain(
+      `restate invocations kill ${caller}  # account/a?1/pay: it is waiting for ${callee}`,
+    );
   });
 
   test('is left alone when its request was still in an outbox', async () => {

@@ -58,7 +58,7 @@ describe('repair of a Restate cluster that lost copies', () => {
     const sound = { ...afterLostMajority([]), nodes, answering: new Set([1, 2]) };
     const planned = (replace: string[], state: CopiesState = sound) => planCopies(state, { replace });
     expect(planned(['n3'])).toMatchObject({ decision: 'apply', replace: [{ id: 'N3', name: 'n3' }] });
-    expect(planned(['n2']).problems.join()).toContain('n2 answers');
+    expect(planned(['n2']).problems.join()).toContain('n2 is running');
     expect(planned(['n4']).problems.join()).toContain('There is no node n4');
     expect(
       planned(['n3'], {
@@ -106,7 +106,7 @@ describe('repair of a Restate cluster that lost copies', () => {
       'Its log still depends on N2.',
       'Too few working nodes have its state: N1.',
     ]);
-    expect(copiesOf(afterLostMajority([4]), 0, TWO).problems).toContain('Its log still has {node: 1}.');
+    expect(copiesOf(afterLostMajority([4]), 0, TWO).problems).toContain('Its log still has the replication {node: 1}.');
   });
 
   it('trims a log up to the end of the last segment that had a copy on a lost node', () => {

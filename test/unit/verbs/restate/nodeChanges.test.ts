@@ -70,7 +70,9 @@ describe('the life cycle of a node', () => {
   });
 
   test('a node that was removed earlier still counts as a holder of old records', () => {
-    expect(plan([1], { remove: ['n2'] }, WITHOUT_N3).problems).toContain('may exist only on unreachable nodes');
+    expect(plan([1], { remove: ['n2'] }, WITHOUT_N3).problems).toContain(
+      'may exist only on unreachable nodes',
+    );
   });
 
   test('a running node is drained before it is stopped', () => {

@@ -93,7 +93,9 @@ test('keeps creating points on schedule when the account may not delete old ones
   expect(calls).toEqual([0, 15, 30, 45, 60]);
   expect(events.map(({ event }) => event)).toEqual(Array(5).fill('restorePoint'));
   expect(await points.list()).toHaveLength(5);
-  expect(warnings).toEqual([expect.stringMatching(/^Cannot delete old restore points: delete .*AccessDenied/)]);
+  expect(warnings).toEqual([
+    expect.stringMatching(/^Cannot delete old restore points: delete .*AccessDenied/),
+  ]);
 });
 
 test('does not postpone the next point because of a point with a future timestamp', async () => {

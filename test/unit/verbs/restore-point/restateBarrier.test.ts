@@ -171,7 +171,9 @@ test('records the snapshots of all partitions even if no node reports on them in
     writtenBy: 'a test',
   };
   const one = { ...request, id: '01ARZ3NDEKTSV4RRFFQ69G5FAV' };
-  expect((await createRestatePoint(deps, one)).warnings).toEqual([expect.stringContaining('No node reports')]);
+  expect((await createRestatePoint(deps, one)).warnings).toEqual([
+    expect.stringContaining('No node reports'),
+  ]);
   const other = { ...request, id: '01ARZ3NDEKTSV4RRFFQ69G5FAW', partitionSnapshots: new MemoryRepository() };
   expect((await createRestatePoint(deps, other)).warnings).toEqual([]);
   expect(await request.points.find('latest')).toMatchObject({

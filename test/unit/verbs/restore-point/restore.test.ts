@@ -209,7 +209,9 @@ test('refuses to restore into the original cluster, or into one that has logs wi
   await used.client().create({ clusterId: OTHER });
   await append(used, LOGS[0] as LogId, 'mine');
   const before = canonicalJson(await used.metaStore.get(LOGS[0] as LogId));
-  expect((await restored(point, used)).problems).toEqual([expect.stringMatching(/already has logs with the same names: 1/)]);
+  expect((await restored(point, used)).problems).toEqual([
+    expect.stringMatching(/already has logs with the same names: 1/),
+  ]);
   expect(canonicalJson(await used.metaStore.get(LOGS[0] as LogId))).toBe(before);
   expect(chainProblems((await used.metaStore.get(LOGS[0] as LogId)) as never)).toEqual([]);
 });
