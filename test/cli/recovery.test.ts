@@ -58,7 +58,7 @@ describe('rebuild-metastore and apply', () => {
     expect(stdout).toMatch(/^This plan assumes:$/m);
     const asked = await run('apply', file);
     expect(asked.code).toBe(2);
-    expect(asked.stderr).toMatch(/Write the chain of 3 segments[\s\S]*E_NO_INPUT[\s\S]*Give --yes\./);
+    expect(asked.stderr).toMatch(/Write the chain of 3 segments[\s\S]*E_NO_INPUT[\s\S]*Pass --yes\./);
     expect(await refused(4, 'rebuild-metastore', '--plan-out', file)).toBe('E_EXISTS');
   });
 

@@ -159,7 +159,8 @@ class ItemOrder {
 
   check(item: InventoryItem): void {
     if (this.#remaining === 0) throw new Error('it continues after its end');
-    if (this.#isOpen === (item.item === 'server')) throw new Error('it does not start with the server record');
+    if (this.#isOpen === (item.item === 'server'))
+      throw new Error('it does not start with the server record');
     this.#isOpen = item.item !== 'end';
     if (item.item === 'loglet' || item.item === 'damaged') this.#loglets += 1;
     if (item.item !== 'end') return;

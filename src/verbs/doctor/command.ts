@@ -178,7 +178,8 @@ function misplaced(configured: Location | undefined, actual: Location): Problem 
 
 function filling({ room }: ServerStatus): Problem | undefined {
   if (room === undefined) return undefined;
-  const detail = room === 'none' ? 'its disk is full, so it rejects entries' : 'its disk has little room left';
+  const detail =
+    room === 'none' ? 'its disk is full, so it rejects entries' : 'its disk has little room left';
   return { state: 'warning', detail: `${detail} (to free space, see \`vlog-dr log trim --help\`)` };
 }
 

@@ -106,7 +106,9 @@ describe('repair of a Restate cluster that lost copies', () => {
       'Its log still depends on N2.',
       'Too few working nodes have its state: N1.',
     ]);
-    expect(copiesOf(afterLostMajority([4]), 0, TWO).problems).toContain('Its log still has the replication {node: 1}.');
+    expect(copiesOf(afterLostMajority([4]), 0, TWO).problems).toContain(
+      'Its log still has the replication {node: 1}.',
+    );
   });
 
   it('trims a log up to the end of the last segment that had a copy on a lost node', () => {
