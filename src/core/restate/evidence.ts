@@ -22,6 +22,10 @@ export interface NodeIdent {
    */
   readonly node?: NodeIncarnation;
   readonly roles: readonly string[];
+  /** The addresses that the node advertises for its ports, if its version reports them. */
+  readonly advertised?: { readonly fabric?: string; readonly admin?: string };
+  /** The path of the node's unix socket on its own host, if it has one. The socket is in the node's directory. */
+  readonly fabricSocket?: string;
   /**
    * The node's status in the built-in metadata store, as Restate names it, such as `MEMBER` or `AWAITING_PROVISIONING`.
    */

@@ -72,6 +72,8 @@ export interface RestateConfig extends CommonConfig {
   readonly cluster: { readonly name: string; readonly fingerprint?: bigint };
   /** The addresses of some of the nodes. The other nodes are discovered through them. */
   readonly addresses: readonly string[];
+  /** The address to dial for each advertised address that this machine cannot reach directly. */
+  readonly dial?: Readonly<Record<string, string>>;
   /** `builtin` is Restate's own store, inside its nodes. An object store is also read and written through the nodes. */
   readonly metaStore: { readonly kind: 'builtin' | 'object-store' } | Omit<EtcdConfig, 'prefix'>;
   /** The nodes' processes, for procedures that stop them or read their data directories. */

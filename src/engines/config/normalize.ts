@@ -1,6 +1,7 @@
 import { parseDurability } from '../../core/durability.ts';
 import { clusterId, serverId } from '../../core/ids.ts';
 import type { MemberConfig } from '../MetaStoreAdmin.ts';
+import { ADDRESS_FORMS, isDialable } from '../restate/addresses.ts';
 import type {
   Config,
   ConfigProblem,
@@ -286,6 +287,7 @@ export function normalizeRestate(
       ...(cluster.fingerprint !== undefined && { fingerprint: BigInt(cluster.fingerprint) }),
     },
     addresses: addresses.map(bare),
+    ...(input.dial && { dial: input.dial }),
     metaStore: resolveRestateStore(input, overrides.metaStore, context, problems),
     processControl: resolveProcessControl(input),
     nodes: nodes.map((node) => ({
@@ -342,13 +344,15 @@ function withoutPrefix({ prefix: _, ...etcd }: EtcdConfig): Omit<EtcdConfig, 'pr
   return etcd;
 }
 
-function addressProblems({ addresses }: RestateConfigInput): ConfigProblem[] {
-  return addresses.flatMap((address, index): ConfigProblem[] => {
-    const { protocol, username, password, pathname } = new URL(address);
-    const isGood = /^https?:$/.test(protocol) && username === '' && password === '' && pathname === '/';
-    const path = `addresses[${index}]`;
-    return isGood
-      ? []
-      : [{ path, expected: 'http://host:port or https://host:port', received: 'something else' }];
-  });
+function addressProblems({ addresses, dial = {} }: RestateConfigInput): ConfigProblem[] {
+  // A path never includes the address itself, which could contain a password.
+  const all = [
+    ...addresses.map((address, index) => ({ path: `addresses[${index}]`, address })),
+    ...Object.entries(dial).flatMap((pair, index) =>
+      pair.map((address) => ({ path: `dial[${index}]`, address })),
+    ),
+  ];
+  return all
+    .filter(({ address }) => !isDialable(address))
+    .map(({ path }) => ({ path, expected: ADDRESS_FORMS, received: 'something else' }));
 }

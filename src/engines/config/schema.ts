@@ -258,7 +258,19 @@ export const restateConfigSchema = z.strictObject({
         "Restate's id of the cluster, which `init` records. A cluster with another fingerprint is refused.",
       ),
   }),
-  addresses: z.array(url).min(1).max(64).describe('Fabric addresses (port 5122 by default) of any nodes.'),
+  addresses: z
+    .array(url)
+    .min(1)
+    .max(64)
+    .describe(
+      'Fabric addresses (port 5122 by default) of any nodes: `http://…`, `https://…` or `unix:/path`.',
+    ),
+  dial: z
+    .record(z.string(), z.string())
+    .exactOptional()
+    .describe(
+      'Maps an advertised fabric, admin or ingress address to the address that this machine dials instead, such as a port-forward.',
+    ),
   metaStore: z
     .discriminatedUnion(
       'kind',
@@ -274,7 +286,7 @@ export const restateConfigSchema = z.strictObject({
     .array(
       z.strictObject({
         name,
-        address: url,
+        address: url.describe('The fabric address that the node advertises.'),
         dataDir: path
           .exactOptional()
           .describe("The node's `base-dir`, or the subdirectory with the node's name."),

@@ -16,6 +16,13 @@ import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
 import type { Loglet, Replication, Value } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 
+export interface AdminStatus {
+  /** The advertised address. */
+  readonly address: string;
+  /** Why this machine cannot use the address. Absent if Restate's admin API answers there. */
+  readonly problem?: string;
+}
+
 /** The parameters of a new segment. */
 export interface ExtendRequest {
   readonly logId: number;
@@ -107,6 +114,8 @@ export interface RestateCluster {
    * record has no effect.
    */
   answers(partitionId: number): Promise<PartitionAnswer>;
+  /** The advertised addresses of the admin API, and whether this machine can use each. */
+  admins(): Promise<readonly AdminStatus[]>;
   /** The settings of the nodes that have joined; empty if this version does not expose them. */
   settings(): Promise<readonly NodeSettings[]>;
   /** Whether the answering node is configured with a partition snapshot repository. Never returns its location. */

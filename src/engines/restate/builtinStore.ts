@@ -4,10 +4,11 @@ import { type ClusterNode, NODES, type NodesConfiguration, toServerId } from '..
 import type { MetaStoreHealth } from '../../log/MetaStore.ts';
 import { systemClock } from '../../system/machine.ts';
 import { retry } from '../../system/retry.ts';
+import { normalAddress } from './addresses.ts';
 import type { RestateClient } from './client.ts';
 import { decodedOrUndefined, decodeNodes } from './format/decode.ts';
 import { NodeRegisters, SERVER } from './nodeRegisters.ts';
-import { answering, normalAddress } from './nodes.ts';
+import { answering } from './nodes.ts';
 
 interface StatusReply {
   readonly status: string;

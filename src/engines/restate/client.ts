@@ -1,14 +1,13 @@
-import { connect } from 'node:net';
-import { type ChannelCredentials, Client, credentials, status } from '@grpc/grpc-js';
+import { type ChannelCredentials, Client, connectivityState, credentials, status } from '@grpc/grpc-js';
 import type { PackageDefinition, ServiceDefinition } from '@grpc/proto-loader';
 import { NotOffered, PortError, type PortFailure } from '../../core/errors.ts';
 import type { AccessFailure } from '../../core/evidence.ts';
+import { socketPath } from './addresses.ts';
+import { Dialer, type DialerOptions, type Endpoint } from './dialer.ts';
 import { type Method, reflect } from './reflection.ts';
 
-export interface RestateClientOptions {
+export interface RestateClientOptions extends DialerOptions {
   readonly requestTimeoutMs: number;
-  /** PEM texts. */
-  readonly tls?: { readonly ca?: string; readonly cert?: string; readonly key?: string };
 }
 
 /** One request to one node. */
@@ -27,16 +26,18 @@ const MESSAGE_BYTES = 256 * 1024 * 1024;
 const PACKAGE = 'restate';
 
 /**
- * A gRPC client for any node, by address. It learns each node's methods once, by reflection. Calling a method that the
+ * A gRPC client for any node, by its advertised address. It learns each node's methods once, by reflection. Calling a method that the
  * node lacks throws `notFound` with the method's name. The only retry is a single one for a read that timed out.
  */
 export class RestateClient {
+  readonly dialer: Dialer;
   readonly #options: RestateClientOptions;
-  readonly #clients = new Map<string, Client>();
+  readonly #clients = new Map<string, { readonly dialled: string; readonly client: Client }>();
   readonly #offers = new Map<string, Promise<PackageDefinition>>();
 
   constructor(options: RestateClientOptions) {
     this.#options = options;
+    this.dialer = new Dialer(options);
   }
 
   async ask<Reply extends object>(address: string, call: Call): Promise<Reply> {
@@ -46,8 +47,9 @@ export class RestateClient {
 
   async #ask<Reply extends object>(address: string, call: Call): Promise<Reply> {
     const { path, requestSerialize, responseDeserialize } = await this.#findMethod(address, call.method);
+    const channel = await this.channel(address);
     return await new Promise<Reply>((resolve, reject) => {
-      this.channel(address).makeUnaryRequest(
+      channel.makeUnaryRequest(
         path,
         requestSerialize,
         responseDeserialize,
@@ -68,7 +70,7 @@ export class RestateClient {
 
   async #askAll<Reply extends object>(address: string, call: Call): Promise<Reply[]> {
     const { path, requestSerialize, responseDeserialize } = await this.#findMethod(address, call.method);
-    const stream = this.channel(address).makeServerStreamRequest(
+    const stream = (await this.channel(address)).makeServerStreamRequest(
       path,
       requestSerialize,
       responseDeserialize,
@@ -85,8 +87,9 @@ export class RestateClient {
   }
 
   close(): void {
-    for (const client of this.#clients.values()) client.close();
+    for (const { client } of this.#clients.values()) client.close();
     this.#clients.clear();
+    this.dialer.close();
   }
 
   async #findMethod(address: string, name: string): Promise<Method> {
@@ -107,40 +110,60 @@ export class RestateClient {
   #loadDefinitions(address: string): Promise<PackageDefinition> {
     const known = this.#offers.get(address);
     if (known !== undefined) return known;
-    const asked = reflect(this.channel(address), this.#deadline()).catch((error: unknown) => {
-      this.#offers.delete(address);
-      throw translate({ subject: `reflection at ${address}`, changes: false }, error);
-    });
+    const asked = this.channel(address)
+      .then((channel) => reflect(channel, this.#deadline()))
+      .catch((error: unknown) => {
+        this.#offers.delete(address);
+        throw translate({ subject: `reflection at ${address}`, changes: false }, error);
+      });
     this.#offers.set(address, asked);
     return asked;
   }
 
-  /** The gRPC channel to a node. It is closed together with this client. */
-  channel(address: string): Client {
+  /**
+   * The gRPC channel to a node. It is closed together with this client. Unless the channel is connected, the address is
+   * resolved again, because a port-forward may have moved.
+   */
+  async channel(address: string): Promise<Client> {
+    const open = this.#clients.get(address)?.client;
+    if (open?.getChannel().getConnectivityState(false) === connectivityState.READY) return open;
+    const endpoint = await this.dialer.resolve(address);
     const known = this.#clients.get(address);
-    if (known !== undefined) return known;
-    const { protocol, host } = new URL(address);
-    const client = new Client(host, this.#credentials(protocol), {
-      'grpc.max_receive_message_length': MESSAGE_BYTES,
-      'grpc.max_send_message_length': MESSAGE_BYTES,
-      // Keep the backoff short, so that a node is reachable as soon as it comes back.
-      'grpc.initial_reconnect_backoff_ms': 100,
-      'grpc.max_reconnect_backoff_ms': 1_000,
-    });
-    this.#clients.set(address, client);
+    if (known?.dialled === endpoint.dialled) return known.client;
+    known?.client.close();
+    const client = openChannel(endpoint);
+    this.#clients.set(address, { dialled: endpoint.dialled, client });
     return client;
-  }
-
-  #credentials(protocol: string): ChannelCredentials {
-    if (protocol !== 'https:') return credentials.createInsecure();
-    const { ca, key, cert } = this.#options.tls ?? {};
-    const bytes = (text: string | undefined) => (text === undefined ? null : Buffer.from(text));
-    return credentials.createSsl(bytes(ca), bytes(key), bytes(cert));
   }
 
   #deadline(timeoutMs = this.#options.requestTimeoutMs): number {
     return Date.now() + timeoutMs;
   }
+}
+
+function openChannel({ dialled, tls }: Endpoint): Client {
+  const path = socketPath(dialled);
+  return new Client(path === undefined ? hostAndPort(dialled) : `unix:${path}`, channelCredentials(tls), {
+    'grpc.max_receive_message_length': MESSAGE_BYTES,
+    'grpc.max_send_message_length': MESSAGE_BYTES,
+    // Keep the backoff short, so that a node is reachable as soon as it comes back.
+    'grpc.initial_reconnect_backoff_ms': 100,
+    'grpc.max_reconnect_backoff_ms': 1_000,
+    ...(tls?.servername !== undefined && { 'grpc.ssl_target_name_override': tls.servername }),
+  });
+}
+
+/** gRPC assumes port 443 even without TLS, so the port is always spelled out. */
+function hostAndPort(address: string): string {
+  const { protocol, hostname, port } = new URL(address);
+  return `${hostname}:${port || (protocol === 'https:' ? 443 : 80)}`;
+}
+
+function channelCredentials(tls: Endpoint['tls']): ChannelCredentials {
+  if (tls === undefined) return credentials.createInsecure();
+  const { ca, key, cert, checkServerIdentity } = tls;
+  const bytes = (text: string | undefined) => (text === undefined ? null : Buffer.from(text));
+  return credentials.createSsl(bytes(ca), bytes(key), bytes(cert), { checkServerIdentity });
 }
 
 function subjectOf(address: string, call: Call): { subject: string; changes: boolean } {
@@ -216,27 +239,4 @@ export function classifyAccessFailure({ cause }: PortError): AccessFailure | und
   if (!isGrpcFailure(cause)) return undefined;
   if (cause.code === status.UNAUTHENTICATED || cause.code === status.PERMISSION_DENIED) return 'credentials';
   return cause.code === status.UNAVAILABLE && TLS_FAILURE.test(cause.details) ? 'tls' : undefined;
-}
-
-/** Whether something listens at a node's address. */
-export type Probe = (address: string) => Promise<boolean>;
-
-const PROBE_MS = 1_000;
-
-export function probeAddress(address: string): Promise<boolean> {
-  const { hostname, port, protocol } = new URL(address);
-  const socket = connect({
-    host: hostname,
-    port: Number(port || (protocol === 'https:' ? 443 : 80)),
-    timeout: PROBE_MS,
-  });
-  return new Promise((resolve) => {
-    const end = (answer: boolean) => {
-      socket.destroy();
-      resolve(answer);
-    };
-    socket.once('connect', () => end(true));
-    socket.once('timeout', () => end(false));
-    socket.once('error', () => end(false));
-  });
 }

@@ -10,6 +10,8 @@ import { from } from '../origin.ts';
 import type { NodeControl, RestateCluster } from './Cluster.ts';
 import { decodeChains, decodedOrUndefined } from './format/decode.ts';
 import { LocalNodeControl } from './local.ts';
+import { GrpcNodeProbe } from './nodeProbe.ts';
+import { EvidenceNodeWatch } from './nodeWatch.ts';
 import { OperatorNodeControl } from './processControl.ts';
 import { GrpcRestateCluster } from './restateCluster.ts';
 
@@ -29,7 +31,7 @@ export async function connectRestate(
     engine: 'restate',
     config,
     cluster,
-    processControl: openNodeControl(config, context),
+    processControl: openNodeControl(config, cluster, context),
     prompter,
     clock,
     random,
@@ -59,6 +61,7 @@ function openCluster(config: RestateConfig): GrpcRestateCluster {
     addresses: config.addresses,
     requestTimeoutMs: config.timeouts.requestMs,
     tls: credentialsIn(config.tls ?? {}),
+    ...omitUndefined({ dial: config.dial }),
     ...(registers === undefined ? {} : { registers }),
     ...(config.metaStore.kind === 'object-store' && { keepsObjects: true }),
   });
@@ -72,11 +75,14 @@ function openRegisters({ metaStore, timeouts }: RestateConfig): RegisterStore | 
 }
 
 function openNodeControl(
-  { nodes, localRunDir, addresses, processControl }: RestateConfig,
+  { nodes, localRunDir, addresses, processControl, stateDir, timeouts }: RestateConfig,
+  { client }: GrpcRestateCluster,
   context: Context,
 ): NodeControl {
   const locations = nodes.length > 0 ? nodes : addresses.map((address) => ({ name: address, address }));
+  const probe = new GrpcNodeProbe(client, locations, timeouts.requestMs);
+  const watch = new EvidenceNodeWatch({ ...context, probe, stateDir });
   return localRunDir === undefined
-    ? new OperatorNodeControl(locations, { ...context, processControl })
+    ? new OperatorNodeControl(locations, { ...context, processControl, watch })
     : new LocalNodeControl(nodes, { clock: context.clock, runDir: localRunDir });
 }

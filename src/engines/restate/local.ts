@@ -14,8 +14,8 @@ import {
 } from '../../system/processes.ts';
 import { pollUntil } from '../../system/retry.ts';
 import type { NodeControl, NodeLocation } from './Cluster.ts';
-import { probeAddress } from './client.ts';
 import { listOrEmpty, listPartitionStores, nodeDirectory, ownDirectory } from './dataLayout.ts';
+import { connectTo, findLockHolder } from './localEvidence.ts';
 import { readMarker } from './marker.ts';
 
 /** The subdirectory that holds a node's part of the built-in metadata store. */
@@ -50,6 +50,12 @@ export class LocalNodeControl implements NodeControl {
     const graceMs = how === 'in order' ? GRACE_MS : 0;
     if (identity !== undefined) await endProcess(identity, this.#options.clock, graceMs);
     await rm(this.#file(node), { force: true });
+    const holder = node.dataDir && (await findLockHolder(ownDirectory(node.dataDir, node.name)));
+    if (typeof holder === 'number')
+      throw new PortError('unavailable', {
+        subject: `restate ${node.name}`,
+        message: `process ${holder}, which vlog-dr did not start, uses the node's directory. Stop that process first`,
+      });
   }
 
   /**
@@ -95,7 +101,14 @@ export class LocalNodeControl implements NodeControl {
 
   async start(node: NodeLocation): Promise<void> {
     if ((await processState(await processIn(this.#file(node)))) === 'gone') await this.#spawn(node);
-    if (await pollUntil(this.#options.clock, STARTING, () => probeAddress(node.address))) return;
+    if (
+      await pollUntil(
+        this.#options.clock,
+        STARTING,
+        async () => (await connectTo(node.address)) === 'accepted',
+      )
+    )
+      return;
     throw new PortError('unavailable', {
       subject: `restate ${node.name}`,
       message: `the node was started but is not listening; see its output in ${this.#output(node)}`,

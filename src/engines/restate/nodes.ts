@@ -1,8 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { omitUndefined } from '../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../core/registerSet.ts';
 import type { NodeEvidence, NodeIdent } from '../../core/restate/evidence.ts';
 import { CHAINS, NODES, PARTITIONS, SCHEMA } from '../../core/restate/values.ts';
+import { normalAddress } from './addresses.ts';
 import { type Call, classifyAccessFailure, type RestateClient } from './client.ts';
 import { decodedOrUndefined, decodeNodes } from './format/decode.ts';
 import { decodeValue, recordIn } from './format/flexbuffers.ts';
@@ -18,6 +20,14 @@ interface IdentReply {
   readonly logs_version: number;
   readonly schema_version: number;
   readonly partition_table_version: number;
+  readonly advertised_addresses?: readonly NamedAddress[];
+  readonly bound_addresses?: readonly NamedAddress[];
+}
+
+interface NamedAddress {
+  readonly name: string;
+  readonly address: string;
+  readonly kind: string;
 }
 
 /** The registers that nodes cache in memory, with the names that `GetMetadata` uses for them. */
@@ -28,10 +38,17 @@ const CACHED: readonly (readonly [kind: string, key: string])[] = [
   ['SCHEMA', SCHEMA],
 ];
 
-async function readIdent(client: RestateClient, address: string): Promise<NodeIdent> {
+const FABRIC = 'message-fabric-server';
+
+export async function readIdent(client: RestateClient, address: string): Promise<NodeIdent> {
   const reply = await client.ask<IdentReply>(address, { method: 'node_ctl_svc.NodeCtlSvc/GetIdent' });
+  const advertised = (server: string): string | undefined =>
+    reply.advertised_addresses?.find(({ name }) => name === server)?.address.replace(/\/+$/, '');
+  const socket = reply.bound_addresses?.find(({ name, kind }) => name === FABRIC && kind === 'UNIX');
   return {
     status: reply.status,
+    advertised: omitUndefined({ fabric: advertised(FABRIC), admin: advertised('admin-api-server') }),
+    ...omitUndefined({ fabricSocket: socket?.address }),
     clusterName: reply.cluster_name,
     ...(reply.node_id == null
       ? {}
@@ -118,11 +135,6 @@ export function onceEach(observed: readonly NodeEvidence[]): NodeEvidence[] {
     const node = answering.get(address) ?? advertised.get(address);
     return node === undefined || (retained.get(node) ?? address) === address;
   });
-}
-
-/** Strips the trailing slash, which Restate writes and people usually do not, so that each address has one spelling. */
-export function normalAddress(address: string): string {
-  return address.replace(/\/+$/, '');
 }
 
 function registerIn(bytes: Uint8Array): RegisterValue | undefined {

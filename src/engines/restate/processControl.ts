@@ -5,10 +5,10 @@ import type { Clock, Reporter } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
 import type { ProcessControl } from '../config/config.ts';
 import type { NodeControl, NodeLocation } from './Cluster.ts';
-import { type Probe, probeAddress } from './client.ts';
 import { CLUSTER_MARK, ownDirectory, PARTITION_STORE_PATTERNS } from './dataLayout.ts';
 import { METADATA_DIRECTORY } from './local.ts';
 import { readMarker } from './marker.ts';
+import type { NodeWatch } from './nodeWatch.ts';
 
 /**
  * The shell commands, ready to paste, that an operator uses to stop a node, change its directory and start it again.
@@ -119,7 +119,7 @@ export class OperatorNodeControl implements NodeControl {
   readonly #control: ProcessControl;
   readonly #clock: Clock;
   readonly #reporter: Reporter;
-  readonly #probe: Probe;
+  readonly #watch: NodeWatch;
 
   constructor(
     locations: readonly NodeLocation[],
@@ -127,20 +127,20 @@ export class OperatorNodeControl implements NodeControl {
       readonly processControl: ProcessControl;
       readonly clock: Clock;
       readonly reporter: Reporter;
-      readonly probe?: Probe;
+      readonly watch: NodeWatch;
     },
   ) {
     this.locations = locations;
     this.#control = context.processControl;
     this.#clock = context.clock;
     this.#reporter = context.reporter;
-    this.#probe = context.probe ?? probeAddress;
+    this.#watch = context.watch;
   }
 
   async stop(node: NodeLocation): Promise<void> {
-    if (!(await this.#probe(node.address))) return;
-    this.#report(node, ({ stop }) => ['# stop the node and prevent it from restarting:', ...stop]);
-    await this.#await(node, false);
+    await this.#watch.ensureStopped(node, () =>
+      this.#report(node, ({ stop }) => ['# stop the node and prevent it from restarting:', ...stop]),
+    );
   }
 
   async setMetadataAside(node: NodeLocation, runId: string): Promise<string> {
@@ -169,9 +169,9 @@ export class OperatorNodeControl implements NodeControl {
   }
 
   async start(node: NodeLocation): Promise<void> {
-    if (await this.#probe(node.address)) return;
+    if (await this.#watch.answers(node)) return;
     this.#report(node, ({ start }) => ['# start the node again with the same settings:', ...start]);
-    await this.#await(node, true);
+    await this.#awaitStart(node);
   }
 
   marker(dataDir: string, nodeName?: string): ReturnType<NodeControl['marker']> {
@@ -193,13 +193,11 @@ export class OperatorNodeControl implements NodeControl {
     return own;
   }
 
-  async #await(node: NodeLocation, isUp: boolean): Promise<void> {
-    if (await pollUntil(this.#clock, PATIENCE, async () => (await this.#probe(node.address)) === isUp))
-      return;
-    // The next steps are only safe if the node is in the expected state.
+  async #awaitStart(node: NodeLocation): Promise<void> {
+    if (await pollUntil(this.#clock, PATIENCE, () => this.#watch.answers(node))) return;
     throw new PortError('unavailable', {
       subject: `restate ${node.name}`,
-      message: `waited an hour for the node to be ${isUp ? 'started' : 'stopped'}, but it ${isUp ? 'is not listening' : 'is still listening'} at ${node.address}`,
+      message: `waited an hour for the node to be started, but it does not answer at ${node.address}`,
     });
   }
 

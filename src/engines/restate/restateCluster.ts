@@ -16,23 +16,17 @@ import type { RegisterStore } from '../../log/RegisterStore.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { systemClock } from '../../system/machine.ts';
 import { withMethods } from '../../system/ports.ts';
-import { queryAdmin } from './adminApi.ts';
+import { normalAddress } from './addresses.ts';
+import { adminAddresses, checkAdmins, queryAdmin } from './adminApi.ts';
 import { BuiltinStore } from './builtinStore.ts';
-import type { ExtendRequest, RestateCluster } from './Cluster.ts';
+import type { AdminStatus, ExtendRequest, RestateCluster } from './Cluster.ts';
 import { RestateClient, type RestateClientOptions } from './client.ts';
-import { adminAddresses, askAsClient, viewOfClients } from './clientView.ts';
+import { askAsClient, type ClientView } from './clientView.ts';
 import { Fabric } from './fabric/fabric.ts';
 import { formatReplication } from './format/flexbuffers.ts';
 import { findSignsOfLife, type LivenessDeps } from './liveness.ts';
 import { NodeRegisters } from './nodeRegisters.ts';
-import {
-  addressesIn,
-  askDefaultFeatures,
-  askFirstAble,
-  normalAddress,
-  observeNode,
-  onceEach,
-} from './nodes.ts';
+import { addressesIn, askDefaultFeatures, askFirstAble, observeNode, onceEach } from './nodes.ts';
 import {
   askTables,
   listAliveNodes,
@@ -84,7 +78,7 @@ export class GrpcRestateCluster implements RestateCluster {
   /** Duplicate addresses: those of nodes that answer at another address. */
   #others: ReadonlySet<string> = new Set();
 
-  #view: ReturnType<typeof viewOfClients> | undefined;
+  #view: Promise<ClientView> | undefined;
 
   constructor(options: RestateClusterOptions) {
     this.#client = new RestateClient(options);
@@ -108,6 +102,11 @@ export class GrpcRestateCluster implements RestateCluster {
         return all;
       },
     });
+  }
+
+  /** The connections to the nodes. They are closed with the cluster. */
+  get client(): RestateClient {
+    return this.#client;
   }
 
   async observe(): Promise<readonly NodeEvidence[]> {
@@ -191,10 +190,15 @@ export class GrpcRestateCluster implements RestateCluster {
   async answers(partitionId: number): Promise<PartitionAnswer> {
     // Hundreds of partitions are called concurrently. They share one query, because a query for each would overload the
     // nodes.
-    this.#view ??= viewOfClients(this.#client, this.#addresses()).finally(() => {
+    this.#view ??= this.#viewOfClients().finally(() => {
       this.#view = undefined;
     });
     return await askAsClient(await this.#view, { partitionId, timeoutMs: this.#requestTimeoutMs });
+  }
+
+  async admins(): Promise<readonly AdminStatus[]> {
+    const addresses = await adminAddresses(this.#client, this.#addresses());
+    return await checkAdmins(this.#client.dialer, addresses, this.#requestTimeoutMs);
   }
 
   settings(): Promise<readonly NodeSettings[]> {
@@ -214,7 +218,7 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   async queryApplication(query: string): ReturnType<RestateCluster['queryApplication']> {
-    return await queryAdmin(await adminAddresses(this.#client, this.#addresses()), query);
+    return await queryAdmin(this.#client.dialer, await this.admins(), query);
   }
 
   async findTail(logId: number): Promise<{ readonly state: 'open' | 'sealed'; readonly lsn: bigint }> {
@@ -328,6 +332,11 @@ export class GrpcRestateCluster implements RestateCluster {
   ): Promise<Reply> {
     const call = { method: `${CONTROL}/${verb}`, request, timeoutMs, changes };
     return await askFirstAble<Reply>(this.#client, this.#addresses(), [call]);
+  }
+
+  async #viewOfClients(): Promise<ClientView> {
+    const [partitions, admins] = await Promise.all([this.#query('SELECT * FROM partitions'), this.admins()]);
+    return { dialer: this.#client.dialer, partitions, admins };
   }
 
   #addresses(): string[] {

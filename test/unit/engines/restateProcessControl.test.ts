@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { ProcessControl } from '../../../src/engines/config/config.ts';
 import type { NodeLocation } from '../../../src/engines/restate/Cluster.ts';
+import type { NodeWatch } from '../../../src/engines/restate/nodeWatch.ts';
 import { OperatorNodeControl } from '../../../src/engines/restate/processControl.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import { realClock } from '../../support/realClock.ts';
@@ -17,17 +18,15 @@ const RUN = '01RUN';
 /** Returns the instructions to stop a node, set its metadata aside and start it. The operator follows each at once. */
 async function told(processControl: ProcessControl, place: NodeLocation = PLACE): Promise<string[]> {
   const said: string[] = [];
-  let isUp = true;
   const reporter = { ...silentReporter, note: (text: string) => void said.push(text) };
-  // The operator has stopped or started the node by the next probe.
-  const probe = async () => {
-    if (said.length > 0) isUp = !isUp;
-    return isUp;
+  const watch: NodeWatch = {
+    ensureStopped: async (_, stop) => await stop(),
+    // The node answers once the third instruction, which starts it, has been given.
+    answers: async () => said.length === 3,
   };
-  const control = new OperatorNodeControl([place], { processControl, reporter, probe, clock: realClock });
+  const control = new OperatorNodeControl([place], { processControl, reporter, watch, clock: realClock });
   await control.stop(place);
   await control.setMetadataAside(place, RUN);
-  isUp = true;
   await control.start(place);
   return said;
 }
@@ -100,12 +99,12 @@ test("the printed command moves the metadata aside, is idempotent, and fails whe
   await rm(dataDir, { recursive: true });
 });
 
-test('stop fails when the operator has not stopped the node', async () => {
+test('start fails when the operator has not started the node', async () => {
   const processControl = new OperatorNodeControl([PLACE], {
     processControl: { kind: 'docker' },
     reporter: silentReporter,
-    probe: async () => true,
+    watch: { ensureStopped: async () => undefined, answers: async () => false },
     clock: new VirtualClock(),
   });
-  await expect(processControl.stop(PLACE)).rejects.toThrow('is still listening');
+  await expect(processControl.start(PLACE)).rejects.toMatchObject({ failure: 'unavailable' });
 });

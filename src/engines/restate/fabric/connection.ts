@@ -9,6 +9,8 @@ const PROTOCOL_VERSION = 3;
 const OWN_NODE = { id: 4_000_000, generation: 1 };
 /** We send requests over the connection, and the node sends only replies. */
 const FORWARD = 2;
+/** The signal that a node sends on every connection when it shuts down gracefully. */
+const SHUTDOWN = 1;
 const PATH = '/restate.core_node_svc.CoreNodeSvc/CreateConnection';
 
 const field = (id: number, type: string): { id: number; type: string } => ({ id, type });
@@ -20,6 +22,7 @@ export const FRAME = fromJSON(
       Frame: {
         fields: {
           header: field(1, 'Empty'),
+          control: field(2, 'Control'),
           hello: field(3, 'Hello'),
           welcome: field(4, 'Welcome'),
           datagram: field(5, 'Datagram'),
@@ -36,7 +39,8 @@ export const FRAME = fromJSON(
           direction: field(5, 'uint32'),
         },
       },
-      Welcome: { fields: { version: field(2, 'uint32') } },
+      Control: { fields: { signal: field(1, 'uint32') } },
+      Welcome: { fields: { version: field(2, 'uint32'), node: field(3, 'Node') } },
       Datagram: { fields: { call: field(1, 'Call'), reply: field(2, 'Reply') } },
       Call: {
         // A sort code of zero differs from none, so the field is in a group that tracks its presence.
@@ -59,7 +63,8 @@ export const FRAME = fromJSON(
 ).Frame as unknown as MessageTypeDefinition<object, IncomingFrame>;
 
 interface IncomingFrame {
-  readonly welcome?: { readonly version?: number };
+  readonly control?: { readonly signal?: number };
+  readonly welcome?: { readonly version?: number; readonly node?: { readonly id?: number } };
   readonly datagram?: {
     readonly reply?: { readonly id: number; readonly status?: number; readonly payload?: Uint8Array };
   };
@@ -98,6 +103,10 @@ interface Target {
  * A node accepts the connection only after it has joined its cluster. All failures are `PortError`s.
  */
 export class FabricConnection {
+  /** The id of the node at the other end. */
+  nodeId: number | undefined;
+  /** Whether that node has announced that its process is shutting down. */
+  hasAnnouncedShutdown = false;
   readonly #stream: ClientDuplexStream<object, IncomingFrame>;
   readonly #target: Target;
   readonly #pending = new Map<number, (outcome: IncomingFrame | Error) => void>();
@@ -119,6 +128,12 @@ export class FabricConnection {
     this.#target = target;
     this.#stream = client.makeBidiStreamRequest(PATH, FRAME.serialize, FRAME.deserialize);
     this.#stream.on('data', (frame: IncomingFrame) => {
+      this.nodeId ??= frame.welcome?.node?.id;
+      if (frame.control?.signal === SHUTDOWN) {
+        this.hasAnnouncedShutdown = true;
+        // The node waits for its peers to end their streams before it exits.
+        if (this.#pending.size === 0) this.close();
+      }
       const id = frame.welcome === undefined ? frame.datagram?.reply?.id : HANDSHAKE;
       if (id !== undefined) this.#pending.get(id)?.(frame);
     });

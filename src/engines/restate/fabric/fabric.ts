@@ -186,7 +186,7 @@ export class Fabric implements RecordAccess {
     const { cluster_name: clusterName } = await this.#client.ask<{ cluster_name: string }>(address, {
       method: 'node_ctl_svc.NodeCtlSvc/GetIdent',
     });
-    return await FabricConnection.open(this.#client.channel(address), {
+    return await FabricConnection.open(await this.#client.channel(address), {
       address,
       clusterName,
       timeoutMs: this.#timeoutMs,

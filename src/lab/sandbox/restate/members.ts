@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
-import { probeAddress } from '../../../engines/restate/client.ts';
 import { serverProgram } from '../../../engines/restate/local.ts';
+import { connectTo } from '../../../engines/restate/localEvidence.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { describeEtcdMember, startEtcdMember } from '../etcd.ts';
 import { metaStoreDataOf, paths, requireMember, type Sandbox, type Startable, urlOf } from '../layout.ts';
@@ -28,7 +28,7 @@ export function restateSandbox(sandbox: Sandbox, clock: Clock): Startable {
       args,
       program: { path, env: process.env },
       // Check only the port, because a node that waits for its metadata store listens but does not respond.
-      ready: () => probeAddress(urlOf(port ?? 0)),
+      ready: async () => (await connectTo(urlOf(port ?? 0))) === 'accepted',
     });
   };
   return { sandbox, clock, start };

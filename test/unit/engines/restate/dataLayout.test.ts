@@ -69,6 +69,7 @@ const RUNNERS = [
       new OperatorNodeControl([], {
         processControl: { kind: 'systemd', unit: 'restate' },
         reporter,
+        watch: { ensureStopped: async () => undefined, answers: async () => false },
         clock: realClock,
       }),
   ],
