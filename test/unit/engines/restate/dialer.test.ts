@@ -56,12 +56,17 @@ test('sends a request to a unix socket', async () => {
   expect(await dialer.request(ADMIN, GET)).toEqual({ status: 200, text: '/version' });
 });
 
-test.each([502, 503, 200])('a proxy that answers %i by itself says nothing about a partition', async (status) => {
-  const dialer = open({ dial: { [ADMIN]: await serve(status, 'no upstream') } });
-  const admins = await checkAdmins(dialer, [ADMIN], 10_000);
-  const view = { dialer, admins, partitions: [{ partition_id: 0, start_key: 0n }] };
-  expect(await askAsClient(view, { partitionId: 0, timeoutMs: 10_000 })).toMatchObject({ state: 'unknown' });
-});
+test.each([502, 503, 200])(
+  'a proxy that answers %i by itself says nothing about a partition',
+  async (status) => {
+    const dialer = open({ dial: { [ADMIN]: await serve(status, 'no upstream') } });
+    const admins = await checkAdmins(dialer, [ADMIN], 10_000);
+    const view = { dialer, admins, partitions: [{ partition_id: 0, start_key: 0n }] };
+    expect(await askAsClient(view, { partitionId: 0, timeoutMs: 10_000 })).toMatchObject({
+      state: 'unknown',
+    });
+  },
+);
 
 test('does not wait for a frozen admin API when another one answers', async () => {
   const frozen = await listen(createServer(() => undefined));
