@@ -17,9 +17,8 @@ export const withEarlierBackup: Wrapper = (current) => async (app, args, given) 
       '--follow saves only chains, so run `vlog-dr backup --data` regularly or add --restore-points';
     return await current(app, args, ignoreFlags(app, given, isFollow ? ['data'] : [], why));
   }
-  const options = ignoreFlags(app, given, ['data'], 'Restate saves its data in its own partition snapshots');
-  if (isFollow) return await current(withSetEvents(app, config.cluster.name), args, options);
-  const once = ignoreFlags(app, options, FOLLOW_FLAGS, 'add --follow to use them');
+  if (isFollow) return await current(withSetEvents(app, config.cluster.name), args, given);
+  const once = ignoreFlags(app, given, FOLLOW_FLAGS, 'add --follow to use them');
   return await current(mapDocuments(app, addBackupFields), args, once);
 };
 

@@ -277,6 +277,10 @@ const CODES = {
   },
   METASTORE_FILLING: { severity: 'warning' },
   METASTORE_DEGRADED: { severity: 'warning', next: nextCommand('doctor') },
+  ARCHIVE_GAP: { severity: 'critical' },
+  ARCHIVE_BEHIND: { severity: 'critical' },
+  ARCHIVE_DAMAGED: { severity: 'warning' },
+  ARCHIVE_WITHOUT_BASE: { severity: 'warning' },
   SNAPSHOT_BROKEN: {
     severity: 'warning',
     playbook: 'repository-lost',

@@ -17,7 +17,8 @@ export interface LogExtent {
   readonly next: bigint;
   /** Identifies the record at `next` − 1, so that a follower can check that the cluster still has the same one. */
   readonly last?: {
-    readonly createdAt: bigint;
+    /** Absent if the history began after that record. */
+    readonly createdAt?: bigint;
     readonly segmentIndex: number;
     readonly segmentBase: bigint;
   };
@@ -29,6 +30,8 @@ export interface Progress {
    * It is absent until the follower has reached the tails of all logs.
    */
   readonly completeUntil?: number;
+  /** Present if a follower has written to the history. Otherwise it is extended only now and then, so lag is expected. */
+  readonly isFollowed?: true;
   readonly logs: readonly LogExtent[];
 }
 
@@ -80,6 +83,7 @@ export function mergeProgress(one: Progress, other: Progress): Progress {
   const completeUntil = Math.max(one.completeUntil ?? -1, other.completeUntil ?? -1);
   return {
     ...(completeUntil >= 0 && { completeUntil }),
+    ...((one.isFollowed || other.isFollowed) && { isFollowed: true }),
     logs: [...logs.values()].sort((a, b) => a.logId - b.logId),
   };
 }

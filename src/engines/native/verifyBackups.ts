@@ -7,6 +7,7 @@ import type { DataManifest, NamedData } from '../../repository/data/format.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
 import type { LogDocument, SnapshotDocument } from '../../repository/snapshots/format.ts';
 import { type BackupDeps, formatId } from '../backups.ts';
+import { archiveReportSchema } from '../restate/archive/summary.ts';
 import { neededByPoints } from '../restorePoints.ts';
 
 const historyProblemSchema = z.object({
@@ -48,6 +49,8 @@ export const backupsVerifyResultSchema = z.object({
       data: dataVerdictSchema.exactOptional(),
     }),
   ),
+  /** Restate only; `logs` is then empty. `restorable` leaves out the moments that need a damaged or missing object. */
+  restate: archiveReportSchema.omit({ histories: true }).extend({ registerSets: z.number() }).exactOptional(),
 });
 
 export type BackupsVerifyResult = z.output<typeof backupsVerifyResultSchema>;

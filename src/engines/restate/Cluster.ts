@@ -2,6 +2,7 @@ import type { RegisterSet } from '../../core/registerSet.ts';
 import type {
   DigestRange,
   NodeEvidence,
+  NodeIdent,
   NodeSettings,
   OfflineMarker,
   PartitionAnswer,
@@ -37,6 +38,8 @@ export interface RecordBatch {
   readonly records: readonly StoredRecord[];
   /** The offset at which to continue reading. */
   readonly next: bigint;
+  /** The last trimmed offset, if the range begins with trimmed records. */
+  readonly trimmedTo?: bigint;
 }
 
 /** The records of a cluster's logs, on nodes that have joined it. Throws `NotOffered` if a node speaks an unsupported protocol. */
@@ -44,8 +47,21 @@ export interface RecordAccess {
   /** Reads the records that one log-server holds in [from, to], up to a size limit. */
   read(
     address: string,
-    range: { readonly logletId: bigint; readonly from: bigint; readonly to: bigint },
+    range: {
+      readonly logletId: bigint;
+      readonly from: bigint;
+      readonly to: bigint;
+      readonly maxBytes?: number;
+    },
   ): Promise<RecordBatch>;
+  /**
+   * Asks a loglet's sequencer for the offset after its last committed record. Returns `undefined` if the node is not, or
+   * no longer, the sequencer. Unlike `findTail`, this never seals or repairs the loglet.
+   */
+  askSequencer(
+    address: string,
+    logletId: bigint,
+  ): Promise<{ readonly tail: bigint; readonly sealed: boolean } | undefined>;
   /** Stores records on one log-server, in a loglet that no chain names yet. Storing the same records again is harmless. */
   store(
     address: string,
@@ -81,6 +97,9 @@ export interface RestateCluster {
    * Queries every configured address and every address in the nodes' own caches. Never throws for an unreachable node.
    */
   observe(): Promise<readonly NodeEvidence[]>;
+
+  /** Asks one node who it is and which versions of the registers it caches. This is much cheaper than `observeNode`. */
+  identify(address: string): Promise<NodeIdent>;
 
   /** Queries one address that `observe` does not know. The node is not used for anything else. */
   observeNode(address: string): Promise<NodeEvidence>;

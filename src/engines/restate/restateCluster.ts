@@ -3,6 +3,7 @@ import type { RegisterValue } from '../../core/registerSet.ts';
 import type {
   DigestRange,
   NodeEvidence,
+  NodeIdent,
   NodeSettings,
   PartitionAnswer,
   PartitionStatus,
@@ -26,7 +27,7 @@ import { Fabric } from './fabric/fabric.ts';
 import { formatReplication } from './format/flexbuffers.ts';
 import { findSignsOfLife, type LivenessDeps } from './liveness.ts';
 import { NodeRegisters } from './nodeRegisters.ts';
-import { addressesIn, askDefaultFeatures, askFirstAble, observeNode, onceEach } from './nodes.ts';
+import { addressesIn, askDefaultFeatures, askFirstAble, observeNode, onceEach, readIdent } from './nodes.ts';
 import {
   askTables,
   listAliveNodes,
@@ -127,6 +128,10 @@ export class GrpcRestateCluster implements RestateCluster {
     for (const address of found) this.#found.add(address);
     this.#others = new Set(this.#known().filter((known) => nodes.every(({ address }) => address !== known)));
     return nodes;
+  }
+
+  identify(address: string): Promise<NodeIdent> {
+    return readIdent(this.#client, normalAddress(address));
   }
 
   observeNode(address: string): Promise<NodeEvidence> {

@@ -25,8 +25,8 @@ export class HistoryWriter {
   #history: History;
   #checkpoint: number;
   #sequence = 0;
-  /** What the checkpoints that this writer wrote or adopted cover. */
-  #covered: Progress = { logs: [] };
+  /** What the newest checkpoint covers. */
+  #covered: Progress;
   /** For each log, the records after the newest checkpoint. */
   readonly #pending: Map<number, readonly Run[]>;
 
@@ -41,12 +41,18 @@ export class HistoryWriter {
     this.#id = state.id;
     this.#history = state.history;
     this.#checkpoint = state.checkpoint;
+    this.#covered = state.compacted;
     this.#pending = new Map(state.recent);
   }
 
   /** Everything that is durable. */
   get history(): History {
     return this.#history;
+  }
+
+  /** The time up to which the records are in chunks. */
+  get compactedUntil(): number {
+    return this.#covered.completeUntil ?? this.#history.start.at;
   }
 
   /** The size of the records that stay in memory until the next compaction. */
@@ -81,16 +87,20 @@ export class HistoryWriter {
     return bytes.length;
   }
 
-  /** Adopts the checkpoints of other writers. Readers look for batches only under the two newest checkpoints. */
-  async adoptCheckpoints(): Promise<void> {
+  /**
+   * Adopts the checkpoints of other writers. Readers look for batches only under the two newest checkpoints, so this
+   * returns true if the writer was further behind. Its pending records are then invisible until it compacts them.
+   */
+  async adoptCheckpoints(): Promise<boolean> {
     const numbers = await listed(this.#repository, this.#keys.checkpoints, parseNumberedKey);
     const newest = numbers.at(-1) ?? 0;
-    if (newest <= this.#checkpoint) return;
+    if (newest <= this.#checkpoint) return false;
+    const isLeftBehind = newest > this.#checkpoint + 1;
     const found = await readCheckpoint(this.#repository, this.#keys, newest);
     this.#checkpoint = Math.max(this.#checkpoint, newest);
-    if (!found?.ok) return;
-    this.#covered = mergeProgress(this.#covered, found.value);
+    if (found?.ok) this.#covered = mergeProgress(this.#covered, found.value);
     this.#dropCovered();
+    return isLeftBehind;
   }
 
   /** Copies the pending records into chunks, and then writes a checkpoint that says so. */
@@ -121,13 +131,7 @@ export class HistoryWriter {
 
   /** Deletes the checkpoints and batches that readers no longer use. */
   async cleanUp(): Promise<void> {
-    const oldestUsed = this.#checkpoint - 1;
-    const batches = await listed(this.#repository, this.#keys.batches, parseBatchKey);
-    const checkpoints = await listed(this.#repository, this.#keys.checkpoints, parseNumberedKey);
-    const keys = [
-      ...batches.filter(({ checkpoint }) => checkpoint < oldestUsed).map(({ key }) => key),
-      ...checkpoints.filter((number) => number < oldestUsed).map((number) => this.#keys.checkpoint(number)),
-    ];
+    const keys = await listCompacted(this.#repository, this.#keys);
     await TaskPool.each(keys, PARALLEL_DELETES, (key) => this.#repository.delete(key));
   }
 
@@ -145,4 +149,15 @@ export class HistoryWriter {
     const key = this.#keys.chunk(logId, run);
     await this.#repository.putIfAbsent(key, await encodeRecordObject(key, { runs: [run] }));
   }
+}
+
+/** Lists the checkpoints before the two newest ones, and the batches under them. */
+export async function listCompacted(repository: Repository, keys: HistoryKeys): Promise<string[]> {
+  const checkpoints = await listed(repository, keys.checkpoints, parseNumberedKey);
+  const oldestUsed = (checkpoints.at(-1) ?? 0) - 1;
+  const batches = await listed(repository, keys.batches, parseBatchKey);
+  return [
+    ...batches.filter(({ checkpoint }) => checkpoint < oldestUsed).map(({ key }) => key),
+    ...checkpoints.filter((number) => number < oldestUsed).map((number) => keys.checkpoint(number)),
+  ];
 }

@@ -67,6 +67,7 @@ export class RecordArchive {
     return new HistoryWriter(this.repository, keys, {
       history,
       checkpoint: 0,
+      compacted: history,
       recent: new Map(),
       id: writerId,
     });

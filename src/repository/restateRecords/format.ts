@@ -27,13 +27,18 @@ const count = z.number().int().min(0);
 
 const progressSchema = z.strictObject({
   completeUntil: count.exactOptional(),
+  isFollowed: z.literal(true).exactOptional(),
   logs: z.array(
     z.strictObject({
       logId: count,
       from: positionSchema,
       next: positionSchema,
       last: z
-        .strictObject({ createdAt: positionSchema, segmentIndex: count, segmentBase: positionSchema })
+        .strictObject({
+          createdAt: positionSchema.exactOptional(),
+          segmentIndex: count,
+          segmentBase: positionSchema,
+        })
         .exactOptional(),
     }),
   ),
@@ -86,8 +91,7 @@ export interface RecordObject {
   readonly progress?: Progress;
 }
 
-export function encodeCheckpoint(key: string, { start, completeUntil, logs }: History): Uint8Array {
-  const progress = { ...(completeUntil !== undefined && { completeUntil }), logs };
+export function encodeCheckpoint(key: string, { number: _, start, ...progress }: History): Uint8Array {
   return encodeDocument(withDigest({ schemaVersion: 1, kind: 'record-checkpoint', key, start, progress }));
 }
 

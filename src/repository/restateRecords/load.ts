@@ -1,4 +1,4 @@
-import { grouped, largest, smallest } from '../../core/compare.ts';
+import { ascending, grouped, largest, smallest } from '../../core/compare.ts';
 import { findExtent, type History, mergeProgress, type Progress } from '../../core/restate/history.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { listed, type Repository } from '../Repository.ts';
@@ -18,6 +18,8 @@ export interface LoadedHistory {
   readonly history?: History;
   /** The number of the newest checkpoint, readable or not. */
   readonly checkpoint: number;
+  /** What the newest readable checkpoint covers. */
+  readonly compacted: Progress;
   /** For each log, the records that are only in batches so far. They end at the log's `next`. */
   readonly recent: ReadonlyMap<number, readonly Run[]>;
   readonly problems: readonly ArchiveProblem[];
@@ -69,7 +71,8 @@ class Loader {
     const checkpoint = numbers.at(-1) ?? 0;
     const problems = this.#problems;
     const saved = await this.#readNewestCheckpoint(numbers);
-    if (saved === undefined) return { checkpoint, recent: new Map(), problems, isWhole: false };
+    if (saved === undefined)
+      return { checkpoint, compacted: { logs: [] }, recent: new Map(), problems, isWhole: false };
     const isDamaged = problems.length > 0;
     const writers = await this.#listBatches(checkpoint);
     const summary = depth === 'summary' && !isDamaged ? await this.#summarize(saved, writers) : undefined;
@@ -81,6 +84,7 @@ class Loader {
     return {
       history,
       checkpoint,
+      compacted: saved,
       recent,
       problems,
       isWhole: (history.completeUntil ?? 0) > (saved.completeUntil ?? 0),
@@ -104,6 +108,8 @@ class Loader {
     const refs: BatchRef[] = [];
     for (const number of checkpoint === 0 ? [0] : [checkpoint - 1, checkpoint])
       refs.push(...(await listed(this.#repository, this.#keys.batchesAfter(number), parseBatchKey)));
+    // Writer ids sort by time, so a writer comes after the one whose batches it continues.
+    refs.sort((a, b) => ascending(a.writer, b.writer) || a.sequence - b.sequence);
     return [...grouped(refs, ({ writer }) => writer).values()];
   }
 
@@ -117,7 +123,7 @@ class Loader {
       const [oldest, newest] = await Promise.all(
         [first, last].map(({ key }) => readRecordObject(this.#repository, key)),
       );
-      if (!oldest?.ok || !newest?.ok || !followsOn(oldest.value, saved)) return undefined;
+      if (!oldest?.ok || !newest?.ok || !followsOn(oldest.value, progress)) return undefined;
       progress = mergeProgress(progress, newest.value.progress ?? saved);
     }
     return progress;
@@ -145,10 +151,14 @@ class Loader {
       reach.set(logId, continued.at(-1)?.to ?? compacted);
     }
     let progress = saved;
-    for (const { completeUntil, logs } of batches.flatMap((batch) => batch.progress ?? [])) {
+    for (const { completeUntil, logs, isFollowed } of batches.flatMap((batch) => batch.progress ?? [])) {
       const held = logs.filter(({ logId, next }) => next <= (reach.get(logId) ?? 0n));
       const isComplete = completeUntil !== undefined && held.length === logs.length;
-      progress = mergeProgress(progress, { logs: held, ...(isComplete && { completeUntil }) });
+      progress = mergeProgress(progress, {
+        logs: held,
+        ...(isFollowed && { isFollowed }),
+        ...(isComplete && { completeUntil }),
+      });
     }
     for (const { logId, next } of claimed.logs) this.#reportHole(logId, reach.get(logId) ?? next, next);
     return { progress, recent };
@@ -211,7 +221,7 @@ class Loader {
   }
 }
 
-/** Whether the checkpoint covers everything that the batch's writer had archived before this batch. */
+/** Whether `saved` covers everything that the batch's writer had archived before this batch. */
 function followsOn({ runs, progress }: RecordObject, saved: Progress): boolean {
   return (progress?.logs ?? []).every(({ logId, from, next }) => {
     const before = runs.find((run) => run.logId === logId)?.from ?? next;

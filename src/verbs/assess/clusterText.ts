@@ -1,4 +1,4 @@
-import { folded } from '../../cli/text.ts';
+import { folded, momentText } from '../../cli/text.ts';
 import { logsText } from '../../core/logNames.ts';
 import { listOf, names, SEVERITY_WORD, versionsText } from '../../plans/text.ts';
 import type { AssessedServer, Assessment } from './result.ts';
@@ -13,6 +13,7 @@ export function clusterText(assessment: Assessment, isVerbose = false): string[]
     ...partitionsText(assessment),
     ...backupText(assessment),
     ...pointText(assessment),
+    ...archiveText(assessment),
   ];
 }
 
@@ -69,6 +70,17 @@ function pointText({ restorePoint }: Assessment): string[] {
   if (restorePoint === undefined) return [];
   const { id, name, ageSeconds } = restorePoint;
   return [`Point       OK    ${name ?? id}, ${ageText(ageSeconds)} old: all logs can come back to it`];
+}
+
+function archiveText({ archive, findings }: Assessment): string[] {
+  if (archive === undefined) return [];
+  const isOk = findings.every(({ code, severity }) => !code.startsWith('ARCHIVE_') || severity === 'info');
+  const newest = archive.restorable.at(-1);
+  const range = newest
+    ? `restorable from ${momentText(newest.from)} to ${momentText(newest.until)}`
+    : 'nothing is restorable yet';
+  const more = archive.restorable.length > 1 ? `, and ${archive.restorable.length - 1} earlier ranges` : '';
+  return [`Archive     ${isOk ? 'OK  ' : 'WARN'}  ${range}${more}`];
 }
 
 function ageText(seconds: number): string {

@@ -3,6 +3,7 @@ import { metaStoreHealthSchema } from '../../core/codec/chain.ts';
 import { type Frozen, generationSchema, logIdSchema, positionSchema } from '../../core/codec/common.ts';
 import type { NextCommand } from '../../core/commandLine.ts';
 import { type Cause, causeSchema, findingSchema, type ReportedFinding } from '../../core/findings/causes.ts';
+import { archiveReportSchema } from '../../engines/restate/archive/summary.ts';
 
 /** A plain string, because Restate has its own format for the names of nodes and loglets. */
 const logletName = z.string();
@@ -155,6 +156,8 @@ export const assessmentSchema = z.object({
   restorePoint: z
     .object({ id: z.string(), name: z.string().exactOptional(), ageSeconds: z.number() })
     .exactOptional(),
+  /** Restate only, and only if records were archived. `lagSeconds` is the lag at the time `checkedAt`. */
+  archive: archiveReportSchema.extend({ checkedAt: z.number(), lagSeconds: z.number() }).exactOptional(),
   findings: z.array(findingSchema),
   /** The findings grouped by cause, most severe first. The text report shows these. */
   causes: z.array(causeSchema),

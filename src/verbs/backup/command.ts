@@ -1,20 +1,22 @@
 import { type Command, type Output, orInterrupted } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import { momentText } from '../../cli/text.ts';
 import { type Chain, type RegisterState, registerState } from '../../core/chain.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { type LogId, logId } from '../../core/ids.ts';
 import { type BackupDeps, backupDeps, dataDeps, setBackupDeps } from '../../engines/backups.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
-import type { LogDataBackup } from '../../engines/native/backupData.ts';
-import { backupData } from '../../engines/native/backupData.ts';
+import { backupData, type LogDataBackup } from '../../engines/native/backupData.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { ownRepository, toRequirement } from '../../engines/native/ownRepository.ts';
+import { describeGaps } from '../../engines/restate/archive/summary.ts';
 import { byLogs, listOf, ranges, truncateLines } from '../../plans/text.ts';
 import { describeRef } from '../../repository/snapshots/read.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { type BackupApp, follow } from './follow/command.ts';
 import { backupSet } from './restate.ts';
+import { backupRecords, recordBackupDeps } from './restateData.ts';
 import type { BackupResult } from './results.ts';
 import { PastVersions, saveBeside, versionsInHistory } from './versions.ts';
 
@@ -61,17 +63,43 @@ async function backupRegisters(
   if (options.texts('log').length > 0)
     throw usageError('--log does not apply to Restate, which keeps the chains of all logs in one register.');
   const stage = app.reporter.stage('backing up the registers');
-  const result = await backupSet(setBackupDeps(connection));
-  const { id = '', outcome, because, versions = {} } = result.registers ?? {};
+  const saved = await backupSet(setBackupDeps(connection));
+  const { id = '', outcome, because, versions = {} } = saved.registers ?? {};
   const rows = Object.entries(versions).map(([key, version]) => [key, String(version)]);
   stage.done(`${rows.length} registers`);
+  const records = options.flag('data')
+    ? await orInterrupted(
+        app,
+        backupRecords({ ...recordBackupDeps(connection, app.version), signal: app.signal }),
+      )
+    : undefined;
+  const ok = saved.ok && records?.problem === undefined && (records?.gaps.length ?? 0) === 0;
+  const result = { ...saved, ok, ...(records && { records }) };
   const from =
     because === undefined
       ? ''
       : `\nTAKEN FROM THE NODES' CACHES, because ${because}. Registers that no node caches are missing.`;
   const text = `${id} ${outcome === 'there' ? 'already existed' : 'was written'} in ${result.repository}${from}`;
-  app.out.result(result, () => `${app.out.table(['register', 'version'], rows)}\n${text}`);
+  app.out.result(
+    result,
+    () => `${app.out.table(['register', 'version'], rows)}\n${text}${records ? recordsText(records) : ''}`,
+  );
   return result.ok ? EXIT.done : EXIT.attention;
+}
+
+function recordsText({
+  sentRecords,
+  completeUntil,
+  gaps,
+  base,
+  problem,
+}: NonNullable<BackupResult['records']>): string {
+  return listOf(
+    `\n${sentRecords} new records were archived. The archive is complete until ${momentText(completeUntil)}.`,
+    base !== null && `A restore starts from the base of ${momentText(base.at)}.`,
+    gaps.length > 0 && `GAP: ${describeGaps(gaps)}`,
+    problem !== undefined && `NO NEW BASE: ${problem}`,
+  ).join('\n');
 }
 
 async function backupChains(app: BackupApp, connection: Connection, options: Options): Promise<BackupResult> {

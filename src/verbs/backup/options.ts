@@ -10,7 +10,7 @@ export const backup: readonly CommandSpec<App>[] = [
     examples: ['vlog-dr backup --data', 'vlog-dr backup --follow --restore-points 15m --metrics-port 9464'],
     options: [
       ['--log <LOG>', 'back up only this log; may be repeated', 'repeat'],
-      ['--data', 'also back up the committed entries'],
+      ['--data', 'also back up the committed entries; on Restate, --follow archives them continuously'],
       ['--follow', 'keep running, and save every version of every chain'],
       ['--check-every <SECONDS>', 'how often to poll the registers (default: 1)'],
       [
@@ -24,7 +24,10 @@ export const backup: readonly CommandSpec<App>[] = [
       ['--no-verify-after-upload', 'do not read each snapshot back'],
       ['--restore-points <TIME>', 'create a restore point at this interval, such as 15m, 2h or 1d'],
       ['--keep-points <N>', 'keep the newest N unnamed restore points (default: 100)'],
-      ['--keep-points-for <TIME>', 'also keep all restore points younger than this (default: 1d)'],
+      [
+        '--keep-points-for <TIME>',
+        'also keep all restore points, and on Restate all moments, younger than this (default: 1d)',
+      ],
     ],
     endsItself: true,
     load: async () => (await import('./command.ts')).backupCommand,

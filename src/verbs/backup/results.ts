@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { generationSchema, positionSchema } from '../../core/codec/common.ts';
 import { logDataBackupSchema } from '../../engines/native/backupData.ts';
-import { archiveReportSchema } from '../../engines/restate/archive/summary.ts';
+import { archiveReportSchema, logRangeSchema } from '../../engines/restate/archive/summary.ts';
 import { registersBackupSchema } from '../../engines/restate/backup.ts';
 
 /** Results of `backup` and `backups …`, as printed. An `id` names one snapshot: `<log>:<generation>-<recovery>:<version>`. */
@@ -35,6 +35,23 @@ export const backupResultSchema = z.object({
   data: z.array(logDataBackupSchema).exactOptional(),
   /** Restate only: the backup of the registers, which holds the chains of all `logs`. */
   registers: registersBackupSchema.exactOptional(),
+  /** Restate only, with `--data`. */
+  records: z
+    .object({
+      history: z.number(),
+      /** All records that were committed before this time are archived. */
+      completeUntil: z.number(),
+      logs: z.array(logRangeSchema),
+      sentRecords: z.number(),
+      sentBytes: z.number(),
+      /** The records that were trimmed or lost since the previous backup. */
+      gaps: z.array(logRangeSchema),
+      /** The newest base that the records continue. Without one, they cannot be restored. */
+      base: z.object({ id: z.string(), at: z.number() }).nullable(),
+      /** Why no new base was taken although one was due. */
+      problem: z.string().exactOptional(),
+    })
+    .exactOptional(),
 });
 
 export const backupsListResultSchema = z.object({
@@ -117,6 +134,18 @@ export const backupsPruneResultSchema = z.object({
       data: z.array(z.string()).exactOptional(),
     }),
   ),
+  /** Restate only; `logs` is then empty. */
+  restate: z
+    .object({
+      /** The ids of the bases, and the numbers of the whole histories, that are deleted. */
+      bases: z.array(z.string()),
+      histories: z.array(z.number()),
+      /** The keys of the objects. The snapshot files of the bases are included only once they have been deleted. */
+      deleted: z.array(z.string()),
+      /** Why nothing is deleted. */
+      skipped: z.string().exactOptional(),
+    })
+    .exactOptional(),
 });
 
 export type BackupResult = z.output<typeof backupResultSchema>;

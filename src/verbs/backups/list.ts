@@ -17,6 +17,7 @@ import type {
   BackupsShowResult,
   ChainChange,
 } from '../backup/results.ts';
+import { archiveText } from './restate.ts';
 
 /** `backups list`: lists every snapshot of this cluster in the repository. */
 export const backupsListCommand: Command<Cli & Clusters> = async (app, _, options) => {
@@ -41,9 +42,10 @@ export const backupsListCommand: Command<Cli & Clusters> = async (app, _, option
     return [
       app.out.table(['snapshot', 'taken', isRestate ? 'registers' : 'segments', ''], rows),
       ...fences,
+      ...(result.archive === undefined ? [] : archiveText(result.archive)),
     ].join('\n');
   });
-  return damaged === 0 ? EXIT.done : EXIT.attention;
+  return damaged + (result.archive?.problems.length ?? 0) === 0 ? EXIT.done : EXIT.attention;
 };
 
 /** `backups show ID`: one snapshot as it is stored, its digest checked. */

@@ -11,12 +11,14 @@ import type { NamedData } from '../../repository/data/format.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
 import type { SnapshotRef } from '../../repository/snapshots/format.ts';
 import type { BackupsPruneResult } from '../backup/results.ts';
+import { pruneRestate } from './restate.ts';
 
 const DAY_MS = 86_400_000;
 
 /** `backups prune`: deletes old snapshots, but never the newest of a log. Without `--confirm` it only lists them. */
 export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, options) => {
-  const connection = await app.connect();
+  const connection = await app.connectAny();
+  if (connection.engine === 'restate') return await pruneRestate(app, connection, options);
   const deps = backupDeps(connection);
   const days = options.count('olderThan');
   const archive = options.flag('data') ? dataDeps(connection).archive : undefined;

@@ -4,6 +4,7 @@ import { logId } from '../../core/ids.ts';
 import { backupDeps, dataDeps } from '../../engines/backups.ts';
 import { type LogVerdict, verifyBackups } from '../../engines/native/verifyBackups.ts';
 import { byLogs, truncateLines } from '../../plans/text.ts';
+import { verifyRestate } from './restate.ts';
 
 /** Labels for how the MetaStore compares with the newest snapshot. */
 const REGISTER = {
@@ -24,7 +25,8 @@ const MOST_ROWS = 20;
  */
 export const backupsVerifyCommand: Command<Cli & Clusters> = async (app, _, options) => {
   const logs = options.texts('log').map(logId);
-  const connection = await app.connect();
+  const connection = await app.connectAny();
+  if (connection.engine === 'restate') return await verifyRestate(app, connection, options);
   const result = await verifyBackups(backupDeps(connection), {
     ...(logs.length > 0 && { logs }),
     ...(options.flag('data') && { archive: dataDeps(connection).archive }),

@@ -61,14 +61,15 @@ async function listPrefixes(config: AnyConfig, raw: Repository): Promise<string[
     return ['repository.json', `clusters/${id}/`, `restore-points/${id}/`];
   }
   const { fingerprint } = config.cluster;
-  if (fingerprint !== undefined)
-    return [`restate/${fingerprint}/`, `restate-bases/${fingerprint}/`, `restore-points/${fingerprint}/`];
+  if (fingerprint !== undefined) return RESTATE_PREFIXES.map((prefix) => `${prefix}${fingerprint}/`);
   for await (const _ of raw.list('clusters/'))
     throw usageError(
       "Other clusters use this repository. Add this cluster's `fingerprint` under `cluster` in the configuration.",
     );
-  return ['restate/', 'restate-bases/', 'restore-points/'];
+  return RESTATE_PREFIXES;
 }
+
+const RESTATE_PREFIXES = ['restate/', 'restate-bases/', 'restate-records/', 'restore-points/'];
 
 /**
  * `keys list`: shows which key signed each object. It looks only at object names; `backups verify` reads the contents.

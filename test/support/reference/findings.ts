@@ -34,6 +34,14 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'Restate: a node responds, but its log-server has stopped storing records after a write error. Fix its disk, and run `vlog-dr repair --restart NODE`.',
   PARTITION_UNDER_REPLICATED:
     'Restate: a partition has fewer replicas that keep up with its log than the cluster asks for.',
+  ARCHIVE_GAP:
+    'Restate: records were trimmed or lost before the follower archived them, so a range of moments cannot be restored. It becomes `info` a day after a new base has closed the gap.',
+  ARCHIVE_BEHIND:
+    'Restate: the record archive is more than a minute behind the cluster. Start `vlog-dr backup --follow --data`, or read its alarms.',
+  ARCHIVE_DAMAGED:
+    'Restate: an object of the record archive is damaged or missing. Run `vlog-dr backups verify --data`.',
+  ARCHIVE_WITHOUT_BASE:
+    'Restate: no base precedes the newest archived records, so they cannot be restored yet.',
   PARTITION_SNAPSHOT_MISSING:
     'Restate: the newest snapshot of a partition is absent, incomplete, or older than the trim point of its log. Run `vlog-dr repair`.',
   REPLICATION_TOO_LOW:

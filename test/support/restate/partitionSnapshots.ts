@@ -1,4 +1,6 @@
+import { appendFile } from 'node:fs/promises';
 import { vi } from 'vitest';
+import { stringify } from 'yaml';
 import { startS3 } from '../s3/s3.ts';
 
 /** Makes nodes that start from now on store their partition snapshots in a new bucket. Returns the destination URL. */
@@ -16,4 +18,12 @@ export async function keepSnapshotsInS3(): Promise<string> {
   for (const [name, value] of Object.entries(settings))
     vi.stubEnv(`RESTATE_WORKER__SNAPSHOTS__${name}`, value);
   return destination;
+}
+
+/** Adds the destination that `keepSnapshotsInS3` returned to a configuration file, and its credentials to the environment. */
+export async function configureSnapshots(config: string, url: string): Promise<void> {
+  const { endpoint, region, accessKeyId, secretAccessKey } = await startS3();
+  vi.stubEnv('AWS_ACCESS_KEY_ID', accessKeyId);
+  vi.stubEnv('AWS_SECRET_ACCESS_KEY', secretAccessKey);
+  await appendFile(config, stringify({ partitionSnapshots: { url, endpoint, region } }));
 }

@@ -1,7 +1,12 @@
 import { z } from 'zod';
 import { positionSchema } from '../../../core/codec/common.ts';
+import { Bases } from '../../../repository/restateBases/Bases.ts';
 import type { ArchiveProblem } from '../../../repository/restateRecords/format.ts';
 import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import { findRestorable } from '../../../repository/restateRecords/restorable.ts';
+
+/** A follower that is further behind than this raises an alarm, and `assess` reports it. */
+export const MAX_LAG_MS = 60_000;
 
 /** The LSNs [from, to) of one log. */
 export const logRangeSchema = z.object({ logId: z.string(), from: positionSchema, to: positionSchema });
@@ -27,9 +32,13 @@ export const archiveReportSchema = z.object({
       gaps: z.array(logRangeSchema),
       /** All records that were committed before this time are archived. `null` until the follower has caught up. */
       completeUntil: z.number().nullable(),
+      /** Whether `backup --follow --data` has written to this history. */
+      isFollowed: z.boolean(),
       logs: z.array(logRangeSchema),
     }),
   ),
+  /** The ranges of moments that can be restored, oldest first. Both ends are included. */
+  restorable: z.array(z.object({ history: z.number(), from: z.number(), until: z.number() })),
   problems: z.array(archiveProblemSchema),
 });
 
@@ -48,19 +57,31 @@ export function toProblemReport({ records, ...problem }: ArchiveProblem): Archiv
   return { ...problem, ...(records && { records: toLogRange(records) }) };
 }
 
+const MOST_GAPS_NAMED = 5;
+
+export function describeGaps(gaps: readonly LogRange[]): string {
+  const named = gaps
+    .slice(0, MOST_GAPS_NAMED)
+    .map(({ logId, from, to }) => `${from} to ${to - 1n} of log ${logId}`);
+  const more = gaps.length > named.length ? ` and records of ${gaps.length - named.length} more logs` : '';
+  return `Records ${named.join(', ')}${more} were trimmed or lost before they were archived.`;
+}
+
 /** Describes the archive without listing or downloading its chunks. Returns `undefined` if nothing was ever archived. */
 export async function describeArchive(archive: RecordArchive): Promise<ArchiveReport | undefined> {
   const { histories, problems } = await archive.summarize();
   if (histories.length === 0 && problems.length === 0) return undefined;
   return {
-    histories: histories.map(({ number, start, completeUntil = null, logs }) => ({
+    histories: histories.map(({ number, start, completeUntil = null, isFollowed = false, logs }) => ({
       number,
       startedAt: start.at,
       reason: start.reason,
       gaps: start.gaps.map(toLogRange),
       completeUntil,
+      isFollowed,
       logs: logs.map(({ logId, from, next }) => toLogRange({ logId, from, to: next })),
     })),
+    restorable: await findRestorable(new Bases(archive.repository, archive.fingerprint), histories),
     problems: problems.map(toProblemReport),
   };
 }

@@ -1,12 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isPortError, PortError } from '../../../core/errors.ts';
-import type { NewRecord } from '../../../core/restate/records.ts';
+import { splitLogletId } from '../../../core/restate/loglets.ts';
+import type { NewRecord, StoredRecord } from '../../../core/restate/records.ts';
 import type { LogletWrite, RecordAccess, RecordBatch } from '../Cluster.ts';
 import type { RestateClient } from '../client.ts';
 import { encodeMessage, type Field, lengthPrefixed, Message } from '../format/bilrost.ts';
 import { type FabricCall, FabricConnection } from './connection.ts';
 
-const SERVICE = { logServerData: 26, logServerMeta: 27, partitionLeader: 55 } as const;
+const SERVICE = { logServerData: 26, logServerMeta: 27, sequencerMeta: 45, partitionLeader: 55 } as const;
 /** The statuses in a log-server's reply, by their numbers. */
 const STATUSES = [
   'unknown',
@@ -35,34 +36,41 @@ export class Fabric implements RecordAccess {
     this.#timeoutMs = timeoutMs;
   }
 
-  async read(...[address, { logletId, from, to }]: Parameters<RecordAccess['read']>): Promise<RecordBatch> {
+  async read(...[address, range]: Parameters<RecordAccess['read']>): Promise<RecordBatch> {
+    const { logletId, from, to, maxBytes = READ_BYTES } = range;
     const fields: Field[] = [
       [1, requestHeader(logletId, 0n)],
-      [2, READ_BYTES],
+      [2, maxBytes],
       [4, from],
       [5, to],
     ];
     const call = { service: SERVICE.logServerData, type: 'GetRecords', changes: false };
     const payload = encodeMessage(fields);
     const reply = await this.#callLogServer(address, { ...call, sortCode: logletId, payload }, ['ok']);
-    return decoded(address, () => ({
-      next: reply.number(2),
-      records: reply.messages(3).flatMap((entry) => {
-        const item = entry.message(1);
-        // Any other kind of item is a gap.
-        if (!item.has(1)) return [];
-        const record = item.message(1);
-        return [
-          {
-            offset: entry.number(0),
-            createdAt: Number(record.number(1) / 1_000_000n),
-            createdAtNs: record.number(1),
-            keys: record.bytes(3),
-            body: record.message(2).bytes(1),
-          },
-        ];
-      }),
-    }));
+    return decoded(address, () => decodeBatch(reply));
+  }
+
+  async askSequencer(address: string, logletId: bigint): ReturnType<RecordAccess['askSequencer']> {
+    const { logId, index } = splitLogletId(logletId);
+    const header = encodeMessage([
+      [1, logId],
+      [2, index],
+      [3, logletId],
+    ]);
+    const reply = await this.#call(address, {
+      service: SERVICE.sequencerMeta,
+      type: 'GetSequencerState',
+      sortCode: logletId,
+      payload: encodeMessage([[1, header]]),
+      changes: false,
+    });
+    return decoded(address, () => {
+      const state = reply.message(1);
+      // The third field is present only if the node declines.
+      return state.has(3) || !state.has(1)
+        ? undefined
+        : { tail: state.number(1), sealed: state.number(2) > 0n };
+    });
   }
 
   async store(
@@ -192,6 +200,27 @@ export class Fabric implements RecordAccess {
       timeoutMs: this.#timeoutMs,
     });
   }
+}
+
+function decodeBatch(reply: Message): RecordBatch {
+  const records: StoredRecord[] = [];
+  let trimmedTo: bigint | undefined;
+  for (const entry of reply.messages(3)) {
+    const item = entry.message(1);
+    if (item.has(2)) trimmedTo = item.message(2).number(1);
+    // Any other kind of item is a gap.
+    if (!item.has(1)) continue;
+    const record = item.message(1);
+    const createdAtNs = record.number(1);
+    records.push({
+      offset: entry.number(0),
+      createdAt: Number(createdAtNs / 1_000_000n),
+      createdAtNs,
+      keys: record.bytes(3),
+      body: record.message(2).bytes(1),
+    });
+  }
+  return { records, next: reply.number(2), ...(trimmedTo !== undefined && { trimmedTo }) };
 }
 
 /** The log-server takes all records below `committedTail` as committed. Zero means unknown. */

@@ -19,6 +19,7 @@ import { outdatedStore } from '../../../engines/restate/observeLogs.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { newestPoint } from '../newestPoint.ts';
 import type { Assessment, ReportedFinding } from '../result.ts';
+import { assessArchive } from './archive.ts';
 import { assessBackup } from './backup.ts';
 import { assessCopies, type CopyInfo } from './copies.ts';
 import { runChecks } from './findings.ts';
@@ -119,6 +120,12 @@ async function assessOnce(deps: RestateDeps, clock: Clock): Promise<Assessment> 
     logServers: nodeInfo.logServers,
     logs,
     partitions: assessPartitions(observation, rebuilt, copyInfo),
+    // The archive is read after the logs, so that a trim during the assessment does not look like a gap.
+    ...(await assessArchive(
+      deps.backups?.repository,
+      rebuilt.identity?.fingerprint ?? deps.fingerprint,
+      clock,
+    )),
   };
   const chains = newestCopy(CHAINS, evidence.sets)?.set.chains;
   const findings = runChecks({

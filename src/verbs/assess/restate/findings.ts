@@ -9,14 +9,15 @@ import { HOW_TO_SEE_SERVICES } from '../../../core/restate/rebuildSet.ts';
 import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';
 import { NO_LEADER } from '../../../engines/restate/observe.ts';
 import type { AssessedLog, ReportedFinding } from '../result.ts';
+import { ARCHIVE_CHECKS } from './archive.ts';
 import { COPY_CHECKS } from './copyFindings.ts';
 import { isDown, LOST_SERVERS, NODE_CHECKS } from './nodeFindings.ts';
 import type { Checks, RestateState } from './state.ts';
 
 /** Runs every check independently, and sorts the findings with the most severe first. */
 export function runChecks(state: RestateState): ReportedFinding[] {
-  const found = Object.entries({ ...CHECKS, ...NODE_CHECKS, ...COPY_CHECKS }).flatMap(([code, check]) =>
-    [check(state) ?? []].flat().map((one) => ({ code: code as FindingCode, ...one })),
+  const found = Object.entries({ ...CHECKS, ...NODE_CHECKS, ...COPY_CHECKS, ...ARCHIVE_CHECKS }).flatMap(
+    ([code, check]) => [check(state) ?? []].flat().map((one) => ({ code: code as FindingCode, ...one })),
   );
   return [...found, ...[state.saved.problem ?? []].flat()]
     .map((one) => ({ severity: EXPLAINED[one.code].severity, playbook: null, next: null, ...one }))

@@ -1,6 +1,6 @@
 import type { Cli, Clusters, Endpoints, Files, Servers } from '../../../cli/app.ts';
 import { type Options, usageError } from '../../../cli/options.ts';
-import { durationText } from '../../../cli/text.ts';
+import { durationText, momentText } from '../../../cli/text.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf } from '../../../core/errors.ts';
@@ -12,13 +12,19 @@ import { ownRepository, readRequirements } from '../../../engines/native/ownRepo
 import { openPoints, ownClusterKey } from '../../../engines/restorePoints.ts';
 import { versionsText } from '../../../plans/text.ts';
 import type { RepositoryGuarantees } from '../../../repository/Repository.ts';
+import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import { silentReporter } from '../../../system/ports.ts';
 import { openWebhook } from '../../assess/webhook.ts';
 import { createPoint } from '../../restore-point/create.ts';
+import { BASE_EVERY_MS, type RecordBackupDeps, recordBackupDeps } from '../restateData.ts';
+import { BaseKeeper, Pruner } from './bases.ts';
 import { type BackupFollower, Follower } from './follow.ts';
 import type { Alarms } from './log.ts';
 import { listMetrics } from './metrics.ts';
 import { PointKeeper } from './points.ts';
+import { RecordFollower } from './records.ts';
 import { SetFollower } from './restate.ts';
+import { DataFollower } from './restateData.ts';
 import { backOff, FOLLOW_DEFAULTS, type FollowDeps, type FollowEvent } from './status.ts';
 
 export type BackupApp = Cli & Files & Clusters & Endpoints & Servers;
@@ -86,7 +92,7 @@ async function beginNative(
 }
 
 async function beginRestate(
-  { signal }: BackupApp,
+  { signal, version }: BackupApp,
   connection: RestateConnection,
   { options, emit }: Asked,
 ): Promise<Begun | undefined> {
@@ -95,8 +101,29 @@ async function beginRestate(
   const guarantees = await whenReady(connection, signal, () => repository.probe());
   if (guarantees === undefined) return undefined;
   const { checkMs } = parseOptions(options);
-  const follower = new SetFollower({ ...deps, clock: connection.clock, checkMs, emit }, guarantees);
+  const registers = new SetFollower({ ...deps, clock: connection.clock, checkMs, emit }, guarantees);
+  const follower = options.flag('data')
+    ? withRecords(registers, recordBackupDeps(connection, version), { options, emit })
+    : registers;
   return { follower, guarantees, repository: repository.url, repositoryId: null };
+}
+
+function withRecords(
+  registers: SetFollower,
+  deps: RecordBackupDeps,
+  { options, emit }: Asked,
+): BackupFollower {
+  const { alarms } = registers;
+  const records = new RecordFollower({ ...deps, alarms, emit });
+  const pointsEveryMs = options.duration('restorePoints');
+  const schedule = {
+    // Each restore point has a base, so with points another one is needed only if theirs are late or unusable.
+    everyMs: pointsEveryMs === undefined ? BASE_EVERY_MS : 1.5 * pointsEveryMs,
+    keepMs: options.duration('keepPointsFor') ?? POINTS.keepMs,
+  };
+  const reporter = { ...silentReporter, warn: (message: string) => deps.reporter.warn(message) };
+  const bases = new BaseKeeper({ ...deps, reporter, records, alarms, emit }, schedule);
+  return new DataFollower({ registers, records, bases });
 }
 
 const POINTS = { keep: 100, keepMs: 86_400_000 } as const;
@@ -111,13 +138,20 @@ function createKeeper(
   const keep = options.count('keepPoints', 1);
   const keepMs = options.duration('keepPointsFor');
   if (everyMs === undefined) {
-    if (keep === undefined && keepMs === undefined) return undefined;
+    const hasRecords = connection.engine === 'restate' && options.flag('data');
+    if (keep === undefined && (keepMs === undefined || hasRecords)) return undefined;
     throw usageError('--keep-points and --keep-points-for require --restore-points.');
   }
   const key = ownClusterKey(connection);
+  const points = openPoints(connection);
+  const pruner = new Pruner(app);
+  // The time range is kept whole here, because another follower may retain it for longer.
+  const pruneData = (cluster: string): Promise<number> =>
+    pruner.prune(new RecordArchive(points.repository, BigInt(cluster)), 0);
   return new PointKeeper(
     {
-      points: openPoints(connection),
+      points,
+      ...(connection.engine === 'restate' && { pruneData }),
       clock: app.clock,
       reporter: app.reporter,
       alarms,
@@ -175,8 +209,8 @@ function heartbeat(app: BackupApp, url: string | undefined, follower: BackupFoll
 }
 
 function lastWord(follower: BackupFollower, emit: FollowDeps['emit']): ExitCode {
-  const { logs, registers, alarms } = follower.status();
-  const gaps = sumBy(logs, (log) => log.gaps);
+  const { logs, registers, records, alarms } = follower.status();
+  const gaps = sumBy(logs, (log) => log.gaps) + (records?.gaps ?? 0);
   const ok = alarms.length === 0 && gaps === 0 && sumBy(logs, (log) => log.behind) === 0;
   emit({
     event: 'ended',
@@ -184,11 +218,17 @@ function lastWord(follower: BackupFollower, emit: FollowDeps['emit']): ExitCode 
     logs: logs.length,
     snapshots: sumBy(logs, (log) => log.snapshots) + (registers?.snapshots ?? 0),
     gaps,
-    failures: sumBy(logs, (log) => log.failures) + (registers?.failures ?? 0),
+    failures: sumBy(logs, (log) => log.failures) + (registers?.failures ?? 0) + (records?.failures ?? 0),
     alarms,
   });
   return ok ? EXIT.done : EXIT.attention;
 }
+
+const HISTORY_REASONS = {
+  first: '',
+  gap: ', after a gap',
+  diverged: ', because a recovery or a restore changed the logs',
+} as const;
 
 function formatEvent(event: FollowEvent): string {
   switch (event.event) {
@@ -213,6 +253,10 @@ function formatEvent(event: FollowEvent): string {
       return `${event.id}: ${versionsText(event.versions)}${event.source === 'caches' ? ", from the nodes' caches" : ''}`;
     case 'restorePoint':
       return `restore point ${event.id}: appends paused for ${durationText(event.pauseMs)}${event.deleted.length === 0 ? '' : `, ${event.deleted.length} older ones deleted`}`;
+    case 'history':
+      return `archiving records into ${event.isNew ? `the new history ${event.number}${HISTORY_REASONS[event.reason]}` : `history ${event.number}`}`;
+    case 'base':
+      return `base ${event.id}: moments from ${momentText(event.at)} on can be restored${event.deleted === 0 ? '' : `; ${event.deleted} expired objects deleted`}`;
     case 'alarm':
       return `ALARM ${event.kind}: ${event.message}`;
     case 'cleared':

@@ -6,6 +6,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
 import { assess } from '../../assess/native/assess.ts';
 import { Alarms, LogFollower } from './log.ts';
+import type { RecordsStatus } from './records.ts';
 import {
   type Alarm,
   backOff,
@@ -29,6 +30,8 @@ export interface FollowStatus {
   readonly isBackedUp: boolean;
   /** Restate only. Restate keeps the chains of all logs in one register. */
   readonly registers?: RegistersStatus;
+  /** Restate with `--data` only. `baseAt` is the time of the newest base that the records continue. */
+  readonly records?: RecordsStatus & { readonly baseAt?: number };
 }
 
 export interface RegistersStatus {

@@ -102,6 +102,33 @@ export function listMetrics(status: FollowStatus, now: number): Metric[] {
       ],
     })),
     ...(status.registers ? listSetMetrics({ ...status.registers, isBackedUp: status.isBackedUp }, now) : []),
+    ...(status.records ? listArchiveMetrics(status.records, now) : []),
+  );
+}
+
+function listArchiveMetrics(status: NonNullable<FollowStatus['records']>, now: number): Metric[] {
+  const { history, completeUntil, records, storedBytes, gaps, failures, baseAt } = status;
+  const counter = (name: string, help: string, value: number): Metric => ({
+    ...one(name, help, value),
+    type: 'counter',
+  });
+  return listOf(
+    one(
+      'archive_lag_seconds',
+      'Time since the record archive was last complete. It stays below 6 while the logs are idle.',
+      Math.max(0, now - completeUntil) / 1000,
+    ),
+    counter(
+      'archive_gaps_total',
+      'Ranges of records that were trimmed or lost before they were archived.',
+      gaps,
+    ),
+    counter('archive_records_total', 'Records archived by this follower.', records),
+    counter('archive_bytes_total', 'Compressed bytes of those records.', storedBytes),
+    counter('archive_failures_total', 'Attempts to archive records that failed.', failures),
+    history !== undefined &&
+      one('archive_history', 'Number of the history that is being archived.', history.number),
+    baseAt !== undefined && one('archive_base_age_seconds', 'Age of the newest base.', seconds(now - baseAt)),
   );
 }
 

@@ -22,6 +22,8 @@ interface KeeperDeps {
   readonly alarms: Alarms;
   readonly emit: (event: FollowEvent) => void;
   readonly make: () => Promise<PointCreated>;
+  /** Deletes the data that only deleted points of this cluster needed. */
+  readonly pruneData?: (cluster: string) => Promise<unknown>;
 }
 
 /** The delay before a retry. It is not shorter, because each try pauses the appends of all logs. */
@@ -85,10 +87,12 @@ export class PointKeeper {
     const { points, reporter } = this.#deps;
     const deleted: string[] = [];
     try {
-      for (const ref of await this.#old(newest)) {
+      const old = await this.#old(newest);
+      for (const ref of old) {
         await points.remove(ref);
         deleted.push(ref.id);
       }
+      if (old[0] !== undefined) await this.#deps.pruneData?.(old[0].cluster);
       this.#saidThatTheyStay = false;
     } catch (error) {
       if (!(error instanceof DrError) && !isPortError(error)) throw error;

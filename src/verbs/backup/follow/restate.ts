@@ -13,6 +13,15 @@ interface FollowSetsDeps extends SetBackupDeps {
   readonly emit: (event: FollowEvent) => void;
 }
 
+/** The alarms of the tasks that run next to this one. They give no reason to back up the registers again. */
+const OF_OTHER_TASKS: readonly AlarmKind[] = [
+  'restorePointFailing',
+  'archiveGap',
+  'archiveBehind',
+  'archiveFailing',
+  'baseFailing',
+];
+
 /**
  * Takes a backup whenever any register changes, until it is told to stop. Restate sends no change notifications, so the
  * versions are polled. A value that lasts less than one interval can be missed; any other is backed up.
@@ -63,7 +72,7 @@ export class SetFollower implements BackupFollower {
 
   async #check(): Promise<void> {
     const seen = await ignorePortError(() => this.#deps.cluster.registers.versions());
-    const isRetained = this.#standsNothingBut('repositoryUnsafe', 'restorePointFailing');
+    const isRetained = this.#standsNothingBut('repositoryUnsafe', ...OF_OTHER_TASKS);
     if (seen !== undefined && isRetained && sameVersions(seen, this.#versions)) return;
     const taken = await this.#orAlarm('metaStoreFailing', () =>
       takeSet(this.#deps.cluster, this.#deps.expected),

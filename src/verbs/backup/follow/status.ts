@@ -3,6 +3,7 @@ import { type Frozen, generationSchema } from '../../../core/codec/common.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
+import { archiveReportSchema, logRangeSchema } from '../../../engines/restate/archive/summary.ts';
 import { registersBackupSchema } from '../../../engines/restate/backup.ts';
 import type { SnapshotDocument } from '../../../repository/snapshots/format.ts';
 import type { Snapshots } from '../../../repository/snapshots/Snapshots.ts';
@@ -93,6 +94,14 @@ export const ALARM_KINDS = [
   'wrongCluster',
   /** No restore point could be made when one was due. */
   'restorePointFailing',
+  /** Restate: records were trimmed or lost before they were archived. It clears when a new base exists. */
+  'archiveGap',
+  /** Restate: the record archive is more than a minute behind the cluster. */
+  'archiveBehind',
+  /** Restate: records cannot be read from the cluster or written to the repository. */
+  'archiveFailing',
+  /** Restate: no base could be taken when one was due. */
+  'baseFailing',
 ] as const;
 export type AlarmKind = (typeof ALARM_KINDS)[number];
 
@@ -138,6 +147,23 @@ export const followEventSchema = z.discriminatedUnion('event', [
     tries: z.number(),
     /** The older points that were deleted afterwards. */
     deleted: z.array(z.string()),
+  }),
+  /** Restate with `--data`: records are archived into this history from now on. */
+  z.object({
+    event: z.literal('history'),
+    number: z.number(),
+    /** False if the follower continues an existing history. */
+    isNew: z.boolean(),
+    reason: archiveReportSchema.shape.histories.element.shape.reason,
+    gaps: z.array(logRangeSchema),
+  }),
+  /** Restate with `--data`: a base was taken, and `deleted` objects that nothing needs were removed. */
+  z.object({
+    event: z.literal('base'),
+    id: z.string(),
+    at: z.number(),
+    history: z.number(),
+    deleted: z.number(),
   }),
   z.object({ event: z.literal('alarm'), ...alarm }),
   z.object({ event: z.literal('cleared'), ...alarm }),

@@ -24,7 +24,17 @@ async function survey(holds: (address: string, logletId: bigint, offset: bigint)
     const body = encodeFlexbuffers(logletId === 0n ? truncation(offset - 1n) : message(offset * 10n));
     return {
       next: offset + 1n,
-      records: holds(address, logletId, offset) ? [{ offset, createdAt: Number(offset), body }] : [],
+      records: holds(address, logletId, offset)
+        ? [
+            {
+              offset,
+              createdAt: Number(offset),
+              createdAtNs: offset * 1_000_000n,
+              keys: new Uint8Array(),
+              body,
+            },
+          ]
+        : [],
     };
   };
   const { losses, failures } = await measureLoss({

@@ -1,0 +1,255 @@
+import { largest } from '../../../core/compare.ts';
+import {
+  findExtent,
+  type History,
+  type HistoryStart,
+  type LogExtent,
+  type LogGap,
+} from '../../../core/restate/history.ts';
+import { lastReplicated } from '../../../core/restate/values.ts';
+import type { Repository } from '../../../repository/Repository.ts';
+import type { HistoryWriter } from '../../../repository/restateRecords/HistoryWriter.ts';
+import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import { encodeRun, type Run } from '../../../repository/restateRecords/runs.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import type { Clock, Random, Reporter } from '../../../system/ports.ts';
+import type { ExpectedOwner } from '../backup.ts';
+import type { RestateCluster } from '../Cluster.ts';
+import { type ClusterView, ClusterWatch } from './ClusterWatch.ts';
+import { Compactor } from './Compactor.ts';
+import { emptyExtent, type LogStep, LogTailer } from './LogTailer.ts';
+
+export interface ArchiverDeps {
+  readonly cluster: Pick<RestateCluster, 'observe' | 'observeNode' | 'identify' | 'records' | 'copies'>;
+  readonly repository: Repository;
+  readonly expected: ExpectedOwner;
+  readonly clock: Clock;
+  readonly random: Pick<Random, 'ulid'>;
+  readonly reporter: Pick<Reporter, 'warn'>;
+}
+
+/** What one round achieved. */
+export interface Round {
+  readonly history: History;
+  /** Whether this round began the history. */
+  readonly isNewHistory: boolean;
+  readonly records: number;
+  readonly storedBytes: number;
+  /** Whether the next round should follow at once. */
+  readonly hasMore: boolean;
+  /** Why some logs cannot be read to their tails, as whole sentences. */
+  readonly obstacles: readonly string[];
+}
+
+/** The history that is being extended. */
+interface Session {
+  readonly archive: RecordArchive;
+  readonly writer: HistoryWriter;
+  readonly compactor: Compactor;
+  readonly tailers: Map<number, LogTailer>;
+  /** Tails that were observed at one time and have not all been reached yet. */
+  target?: Target | undefined;
+  appendedAt: number;
+}
+
+interface Target {
+  readonly at: number;
+  readonly tails: ReadonlyMap<number, bigint>;
+}
+
+type Read = Omit<Extract<LogStep, { kind: 'read' }>, 'records'> & { readonly run?: Run };
+type Outcome = { readonly before: LogExtent } & (Read | Exclude<LogStep, { kind: 'read' }>);
+
+/** The logs share this many bytes of records in each round. */
+const ROUND_BYTES = 4 * 1024 * 1024;
+const MIN_LOG_BYTES = 64 * 1024;
+const LOGS_AT_A_TIME = 32;
+/** While the logs are idle, an empty batch is written this often, to show that the archive is still complete. */
+const HEARTBEAT_MS = 5_000;
+
+/**
+ * Copies the committed records of all logs into the repository, one round at a time. It continues the newest history if
+ * the cluster does, and begins a new one otherwise. Several archivers may run at once.
+ */
+export class Archiver {
+  readonly #deps: ArchiverDeps;
+  readonly #isFollower: boolean;
+  readonly #watch: ClusterWatch;
+  #session: Session | undefined;
+
+  constructor(deps: ArchiverDeps, { isFollower }: { readonly isFollower: boolean }) {
+    this.#deps = deps;
+    this.#isFollower = isFollower;
+    this.#watch = new ClusterWatch(deps);
+  }
+
+  /** The archive that the last round wrote to. */
+  get archive(): RecordArchive | undefined {
+    return this.#session?.archive;
+  }
+
+  /** Throws `PortError` or `DrError` if the cluster or the repository fails. The next round then tries again. */
+  async runRound(): Promise<Round> {
+    const at = this.#deps.clock.now();
+    const view = await this.#watch.poll();
+    if (this.#session?.archive.fingerprint !== view.nodes.fingerprint) return await this.#attach(view);
+    const session = this.#session;
+    await session.compactor.makeRoom();
+    const outcomes = await this.#readLogs(session, view);
+    const reads = outcomes.filter((outcome) => outcome.kind === 'read');
+    if (reads.length < outcomes.length) return await this.#breakHistory(session, view, outcomes);
+    const runs = reads.flatMap(({ run }) => run ?? []);
+    const completeUntil = advanceTarget(session, at, reads);
+    const isIdle = this.#isFollower && at - session.appendedAt < HEARTBEAT_MS;
+    let storedBytes = 0;
+    if (runs.length > 0 || (completeUntil !== undefined && !isIdle)) {
+      storedBytes = await session.writer.append(runs, {
+        ...(completeUntil !== undefined && { completeUntil }),
+        ...(this.#isFollower && { isFollowed: true }),
+        logs: reads.map(({ extent }) => extent),
+      });
+      session.appendedAt = completeUntil === undefined ? 0 : at;
+    }
+    return {
+      history: session.writer.history,
+      isNewHistory: false,
+      records: runs.reduce((sum, { from, to }) => sum + Number(to - from), 0),
+      storedBytes,
+      hasMore: reads.some(({ hasMore }) => hasMore),
+      obstacles: reads.flatMap(({ extent, obstacle }) =>
+        obstacle ? [`Log ${extent.logId}: ${obstacle}.`] : [],
+      ),
+    };
+  }
+
+  /** Makes the next round record its time even if the logs are idle. */
+  requestHeartbeat(): void {
+    if (this.#session !== undefined) this.#session.appendedAt = 0;
+  }
+
+  async close(): Promise<void> {
+    const session = this.#session;
+    this.#session = undefined;
+    await session?.compactor.finish();
+  }
+
+  async #readLogs({ writer, tailers }: Session, view: ClusterView): Promise<Outcome[]> {
+    const logIds = [...new Set([...view.logs.keys(), ...writer.history.logs.map(({ logId }) => logId)])];
+    const maxBytes = Math.max(MIN_LOG_BYTES, Math.floor(ROUND_BYTES / logIds.length));
+    return await TaskPool.each(logIds, LOGS_AT_A_TIME, async (logId): Promise<Outcome> => {
+      const tailer = tailers.get(logId) ?? new LogTailer(this.#deps, logId);
+      tailers.set(logId, tailer);
+      const before = findExtent(writer.history, logId) ?? emptyExtent(logId, [], 1n);
+      const step = await tailer.readOn(view, before, maxBytes);
+      if (step.kind !== 'read') return { ...step, before };
+      const { records, ...read } = step;
+      return { ...read, before, ...(records.length > 0 && { run: encodeRun(logId, records) }) };
+    });
+  }
+
+  /** Continues the newest history. The next round checks whether the cluster does too. */
+  async #attach(view: ClusterView): Promise<Round> {
+    await this.close();
+    const archive = new RecordArchive(this.#deps.repository, view.nodes.fingerprint);
+    const newest = (await archive.listNumbers()).at(-1) ?? 0;
+    const writer = newest === 0 ? undefined : await archive.resume(newest, this.#deps.random.ulid());
+    if (writer !== undefined) return this.#use(archive, writer, false);
+    const logs = await this.#findOldest(view);
+    return await this.#begin(archive, view, { number: newest + 1, reason: 'first', gaps: [], logs });
+  }
+
+  async #breakHistory(
+    { archive, writer }: Session,
+    view: ClusterView,
+    outcomes: readonly Outcome[],
+  ): Promise<Round> {
+    const { number, start, completeUntil } = writer.history;
+    // Another archiver may have got further in this history, or may have begun the next one already.
+    const numbers = await archive.listNumbers();
+    const stored = await archive.resume(number, this.#deps.random.ulid());
+    const isOvertaken = outcomes.some(
+      ({ kind, before }) =>
+        kind === 'gap' &&
+        (findExtent(stored?.history ?? writer.history, before.logId)?.next ?? 0n) > before.next,
+    );
+    if (isOvertaken || numbers.some((other) => other > number)) return await this.#attach(view);
+    const hasDiverged = outcomes.some(({ kind }) => kind === 'diverged');
+    const gaps = outcomes.flatMap((outcome): LogGap[] =>
+      outcome.kind === 'gap'
+        ? [{ logId: outcome.before.logId, from: outcome.before.next, to: outcome.resumesAt }]
+        : [],
+    );
+    const logs = hasDiverged
+      ? await this.#findOldest(view)
+      : outcomes.map((outcome) => skipGap(view, outcome, completeUntil === undefined));
+    const found = hasDiverged
+      ? ({ reason: 'diverged', gaps: [] } as const)
+      : ({ reason: 'gap', gaps } as const);
+    // A history that was never complete had nothing to restore, so the reason for its start still applies.
+    const { reason, gaps: reported } = completeUntil === undefined && !hasDiverged ? start : found;
+    return await this.#begin(archive, view, { number: number + 1, reason, gaps: reported, logs });
+  }
+
+  /** Finds the first record of each log that can still be read. */
+  async #findOldest(view: ClusterView): Promise<LogExtent[]> {
+    return await TaskPool.each([...view.logs], LOGS_AT_A_TIME, async ([logId, segments]) => {
+      const tailer = new LogTailer(this.#deps, logId);
+      let extent = emptyExtent(logId, segments, segments[0]?.base ?? 1n);
+      for (;;) {
+        const step = await tailer.readOn(view, extent, 1);
+        if (step.kind !== 'gap') return extent;
+        extent = emptyExtent(logId, segments, step.resumesAt);
+      }
+    });
+  }
+
+  async #begin(
+    archive: RecordArchive,
+    view: ClusterView,
+    { number, logs, ...why }: Omit<HistoryStart, 'at'> & Pick<History, 'number' | 'logs'>,
+  ): Promise<Round> {
+    const { clock, random } = this.#deps;
+    const writer = await archive.begin({ number, start: { at: clock.now(), ...why }, logs }, random.ulid());
+    if (writer === undefined) return await this.#attach(view);
+    await this.close();
+    return this.#use(archive, writer, true);
+  }
+
+  #use(archive: RecordArchive, writer: HistoryWriter, isNewHistory: boolean): Round {
+    const compactor = new Compactor(this.#deps, writer);
+    this.#session = { archive, writer, compactor, tailers: new Map(), appendedAt: 0 };
+    return {
+      history: writer.history,
+      isNewHistory,
+      records: 0,
+      storedBytes: 0,
+      hasMore: true,
+      obstacles: [],
+    };
+  }
+}
+
+/**
+ * Where a log begins in the history after a gap. A gap in the backlog skips to the last segment, because an earlier
+ * recovery may have left many holes, and each would end another history.
+ */
+function skipGap(view: ClusterView, { before, ...step }: Outcome, isBacklog: boolean): LogExtent {
+  if (step.kind !== 'gap') return { ...before, from: before.next };
+  const segments = view.logs.get(before.logId) ?? [];
+  const skipsTo = isBacklog ? (lastReplicated(segments)?.base ?? 0n) : 0n;
+  return emptyExtent(before.logId, segments, largest(step.resumesAt, skipsTo));
+}
+
+/** Returns the newest time whose tails these reads have reached. */
+function advanceTarget(session: Session, at: number, reads: readonly Read[]): number | undefined {
+  const tails = new Map(
+    reads.flatMap(({ extent, tail }) => (tail === undefined ? [] : [[extent.logId, tail]])),
+  );
+  const current = reads.length > 0 && tails.size === reads.length ? { at, tails } : undefined;
+  const reached = [current, session.target].find(
+    (target) => target && reads.every(({ extent }) => extent.next >= (target.tails.get(extent.logId) ?? 0n)),
+  );
+  if (reached !== undefined || session.target === undefined)
+    session.target = reached === current ? undefined : current;
+  return reached?.at;
+}

@@ -1,0 +1,46 @@
+import { DrError } from '../../../core/errors.ts';
+import { findExtent, type History } from '../../../core/restate/history.ts';
+import { Bases } from '../../../repository/restateBases/Bases.ts';
+import type { Base } from '../../../repository/restateBases/format.ts';
+import { continuesBase, isTakenDuring } from '../../../repository/restateRecords/restorable.ts';
+import { type BaseDeps, takeBase } from '../base.ts';
+
+/**
+ * Takes a base, and keeps it only if the record archive continues it. `awaitArchive` returns the current history once
+ * it is complete up to the given time.
+ *
+ * A base that the archive has not reached must not stay. A recovery could end a log between the archive's end and the
+ * base's, and the history would then continue the base with other records.
+ */
+export async function takeContinuedBase(
+  deps: BaseDeps,
+  id: string,
+  awaitArchive: (at: number) => Promise<History | undefined>,
+): Promise<Base> {
+  const base = await takeBase(deps, id);
+  try {
+    const history = await awaitArchive(base.at);
+    if (history !== undefined && continuesBase(history, base)) return base;
+    throw explainMismatch(base, history);
+  } catch (error) {
+    const bases = new Bases(deps.repository, BigInt(base.cluster.fingerprint));
+    await bases.remove([bases.refOf(base)]).catch(() => []);
+    throw error;
+  }
+}
+
+function explainMismatch(base: Base, history: History | undefined): DrError {
+  if (history === undefined || !isTakenDuring(base, history))
+    return new DrError('E_BAD_DATA', {
+      message: 'The record archive fell behind or began a new history while the base was being taken.',
+    });
+  const log = base.logs.find(({ logId, from }) => (findExtent(history, logId)?.from ?? from + 1n) > from);
+  if (log !== undefined && log.snapshot === undefined)
+    return new DrError('E_CONFIG', {
+      message: `The first records of log ${log.logId} are no longer available, so a restore needs a snapshot of its partition.`,
+      hint: 'Give Restate a `worker.snapshots.destination`, and set `partitionSnapshots` to the same location.',
+    });
+  return new DrError('E_BAD_DATA', {
+    message: 'The archived records do not continue the snapshots yet, because a partition is behind its log.',
+  });
+}

@@ -1,0 +1,80 @@
+import { smallest } from '../../core/compare.ts';
+import type { History } from '../../core/restate/history.ts';
+import type { BaseItem, BaseRef } from '../restateBases/Bases.ts';
+import type { Base } from '../restateBases/format.ts';
+import type { Floor } from './format.ts';
+import { continuesBase } from './restorable.ts';
+
+export interface RetentionInput {
+  readonly histories: readonly History[];
+  /** Oldest first. */
+  readonly bases: readonly BaseItem[];
+  /** The ids of the restore points. A point's base has the id of the point. */
+  readonly points: ReadonlySet<string>;
+  /** Every restorable moment from this time on stays restorable. */
+  readonly keepFrom: number;
+  readonly now: number;
+}
+
+export interface Retention {
+  readonly expiredBases: readonly BaseRef[];
+  readonly expiredHistories: readonly History[];
+  /** For each remaining history that has a base, the first records that are still needed. */
+  readonly floors: ReadonlyMap<number, Floor>;
+}
+
+/** A base is written before the point that names it, and before the archive has reached its end. */
+const GRACE_MS = 10 * 60_000;
+
+/**
+ * Decides what can be deleted. Pure. The following stay restorable: every restore point, every moment from `keepFrom`
+ * on, and the newest restorable moment however old it is. A point holds its own records, so it needs only its base.
+ */
+export function decideRetention({ histories, bases, points, keepFrom, now }: RetentionInput): Retention {
+  const intact = bases.flatMap((item) => ('base' in item ? [item.base] : []));
+  const continued = new Map(
+    histories.map((history) => [history, intact.filter((base) => continuesBase(history, base))]),
+  );
+  const newestRestorable = histories.findLast((history) => continued.get(history)?.length);
+  const needed = new Set(points);
+  const floors = new Map<number, Floor>();
+  const expiredHistories: History[] = [];
+  for (const [history, own] of continued) {
+    const endsAt = history.completeUntil ?? history.start.at;
+    if (endsAt < keepFrom && history !== newestRestorable && history !== histories.at(-1)) {
+      expiredHistories.push(history);
+      continue;
+    }
+    // The moment `keepFrom` itself is restored from the last base before it.
+    const retained = own.slice(
+      Math.max(
+        0,
+        own.findLastIndex(({ at }) => at <= keepFrom),
+      ),
+    );
+    for (const { id } of retained) needed.add(id);
+    if (retained.length > 0) floors.set(history.number, findFloor(retained));
+  }
+  const superseded = new Set([...continued.values()].flat().map(({ id }) => id));
+  const isExpired = (item: BaseItem): boolean => {
+    const { id, at } = item.ref;
+    if (needed.has(id)) return false;
+    // An unreadable base may be intact for a reader with another key, so it stays while its time is retained.
+    if ('problem' in item)
+      return (
+        at < keepFrom && intact.some((base) => needed.has(base.id) && base.at > at && base.at <= keepFrom)
+      );
+    const hasOwnRecords = item.base.logs.every(({ records }) => records !== undefined);
+    if (superseded.has(id) && !hasOwnRecords) return true;
+    const mayBeReached = !hasOwnRecords && at > (histories.at(-1)?.completeUntil ?? 0) && at >= keepFrom;
+    return !mayBeReached && at < now - GRACE_MS;
+  };
+  return { expiredBases: bases.filter(isExpired).map(({ ref }) => ref), expiredHistories, floors };
+}
+
+function findFloor(bases: readonly Base[]): Floor {
+  const floor = new Map<number, bigint>();
+  for (const { logId, from } of bases.flatMap(({ logs }) => logs))
+    floor.set(logId, smallest(from, floor.get(logId) ?? from));
+  return [...floor].map(([logId, from]) => ({ logId, from }));
+}

@@ -1,0 +1,105 @@
+import { durationText, momentText } from '../../../cli/text.ts';
+import { nextCommand } from '../../../core/commandLine.ts';
+import { ignorePortError } from '../../../core/errors.ts';
+import { describeArchive, describeGaps, MAX_LAG_MS } from '../../../engines/restate/archive/summary.ts';
+import type { Repository } from '../../../repository/Repository.ts';
+import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import type { Clock } from '../../../system/ports.ts';
+import type { Assessment } from '../result.ts';
+import type { Checks, Found, RestateState } from './state.ts';
+
+/** A gap that a base has closed stays critical this long, so that it is noticed. `backups list` shows it until it is pruned. */
+const GAP_CRITICAL_MS = 86_400_000;
+const FOLLOW = nextCommand('backup', '--follow', '--data');
+
+/** Returns nothing if no record was ever archived. An unreachable repository is reported by another finding. */
+export async function assessArchive(
+  repository: Repository | undefined,
+  fingerprint: bigint | undefined,
+  clock: Clock,
+): Promise<Pick<Assessment, 'archive'>> {
+  if (repository === undefined || fingerprint === undefined) return {};
+  const askedAt = clock.now();
+  const report = await ignorePortError(() => describeArchive(new RecordArchive(repository, fingerprint)));
+  if (report === undefined) return {};
+  const completeUntil = Math.max(...report.histories.map((one) => one.completeUntil ?? 0), 0);
+  const since = completeUntil || (report.histories[0]?.startedAt ?? askedAt);
+  return {
+    archive: {
+      ...report,
+      checkedAt: askedAt,
+      lagSeconds: Math.max(0, Math.round((askedAt - since) / 1_000)),
+    },
+  };
+}
+
+export const ARCHIVE_CHECKS: Checks = {
+  ARCHIVE_GAP: (state) => {
+    const { archive, logs } = state;
+    const newest = archive?.histories.at(-1);
+    if (archive === undefined || newest === undefined || !isFollowed(archive)) return undefined;
+    const trimmed = newest.logs.flatMap(({ logId, to }) => {
+      const { trimPoint = 0n } = logs.find((log) => log.logId === logId) ?? {};
+      return trimPoint > to ? [{ logId, from: to, to: trimPoint }] : [];
+    });
+    if (trimmed.length > 0)
+      return advise(
+        state,
+        `${describeGaps(trimmed)} No later moment can be restored until the follower takes a new base.`,
+      );
+    const broken = archive.histories.findLast(({ gaps }) => gaps.length > 0);
+    if (broken === undefined) return undefined;
+    const resumed = archive.restorable.find(({ history }) => history >= broken.number);
+    if (resumed === undefined)
+      return advise(
+        state,
+        `${describeGaps(broken.gaps)} No later moment can be restored until the follower takes a new base.`,
+      );
+    const ended = archive.restorable.findLast(({ history }) => history < broken.number);
+    const since = ended === undefined ? 'before' : `between ${momentText(ended.until)} and`;
+    return {
+      message: `${describeGaps(broken.gaps)} No moment ${since} ${momentText(resumed.from)} can be restored. Later moments can.`,
+      ...(archive.checkedAt - resumed.from > GAP_CRITICAL_MS && { severity: 'info' }),
+    };
+  },
+
+  ARCHIVE_BEHIND: (state) => {
+    const { archive } = state;
+    if (archive === undefined || !isFollowed(archive) || archive.lagSeconds * 1_000 <= MAX_LAG_MS)
+      return undefined;
+    return advise(
+      state,
+      `The record archive is ${durationText(archive.lagSeconds * 1_000)} behind the cluster. A restore would lose the work since then. Check that the follower is running, and read its alarms.`,
+    );
+  },
+
+  ARCHIVE_DAMAGED: ({ archive }) => {
+    const [first] = archive?.problems ?? [];
+    return (
+      first && {
+        message: `${first.key} in the record archive is ${first.state}. ${first.problem}`,
+        next: nextCommand('backups verify', '--data'),
+      }
+    );
+  },
+
+  ARCHIVE_WITHOUT_BASE: (state) => {
+    const newest = state.archive?.histories.at(-1);
+    if (newest === undefined || state.archive?.restorable.at(-1)?.history === newest.number) return undefined;
+    return advise(
+      state,
+      `The records that were archived since ${momentText(newest.startedAt)} cannot be restored, because no base precedes them. A running follower takes one, or raises the alarm baseFailing.`,
+    );
+  },
+};
+
+/** Lag and gaps are expected if records are only archived now and then. */
+function isFollowed({ histories }: NonNullable<Assessment['archive']>): boolean {
+  return histories.slice(-2).some((history) => history.isFollowed);
+}
+
+/** The archive cannot keep up with a broken cluster, so the command that repairs the cluster comes first. */
+function advise({ logServers, metaStore }: RestateState, message: string): Found {
+  const isHealthy = metaStore.health === 'ok' && logServers.every(({ state }) => state !== 'unreachable');
+  return { message, ...(isHealthy && { next: FOLLOW }) };
+}

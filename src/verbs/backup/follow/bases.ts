@@ -1,0 +1,145 @@
+import { causeOf, DrError, isPortError } from '../../../core/errors.ts';
+import type { History } from '../../../core/restate/history.ts';
+import { takeContinuedBase } from '../../../engines/restate/archive/continuedBase.ts';
+import type { BaseDeps } from '../../../engines/restate/base.ts';
+import { Bases } from '../../../repository/restateBases/Bases.ts';
+import { applyArchivePrune, planArchivePrune } from '../../../repository/restateRecords/prune.ts';
+import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import { findContinuedBase } from '../../../repository/restateRecords/restorable.ts';
+import type { Clock, Random, Reporter } from '../../../system/ports.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import type { Alarms } from './log.ts';
+import type { RecordFollower } from './records.ts';
+import { type FollowEvent, rest } from './status.ts';
+
+interface BaseKeeperDeps extends Omit<BaseDeps, 'signal'> {
+  readonly records: Pick<RecordFollower, 'archive' | 'status' | 'requestHeartbeat'>;
+  readonly random: Pick<Random, 'ulid'>;
+  readonly reporter: Pick<Reporter, 'stage' | 'warn'>;
+  readonly alarms: Alarms;
+  readonly emit: (event: FollowEvent) => void;
+}
+
+export interface BaseSchedule {
+  readonly everyMs: number;
+  /** The length of the time range that stays restorable. */
+  readonly keepMs: number;
+}
+
+const CHECK_MS = 250;
+const RETRY_MS = { first: 5_000, most: 300_000 } as const;
+/** How long the archive may take to reach the end of a new base. */
+const REACH = { forMs: 120_000, everyMs: 100 } as const;
+
+/** Takes a base at the start of each history and then at intervals, and deletes what the retained time range no longer needs. */
+export class BaseKeeper {
+  readonly #deps: BaseKeeperDeps;
+  readonly #schedule: BaseSchedule;
+  readonly #pruner: Pruner;
+  /** The newest base that the current history continues. */
+  #newest: { readonly history: number; readonly at: number } | undefined;
+
+  constructor(deps: BaseKeeperDeps, schedule: BaseSchedule) {
+    this.#deps = deps;
+    this.#schedule = schedule;
+    this.#pruner = new Pruner(deps);
+  }
+
+  get newestAt(): number | undefined {
+    return this.#newest?.at;
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, alarms } = this.#deps;
+    let retryMs: number = RETRY_MS.first;
+    while (!signal.aborted) {
+      try {
+        await this.#takeIfDue(signal);
+        retryMs = RETRY_MS.first;
+        await rest(clock, CHECK_MS, signal);
+      } catch (error) {
+        if (signal.aborted) return;
+        if (!(error instanceof DrError) && !isPortError(error)) throw error;
+        const hint = error instanceof DrError && error.hint !== undefined ? ` ${error.hint}` : '';
+        alarms.raise('baseFailing', null, `Cannot take a base: ${causeOf(error)}${hint}`);
+        await rest(clock, retryMs, signal);
+        retryMs = Math.min(2 * retryMs, RETRY_MS.most);
+      }
+    }
+  }
+
+  async #takeIfDue(signal: AbortSignal): Promise<void> {
+    const { records, clock, random, alarms, emit } = this.#deps;
+    const {
+      archive,
+      status: { history },
+    } = records;
+    // A resumed history has not been compared with the cluster until this follower has added to it.
+    const isCurrent = records.status.storedBytes > 0 && history?.completeUntil !== undefined;
+    if (archive === undefined || history === undefined || !isCurrent || !this.#isDue(history)) return;
+    // A restore point or another follower may have taken a base meanwhile.
+    const bases = new Bases(archive.repository, archive.fingerprint);
+    const known = await findContinuedBase(bases, (await bases.list()).toReversed(), history);
+    if (known !== undefined) this.#newest = { history: history.number, at: known.at };
+    const base = this.#isDue(history)
+      ? await takeContinuedBase({ ...this.#deps, signal }, random.ulid(), (at) =>
+          this.#awaitArchive(at, signal),
+        )
+      : undefined;
+    if (base !== undefined) this.#newest = { history: history.number, at: base.at };
+    alarms.clear(null, 'baseFailing', 'archiveGap');
+    const deleted = await this.#pruner.prune(archive, clock.now() - this.#schedule.keepMs);
+    if (base !== undefined)
+      emit({ event: 'base', id: base.id, at: base.at, history: history.number, deleted });
+  }
+
+  #isDue({ number }: History): boolean {
+    const newest = this.#newest;
+    return newest?.history !== number || this.#deps.clock.now() >= newest.at + this.#schedule.everyMs;
+  }
+
+  async #awaitArchive(at: number, signal: AbortSignal): Promise<History | undefined> {
+    const { records, clock } = this.#deps;
+    const read = (): History | undefined => {
+      const { history } = records.status;
+      if ((history?.completeUntil ?? 0) < at) records.requestHeartbeat();
+      return history;
+    };
+    return await pollUntil(
+      clock,
+      { ...REACH, signal },
+      read,
+      (history) => (history?.completeUntil ?? 0) >= at,
+    );
+  }
+}
+
+/** Prunes bases and records. A failure only causes a warning, because an account that may not delete is a sensible setup. */
+export class Pruner {
+  readonly #deps: { readonly clock: Clock; readonly reporter: Pick<Reporter, 'warn'> };
+  #hasWarned = false;
+
+  constructor(deps: { readonly clock: Clock; readonly reporter: Pick<Reporter, 'warn'> }) {
+    this.#deps = deps;
+  }
+
+  /** Returns the number of deleted objects. */
+  async prune(archive: RecordArchive, keepFrom: number): Promise<number> {
+    try {
+      const plan = await planArchivePrune(archive, { keepFrom, now: this.#deps.clock.now() });
+      const deleted = await applyArchivePrune(archive, plan);
+      this.#warn(plan.skipped);
+      return deleted.length;
+    } catch (error) {
+      if (!(error instanceof DrError) && !isPortError(error)) throw error;
+      this.#warn(causeOf(error));
+      return 0;
+    }
+  }
+
+  #warn(reason: string | undefined): void {
+    if (reason !== undefined && !this.#hasWarned)
+      this.#deps.reporter.warn(`Old bases and records were not deleted: ${reason}`);
+    this.#hasWarned = reason !== undefined;
+  }
+}

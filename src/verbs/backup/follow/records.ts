@@ -1,0 +1,132 @@
+import { durationText } from '../../../cli/text.ts';
+import { DrError, isPortError } from '../../../core/errors.ts';
+import type { History } from '../../../core/restate/history.ts';
+import { Archiver, type ArchiverDeps, type Round } from '../../../engines/restate/archive/Archiver.ts';
+import { describeGaps, MAX_LAG_MS, toLogRange } from '../../../engines/restate/archive/summary.ts';
+import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import type { Alarms } from './log.ts';
+import { type FollowEvent, rest } from './status.ts';
+
+/** The state of the record archive, for the metrics and the final event. */
+export interface RecordsStatus {
+  /** Absent until the first round. */
+  readonly history?: History;
+  /** The time up to which the archive is complete, or at which the follower started if it has never been. */
+  readonly completeUntil: number;
+  readonly records: number;
+  readonly storedBytes: number;
+  readonly gaps: number;
+  readonly failures: number;
+}
+
+interface RecordFollowerDeps extends ArchiverDeps {
+  readonly alarms: Alarms;
+  readonly emit: (event: FollowEvent) => void;
+}
+
+/** Each round that finds records costs one write, so this trades the lag against the number of requests. */
+const ROUND_MS = 400;
+const RETRY_MS = 1_000;
+/** A shorter failure, such as the restart of a single node, raises no alarm. */
+const ALARM_AFTER_MS = 10_000;
+
+/** Archives the committed records of all logs until it is told to stop. */
+export class RecordFollower {
+  readonly #deps: RecordFollowerDeps;
+  readonly #archiver: Archiver;
+  #status: RecordsStatus;
+  #failingSince: number | undefined;
+  #obstacles: readonly string[] = [];
+
+  constructor(deps: RecordFollowerDeps) {
+    this.#deps = deps;
+    this.#archiver = new Archiver(deps, { isFollower: true });
+    this.#status = { completeUntil: deps.clock.now(), records: 0, storedBytes: 0, gaps: 0, failures: 0 };
+  }
+
+  get status(): RecordsStatus {
+    return this.#status;
+  }
+
+  get archive(): RecordArchive | undefined {
+    return this.#archiver.archive;
+  }
+
+  /** Makes the archive state soon that it is complete, even if the logs are idle. */
+  requestHeartbeat(): void {
+    this.#archiver.requestHeartbeat();
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#deps;
+    while (!signal.aborted) {
+      const began = clock.now();
+      const round = await this.#runRound();
+      const pauseMs = round === undefined ? RETRY_MS : round.hasMore ? 0 : ROUND_MS - (clock.now() - began);
+      if (pauseMs > 0) await rest(clock, Math.min(pauseMs, RETRY_MS), signal);
+    }
+    // A last round archives what was committed before the stop.
+    this.requestHeartbeat();
+    if (this.#failingSince === undefined) await this.#runRound();
+    await this.#archiver.close();
+  }
+
+  /** Raises or clears the alarm about lag. It is called from outside, because a round may hang in a request. */
+  checkLag(): void {
+    const { alarms, clock } = this.#deps;
+    const lagMs = clock.now() - this.#status.completeUntil;
+    const message = [`The record archive is ${durationText(lagMs)} behind the cluster.`, ...this.#obstacles];
+    if (lagMs > MAX_LAG_MS) alarms.raise('archiveBehind', null, message.join(' '));
+    else alarms.clear(null, 'archiveBehind');
+  }
+
+  async #runRound(): Promise<Round | undefined> {
+    const { alarms, clock } = this.#deps;
+    try {
+      const round = await this.#archiver.runRound();
+      this.#failingSince = undefined;
+      alarms.clear(null, 'archiveFailing');
+      this.#account(round);
+      return round;
+    } catch (error) {
+      if (!isPortError(error) && !(error instanceof DrError)) throw error;
+      this.#status = { ...this.#status, failures: this.#status.failures + 1 };
+      this.#failingSince ??= clock.now();
+      const isLasting =
+        !isPortError(error) || !error.isTransient || clock.now() - this.#failingSince >= ALARM_AFTER_MS;
+      if (isLasting) alarms.raise('archiveFailing', null, `Records cannot be archived: ${error.message}`);
+      return undefined;
+    }
+  }
+
+  #account({ history, isNewHistory, records, storedBytes, obstacles }: Round): void {
+    const before = this.#status;
+    const { number, start, completeUntil } = history;
+    const isOther = number !== before.history?.number;
+    // Only a history that this follower saw begin, or that was never complete, is news. A history that never became
+    // complete passes its gaps on to the next one, and they count once.
+    const isRepeated = before.history !== undefined && before.history.completeUntil === undefined;
+    const isNews =
+      isOther && !isRepeated && (isNewHistory || completeUntil === undefined || before.history !== undefined);
+    const gaps = isNews ? start.gaps : [];
+    this.#obstacles = obstacles;
+    this.#status = {
+      history,
+      completeUntil: completeUntil ?? before.completeUntil,
+      records: before.records + records,
+      storedBytes: before.storedBytes + storedBytes,
+      gaps: before.gaps + gaps.length,
+      failures: before.failures,
+    };
+    if (!isOther) return;
+    const { emit, alarms } = this.#deps;
+    emit({
+      event: 'history',
+      number,
+      isNew: isNewHistory,
+      reason: start.reason,
+      gaps: start.gaps.map(toLogRange),
+    });
+    if (gaps.length > 0) alarms.raise('archiveGap', null, describeGaps(gaps.map(toLogRange)));
+  }
+}

@@ -1,0 +1,68 @@
+import { DrError } from '../../core/errors.ts';
+import { setBackupDeps } from '../../engines/backups.ts';
+import type { RestateConnection } from '../../engines/connection.ts';
+import type { ArchiverDeps } from '../../engines/restate/archive/Archiver.ts';
+import { archiveNow } from '../../engines/restate/archive/archiveNow.ts';
+import { takeContinuedBase } from '../../engines/restate/archive/continuedBase.ts';
+import { toLogRange } from '../../engines/restate/archive/summary.ts';
+import type { BaseDeps } from '../../engines/restate/base.ts';
+import { Bases } from '../../repository/restateBases/Bases.ts';
+import { findContinuedBase } from '../../repository/restateRecords/restorable.ts';
+import type { Reporter } from '../../system/ports.ts';
+import type { BackupResult } from './results.ts';
+
+export type RecordBackupDeps = ArchiverDeps & BaseDeps & { readonly reporter: Reporter };
+
+/** How old the newest base may be before another is taken. It bounds the records that a restore replays. */
+export const BASE_EVERY_MS = 3_600_000;
+
+export function recordBackupDeps(connection: RestateConnection, version: string): RecordBackupDeps {
+  const { cluster, clock, random, reporter, partitionSnapshots } = connection;
+  const { backups, expected } = setBackupDeps(connection);
+  const writtenBy = `vlog-dr ${version}`;
+  return {
+    cluster,
+    clock,
+    random,
+    reporter,
+    partitionSnapshots,
+    expected,
+    writtenBy,
+    repository: backups.repository,
+  };
+}
+
+/** `backup --data` on Restate: archives the records up to the current tails, and takes a base unless a recent one exists. */
+export async function backupRecords(deps: RecordBackupDeps): Promise<NonNullable<BackupResult['records']>> {
+  const stage = deps.reporter.stage('archiving the records');
+  let last = await archiveNow(deps, (count) => stage.update(`${count} records`));
+  const { archive, isNewHistory } = last;
+  let { records, storedBytes } = last;
+  stage.done(`${records} records`);
+  const bases = new Bases(archive.repository, archive.fingerprint);
+  let base = await findContinuedBase(bases, (await bases.list()).toReversed(), last.history);
+  let problem: string | undefined;
+  try {
+    if (base === undefined || base.at < deps.clock.now() - BASE_EVERY_MS)
+      base = await takeContinuedBase(deps, deps.random.ulid(), async () => {
+        last = await archiveNow(deps);
+        records += last.records;
+        storedBytes += last.storedBytes;
+        return last.history;
+      });
+  } catch (error) {
+    if (!(error instanceof DrError) || error.code === 'E_INTERRUPTED') throw error;
+    problem = [error.message, error.hint].join(' ').trim();
+  }
+  const { number, start, completeUntil = start.at, logs } = last.history;
+  return {
+    history: number,
+    completeUntil,
+    logs: logs.map(({ logId, from, next }) => toLogRange({ logId, from, to: next })),
+    sentRecords: records,
+    sentBytes: storedBytes,
+    gaps: isNewHistory ? start.gaps.map(toLogRange) : [],
+    base: base === undefined ? null : { id: base.id, at: base.at },
+    ...(problem !== undefined && { problem }),
+  };
+}

@@ -1,0 +1,224 @@
+import { encodeTime } from 'ulidx';
+import { PortError } from '../../../src/core/errors.ts';
+import type { NodeEvidence, NodeIdent } from '../../../src/core/restate/evidence.ts';
+import type { ArchivedRecord } from '../../../src/core/restate/history.ts';
+import {
+  CHAINS,
+  type ClusterNode,
+  type Loglet,
+  NODES,
+  type Segment,
+} from '../../../src/core/restate/values.ts';
+import type { ArchiverDeps } from '../../../src/engines/restate/archive/Archiver.ts';
+import type { RecordAccess } from '../../../src/engines/restate/Cluster.ts';
+import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';
+import type { Repository } from '../../../src/repository/Repository.ts';
+import { type Clock, silentReporter } from '../../../src/system/ports.ts';
+import { realClock } from '../realClock.ts';
+import { FINGERPRINT, node, segment } from './evidence.ts';
+
+interface Held {
+  readonly createdAt: bigint;
+  readonly body: Uint8Array;
+  readonly holders: readonly number[];
+}
+
+interface SimulatedLoglet {
+  readonly records: Held[];
+  /** The offset after the last committed record. */
+  committed: bigint;
+  trimmed: bigint;
+  sealed: boolean;
+}
+
+/** The log-servers and sequencers of three nodes, as far as an archiver sees them. Node 1 is the sequencer of every loglet. */
+export class SimulatedLogs {
+  /** Nodes that refuse connections, and nodes that never answer. */
+  readonly down = new Set<number>();
+  readonly frozen = new Set<number>();
+  readonly disabled = new Set<number>();
+  now = 1_700_000_000_000;
+  /** Timeouts pass twenty times faster than they claim, and do not advance `now`. */
+  readonly clock: Clock = { now: () => this.now, sleep: (ms, signal) => realClock.sleep(ms / 20, signal) };
+  readonly #chains = new Map<number, Segment[]>();
+  readonly #loglets = new Map<bigint, SimulatedLoglet>();
+  #version = 1;
+  #counter = 0;
+
+  constructor(logs = 2) {
+    for (let logId = 0; logId < logs; logId += 1) this.setChain(logId, [segment(logId, 0, 1n)]);
+  }
+
+  deps(repository: Repository): ArchiverDeps {
+    const ulid = (): string => {
+      this.#counter += 1;
+      return `${encodeTime(this.now, 10)}${String(this.#counter).padStart(16, '0')}`;
+    };
+    const records = { read: this.#read, askSequencer: this.#askSequencer } as RecordAccess;
+    const cluster: ArchiverDeps['cluster'] = {
+      records,
+      observe: () => Promise.all([1, 2, 3].map((id) => this.#observe(node(id).address))),
+      observeNode: (address) => this.#observe(address),
+      identify: async (address) => this.#ident(await this.#reach(address)),
+      copies: async (address, ids) => {
+        await this.#reach(address);
+        return ids.map((logletId) => {
+          const { records: held, committed, trimmed, sealed } = this.#loglet(logletId);
+          return {
+            logletId,
+            localTail: BigInt(held.length + 1),
+            knownGlobalTail: committed,
+            trimPoint: trimmed,
+            sealed,
+          };
+        });
+      },
+    };
+    return {
+      cluster,
+      repository,
+      expected: { name: 'lab' },
+      clock: this.clock,
+      random: { ulid },
+      reporter: silentReporter,
+    };
+  }
+
+  append(logId: number, count: number, { holders = [1, 2, 3], isCommitted = true, bytes = 0 } = {}): void {
+    const loglet = this.last(logId);
+    for (let index = 0; index < count; index += 1) {
+      this.now += 1;
+      const body = Buffer.from(`${logId} at ${this.now}`.padEnd(bytes));
+      loglet.records.push({ createdAt: BigInt(this.now) * 1_000_000n, body, holders });
+    }
+    if (isCommitted) loglet.committed = BigInt(loglet.records.length + 1);
+  }
+
+  /** The state of the log's last loglet. */
+  last(logId: number): SimulatedLoglet {
+    return this.#loglet(this.#lastSegment(logId).logletId);
+  }
+
+  chain(logId: number): readonly Segment[] {
+    return this.#chains.get(logId) ?? [];
+  }
+
+  setChain(logId: number, segments: readonly Segment[]): void {
+    this.#chains.set(logId, [...segments]);
+    this.#version += 1;
+  }
+
+  /** Adds a segment at the committed tail, or at an earlier LSN as a recovery does. */
+  extend(logId: number, at?: bigint): void {
+    const { base, index } = this.#lastSegment(logId);
+    const end = at ?? base + this.last(logId).committed - 1n;
+    this.last(logId).sealed = true;
+    this.setChain(logId, [
+      ...this.chain(logId).filter((one) => one.base < end),
+      segment(logId, index + 1, end),
+    ]);
+  }
+
+  /** Trims the records below `lsn`, and removes the segments that become empty. */
+  trim(logId: number, lsn: bigint): void {
+    const kept = this.chain(logId).filter((_, index, all) => (all[index + 1]?.base ?? lsn + 1n) > lsn);
+    const [first] = kept as Loglet[];
+    if (first !== undefined) this.#loglet(first.logletId).trimmed = lsn - first.base;
+    this.setChain(logId, kept);
+  }
+
+  /** The committed records that the chain names, including trimmed ones. */
+  committed(logId: number): ArchivedRecord[] {
+    return (this.chain(logId) as Loglet[]).flatMap(({ base, logletId }, index, all) => {
+      const { records, committed } = this.#loglet(logletId);
+      const count = (all[index + 1]?.base ?? base + committed - 1n) - base;
+      return records
+        .slice(0, Number(count))
+        .map(({ createdAt, body }, at) => ({ lsn: base + BigInt(at), createdAt, keys: Buffer.of(), body }));
+    });
+  }
+
+  #lastSegment(logId: number): Loglet {
+    return this.chain(logId).findLast(({ kind }) => kind === 'replicated') as Loglet;
+  }
+
+  #loglet(logletId: bigint): SimulatedLoglet {
+    const loglet = this.#loglets.get(logletId) ?? { records: [], committed: 1n, trimmed: 0n, sealed: false };
+    this.#loglets.set(logletId, loglet);
+    return loglet;
+  }
+
+  async #reach(address: string): Promise<number> {
+    const id = Number(/n(\d)/.exec(address)?.[1]);
+    if (this.frozen.has(id)) await new Promise(() => {});
+    if (this.down.has(id)) throw new PortError('unavailable', { subject: address, message: 'refused' });
+    return id;
+  }
+
+  #ident(id: number): NodeIdent {
+    const version = this.#version + this.disabled.size;
+    const versions = new Map([NODES, CHAINS].map((key) => [key, version]));
+    return {
+      status: 'ALIVE',
+      clusterName: 'lab',
+      node: { id, generation: 1 },
+      roles: [],
+      metadataServer: '',
+      versions,
+    };
+  }
+
+  async #observe(address: string): Promise<NodeEvidence> {
+    const id = await this.#reach(address).catch(() => undefined);
+    if (id === undefined) return { address, answer: { kind: 'silent', reason: 'refused' } };
+    const version = this.#version + this.disabled.size;
+    const nodes = [1, 2, 3].map(
+      (one): ClusterNode => ({
+        ...node(one),
+        storageState: this.disabled.has(one) ? 'disabled' : 'read-write',
+      }),
+    );
+    const caches = new Map([
+      [
+        NODES,
+        {
+          version,
+          bytes: encodeNodes(
+            { version, clusterName: 'lab', fingerprint: FINGERPRINT, features: [], nodes },
+            0n,
+          ),
+        },
+      ],
+      [
+        CHAINS,
+        { version, bytes: encodeChains({ version, logs: this.#chains, defaultReplication: { node: 2 } }) },
+      ],
+    ]);
+    return { address, answer: { kind: 'answered', ident: this.#ident(id), caches } };
+  }
+
+  readonly #askSequencer: RecordAccess['askSequencer'] = async (address, logletId) => {
+    const { committed, sealed } = this.#loglet(logletId);
+    return (await this.#reach(address)) === 1 ? { tail: committed, sealed } : undefined;
+  };
+
+  readonly #read: RecordAccess['read'] = async (address, { logletId, from, to, maxBytes = Infinity }) => {
+    const id = await this.#reach(address);
+    const { records: held, trimmed } = this.#loglet(logletId);
+    const records = [];
+    let [next, budget] = [from > trimmed ? from : trimmed + 1n, maxBytes];
+    for (; next <= to && next <= held.length && budget > 0; next += 1n) {
+      const { createdAt, body, holders } = held[Number(next) - 1] as Held;
+      if (!holders.includes(id)) continue;
+      records.push({
+        offset: next,
+        createdAt: Number(createdAt / 1_000_000n),
+        createdAtNs: createdAt,
+        keys: Buffer.of(),
+        body,
+      });
+      budget -= body.length;
+    }
+    return { records, next, ...(from <= trimmed && { trimmedTo: trimmed }) };
+  };
+}

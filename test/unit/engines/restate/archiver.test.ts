@@ -1,0 +1,247 @@
+import { expect, test, vi } from 'vitest';
+import { PortError } from '../../../../src/core/errors.ts';
+import type { ArchivedRecord } from '../../../../src/core/restate/history.ts';
+import { hold } from '../../../../src/core/restate/inspection.ts';
+import { Archiver, type Round } from '../../../../src/engines/restate/archive/Archiver.ts';
+import { archiveNow } from '../../../../src/engines/restate/archive/archiveNow.ts';
+import { RecordArchive } from '../../../../src/repository/restateRecords/RecordArchive.ts';
+import { MemoryRepository } from '../../../support/memory/repository.ts';
+import { FINGERPRINT } from '../../../support/restate/evidence.ts';
+import { SimulatedLogs } from '../../../support/restate/simulatedLogs.ts';
+import { keysWith, readAll } from '../../../support/restateRecords.ts';
+
+class Setup {
+  readonly logs = new SimulatedLogs();
+  readonly repository = new MemoryRepository();
+  readonly archive = new RecordArchive(this.repository, FINGERPRINT);
+  archiver = this.newArchiver();
+
+  /** Both logs have ten archived records. */
+  static async begun(): Promise<Setup> {
+    const setup = new Setup();
+    for (const logId of [0, 1]) setup.logs.append(logId, 10);
+    await setup.catchUp();
+    return setup;
+  }
+
+  newArchiver(): Archiver {
+    return new Archiver(this.logs.deps(this.repository), { isFollower: true });
+  }
+
+  async catchUp(archiver = this.archiver): Promise<Round> {
+    for (;;) {
+      this.logs.now += 1;
+      const round = await archiver.runRound();
+      if (!round.hasMore) return round;
+    }
+  }
+
+  async archived(logId: number, history = 1): Promise<ArchivedRecord[]> {
+    return await readAll(await this.archive.open(history), logId);
+  }
+}
+
+test('archives committed records across reconfigurations, and none that is only stored', async () => {
+  const setup = await Setup.begun();
+  const { logs } = setup;
+  logs.append(0, 3);
+  logs.append(0, 2, { isCommitted: false });
+  await setup.catchUp();
+  expect(await setup.archived(0)).toHaveLength(13);
+  logs.extend(0);
+  logs.extend(0);
+  logs.append(0, 4);
+  const { history } = await setup.catchUp();
+  expect(history).toMatchObject({ number: 1, completeUntil: logs.now, isFollowed: true });
+  expect(await setup.archived(0)).toEqual(logs.committed(0));
+});
+
+test.each([
+  ['its sequencer', []],
+  ['its log-servers', [1]],
+])('does not trust the tail of a sealed loglet according to %s', async (_, down) => {
+  const setup = await Setup.begun();
+  const { logs } = setup;
+  const before = logs.now;
+  for (const id of down) logs.down.add(id);
+  // A seal that loses the race for the chain has completed five records beyond the winner's end.
+  logs.append(0, 5);
+  logs.last(0).sealed = true;
+  logs.setChain(0, hold(logs.chain(0)));
+  const stalled = await setup.catchUp();
+  expect(stalled.history.completeUntil).toBeLessThanOrEqual(before);
+  expect(stalled.obstacles).not.toEqual([]);
+  logs.down.clear();
+  logs.extend(0, 11n);
+  logs.append(0, 2);
+  expect((await setup.catchUp()).history.number).toBe(1);
+  expect(await setup.archived(0)).toEqual(logs.committed(0));
+});
+
+test('merges scattered copies, and waits for a record whose holders are unreachable', async () => {
+  const setup = await Setup.begun();
+  const { logs } = setup;
+  for (const holders of [
+    [1, 2],
+    [2, 3],
+    [1, 3],
+    [2, 3],
+  ])
+    logs.append(0, 2, { holders });
+  logs.down.add(2).add(3);
+  expect(await setup.catchUp()).toMatchObject({
+    history: { number: 1 },
+    records: 2,
+    obstacles: [expect.any(String)],
+  });
+  logs.down.delete(3);
+  expect((await setup.catchUp()).obstacles).toEqual([]);
+  expect(await setup.archived(0)).toEqual(logs.committed(0));
+});
+
+test('a frozen node does not stop the archive', async () => {
+  const setup = await Setup.begun();
+  setup.logs.frozen.add(2);
+  setup.logs.append(0, 3);
+  await setup.catchUp();
+  expect(await setup.archived(0)).toEqual(setup.logs.committed(0));
+});
+
+test('a trim behind the archive changes nothing, even after a restart', async () => {
+  const setup = await Setup.begun();
+  const expected = setup.logs.committed(0);
+  setup.logs.extend(0);
+  setup.logs.trim(0, 11n);
+  setup.logs.trim(1, 11n);
+  setup.logs.append(0, 2);
+  expect((await setup.catchUp(setup.newArchiver())).history.number).toBe(1);
+  expect(await setup.archived(0)).toEqual([...expected, ...setup.logs.committed(0)]);
+});
+
+test.each([
+  [
+    'trimmed',
+    (logs: SimulatedLogs) => {
+      logs.append(0, 8);
+      logs.trim(0, 16n);
+    },
+  ],
+  [
+    'trimmed with their segment',
+    (logs: SimulatedLogs) => {
+      logs.append(0, 5);
+      logs.extend(0);
+      logs.append(0, 3);
+      logs.trim(0, 16n);
+    },
+  ],
+  [
+    'lost with nodes that were given up',
+    (logs: SimulatedLogs) => {
+      logs.append(0, 5, { holders: [2, 3] });
+      logs.append(0, 3);
+      for (const id of [2, 3]) for (const set of [logs.down, logs.disabled]) set.add(id);
+    },
+  ],
+])('begins a new history after records were %s', async (_, lose) => {
+  const setup = await Setup.begun();
+  lose(setup.logs);
+  const { history } = await setup.catchUp();
+  expect(history).toMatchObject({
+    number: 2,
+    start: { reason: 'gap', gaps: [{ logId: 0, from: 11n, to: 16n }] },
+    logs: [
+      { from: 16n, next: 19n },
+      { from: 11n, next: 11n },
+    ],
+  });
+});
+
+test('the first history begins at the trim point, which is not a gap', async () => {
+  const setup = new Setup();
+  setup.logs.append(0, 8);
+  setup.logs.trim(0, 4n);
+  const { history } = await setup.catchUp();
+  expect(history).toMatchObject({
+    number: 1,
+    start: { gaps: [] },
+    logs: [{ from: 4n, next: 9n }, { next: 1n }],
+  });
+});
+
+test.each([
+  ['a recovery ends a log early', (logs: SimulatedLogs) => logs.extend(0, 6n)],
+  [
+    'a restore reuses the same segment',
+    (logs: SimulatedLogs) => {
+      logs.last(0).records.splice(5);
+      logs.now += 60_000;
+    },
+  ],
+])('never mixes histories when %s', async (_, recover) => {
+  for (const isRestarted of [false, true]) {
+    const setup = await Setup.begun();
+    const old = setup.logs.committed(0);
+    recover(setup.logs);
+    setup.logs.append(0, 20);
+    const { history } = await setup.catchUp(isRestarted ? setup.newArchiver() : setup.archiver);
+    expect(history).toMatchObject({ number: 2, start: { reason: 'diverged' } });
+    expect(await setup.archived(0, 1)).toEqual(old);
+    expect(await setup.archived(0, 2)).toEqual(setup.logs.committed(0));
+  }
+});
+
+test('a follower that was paused joins the other one instead of reporting a gap or a second new history', async () => {
+  const setup = await Setup.begun();
+  const [logs, paused] = [setup.logs, setup.newArchiver()];
+  await setup.catchUp(paused);
+  logs.append(0, 10);
+  await setup.catchUp();
+  logs.trim(0, 18n);
+  expect((await setup.catchUp(paused)).history.number).toBe(1);
+  logs.extend(1, 4n);
+  await setup.catchUp();
+  expect((await setup.catchUp(paused)).history.number).toBe(2);
+  expect(await setup.archive.listNumbers()).toEqual([1, 2]);
+});
+
+test('a write whose outcome is unknown is repeated without harm', async () => {
+  const setup = await Setup.begun();
+  const { repository, logs } = setup;
+  const put = repository.putIfAbsent.bind(repository);
+  for (const isStored of [true, false]) {
+    vi.spyOn(repository, 'putIfAbsent').mockImplementationOnce(async (key, bytes) => {
+      if (isStored) await put(key, bytes);
+      throw new PortError('outcomeUnknown', { subject: 'put', message: 'timeout' });
+    });
+    logs.append(0, 2);
+    await expect(setup.catchUp()).rejects.toMatchObject({ failure: 'outcomeUnknown' });
+    logs.append(0, 2);
+    await setup.catchUp();
+  }
+  expect((await setup.archive.summarize()).problems).toEqual([]);
+  expect(await setup.archived(0)).toEqual(logs.committed(0));
+});
+
+test('the number of objects does not grow with the number of rounds', async () => {
+  const setup = await Setup.begun();
+  for (let round = 0; round < 150; round += 1) {
+    setup.logs.now += 30_000;
+    setup.logs.append(round % 2, 1);
+    await setup.catchUp();
+  }
+  await setup.archiver.close();
+  expect((await keysWith(setup.repository, '/batches/')).length).toBeLessThan(30);
+  expect((await keysWith(setup.repository, '/logs/0/')).length).toBeLessThan(17);
+  expect(await setup.archived(0)).toEqual(setup.logs.committed(0));
+});
+
+test('a single run archives a backlog in bounded steps, up to the tails', async () => {
+  const { logs, repository, archive } = new Setup();
+  logs.append(0, 50, { bytes: 100_000 });
+  const steps: number[] = [];
+  const { history, records } = await archiveNow(logs.deps(repository), (count) => steps.push(count));
+  expect({ records, isFollowed: history.isFollowed }).toEqual({ records: 50, isFollowed: undefined });
+  expect(Math.max(...steps.map((count, index) => count - (steps[index - 1] ?? 0)))).toBeLessThan(25);
+  expect((await archive.open(1)).history.logs[0]).toMatchObject({ from: 1n, next: 51n });
+});
