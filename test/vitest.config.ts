@@ -1,4 +1,5 @@
 import { accessSync, constants } from 'node:fs';
+import { networkInterfaces } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
@@ -39,6 +40,15 @@ const EXTENDED = [
 ];
 const script = process.env.npm_lifecycle_event;
 const leftOut = script === 'test:slow' ? EXTENDED : [];
+
+/**
+ * These tests use the Google and Azure SDKs, which look for credentials at a metadata address if they find no others.
+ * They run only if loopback is the only network, as it is under `npm run test:cloud`.
+ */
+const ON_CLOUD_SDKS = ['test/integration/cloud/*.test.ts'];
+const isOffline = Object.values(networkInterfaces()).every((addresses) =>
+  addresses?.every(({ internal }) => internal),
+);
 
 const ON_RESTATE = ['test/integration/restate/*.test.ts'];
 
@@ -101,7 +111,7 @@ export default defineConfig({
         test: {
           name: 'rest',
           include: ['test/integration/**/*.test.ts'],
-          exclude: [...QUICK, ...ON_RESTATE, ...leftOut],
+          exclude: [...QUICK, ...ON_CLOUD_SDKS, ...ON_RESTATE, ...leftOut],
         },
       },
       { extends: true, test: { name: 'long', include: NOT_QUICK } },
@@ -117,6 +127,9 @@ export default defineConfig({
           sequence: { groupOrder: 1 },
         },
       },
+      ...(isOffline && script !== 'test:slow'
+        ? [{ extends: true as const, test: { name: 'cloud', include: ON_CLOUD_SDKS } }]
+        : []),
       ...(runsEtcd
         ? [
             {

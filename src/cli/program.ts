@@ -10,7 +10,7 @@ export const GLOBAL_OPTIONS: readonly (readonly [flags: string, text: string])[]
   ['--cluster <NAME>', 'the cluster to use, if the file describes several'],
   ['--state-dir <DIR>', 'the directory for journals, plans and locks'],
   ['--chain-cache <DIR>', 'the directory for cached chains, which allow appends while the MetaStore is down'],
-  ['--repository <URL>', 'the backup repository: s3://bucket/prefix or file:///dir'],
+  ['--repository <URL>', 'the backup repository: s3://, gs://, az:// or file:///'],
   ['--metastore <URL>', 'use this MetaStore instead of the configured one'],
   ['--request-timeout <MS>', 'the timeout for each request to a server'],
   ['--token-file <FILE>', 'the file with the bearer token for the servers'],

@@ -48,10 +48,12 @@ export class PortError extends Error {
   readonly detail: string;
   /** Whether the same call may succeed a moment later. */
   readonly isTransient: boolean;
+  /** Advice for the operator, if the usual advice for this kind of failure would mislead. */
+  readonly hint: string | undefined;
 
   constructor(
     failure: PortFailure,
-    details: { subject: string; message: string; isTransient?: boolean; cause?: unknown },
+    details: { subject: string; message: string; isTransient?: boolean; hint?: string; cause?: unknown },
   ) {
     super(
       `${details.subject}: ${details.message}`,
@@ -61,6 +63,7 @@ export class PortError extends Error {
     this.failure = failure;
     this.subject = details.subject;
     this.detail = details.message;
+    this.hint = details.hint;
     this.isTransient = details.isTransient ?? (failure === 'unavailable' || failure === 'outcomeUnknown');
   }
 }

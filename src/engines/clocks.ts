@@ -1,5 +1,6 @@
 import { Agent, request } from 'undici';
 import { omitUndefined } from '../core/compare.ts';
+import { repositoryScheme } from '../repository/backends.ts';
 import { parseSocketPath } from '../system/network.ts';
 import type { Clock, ClockReading } from '../system/ports.ts';
 import type { Config } from './config/config.ts';
@@ -40,8 +41,10 @@ function metaStores({ metaStore, cluster, timeouts }: Config): Asked[] {
 }
 
 function repositories({ repository }: Config): Asked[] {
-  if (repository === undefined || !repository.url.startsWith('s3:')) return [];
+  if (repository === undefined || repositoryScheme(repository.url) === 'file') return [];
   const { endpoint, region } = repository;
+  if (repositoryScheme(repository.url) !== 's3')
+    return endpoint === undefined ? [] : [{ of: `the object store at ${endpoint}`, url: endpoint }];
   const url = endpoint ?? (region === undefined ? undefined : `https://s3.${region}.amazonaws.com`);
   return url === undefined ? [] : [{ of: `S3 at ${url}`, url }];
 }

@@ -76,7 +76,7 @@ export const sandbox: readonly CommandSpec<App>[] = [
       ],
       ['--metastore <KIND>', 'file (default; builtin for Restate), or etcd with three members'],
       ['--metadata-nodes <N>', 'Restate: the number of dedicated metadata nodes'],
-      ['--repo <URL>', 'the backup repository: file:///dir or s3://bucket/prefix'],
+      ['--repo <URL>', 'the backup repository: s3://, gs://, az:// or file:///'],
       ['--repo-mode <MODE>', 'required, best-effort (default) or off'],
       ['--repo-endpoint <URL>', 'the address of an S3-compatible store; implies path-style requests'],
       ['--repo-region <REGION>', 'the region of the bucket'],

@@ -36,7 +36,7 @@ export interface Repository {
   /** Keys that start with the prefix, ascending. Strongly consistent. */
   list(prefix: string): AsyncIterable<string>;
 
-  /** Idempotent. */
+  /** Idempotent. Throws `denied` for an object that is still within its retention period. */
   delete(key: string): Promise<void>;
 
   /**
@@ -126,6 +126,10 @@ export function isRepositoryKey(key: string): boolean {
   return (
     key.length <= 512 && key.split('/').every((part) => /^[A-Za-z0-9._-]+$/.test(part) && !/^\.+$/.test(part))
   );
+}
+
+export function assertRepositoryKey(key: string): void {
+  if (!isRepositoryKey(key)) throw new Error(`not a repository key: ${key}`);
 }
 
 /**

@@ -22,6 +22,14 @@ const BACKENDS = {
     form: 's3://bucket/prefix',
     open: async (options) => (await import('./s3.ts')).openS3Repository(options.url, options),
   },
+  gs: {
+    form: 'gs://bucket/prefix',
+    open: async (options) => (await import('./gcs.ts')).openGcsRepository(options.url, options),
+  },
+  az: {
+    form: 'az://container/prefix',
+    open: async (options) => (await import('./azure.ts')).openAzureRepository(options.url, options),
+  },
   file: {
     form: 'file:///dir',
     open: async (options) => (await import('./file.ts')).openFileRepository(options.url, options),

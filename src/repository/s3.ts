@@ -4,22 +4,23 @@ import {
   GetObjectCommand,
   HeadObjectCommand,
   ListObjectsV2Command,
-  ListObjectVersionsCommand,
   PutObjectCommand,
   type PutObjectCommandInput,
-  S3Client,
+  type S3Client,
 } from '@aws-sdk/client-s3';
 import { sha256 } from '../core/canonical.ts';
-import { DrError, isPortError, PortError } from '../core/errors.ts';
-import { errorCodes } from '../system/network.ts';
+import { isPortError, messageOf, PortError } from '../core/errors.ts';
+import { type BucketAddress, parseBucketAddress } from './bucketAddress.ts';
 import {
-  isRepositoryKey,
+  assertRepositoryKey,
   type ObjectPart,
   probeRepository,
   type Repository,
   type RepositoryGuarantees,
 } from './Repository.ts';
+import { createS3Client, type S3ClientOptions } from './s3Client.ts';
 import {
+  DAY_MS,
   encryptionHeaders,
   encryptionProblems,
   isMissingKey,
@@ -29,23 +30,22 @@ import {
   translate,
 } from './s3Failures.ts';
 import { getS3Range, putS3Parts } from './s3Parts.ts';
+import {
+  type History,
+  isVersioned,
+  REPLACEABLE,
+  S3Versions,
+  selectVersion,
+  type Version,
+} from './s3Versions.ts';
 
-export interface S3Options extends Protection {
-  readonly endpoint?: string;
-  readonly region?: string;
-  readonly pathStyle?: boolean;
-  readonly requestTimeoutMs?: number;
-  /** The timeout for the server's first response. */
-  readonly firstAnswerMs?: number;
-}
+export interface S3Options extends Protection, S3ClientOptions {}
 
-/** The number of times that the SDK itself tries one request. */
-const ATTEMPTS = 3;
 /** The number of retries of a conditional write if the server reports that another one is in progress. */
 const CONFLICTS = 5;
 
-/** After the first request to a server has timed out, further requests fail immediately for this long. */
-const SILENCE_MS = 30_000;
+/** How long the probe locks its test object. It must exceed the 15 minutes of clock skew that S3 tolerates. */
+const PROBE_LOCK_MS = 20 * 60_000;
 
 /**
  * A repository in a bucket of any S3-compatible store. `probe` checks whether the store provides the required
@@ -55,20 +55,22 @@ const SILENCE_MS = 30_000;
 class S3Repository implements Repository {
   readonly url: string;
   readonly #client: S3Client;
-  readonly #location: S3Location;
+  readonly #location: BucketAddress;
   readonly #protection: Protection;
+  readonly #versions: S3Versions;
 
   /** Use `openS3Repository`. */
-  constructor(client: S3Client, location: S3Location, protection: Protection = {}) {
+  constructor(client: S3Client, location: BucketAddress, protection: Protection = {}) {
     this.#protection = protection;
     this.#client = client;
     this.#location = location;
+    this.#versions = new S3Versions(client, location.bucket, (protection.retention?.days ?? 0) * DAY_MS);
     this.url = location.url;
   }
 
   /** If the response is lost, reads the object to find out whether this call wrote it. */
   async putIfAbsent(key: string, bytes: Uint8Array, digest = sha256(bytes)): Promise<'created' | 'exists'> {
-    assertValidKey(key);
+    assertRepositoryKey(key);
     try {
       return await this.#create(key, bytes, digest);
     } catch (error) {
@@ -80,15 +82,16 @@ class S3Repository implements Repository {
   }
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
-    assertValidKey(key);
-    await this.#send(key, bytes, sha256(bytes)).catch((error: unknown) => {
+    assertRepositoryKey(key);
+    await this.#send(key, bytes, sha256(bytes), { Metadata: REPLACEABLE }).catch((error: unknown) => {
       throw translate(`put ${key}`, error, { writes: true });
     });
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
+    const version = selectVersion(await this.#hiddenVersion(key));
     try {
-      const { Body } = await this.#client.send(new GetObjectCommand(this.#object(key)));
+      const { Body } = await this.#client.send(new GetObjectCommand({ ...this.#object(key), ...version }));
       return await Body?.transformToByteArray();
     } catch (error) {
       if (isMissingKey(error)) return undefined;
@@ -101,12 +104,21 @@ class S3Repository implements Repository {
   }
 
   putInParts(key: string, parts: readonly ObjectPart[]): Promise<void> {
-    assertValidKey(key);
+    assertRepositoryKey(key);
     return putS3Parts(this.#client, this.#object(key), parts, this.#protection);
   }
 
   async *list(prefix: string): AsyncIterable<string> {
     const { bucket, prefix: own } = this.#location;
+    if (this.#protection.retention !== undefined) {
+      for await (const history of this.#versions.histories(own + prefix)) {
+        const key = history.name.slice(own.length);
+        const isCurrent = history.versions.some((version) => version.isCurrent);
+        if (isCurrent || (!isProbe(key) && (await this.#versions.findHidden(history)) !== undefined))
+          yield key;
+      }
+      if (!this.#versions.isUnsupported) return;
+    }
     let token: string | undefined;
     do {
       const page = await this.#page({ Bucket: bucket, Prefix: own + prefix, ContinuationToken: token });
@@ -116,6 +128,13 @@ class S3Repository implements Repository {
   }
 
   async delete(key: string): Promise<void> {
+    // S3 would accept the request and add a delete marker, which reads ignore.
+    if (this.#isLocked(key) && (await this.#versions.findRetained(await this.#history(key))) !== undefined)
+      throw new PortError('denied', {
+        subject: `delete ${key}`,
+        message: `the object is protected for ${this.#protection.retention?.days} days (\`repository.retention\`)`,
+        hint: 'Run the command again after the retention period has ended.',
+      });
     try {
       await this.#client.send(new DeleteObjectCommand(this.#object(key)));
     } catch (error) {
@@ -126,30 +145,23 @@ class S3Repository implements Repository {
   async probe(): Promise<RepositoryGuarantees> {
     const key = `probe/${randomUUID()}`;
     const found = await probeRepository(this, key);
-    const problems = await this.#protectionProblems(`${key}-protected`);
-    return { ...found, problems: [...found.problems, ...problems] };
+    const encryption = await this.#protectionProblems(`${key}-protected`);
+    const retention = await this.#retentionProblems(`${key}-locked`);
+    return { ...found, problems: [...found.problems, ...encryption, ...retention] };
   }
 
-  /** In a versioned bucket, each write of a key is one version. Without versioning, the count is unknown. */
+  /**
+   * In a versioned bucket, each write of a key is one version. The count is unknown without versioning, and if the
+   * server does not list versions.
+   */
   async timesWritten(key: string): Promise<number | undefined> {
-    const { Bucket, Key } = this.#object(key);
-    try {
-      const { Versions = [] } = await this.#client.send(
-        new ListObjectVersionsCommand({ Bucket, Prefix: Key }),
-      );
-      const own = Versions.filter((version) => version.Key === Key);
-      return own.some(({ VersionId }) => VersionId !== undefined && VersionId !== 'null')
-        ? own.length
-        : undefined;
-    } catch (error) {
-      const failure = translate(`versions of ${key}`, error, { writes: false });
-      // Without permission to list versions, the count is unknown.
-      if (failure.failure === 'denied') return undefined;
-      throw failure;
-    }
+    const { versions } = await this.#history(key);
+    return versions.some(isVersioned) ? versions.length : undefined;
   }
 
   async storedAt(key: string): Promise<number | undefined> {
+    const hidden = await this.#hiddenVersion(key);
+    if (hidden !== undefined) return hidden.storedAt;
     try {
       const { LastModified } = await this.#client.send(new HeadObjectCommand(this.#object(key)));
       return LastModified?.getTime();
@@ -164,27 +176,37 @@ class S3Repository implements Repository {
   }
 
   async #create(key: string, bytes: Uint8Array, digest: string): Promise<'created' | 'exists'> {
+    const locks = this.#isLocked(key);
+    const lock = locks ? retentionHeaders(this.#protection.retention, Date.now()) : {};
     for (let conflicts = 0; ; conflicts += 1) {
+      let written: string | undefined;
       try {
-        await this.#send(key, bytes, digest, { IfNoneMatch: '*', ...this.#lockOf(key) });
-        return 'created';
+        written = await this.#send(key, bytes, digest, { IfNoneMatch: '*', ...lock });
       } catch (error) {
         if (statusOf(error) === 412) return 'exists';
         // 409 means that another conditional write of this key was in progress. This request had no effect, and the
         // retry sees the result of the other write.
-        if (statusOf(error) !== 409 || conflicts === CONFLICTS)
-          throw translate(`put ${key}`, error, { writes: true });
+        if (statusOf(error) === 409 && conflicts < CONFLICTS) continue;
+        throw translate(`put ${key}`, error, { writes: true, locks });
       }
+      // S3 treats a key behind a delete marker as absent, so the write may have landed on top of an earlier one.
+      const first = await this.#hiddenVersion(key).catch((cause: unknown) => {
+        throw new PortError('outcomeUnknown', { subject: `put ${key}`, message: messageOf(cause), cause });
+      });
+      return first === undefined || first.id === written ? 'created' : 'exists';
     }
   }
 
-  /** Sends a Buffer, never a stream, and names the checksum algorithm: servers check the SHA-256 only then. */
+  /**
+   * Returns the id of the new version. Sends a Buffer, never a stream, and names the checksum algorithm: servers check
+   * the SHA-256 only then.
+   */
   async #send(
     key: string,
     bytes: Uint8Array,
     digest: string,
     condition: Partial<PutObjectCommandInput> = {},
-  ): Promise<void> {
+  ): Promise<string | undefined> {
     const put = new PutObjectCommand({
       ...this.#object(key),
       Body: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
@@ -194,7 +216,7 @@ class S3Repository implements Repository {
       ...encryptionHeaders(this.#protection.encryption),
       ...condition,
     });
-    await this.#client.send(put);
+    return (await this.#client.send(put)).VersionId;
   }
 
   async #page(input: { Bucket: string; Prefix: string; ContinuationToken: string | undefined }) {
@@ -226,9 +248,46 @@ class S3Repository implements Repository {
     }
   }
 
-  /** Write-once objects are locked. Probe objects and hints are not, because they must be deleted or overwritten. */
-  #lockOf(key: string): Partial<PutObjectCommandInput> {
-    return key.startsWith('probe/') ? {} : retentionHeaders(this.#protection.retention, Date.now());
+  /** Writes an object with a short retention period, which needs the same permissions and features as a backup. */
+  async #retentionProblems(key: string): Promise<string[]> {
+    const { retention } = this.#protection;
+    if (retention === undefined) return [];
+    const bytes = Buffer.from('is it locked?');
+    const now = Date.now();
+    const lock = {
+      ...retentionHeaders(retention, now),
+      ObjectLockRetainUntilDate: new Date(now + PROBE_LOCK_MS),
+    };
+    try {
+      const id = await this.#send(key, bytes, sha256(bytes), lock);
+      if (!isVersioned({ id }))
+        return ['The bucket has no versioning, so it ignores `repository.retention`.'];
+    } catch (error) {
+      const failure = translate(`put ${key}`, error, { writes: true, locks: true });
+      if (failure.failure !== 'denied') throw failure;
+      return [`Objects cannot be written with a retention period: ${failure.detail.replace(/\.$/, '')}.`];
+    } finally {
+      await this.delete(key).catch(() => {});
+    }
+    await this.#history(key);
+    return this.#versions.isUnsupported
+      ? [
+          'Object versions cannot be listed (s3:ListBucketVersions), so a delete marker could hide a locked backup.',
+        ]
+      : [];
+  }
+
+  /** Write-once objects are locked. Probe objects are not, because they must be deleted. */
+  #isLocked(key: string): boolean {
+    return this.#protection.retention !== undefined && !isProbe(key);
+  }
+
+  async #hiddenVersion(key: string): Promise<Version | undefined> {
+    return this.#isLocked(key) ? await this.#versions.findHidden(await this.#history(key)) : undefined;
+  }
+
+  #history(key: string): Promise<History> {
+    return this.#versions.history(this.#location.prefix + key);
   }
 
   #object(key: string): { Bucket: string; Key: string } {
@@ -239,98 +298,10 @@ class S3Repository implements Repository {
 
 /** Opens `s3://bucket/prefix` without contacting the server. Credentials come from the SDK's default provider chain. */
 export async function openS3Repository(url: string, options: S3Options = {}): Promise<S3Repository> {
-  const location = parseS3Url(url);
-  const { endpoint, region, pathStyle = endpoint !== undefined } = options;
-  const { requestTimeoutMs = 30_000, firstAnswerMs = 5_000 } = options;
-  // At every start, the SDK warns that it will need a newer Node in future. The lock file pins a version that runs
-  // here.
-  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
-  const client = new S3Client({
-    ...(endpoint === undefined ? {} : { endpoint, region: region ?? process.env.AWS_REGION ?? 'us-east-1' }),
-    ...(region === undefined ? {} : { region }),
-    forcePathStyle: pathStyle,
-    maxAttempts: ATTEMPTS,
-    retryMode: 'standard',
-    cacheMiddleware: true,
-    // Callers check everything that they read against its own digest, so hashing it here as well would add nothing.
-    responseChecksumValidation: 'WHEN_REQUIRED',
-    requestHandler: {
-      connectionTimeout: Math.min(requestTimeoutMs, 5_000),
-      requestTimeout: requestTimeoutMs,
-      throwOnRequestTimeout: true,
-    },
-  });
-  // This middleware copies every request and response for a log that we do not use.
-  client.middlewareStack.remove('loggerMiddleware');
-  signByChecksum(client);
-  hurryFirst(client.config, Math.min(firstAnswerMs, requestTimeoutMs));
-  return new S3Repository(client, location, options);
+  const location = parseBucketAddress('s3', url);
+  return new S3Repository(createS3Client(options), location, options);
 }
 
-/** The signature covers the same digest as the checksum. Passing it to the SDK avoids computing it twice. */
-function signByChecksum({ middlewareStack }: S3Client): void {
-  middlewareStack.add(
-    (next) => (args) => {
-      const { headers } = args.request as { readonly headers: Record<string, string> };
-      const checksum = headers['x-amz-checksum-sha256'];
-      if (checksum !== undefined)
-        headers['x-amz-content-sha256'] = Buffer.from(checksum, 'base64').toString('hex');
-      return next(args);
-    },
-    { step: 'build' },
-  );
-}
-
-/**
- * Gives the first request a single try with a short timeout. An unhealthy server may accept every connection and never
- * respond, and the waits would add up: observing a cluster takes several requests, and the SDK retries each of them.
- * Once the server has responded, requests get the full timeout that large objects need.
- */
-function hurryFirst({ requestHandler }: S3Client['config'], firstAnswerMs: number): void {
-  const handle = requestHandler.handle.bind(requestHandler);
-  let hasAnswered = false;
-  let silentUntil = 0;
-  requestHandler.handle = async (request, options) => {
-    if (hasAnswered) return await handle(request, options);
-    if (Date.now() < silentUntil) throw new Error(`no response within ${firstAnswerMs} ms`);
-    try {
-      const answer = await handle(request, { ...options, requestTimeout: firstAnswerMs });
-      hasAnswered = true;
-      return answer;
-    } catch (error) {
-      // The SDK also reports a connection that the server closed as a `TimeoutError`.
-      const isReset = errorCodes(error).some((code) => code === 'ECONNRESET' || code === 'EPIPE');
-      if (error instanceof Error && error.name === 'TimeoutError' && !isReset)
-        silentUntil = Date.now() + SILENCE_MS;
-      throw error;
-    }
-  };
-}
-
-function assertValidKey(key: string): void {
-  if (!isRepositoryKey(key)) throw new Error(`not a repository key: ${key}`);
-}
-
-interface S3Location {
-  readonly bucket: string;
-  /** Empty, or ends with `/`. */
-  readonly prefix: string;
-  readonly url: string;
-}
-
-/** Throws `E_CONFIG`. A URL with more than a bucket and a prefix is rejected and not printed: it may hold a secret. */
-function parseS3Url(text: string): S3Location {
-  const match = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/([A-Za-z0-9._/-]*))?$/.exec(text);
-  const path = (match?.[2] ?? '').replace(/\/+$/, '');
-  if (match === null || path.split('/').some((part) => /^\.+$/.test(part)) || /(^|\/)\//.test(path))
-    throw new DrError('E_CONFIG', {
-      message: 'The repository address must have the form s3://bucket/prefix, without credentials.',
-      hint: 'Set the endpoint, region and path style as separate settings. Credentials come from the environment.',
-    });
-  const bucket = match[1] ?? '';
-  return {
-    bucket,
-    prefix: path === '' ? '' : `${path}/`,
-    url: `s3://${bucket}${path === '' ? '' : `/${path}`}`,
-  };
+function isProbe(key: string): boolean {
+  return key.startsWith('probe/');
 }

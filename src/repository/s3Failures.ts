@@ -1,20 +1,7 @@
 import type { HeadObjectCommandOutput, PutObjectCommandInput } from '@aws-sdk/client-s3';
-import { PortError, type PortFailure } from '../core/errors.ts';
-import { errorCodes, NOT_SENT } from '../system/network.ts';
-
-interface S3Failure {
-  readonly name: string;
-  readonly message: string;
-  readonly status: number | undefined;
-  readonly codes: readonly string[];
-  /** The missing bucket, if the server names it. */
-  readonly bucket?: string;
-}
-
-/** The error names with which the SDK reports that it has no usable credentials. */
-const NO_CREDENTIALS = /Credential|TokenProvider|SSO/i;
-const WRONG_BYTES =
-  /BadDigest|InvalidDigest|XAmzContentSHA256Mismatch|XAmzContentChecksumMismatch|Checksum mismatch/i;
+import { PortError } from '../core/errors.ts';
+import { errorCodes } from '../system/network.ts';
+import { CORRECT_IT, type StoreFailure, toPortError } from './bucketFailures.ts';
 
 export function statusOf(error: unknown): number | undefined {
   return describe(error).status;
@@ -26,39 +13,39 @@ export function isMissingKey(error: unknown): boolean {
   return status === 404 && name !== 'NoSuchBucket';
 }
 
-/**
- * Converts an SDK error to a `PortError`. If `writes` is set, a lost response means that the outcome is unknown. The
- * message quotes nothing from the request, which may hold secrets.
- */
-export function translate(subject: string, error: unknown, { writes }: { writes: boolean }): PortError {
+/** Whether the server will never answer this request: it lacks the feature, or the account lacks the permission. */
+export function isUnsupported(error: unknown): boolean {
+  return translate('', error, { writes: false }).failure === 'denied';
+}
+
+/** Converts an SDK error to a `PortError`. `locks` says that the request asked for a retention period. */
+export function translate(
+  subject: string,
+  error: unknown,
+  { writes, locks = false }: { readonly writes: boolean; readonly locks?: boolean },
+): PortError {
   if (error instanceof PortError) return error;
-  const text = describe(error);
-  const status = text.status === undefined ? '' : ` (${text.status})`;
-  const name = text.name === 'Error' ? 'no answer' : text.name;
-  const message = `${name}${status}: ${text.message}${text.bucket === undefined ? '' : ` (${text.bucket})`}`;
-  return new PortError(toFailure(text, writes), { subject, message, cause: error });
+  const found = describe(error);
+  // AWS says that the Object Lock configuration is missing. Ceph sends the same code without a message.
+  if (locks && found.name === 'InvalidRequest' && /object ?lock|^UnknownError/i.test(found.message)) {
+    const message =
+      'the bucket does not have Object Lock, which `repository.retention` requires. Enable it, or remove the setting';
+    return new PortError('denied', { subject, message, hint: CORRECT_IT, cause: error });
+  }
+  return toPortError(subject, found, { writes, cause: error });
 }
 
-function toFailure({ name, message, status, codes }: S3Failure, writes: boolean): PortFailure {
-  if (WRONG_BYTES.test(`${name} ${message}`)) return 'corrupt';
-  if (status === 404) return 'notFound';
-  if (status === 409 || status === 429 || name === 'SlowDown') return 'unavailable';
-  if (status !== undefined && status >= 300 && status < 500) return 'denied';
-  if (status === undefined && NO_CREDENTIALS.test(name)) return 'denied';
-  if (codes.some((code) => NOT_SENT.includes(code))) return 'unavailable';
-  return writes ? 'outcomeUnknown' : 'unavailable';
-}
-
-function describe(error: unknown): S3Failure {
+function describe(error: unknown): StoreFailure {
   if (!(error instanceof Error))
     return { name: 'Error', message: String(error), status: undefined, codes: [] };
   const metadata = '$metadata' in error ? (error.$metadata as { httpStatusCode?: number }) : undefined;
+  const status = metadata?.httpStatusCode;
   return {
     name: error.name,
-    message: error.message,
-    status: metadata?.httpStatusCode,
+    message: 'BucketName' in error ? `${error.message} (${String(error.BucketName)})` : error.message,
+    // If a successful response breaks off, the SDK still attaches its status.
+    status: status !== undefined && status < 300 ? undefined : status,
     codes: errorCodes(error),
-    ...('BucketName' in error && { bucket: String(error.BucketName) }),
   };
 }
 
@@ -79,7 +66,7 @@ export interface Protection {
   readonly retention?: Retention;
 }
 
-const DAY_MS = 86_400_000;
+export const DAY_MS = 86_400_000;
 
 export function encryptionHeaders(encryption: Encryption | undefined): Partial<PutObjectCommandInput> {
   if (encryption === undefined) return {};
@@ -106,7 +93,8 @@ export function encryptionProblems(
   const is = head.ServerSideEncryption;
   if (is !== algorithm)
     return [`Encryption with ${algorithm} was requested, but the store reports ${is ?? 'no encryption'}.`];
-  const isOtherKey =
-    kmsKeyId !== undefined && head.SSEKMSKeyId !== undefined && !head.SSEKMSKeyId.endsWith(kmsKeyId);
+  // S3 reports the ARN of the key. Only KMS could tell which key an alias refers to, so an alias is not compared.
+  const isComparable = kmsKeyId !== undefined && !/(^|:)alias\//.test(kmsKeyId);
+  const isOtherKey = isComparable && head.SSEKMSKeyId !== undefined && !head.SSEKMSKeyId.endsWith(kmsKeyId);
   return isOtherKey ? ['It encrypts with a different key than the configured one.'] : [];
 }

@@ -1,4 +1,5 @@
 import { accessSync, constants } from 'node:fs';
+import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { describe } from 'vitest';
 import { findGateway } from './s3/packages.ts';
@@ -16,6 +17,7 @@ interface External {
 /** Programs that need more than a PATH lookup, or that have a specific installation hint. */
 const known: Readonly<Record<string, External>> = {
   s3: { find: () => findGateway()?.root, howToGet: 'run .ci/install-s3 as root' },
+  azurite: { find: findAzurite, howToGet: 'run .ci/install-azurite' },
   etcd: { find: () => inPath('etcd'), howToGet: 'apt-get install etcd-server' },
   etcdctl: { find: () => inPath('etcdctl'), howToGet: 'apt-get install etcd-client' },
 };
@@ -50,6 +52,11 @@ export function describeWith(names: string | readonly string[], title: string, b
   const missing = [names].flat().filter((name) => !needs(name));
   if (missing.length === 0) describe(title, body);
   else describe.skip(`${title} (needs ${missing.join(', ')})`, body);
+}
+
+function findAzurite(): string | undefined {
+  const cache = process.env.XDG_CACHE_HOME || join(homedir(), '.cache');
+  return [join(cache, 'vlog-dr-ci/azurite/node_modules/.bin/azurite-blob')].find(isExecutable);
 }
 
 function inPath(name: string): string | undefined {

@@ -94,12 +94,13 @@ const COMMON_RULES: Readonly<Record<string, Rule<AnyConfig>>> = {
       : [{ path: 'certFile', expected: 'both certFile and keyFile, or neither', received: 'one of them' }];
   },
   etcdIsComplete: ({ metaStore }) => (metaStore.kind === 'etcd' ? etcdProblems(metaStore) : []),
-  repositoryIsKnown: ({ repository }) =>
-    repository === undefined || repositoryScheme(repository.url) !== undefined
-      ? []
-      : problem('repository.url', REPOSITORY_FORMS, repository.url),
+  repositoryIsKnown: ({ repository }) => addressProblems('repository.url', repository?.url),
+  partitionSnapshotsAreKnown: (config) =>
+    config.driver === 'restate'
+      ? addressProblems('partitionSnapshots.url', config.partitionSnapshots?.url)
+      : [],
   onlyS3EncryptsAndRetains: ({ repository }) =>
-    repository === undefined || repository.url.startsWith('s3:')
+    repository === undefined || repositoryScheme(repository.url) === 's3'
       ? []
       : (['encryption', 'retention'] as const).flatMap((name) =>
           repository[name] === undefined
@@ -116,6 +117,10 @@ export function ruleProblems(config: AnyConfig): ConfigProblem[] {
 
 function problem(path: string, expected: string, received?: string | number): ConfigProblem[] {
   return [{ path, expected, received: describeValue(received) }];
+}
+
+function addressProblems(path: string, url: string | undefined): ConfigProblem[] {
+  return url === undefined || repositoryScheme(url) !== undefined ? [] : problem(path, REPOSITORY_FORMS, url);
 }
 
 function atMost(path: string, value: number, limit: number, limitText: string): ConfigProblem[] {

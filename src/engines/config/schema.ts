@@ -107,13 +107,17 @@ export type EtcdConfigInput = Frozen<z.infer<typeof etcdMetaStoreSchema>>;
 
 const repositorySchema = z.strictObject({
   url: url.describe(
-    '`s3://bucket/prefix` or `file:///directory`. It must not contain credentials; see `docs/operations/backup.md`.',
+    '`s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix` or `file:///directory`. It must not contain credentials; see `docs/operations/object-stores.md`.',
   ),
   mode: z
     .enum(['required', 'best-effort', 'off'])
     .exactOptional()
     .describe('Whether a reconfiguration waits for its snapshot. Default: `best-effort`.'),
-  endpoint: url.exactOptional().describe('The address of an S3-compatible store; not needed for AWS.'),
+  endpoint: url
+    .exactOptional()
+    .describe(
+      'The address of an S3-compatible store or of an Azure storage account; not needed for AWS or Google.',
+    ),
   region: z.string().min(1).exactOptional().describe('The region of the bucket.'),
   pathStyle: z
     .boolean()

@@ -20,7 +20,10 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await pruneRestate(app, connection, options);
   const deps = backupDeps(connection);
-  const days = options.count('olderThan');
+  const olderThan = options.count('olderThan');
+  // Locked objects cannot be deleted. The extra day covers the time between taking a snapshot and storing it.
+  const lockedDays = connection.config.repository?.retention?.days;
+  const days = lockedDays === undefined ? olderThan : Math.max(olderThan ?? 0, lockedDays + 1);
   const archive = options.flag('data') ? dataDeps(connection).archive : undefined;
   const retention = {
     keep: options.count('keep', 1) ?? 100,

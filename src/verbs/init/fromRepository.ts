@@ -15,7 +15,7 @@ import { clustersIn, loadConfig } from '../../repository/snapshots/identity.ts';
 /** `init --from-repository`: recovers the configuration that `backup` saved with the snapshots. */
 export async function initFromRepository(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
   const file = app.absolute(options.text('out') ?? 'vlog-dr.yaml');
-  const repository = keyless(await app.openRepository(await resolveRepository(app, options)));
+  const repository = await openForRecovery(app, await resolveRepository(app, options));
   const id = await chooseCluster(repository, options.text('clusterId'));
   const saved = await loadConfig({ repository, clusterId: id });
   if (saved === undefined)
@@ -85,6 +85,16 @@ async function resolveRepository(app: Cli & Files & Endpoints, options: Options)
     ...(endpoint === undefined ? {} : { endpoint, pathStyle: true }),
     ...(region === undefined ? {} : { region }),
   };
+}
+
+/**
+ * The lost configuration may have had `retention`. If the repository looks empty, this therefore also reads the object
+ * versions that delete markers hide.
+ */
+async function openForRecovery(app: Endpoints, config: RepositoryConfig): Promise<Repository> {
+  const repository = keyless(await app.openRepository(config));
+  if ((await clustersIn(repository)).length > 0) return repository;
+  return keyless(await app.openRepository({ ...config, retention: { mode: 'governance', days: 36_500 } }));
 }
 
 async function chooseCluster(repository: Repository, named: string | undefined): Promise<ClusterId> {

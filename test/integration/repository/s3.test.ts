@@ -184,6 +184,52 @@ describe('an S3 server that misbehaves', () => {
     await expect(repository.get('k')).rejects.toMatchObject({ failure: 'unavailable' });
   });
 
+  test('a response that stalls after its headers times out', async () => {
+    const stall: RequestListener = (_, response) =>
+      response.writeHead(200, { 'content-length': 100 }).write('<');
+    const repository = await repositoryAt(stall, { requestTimeoutMs: 300 });
+    const failed = { failure: 'unavailable' };
+    await Promise.all([
+      expect(repository.get('k')).rejects.toMatchObject(failed),
+      expect(collect(repository.list(''))).rejects.toMatchObject(failed),
+    ]);
+  });
+
+  const refusing =
+    (status: number, code: string, message = 'The request failed.'): RequestListener =>
+    (request, response) =>
+      request.resume().on('end', () => {
+        response.writeHead(status).end(`<Error><Code>${code}</Code><Message>${message}</Message></Error>`);
+      });
+
+  test('the number of writes is unknown on a server that cannot list versions, such as Cloudflare R2', async () => {
+    const repository = await repositoryAt(refusing(501, 'NotImplemented'));
+    expect(await repository.timesWritten('k')).toBeUndefined();
+    await expect(repository.put('k', bytes('x'))).rejects.toMatchObject({ failure: 'denied' });
+  });
+
+  test.each([
+    [400, 'RequestTimeout', { failure: 'unavailable', isTransient: true }],
+    [
+      403,
+      'InvalidObjectState',
+      { failure: 'unavailable', isTransient: false, detail: expect.stringMatching(/archive/) },
+    ],
+    [403, 'RequestTimeTooSkewed', { hint: expect.any(String), detail: expect.stringMatching(/clock/) }],
+    [301, 'PermanentRedirect', { hint: expect.any(String), detail: expect.stringMatching(/region/) }],
+    [400, 'KMS.DisabledException', { hint: expect.any(String), detail: expect.stringMatching(/kmsKeyId/) }],
+    [403, 'AccessDenied', { failure: 'denied', hint: undefined }],
+  ])('reports the real cause of %i %s', async (status, code, expected) => {
+    const repository = await repositoryAt(refusing(status, code));
+    await expect(repository.get('k')).rejects.toMatchObject(expected);
+  });
+
+  test("recognizes AWS's answer to a locked write into a bucket without Object Lock", async () => {
+    const answer = refusing(400, 'InvalidRequest', 'Bucket is missing Object Lock Configuration');
+    const repository = await repositoryAt(answer, { retention: { mode: 'governance', days: 1 } });
+    await expect(repository.putIfAbsent('k', bytes('x'))).rejects.toThrow('repository.retention');
+  });
+
   const patience = { firstAnswerMs: LONG_MS, requestTimeoutMs: 2 * LONG_MS };
 
   test('a server that has never answered gets one request, and is retried after a pause', async () => {

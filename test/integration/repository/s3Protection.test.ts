@@ -1,10 +1,16 @@
-import { DeleteObjectCommand, HeadObjectCommand, ListObjectVersionsCommand } from '@aws-sdk/client-s3';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import {
+  DeleteObjectCommand,
+  HeadObjectCommand,
+  ListObjectVersionsCommand,
+  PutObjectCommand,
+} from '@aws-sdk/client-s3';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { openS3Repository, type S3Options } from '../../../src/repository/s3.ts';
 import { encryptionProblems } from '../../../src/repository/s3Failures.ts';
 import { describeWith } from '../../support/programs.ts';
 import { FaultProxy } from '../../support/s3/faultProxy.ts';
 import { type S3, startS3 } from '../../support/s3/s3.ts';
+import { collect } from '../../support/snapshots.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
@@ -38,7 +44,6 @@ describeWith('s3', 'what protects objects in a real S3 server', () => {
 
   test('a write-once object cannot be deleted during its retention period, but a hint can be replaced', async () => {
     const bucket = await s3.newBucket({ objectLock: true });
-    const retention = { mode: 'compliance', days: 1 } as const;
     const repository = await openS3Repository(`s3://${bucket}`, { ...options, retention });
     await repository.putIfAbsent('k', bytes('x'));
     await repository.put('hint', bytes('1'));
@@ -53,6 +58,59 @@ describeWith('s3', 'what protects objects in a real S3 server', () => {
     await expect(remove('hint')).resolves.toBeDefined();
     client.destroy();
     await repository.close();
+  });
+
+  const retention = { mode: 'compliance', days: 1 } as const;
+
+  test('the probe and a write both name the cause when retention is set but the bucket has no Object Lock', async () => {
+    const repository = await openS3Repository(`s3://${await s3.newBucket()}`, { ...options, retention });
+    expect((await repository.probe()).problems).toEqual([expect.stringContaining('Object Lock')]);
+    await expect(repository.putIfAbsent('k', bytes('x'))).rejects.toThrow('Object Lock');
+    await repository.close();
+  });
+
+  /** A locked repository with the objects `a`, `b` and `c`, of which another client deleted `a` and overwrote `b`. */
+  async function damagedRepository() {
+    const Bucket = await s3.newBucket({ objectLock: true });
+    const repository = await openS3Repository(`s3://${Bucket}/p`, { ...options, retention });
+    onTestFinished(() => repository.close());
+    for (const key of ['a', 'b', 'c']) expect(await repository.putIfAbsent(key, bytes(key))).toBe('created');
+    const client = s3.newClient();
+    await client.send(new DeleteObjectCommand({ Bucket, Key: 'p/a' }));
+    await client.send(new PutObjectCommand({ Bucket, Key: 'p/b', Body: 'other' }));
+    client.destroy();
+    return repository;
+  }
+
+  test('a delete marker or a later version does not hide a locked object', async () => {
+    const repository = await damagedRepository();
+    expect(await collect(repository.list(''))).toEqual(['a', 'b', 'c']);
+    expect(await repository.storedAt('a')).toBeDefined();
+    expect(await repository.putIfAbsent('a', bytes('a second writer'))).toBe('exists');
+    for (const key of ['a', 'b', 'c']) expect(await repository.get(key)).toEqual(bytes(key));
+    expect(await repository.get('d')).toBeUndefined();
+  });
+
+  test('a locked object can be deleted only after its retention period', async () => {
+    const repository = await damagedRepository();
+    await expect(repository.delete('c')).rejects.toMatchObject({ failure: 'denied' });
+    // With no days left, the same bucket looks as it will after the period.
+    const later = await openS3Repository(repository.url, {
+      ...options,
+      retention: { ...retention, days: 0 },
+    });
+    await later.delete('c');
+    expect(await collect(later.list(''))).toEqual(['b']);
+    await later.close();
+  });
+
+  test('hints and probe objects can be replaced and deleted in a locked repository', async () => {
+    const repository = await damagedRepository();
+    for (const text of ['1', '2']) await repository.put('hint', bytes(text));
+    expect(await repository.get('hint')).toEqual(bytes('2'));
+    await repository.delete('hint');
+    expect((await repository.probe()).problems.join()).not.toMatch(/retention|versions/);
+    expect(await collect(repository.list(''))).toEqual(['a', 'b', 'c']);
   });
 
   test('the probe still reports a working create-if-absent when the network loses responses', async () => {
@@ -90,3 +148,14 @@ test.each([
 ] as const)('checks the encryption of an object when the server %s', (_, head, problems) => {
   expect(encryptionProblems({ algorithm: 'aws:kms', kmsKeyId: 'mine' }, head)).toHaveLength(problems);
 });
+
+test.each(['alias/backups', 'arn:aws:kms:eu-central-1:111122223333:alias/backups'])(
+  'accepts the key ARN that S3 reports for the alias %s',
+  (kmsKeyId) => {
+    const head = {
+      ServerSideEncryption: 'aws:kms',
+      SSEKMSKeyId: 'arn:aws:kms:eu-central-1:111122223333:key/1234abcd',
+    } as const;
+    expect(encryptionProblems({ algorithm: 'aws:kms', kmsKeyId }, head)).toEqual([]);
+  },
+);

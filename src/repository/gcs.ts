@@ -1,0 +1,166 @@
+import { createHash } from 'node:crypto';
+import { type Bucket, type SaveOptions, Storage } from '@google-cloud/storage';
+import { messageOf } from '../core/errors.ts';
+import { errorCodes, isOverheard } from '../system/network.ts';
+import {
+  type Attempt,
+  type BucketClient,
+  type BucketOptions,
+  BucketRepository,
+  type ByteRange,
+  type Page,
+  readBody,
+  type Upload,
+} from './BucketRepository.ts';
+import { parseBucketAddress } from './bucketAddress.ts';
+import type { StoreFailure } from './bucketFailures.ts';
+import type { Repository } from './Repository.ts';
+
+/** Opens `gs://bucket/prefix` without contacting the server. It uses Google's Application Default Credentials. */
+export async function openGcsRepository(url: string, options: BucketOptions = {}): Promise<Repository> {
+  const address = parseBucketAddress('gs', url);
+  return new BucketRepository(new GcsClient(address.bucket, options.endpoint), address, options);
+}
+
+const MAX_SOURCES = 32;
+
+class GcsClient implements BucketClient {
+  readonly #storage: Storage;
+  readonly #bucketName: string;
+  readonly #isAnonymous: boolean;
+
+  constructor(bucketName: string, endpoint: string | undefined) {
+    const { GOOGLE_APPLICATION_CREDENTIALS: credentials, STORAGE_EMULATOR_HOST: emulator } = process.env;
+    // A plain HTTP endpoint is an emulator, which needs no token. It gets one only on loopback, and only if credentials
+    // are set explicitly.
+    this.#isAnonymous =
+      emulator !== undefined ||
+      (endpoint !== undefined && /^http:/i.test(endpoint) && (!credentials || isOverheard(endpoint)));
+    this.#bucketName = bucketName;
+    this.#storage = new Storage({
+      ...(endpoint !== undefined && { apiEndpoint: endpoint }),
+      useAuthWithCustomEndpoint: !this.#isAnonymous,
+      retryOptions: { autoRetry: false },
+    });
+  }
+
+  async authenticate(): Promise<void> {
+    if (!this.#isAnonymous) await this.#storage.authClient.getAccessToken();
+  }
+
+  async create(name: string, bytes: Buffer, attempt: Attempt): Promise<'created' | 'exists'> {
+    try {
+      // Generation 0 matches only if there is no live object with this name.
+      await this.#save(name, bytes, attempt, { preconditionOpts: { ifGenerationMatch: 0 } });
+      return 'created';
+    } catch (error) {
+      if (this.describe(error).status === 412) return 'exists';
+      throw error;
+    }
+  }
+
+  replace(name: string, bytes: Buffer, attempt: Attempt): Promise<void> {
+    return this.#save(name, bytes, attempt, {});
+  }
+
+  stagePart({ temporary }: Upload, index: number, bytes: Buffer, attempt: Attempt): Promise<void> {
+    return this.replace(`${temporary}${index}`, bytes, attempt);
+  }
+
+  /** One request composes at most 32 objects, so more parts are first composed into intermediate objects. */
+  async joinParts({ name, temporary }: Upload, count: number, attempt: Attempt): Promise<void> {
+    const bucket = this.#bucket(attempt);
+    const names = Array.from({ length: count }, (_, index) => `${temporary}${index}`);
+    while (names.length > MAX_SOURCES) {
+      const joined = `${temporary}joined-${names.length}`;
+      await bucket.combine(names.splice(0, MAX_SOURCES, joined), joined);
+      attempt.progress();
+    }
+    await bucket.combine(names, name);
+  }
+
+  read(name: string, attempt: Attempt, range?: ByteRange): Promise<Uint8Array | undefined> {
+    return this.#unlessMissing(name, attempt, () => {
+      // Callers check everything that they read against its own digest.
+      const body = this.#bucket(attempt)
+        .file(name)
+        .createReadStream(
+          range === undefined
+            ? { validation: false }
+            : { start: range.from, end: range.from + range.length - 1 },
+        );
+      // The SDK throws an uncaught error if a response arrives for a destroyed stream. Until the response, its own
+      // timeout closes the connection.
+      body.once('response', () => {
+        const stop = () => setImmediate(() => body.destroy(new Error('the download stalled')));
+        if (attempt.signal.aborted) stop();
+        else attempt.signal.addEventListener('abort', stop);
+      });
+      return readBody(body, attempt);
+    });
+  }
+
+  async list(prefix: string, token: string | undefined, attempt: Attempt): Promise<Page> {
+    const [files, next] = await this.#bucket(attempt).getFiles({
+      prefix,
+      autoPaginate: false,
+      fields: 'items(name),nextPageToken',
+      ...(token !== undefined && { pageToken: token }),
+    });
+    return { names: files.map(({ name }) => name), next: (next as { pageToken?: string } | null)?.pageToken };
+  }
+
+  async remove(name: string, attempt: Attempt): Promise<void> {
+    await this.#unlessMissing(name, attempt, () => this.#bucket(attempt).file(name).delete());
+  }
+
+  modifiedAt(name: string, attempt: Attempt): Promise<number | undefined> {
+    return this.#unlessMissing(name, attempt, async () => {
+      // `updated` also changes with the metadata. `timeCreated` is the time at which this content was written.
+      const [{ timeCreated }] = await this.#bucket(attempt).file(name).getMetadata();
+      return timeCreated === undefined ? undefined : Date.parse(timeCreated);
+    });
+  }
+
+  describe(error: unknown): StoreFailure {
+    const { code, errors } = error as { code?: unknown; errors?: readonly { reason?: string }[] };
+    const status = typeof code === 'number' ? code : undefined;
+    const name = status === undefined ? 'Error' : (errors?.[0]?.reason ?? 'ApiError');
+    return {
+      name,
+      message: messageOf(error).replace(/\s+/g, ' ').slice(0, 500),
+      status,
+      codes: errorCodes(error),
+    };
+  }
+
+  /**
+   * The server verifies the MD5 before it stores the object. The SDK's own validation is off, because it deletes the
+   * object afterwards, when a reader may already have seen it.
+   */
+  async #save(name: string, bytes: Buffer, attempt: Attempt, condition: SaveOptions): Promise<void> {
+    const md5Hash = createHash('md5').update(bytes).digest('base64');
+    const metadata = { contentType: 'application/octet-stream', cacheControl: 'no-store', md5Hash };
+    const options = { resumable: false, validation: false, metadata, ...condition };
+    await this.#bucket(attempt).file(name).save(bytes, options);
+  }
+
+  /** A missing bucket has the same status as a missing object. Unless the message is explicit, a listing decides. */
+  async #unlessMissing<T>(name: string, attempt: Attempt, request: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await request();
+    } catch (error) {
+      const { status, message } = this.describe(error);
+      if (status !== 404) throw error;
+      if (!message.includes('No such object')) await this.list(name, undefined, attempt);
+      return undefined;
+    }
+  }
+
+  /** The SDK takes no abort signal, so each request gets the attempt's timeout instead. */
+  #bucket({ timeoutMs }: Attempt): Bucket {
+    const bucket = this.#storage.bucket(this.#bucketName);
+    bucket.interceptors.push({ request: (options) => ({ uri: '', ...options, timeout: timeoutMs }) });
+    return bucket;
+  }
+}

@@ -1,0 +1,129 @@
+import { HeadObjectCommand, ListObjectVersionsCommand, type S3Client } from '@aws-sdk/client-s3';
+import { PortError } from '../core/errors.ts';
+import { isUnsupported, translate } from './s3Failures.ts';
+
+/** The metadata of objects that `put` writes. They are meant to be overwritten, so retention does not apply to them. */
+export const REPLACEABLE = { 'vlog-dr': 'replaceable' } as const;
+
+export interface Version {
+  readonly id: string | undefined;
+  readonly storedAt: number;
+  /** False if a later version or a delete marker hides this one. */
+  readonly isCurrent: boolean;
+}
+
+/** The stored versions of one object, oldest first. Delete markers are not included. */
+export interface History {
+  readonly name: string;
+  readonly versions: readonly Version[];
+}
+
+/**
+ * Reads the versions in a bucket. Object Lock protects a version from being removed, but anyone with write access can
+ * still hide it behind a delete marker or a later version. A repository with retention therefore reads the oldest
+ * version that is still within its retention period, whatever has been stored on top of it.
+ */
+export class S3Versions {
+  readonly #client: S3Client;
+  readonly #bucket: string;
+  readonly #retentionMs: number;
+  #isUnsupported = false;
+
+  constructor(client: S3Client, bucket: string, retentionMs: number) {
+    this.#client = client;
+    this.#bucket = bucket;
+    this.#retentionMs = retentionMs;
+  }
+
+  /** Whether the server has refused to list versions, for lack of permission or because it has no such request. */
+  get isUnsupported(): boolean {
+    return this.#isUnsupported;
+  }
+
+  /** Yields the objects under a prefix in ascending order. Yields nothing if versions cannot be listed. */
+  async *histories(prefix: string): AsyncIterable<History> {
+    let pending: { name: string; versions: Version[] } | undefined;
+    let marker: Marker | undefined = {};
+    for (let isFirst = true; marker !== undefined; isFirst = false) {
+      const page = await this.#page(prefix, marker, isFirst);
+      if (page === undefined) return;
+      for (const { Key: name = '', VersionId: id, LastModified, IsLatest } of page.Versions ?? []) {
+        // The versions of one object can span pages, so an object is complete only when the next one begins.
+        if (pending !== undefined && pending.name !== name) yield pending;
+        if (pending?.name !== name) pending = { name, versions: [] };
+        pending.versions.unshift({
+          id,
+          storedAt: LastModified?.getTime() ?? 0,
+          isCurrent: IsLatest === true,
+        });
+      }
+      const { IsTruncated, NextKeyMarker: KeyMarker, NextVersionIdMarker: VersionIdMarker } = page;
+      if (IsTruncated === true && KeyMarker === undefined)
+        throw new PortError('corrupt', { subject: 'list', message: 'a truncated page has no marker' });
+      marker = IsTruncated === true ? { KeyMarker, VersionIdMarker } : undefined;
+    }
+    if (pending !== undefined) yield pending;
+  }
+
+  async history(name: string): Promise<History> {
+    // The object itself sorts before all others whose names start with its name.
+    for await (const first of this.histories(name))
+      return first.name === name ? first : { name, versions: [] };
+    return { name, versions: [] };
+  }
+
+  /** Returns the version that retention protects, if something hides it. */
+  async findHidden(history: History): Promise<Version | undefined> {
+    const oldest = this.#oldestRetained(history);
+    return oldest?.isCurrent === false ? await this.findRetained(history) : undefined;
+  }
+
+  /** Returns the version that retention protects, if there is one. */
+  async findRetained(history: History): Promise<Version | undefined> {
+    const oldest = this.#oldestRetained(history);
+    if (oldest === undefined) return undefined;
+    try {
+      const { Metadata } = await this.#client.send(
+        new HeadObjectCommand({ Bucket: this.#bucket, Key: history.name, ...selectVersion(oldest) }),
+      );
+      return Metadata?.['vlog-dr'] === REPLACEABLE['vlog-dr'] ? undefined : oldest;
+    } catch (error) {
+      throw translate(`head ${history.name}`, error, { writes: false });
+    }
+  }
+
+  /** A bucket without versioning calls its only version `null`. Such a version cannot be locked. */
+  #oldestRetained({ versions }: History): Version | undefined {
+    const since = Date.now() - this.#retentionMs;
+    return versions.find((version) => isVersioned(version) && version.storedAt > since);
+  }
+
+  async #page(prefix: string, marker: Marker, isFirst: boolean) {
+    try {
+      const page = await this.#client.send(
+        new ListObjectVersionsCommand({ Bucket: this.#bucket, Prefix: prefix, ...marker }),
+      );
+      this.#isUnsupported = false;
+      return page;
+    } catch (error) {
+      if (!isFirst || !isUnsupported(error))
+        throw translate(`versions of ${prefix}`, error, { writes: false });
+      this.#isUnsupported = true;
+      return undefined;
+    }
+  }
+}
+
+interface Marker {
+  readonly KeyMarker?: string | undefined;
+  readonly VersionIdMarker?: string | undefined;
+}
+
+export function isVersioned({ id }: Pick<Version, 'id'>): boolean {
+  return id !== undefined && id !== 'null';
+}
+
+/** Names a version only if it is hidden, because a request for a particular version needs a further permission. */
+export function selectVersion(version: Version | undefined): { readonly VersionId?: string | undefined } {
+  return version === undefined || version.isCurrent ? {} : { VersionId: version.id };
+}

@@ -1,0 +1,22 @@
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { openBackend } from '../../../src/repository/backends.ts';
+import { bucketContract } from '../../contract/bucket.ts';
+import { startGcs } from '../../support/cloud/gcs.ts';
+import type { CloudService } from '../../support/cloud/service.ts';
+
+let gcs: CloudService;
+beforeAll(async () => {
+  gcs = await startGcs();
+});
+afterAll(() => gcs.stop());
+
+bucketContract('a stand-in for Google Cloud Storage', () => gcs);
+
+test('reports an unreadable credentials file as denied', async () => {
+  vi.stubEnv('GOOGLE_APPLICATION_CREDENTIALS', '/no/such/credentials.json');
+  const repository = await openBackend({ url: `gs://${await gcs.newBucket()}`, endpoint: gcs.endpoint });
+  await expect(repository.get('k')).rejects.toMatchObject({
+    failure: 'denied',
+    message: expect.stringContaining('/no/such/credentials.json'),
+  });
+});
