@@ -3,7 +3,7 @@ import { canonicalJson, digestsOnce } from './canonical.ts';
 import type { Frozen } from './codec/common.ts';
 import type { chainIdentitySchema, chainSchema } from './codec/shapes.ts';
 import { compareMoments, sameGeneration } from './generation.ts';
-import type { Position, StoreId } from './ids.ts';
+import type { LogletId, Position, StoreId } from './ids.ts';
 
 /** The value of one log's register in the MetaStore. */
 export type Chain = Frozen<z.infer<typeof chainSchema>>;
@@ -53,6 +53,15 @@ export function segmentAt(chain: Chain, position: Position): Segment | undefined
     else return segment;
   }
   return undefined;
+}
+
+const segmentIndexes = new WeakMap<readonly Segment[], ReadonlyMap<LogletId, Segment>>();
+
+/** Finds the segment of a loglet. The chain is indexed on first use, so calling this for every segment is linear. */
+export function findSegment({ segments }: Pick<Chain, 'segments'>, logletId: LogletId): Segment | undefined {
+  const index = segmentIndexes.get(segments) ?? new Map(segments.map((one) => [one.logletId, one]));
+  segmentIndexes.set(segments, index);
+  return index.get(logletId);
 }
 
 /** Ends the last segment where its successor starts, and adds the successor. The version rises by one. */
@@ -131,8 +140,11 @@ function archiveProblems({ index, kind, archive, start, end }: Segment): string[
  */
 function copiesProblems({ index, copies = [], nodeset, end }: Segment): string[] {
   if (copies.length > 0 && end === undefined) return [`Segment ${index} has later copies and no end.`];
-  const stores = [...nodeset, ...copies].map(({ storeId }) => storeId);
-  return new Set(stores).size === stores.length ? [] : [`Segment ${index} names a store twice.`];
+  const stores = copies.length === 0 ? nodeset : [...nodeset, ...copies];
+  const isRepeated = stores.some(
+    (one, at) => stores.findIndex(({ storeId }) => storeId === one.storeId) < at,
+  );
+  return isRepeated ? [`Segment ${index} names a store twice.`] : [];
 }
 
 /** One appended record and its position. `crc` is the CRC-32C of the payload, and is checked on every read. */

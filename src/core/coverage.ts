@@ -22,7 +22,7 @@ export interface NonWitness {
 interface CoverageInput {
   readonly servers: readonly ObservedServer[];
   /** Stores shown to be as old as L: named by L, or by an installed loglet of lower or equal index. */
-  readonly oldStores: ReadonlySet<StoreId>;
+  readonly oldStores: Pick<ReadonlySet<StoreId>, 'has'>;
   /** The stores that L's `retired` lists. */
   readonly retired: ReadonlySet<StoreId>;
   /** Every store ever named for each server. It shows whether all stores of an unreachable server are retired. */

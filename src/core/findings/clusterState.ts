@@ -8,6 +8,7 @@ import { NO_CONSENT } from '../reconstruct/consent.ts';
 import { newestSnapshot } from '../reconstruct/end.ts';
 import { chainsOf, once, registerOf } from '../reconstruct/order.ts';
 import { logsIn, type Reconstruction, reconstructLog } from '../reconstruct/reconstruct.ts';
+import type { SegmentVerdict } from '../reconstruct/segments.ts';
 import { type LastLoglet, lastLoglet } from './lastLoglet.ts';
 
 /** One raw observation of a cluster. */
@@ -65,7 +66,13 @@ export function deriveState(observed: ClusterObservation): ClusterState {
   const servers = new Map(
     observation.servers.map((server) => [
       server.serverId,
-      { server, state: serverState(server, { generation, isRetired: isRetired(server, logs, retired) }) },
+      {
+        server,
+        state: serverState(server, {
+          generation,
+          isRetired: retired.size > 0 && isRetired(server, logs, retired),
+        }),
+      },
     ]),
   );
   return { ...observed, ...(generation && { generation }), servers, logs };
@@ -186,6 +193,15 @@ const logletsById = once(
 /** Finds a loglet of the chain, for checks that need its copies. */
 export function findLoglet({ rebuilt }: LogState, logletId: LogletId) {
   return logletsById(rebuilt.branching).get(logletId);
+}
+
+const verdictsById = once(
+  (segments: Reconstruction['segments']) => new Map(segments.map((segment) => [segment.logletId, segment])),
+);
+
+/** Finds the verdict on one segment of the chain. */
+export function findVerdict({ rebuilt }: LogState, logletId: LogletId): SegmentVerdict | undefined {
+  return verdictsById(rebuilt.segments).get(logletId);
 }
 
 /** Returns the servers that answer now and hold the loglet on the same store that the nodeset names. */

@@ -1,5 +1,5 @@
 import { type Span, within, without } from '../archive.ts';
-import type { Chain } from '../chain.ts';
+import { type Chain, findSegment } from '../chain.ts';
 import { largest } from '../compare.ts';
 import { type Location, type NodesetMember, zoneOf } from '../durability.ts';
 import type { Copy } from '../evidence.ts';
@@ -10,7 +10,7 @@ import { containsCommitQuorum, quorumSystem } from '../quorum.ts';
 import { liveCopies, liveMembers } from '../reconstruct/candidates.ts';
 import type { LogletInfo } from '../reconstruct/logletInfo.ts';
 import { givenTail, uncovered } from '../reconstruct/segments.ts';
-import { type ClusterState, findLoglet, type LogState } from './clusterState.ts';
+import { type ClusterState, findLoglet, findVerdict, type LogState } from './clusterState.ts';
 
 /**
  * The plan that restores the copies of one ended segment, and the number of copies that are still missing afterwards.
@@ -68,7 +68,7 @@ export function planRedundancy(
     const awaited = mayReturn(state, log, info).filter(({ serverId }) => !replace.has(serverId));
     const retained = whole.filter(({ serverId }) => !replace.has(serverId));
     const there = [...retained.map(({ serverId }) => locationOf(state, serverId)), ...awaited.map(located)];
-    const wanted = log.rebuilt.segments.find((one) => one.logletId === info.logletId)?.copiesWanted ?? 0;
+    const wanted = findVerdict(log, info.logletId)?.copiesWanted ?? 0;
     const record = findCloseRecord(state, log, { ended, register });
     const lost = givenUp(live, { from, end, info });
     // Without a close record, a new store cannot be told where the segment ends.
@@ -108,7 +108,7 @@ function findCloseRecord(
   log: LogState,
   { ended: { info, next, end }, register }: { readonly ended: Ended; readonly register: Chain },
 ): CloseRecord | undefined {
-  const inRegister = register.segments.find(({ logletId }) => logletId === info.logletId);
+  const inRegister = findSegment(register, info.logletId);
   if (next.descriptor !== undefined) return toCloseRecord(inRegister, next.descriptor);
   // A copy's close record may name a successor that is not in the chain, so check the successor.
   if (info.close?.successor.logletId === next.logletId) return info.close;

@@ -59,12 +59,13 @@ export function chooseBranch(
   const allForks = [...forks, ...forksElsewhere(installed, path, reach)];
   const beside = installed.filter((info) => !onPath.has(info.logletId) && !isBelow(info, path));
   const otherSides = descending(beside, new Set([...allForks, ...decided].flat()));
+  const onOtherSide = new Set(otherSides);
   return {
     path,
     forks: allForks,
     decided,
     otherSides,
-    abandoned: beside.filter((info) => !otherSides.includes(info)),
+    abandoned: beside.filter((info) => !onOtherSide.has(info)),
     candidates,
     orphans: unmarked.filter((info) => !candidates.includes(info)),
   };
@@ -190,22 +191,32 @@ function forksElsewhere(
   reach: ReadonlyMap<LogletId, Reach | undefined>,
 ): LogletInfo[][] {
   const [first] = path;
-  const byId = new Map(installed.map((info) => [info.logletId, info]));
+  const findRoot = rootFinder(installed);
   const onPath = new Map(path.map((info) => [info.index, info]));
   return installed.flatMap((info) => {
     const rival = onPath.get(info.index);
-    if (rival === undefined || rival === info || findRoot(info, byId).index === first?.index) return [];
+    if (rival === undefined || rival === info || findRoot(info).index === first?.index) return [];
     return compareReach(info, rival, reach) === 0 ? [[rival, info]] : [];
   });
 }
 
-function findRoot(info: LogletInfo, byId: ReadonlyMap<LogletId, LogletInfo>): LogletInfo {
-  let root = info;
-  for (let above: LogletInfo | undefined = info; above !== undefined; ) {
-    root = above;
-    above = root.predecessor === undefined ? undefined : byId.get(root.predecessor);
-  }
-  return root;
+/** Returns a function that finds the root of a loglet's tree. Roots are cached, so each loglet is visited once. */
+function rootFinder(installed: readonly LogletInfo[]): (info: LogletInfo) => LogletInfo {
+  const byId = new Map(installed.map((info) => [info.logletId, info]));
+  const roots = new Map<LogletInfo, LogletInfo>();
+  return (info) => {
+    const visited = new Set<LogletInfo>();
+    let top = info;
+    while (!roots.has(top)) {
+      visited.add(top);
+      const above = top.predecessor === undefined ? undefined : byId.get(top.predecessor);
+      if (above === undefined || visited.has(above)) break;
+      top = above;
+    }
+    const root = roots.get(top) ?? top;
+    for (const one of visited) roots.set(one, root);
+    return root;
+  };
 }
 
 /** A loglet below the start of the path is a part of the chain that the walk did not reach, not a rival. */

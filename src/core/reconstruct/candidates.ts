@@ -1,4 +1,4 @@
-import { coverage, type NonWitness } from '../coverage.ts';
+import { type Coverage, coverage, type NonWitness } from '../coverage.ts';
 import type { ChainEvidence, Copy, ObservedServer } from '../evidence.ts';
 import type { ServerId, StoreId } from '../ids.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../quorum.ts';
@@ -100,16 +100,43 @@ export function setsThatWouldDecide(candidate: LogletInfo): ServerId[][] {
 }
 
 /** Finds the non-witnesses for a successor of `tip`, and whether they could be its nodeset. */
-export function coverageAfter(tip: LogletInfo, witnesses: Witnesses) {
-  return coverage({
-    servers: witnesses.servers,
-    oldStores: oldStores([...witnesses.path, tip]),
-    retired: new Set(tip.descriptor?.retired ?? []),
-    // A server that left before this log was created is named only by other logs.
-    storesOf: new Map([...storesOfAnyLog(witnesses.servers), ...storesByServer(witnesses.loglets)]),
-    damagedServers: witnesses.damagedServers,
-    rules: successorTerms(tip, witnesses.chains)?.nextRules,
-  });
+export function coverageAfter(tip: LogletInfo, witnesses: Witnesses): Coverage {
+  const stores = oldStores([...witnesses.path, tip]);
+  return coverageWith(tip, stores, { ...witnesses, storesOf: knownStores(witnesses) });
+}
+
+/**
+ * Returns a function that computes the coverage after one loglet of the path, as if the path ended there. The stores
+ * are indexed once, so that checking every loglet of a long chain takes linear time.
+ */
+function coverageAlong(witnesses: Witnesses): (info: LogletInfo, position: number) => Coverage {
+  const firstNamed = new Map<StoreId, number>();
+  for (const [position, info] of witnesses.path.entries())
+    for (const store of oldStores([info])) if (!firstNamed.has(store)) firstNamed.set(store, position);
+  const indexed = { ...witnesses, storesOf: knownStores(witnesses) };
+  return (info, position) => {
+    const has = (store: StoreId): boolean => (firstNamed.get(store) ?? Infinity) <= position;
+    return coverageWith(info, { has }, indexed);
+  };
+}
+
+type StoresByServer = ReadonlyMap<ServerId, ReadonlySet<StoreId>>;
+
+/** A server that left before this log was created is named only by other logs. */
+function knownStores({ servers, loglets }: Witnesses): StoresByServer {
+  return new Map([...storesOfAnyLog(servers), ...storesOfLog(loglets)]);
+}
+
+const storesOfLog = once((loglets: readonly LogletInfo[]) => storesByServer(loglets));
+
+function coverageWith(
+  tip: LogletInfo,
+  oldStores: Pick<ReadonlySet<StoreId>, 'has'>,
+  { servers, storesOf, damagedServers, chains }: Witnesses & { readonly storesOf: StoresByServer },
+): Coverage {
+  const retired = new Set(tip.descriptor?.retired ?? []);
+  const rules = successorTerms(tip, chains)?.nextRules;
+  return coverage({ servers, oldStores, retired, storesOf, damagedServers, rules });
 }
 
 /**
@@ -133,12 +160,13 @@ export function unseenSuccessors(candidates: readonly LogletInfo[], witnesses: W
 export function unseenDecisions(witnesses: Witnesses): UnseenSuccessor[] {
   const { path, latestGeneration } = witnesses;
   const found: UnseenSuccessor[] = [];
+  const coverageAt = coverageAlong(witnesses);
   let shown = 0;
   for (let after = path.length - 1; after > 0; after -= 1) {
     shown = Math.max(shown, path[after]?.generation?.number ?? 0);
     const candidate = path[after - 1];
     if (candidate === undefined || shown >= latestGeneration) break;
-    const { nonWitnesses, canHost } = coverageAfter(candidate, { ...witnesses, path: path.slice(0, after) });
+    const { nonWitnesses, canHost } = coverageAt(candidate, after - 1);
     if (canHost) found.push({ candidate, nonWitnesses });
   }
   return found.reverse();
@@ -149,11 +177,9 @@ export function unseenDecisions(witnesses: Witnesses): UnseenSuccessor[] {
  * count towards its nodeset, but alone they hide nothing, because their contents are gone.
  */
 export function hostsOfOtherSide(witnesses: Witnesses): ServerId[] {
+  const coverageAt = coverageAlong(witnesses);
   for (const [index, info] of witnesses.path.entries()) {
-    const { nonWitnesses, canHost } = coverageAfter(info, {
-      ...witnesses,
-      path: witnesses.path.slice(0, index),
-    });
+    const { nonWitnesses, canHost } = coverageAt(info, index);
     const unheard = nonWitnesses.filter(({ why }) => why === 'silent' || why === 'other cluster');
     if (canHost && unheard.length > 0) return unheard.map(({ server }) => server.serverId);
   }

@@ -2,6 +2,7 @@ import { z } from 'zod';
 import type { Chain } from '../chain.ts';
 import { type Frozen, logletIdSchema, positionSchema, serverIdSchema } from '../codec/common.ts';
 import { shellText } from '../commandLine.ts';
+import { grouped } from '../compare.ts';
 import type { LogId, LogletId, Position } from '../ids.ts';
 import { committedLowerBound, tailAnswer } from '../tail.ts';
 import type { Branching } from './branch.ts';
@@ -72,8 +73,9 @@ function toHolding(info: LogletInfo, next?: Position): Holding {
  * starts.
  */
 export function listHoldings(loglets: readonly LogletInfo[]): Holding[] {
+  const children = grouped(loglets, ({ predecessor }) => predecessor);
   return loglets.map((info) => {
-    const successors = loglets.filter((one) => one.predecessor === info.logletId);
+    const successors = children.get(info.logletId) ?? [];
     return toHolding(
       info,
       successors[0] &&
@@ -126,6 +128,7 @@ export function lostBeside(
   { path, otherSides, abandoned }: Branching,
   register: Pick<Chain, 'dismissed'> | undefined,
 ): Holding[] {
+  if (abandoned.length === 0) return [];
   const beside = new Set(abandoned.map(({ logletId }) => logletId));
   const dismissed = new Set(register?.dismissed);
   return listHoldings([...path, ...otherSides, ...abandoned]).filter(
@@ -151,7 +154,8 @@ function ownEndOf(first: LogletInfo, ties: readonly LogletInfo[], path: readonly
 /** `all` is in ascending order of index, except where the path ends and the other sides begin. */
 function withDescendants(first: LogletInfo, all: readonly LogletInfo[]): LogletInfo[] {
   const found: LogletInfo[] = [first];
-  for (const one of found) found.push(...all.filter(({ predecessor }) => predecessor === one.logletId));
+  const children = grouped(all, ({ predecessor }) => predecessor);
+  for (const one of found) found.push(...(children.get(one.logletId) ?? []));
   return found;
 }
 

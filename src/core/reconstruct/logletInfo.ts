@@ -1,11 +1,13 @@
 import { type ArchiveRef, type Span, union } from '../archive.ts';
-import { type Chain, endOfSegment, lastSegment, type Segment } from '../chain.ts';
+import { type Chain, endOfSegment, findSegment, lastSegment, type Segment } from '../chain.ts';
+import { grouped } from '../compare.ts';
 import type { Descriptor, LineageEntry } from '../descriptor.ts';
 import type { Durability, NodesetMember } from '../durability.ts';
 import type { ChainEvidence, Copy, RejectedEvidence } from '../evidence.ts';
 import { compareGenerations, compareMoments, type Generation, type RegisterMoment } from '../generation.ts';
 import type { LogletId, Position } from '../ids.ts';
 import type { CloseRecord } from '../logletState.ts';
+import { once } from './order.ts';
 
 /** Why we believe that a loglet was installed in the register at some time (protocol §5). */
 export type InstallEvidence =
@@ -220,7 +222,7 @@ function addOnce(list: InstallEvidence[], one: InstallEvidence): void {
  * descriptor's lineage confirms is used, and the others are reported. If none is confirmed, none is used.
  */
 function soundCopies(copies: readonly Copy[], chains: readonly ChainEvidence[]) {
-  const byLoglet = groupBy(copies);
+  const byLoglet = grouped(copies, (copy) => copy.state.descriptor.logletId);
   const retained: Copy[] = [];
   const rejected: RejectedEvidence[] = [];
   const undecidable: LogletId[] = [];
@@ -249,16 +251,12 @@ function soundCopies(copies: readonly Copy[], chains: readonly ChainEvidence[]) 
   return { copies: retained, rejected, undecidable };
 }
 
-function groupBy(copies: readonly Copy[]): Map<LogletId, Copy[]> {
-  const groups = new Map<LogletId, Copy[]>();
-  for (const copy of copies) {
-    const id = copy.state.descriptor.logletId;
-    const group = groups.get(id);
-    if (group === undefined) groups.set(id, [copy]);
-    else group.push(copy);
-  }
-  return groups;
-}
+const lineageEntries = once((copies: readonly Copy[]) =>
+  grouped(
+    copies.flatMap((copy) => copy.state.descriptor.lineage),
+    ({ logletId }) => logletId,
+  ),
+);
 
 function isConfirmed(
   descriptor: Descriptor,
@@ -270,15 +268,9 @@ function isConfirmed(
     claim.start === descriptor.start &&
     claim.nodeset.length === descriptor.nodeset.length &&
     claim.nodeset.every((member, index) => member.storeId === descriptor.nodeset[index]?.storeId);
-  const inChains = chains.some((evidence) =>
-    evidence.chain.segments.some((segment) => segment.logletId === descriptor.logletId && agrees(segment)),
-  );
-  return (
-    inChains ||
-    copies.some((copy) =>
-      copy.state.descriptor.lineage.some((entry) => entry.logletId === descriptor.logletId && agrees(entry)),
-    )
-  );
+  const { logletId } = descriptor;
+  const segments = chains.flatMap(({ chain }) => findSegment(chain, logletId) ?? []);
+  return segments.some(agrees) || (lineageEntries(copies).get(logletId) ?? []).some(agrees);
 }
 
 /**

@@ -53,7 +53,7 @@ export function computeLoss(input: LossInput): Loss {
     lost: joined(lost),
     possiblyLost: joined(possiblyLost),
     unknownOutcomeResolved: end === undefined ? [] : unknownOutcome(end),
-    safe: safeParts(input, [...missing, ...segments.flatMap((segment) => segment.trimmed)], doubt),
+    safe: safeParts(input, doubt),
   };
 }
 
@@ -108,18 +108,12 @@ function knownCommitted({ tip }: EndOfChain): Position {
 }
 
 /** Returns the positions that can still be read, from the trim point to the end of the chain or to the first doubt. */
-function safeParts(
-  { segments, trim: { trimPoint } }: LossInput,
-  missing: readonly { readonly from: Position; readonly to: Position }[],
-  doubt: Position | undefined,
-): Interval[] {
+function safeParts({ segments, trim: { trimPoint } }: LossInput, doubt: Position | undefined): Interval[] {
   const safe: Interval[] = [];
   for (const segment of segments) {
     let from = segment.start > trimPoint ? segment.start : trimPoint;
     const end = least(segment.end, doubt);
-    const gaps = missing
-      .filter((gap) => gap.from >= segment.start && (segment.end === undefined || gap.to <= segment.end))
-      .sort((a, b) => ascending(a.from, b.from));
+    const gaps = [...segment.missing, ...segment.trimmed].sort((a, b) => ascending(a.from, b.from));
     for (const gap of gaps) {
       const to = least(gap.from, doubt) ?? gap.from;
       if (to > from) safe.push({ from, to });

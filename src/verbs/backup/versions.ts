@@ -1,4 +1,5 @@
 import { type Chain, chainDigest, extendChain, type Segment } from '../../core/chain.ts';
+import { grouped } from '../../core/compare.ts';
 import { type Descriptor, descriptorDigest, toSegment } from '../../core/descriptor.ts';
 import { isPortError } from '../../core/errors.ts';
 import { sameGeneration } from '../../core/generation.ts';
@@ -60,13 +61,14 @@ async function readDescriptors(
   chain: Chain,
   logServers: ReadonlyMap<ServerId, LogServer>,
 ): Promise<Descriptor[]> {
-  const byServer = new Map<ServerId, LogletId[]>();
-  for (const { logletId, nodeset } of chain.segments)
-    for (const { serverId } of nodeset) byServer.set(serverId, [...(byServer.get(serverId) ?? []), logletId]);
+  const copies = chain.segments.flatMap(({ logletId, nodeset }) =>
+    nodeset.map(({ serverId }) => ({ serverId, logletId })),
+  );
+  const byServer = grouped(copies, ({ serverId }) => serverId);
   const found = new Map<LogletId, Descriptor>();
   const replies = await askAll(logServers, byServer.keys(), async (server) => ({
     ok: true,
-    value: await heldBy(server, byServer.get(server.serverId) ?? []),
+    value: await heldBy(server, byServer.get(server.serverId)?.map(({ logletId }) => logletId) ?? []),
   }));
   for (const reply of replies)
     for (const descriptor of reply.kind === 'yes' ? reply.value : [])

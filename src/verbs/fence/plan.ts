@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { type Chain, lastSegment } from '../../core/chain.ts';
+import { type Chain, findSegment, lastSegment } from '../../core/chain.ts';
 import {
   type Frozen,
   generationSchema,
@@ -206,7 +206,7 @@ function whyOutside(
   chain: Chain,
   { descriptor }: LogletState,
 ): FencePlan['quarantine'][number]['because'] | undefined {
-  if (chain.segments.some((segment) => segment.logletId === descriptor.logletId)) return undefined;
+  if (findSegment(chain, descriptor.logletId) !== undefined) return undefined;
   const first = chain.segments[0]?.index ?? 0;
   if (descriptor.index < first) return undefined;
   const order = compareGenerations(descriptor.generation, chain.generation);

@@ -1,10 +1,10 @@
 import { positionsIn, type Span, within, without } from '../../core/archive.ts';
-import type { Chain, Segment } from '../../core/chain.ts';
+import { type Chain, findSegment, type Segment } from '../../core/chain.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { sumBy } from '../../core/compare.ts';
 import { isDescribedBy } from '../../core/descriptor.ts';
 import { attempt, ignorePortError, isPortError, type PortError } from '../../core/errors.ts';
-import type { ClusterState, LogState } from '../../core/findings/clusterState.ts';
+import { type ClusterState, findVerdict, type LogState } from '../../core/findings/clusterState.ts';
 import type { Position } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { liveCopies, liveMembers } from '../../core/reconstruct/candidates.ts';
@@ -47,7 +47,7 @@ export async function verifyLog(
     total.entries += compared.entries;
     total.bytes += compared.bytes;
     total.descriptors += info.copies.length;
-    const listedAs = log.register?.segments.find((one) => one.logletId === info.logletId);
+    const listedAs = log.register && findSegment(log.register, info.logletId);
     const archived = listedAs && log.register && (await verifyArchived(cluster, log.register, listedAs));
     total.entries += archived?.entries ?? 0;
     total.bytes += archived?.bytes ?? 0;
@@ -140,7 +140,7 @@ function dataProblems(
       next: null,
     });
   // Gaps that the loglet states already show are reported as separate findings.
-  const reported = log.rebuilt.segments.find((one) => one.logletId === info.logletId)?.missing ?? [];
+  const reported = findVerdict(log, info.logletId)?.missing ?? [];
   const gone = compared.nowhere.flatMap((span) => without(span, reported));
   if (gone.length > 0)
     problems.push({ ...about, ...goneProblem(where, gone, [...silent, ...compared.stopped.keys()]) });
@@ -173,7 +173,7 @@ function counted(spans: readonly Span[]): string {
 
 /** The chain and the stores must agree on a loglet's servers, policy and sequencer. */
 function descriptorProblems({ logId, register }: LogState, info: LogletInfo): VerifyProblem[] {
-  const segment = register?.segments.find((one) => one.logletId === info.logletId);
+  const segment = register && findSegment(register, info.logletId);
   if (segment === undefined) return [];
   const differing = info.copies.filter(({ state }) => !isDescribedBy(segment, state.descriptor));
   if (differing.length === 0) return [];

@@ -6,7 +6,7 @@ import type { ServerId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
 import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
 import { joined, type MissingInterval, type SegmentVerdict } from '../../reconstruct/segments.ts';
-import type { ClusterState, LogState } from '../clusterState.ts';
+import { type ClusterState, findVerdict, type LogState } from '../clusterState.ts';
 import type { Check } from '../finding.ts';
 import { planRedundancy } from '../redundancy.ts';
 
@@ -46,7 +46,7 @@ const entriesCorrupt: Check = ({ logs }) =>
             serverIds: [serverId],
             // Copies can be repaired only below a final end, so the last loglet must be reconfigured first.
             ...(info === log.rebuilt.end?.tip && { next: nextCommand('reconfigure', log.logId) }),
-            message: `${serverId} holds ${damaged} of segment ${info.index} of log ${log.logId}, the first at ${first.from}. ${others(log, corrupt)}`,
+            message: `${serverId} holds ${damaged} of segment ${info.index} of log ${log.logId}, the first at ${first.from}. ${others(log, info, corrupt)}`,
           },
         ];
       }),
@@ -57,17 +57,17 @@ const entriesCorrupt: Check = ({ logs }) =>
  * Returns the parts of a span that the log still needs. Positions that were trimmed or lie beyond the segment's end
  * belong to no log. Positions that were given up or archived are not expected from the servers.
  */
-function neededSpans({ rebuilt }: LogState, info: LogletInfo, span: Span): Span[] {
-  const segment = rebuilt.segments.find((one) => one.logletId === info.logletId);
+function neededSpans(log: LogState, info: LogletInfo, span: Span): Span[] {
+  const segment = findVerdict(log, info.logletId);
   const givenUp = segment?.missing.filter(({ accepted }) => accepted) ?? [];
   const beyond = segment?.end === undefined ? [] : [{ from: segment.end, to: largest(segment.end, span.to) }];
-  const trimmed = { from: 0n, to: rebuilt.trimPoint };
+  const trimmed = { from: 0n, to: log.rebuilt.trimPoint };
   return without(span, [trimmed, ...givenUp, ...(info.archive?.spans ?? []), ...beyond]);
 }
 
 /** Describes whether other servers hold the entries that are damaged on this one. */
-function others({ rebuilt }: LogState, corrupt: readonly Span[]): string {
-  const gaps = rebuilt.segments.flatMap((segment) => segment.missing);
+function others(log: LogState, info: LogletInfo, corrupt: readonly Span[]): string {
+  const gaps = findVerdict(log, info.logletId)?.missing ?? [];
   const alone = positionsIn(corrupt.flatMap((span) => within(span, gaps)));
   if (alone === 0n) return 'They are not served; other copies are.';
   return `No other server that answers has ${alone === positionsIn(corrupt) ? 'them' : `${alone} of them`}.`;

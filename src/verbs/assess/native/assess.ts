@@ -1,4 +1,5 @@
 import { coverageOf } from '../../../core/archive.ts';
+import { findSegment } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { isLost } from '../../../core/findings/checks/segments.ts';
 import type { Finding, FindingCode } from '../../../core/findings/finding.ts';
@@ -53,8 +54,8 @@ async function withRestore({ archive }: Cluster, { state, findings }: Judged): P
   const lost = state.logs.flatMap(({ logId, register, rebuilt }) =>
     rebuilt.segments.flatMap(({ logletId, missing }) => {
       // A segment can be read from the repository only if it has an end.
-      const isEnded = register?.segments.some((one) => one.logletId === logletId && one.end !== undefined);
-      return isEnded === true ? missing.filter(isLost).map((gap) => ({ ...gap, logId })) : [];
+      const isEnded = register !== undefined && findSegment(register, logletId)?.end !== undefined;
+      return isEnded ? missing.filter(isLost).map((gap) => ({ ...gap, logId })) : [];
     }),
   );
   const held = new Set<LogId>();

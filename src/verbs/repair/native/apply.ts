@@ -1,5 +1,5 @@
 import { positionsIn } from '../../../core/archive.ts';
-import type { Chain, Segment } from '../../../core/chain.ts';
+import { type Chain, findSegment, type Segment } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
@@ -199,7 +199,7 @@ async function stillDue(
 }
 
 function segmentIn(chain: Chain, { logletId }: SegmentRepair): Segment | undefined {
-  return chain.segments.find((segment) => segment.logletId === logletId);
+  return findSegment(chain, logletId);
 }
 
 /** Restores a damaged descriptor. The store compares digests, and refuses any descriptor but the original. */

@@ -102,13 +102,15 @@ export async function recordCopies(
   { logId, segments }: RepairPlan['logs'][number],
 ): Promise<void> {
   const due = segments.filter((segment) => segment.laterCopies !== undefined);
+  const dueById = new Map(due.map((segment) => [segment.logletId, segment]));
   const sound = await soundCopies(cluster, due);
   await changeChain(cluster, logId, {
     effect: 'The new copies exist, but are not used yet.',
     next: (chain) => {
       const changed = chain.segments.map((segment) => {
-        const planned = due.find(({ logletId, end }) => logletId === segment.logletId && end === segment.end);
-        return planned === undefined ? segment : withCopies(chain, segment, { planned, sound });
+        const planned = dueById.get(segment.logletId);
+        if (planned === undefined || planned.end !== segment.end) return segment;
+        return withCopies(chain, segment, { planned, sound });
       });
       const isSame = changed.every((segment, index) => segment === chain.segments[index]);
       return isSame ? undefined : { ...chain, segments: changed };
@@ -116,7 +118,10 @@ export async function recordCopies(
   });
 }
 
-type Sound = ReadonlyMap<ServerId, { readonly storeId: string; readonly states: readonly LogletState[] }>;
+type Sound = ReadonlyMap<
+  ServerId,
+  { readonly storeId: string; readonly states: ReadonlyMap<LogletId, LogletState> }
+>;
 
 async function soundCopies({ logServers }: Cluster, due: readonly SegmentRepair[]): Promise<Sound> {
   const targets = new Set(due.flatMap(({ laterCopies = [] }) => laterCopies.map((one) => one.serverId)));
@@ -128,7 +133,8 @@ async function soundCopies({ logServers }: Cluster, due: readonly SegmentRepair[
       server.status(),
       server.states(mine.map(({ logletId }) => logletId)),
     ]);
-    const states = answers.flatMap(({ answer }) => (answer.ok ? [answer.value] : []));
+    const held = answers.flatMap(({ answer }) => (answer.ok ? [answer.value] : []));
+    const states = new Map(held.map((state) => [state.descriptor.logletId, state]));
     return { ok: true, value: { storeId, states } };
   });
   return new Map(
@@ -147,7 +153,7 @@ function withCopies(
     const found = sound.get(serverId);
     const isListed = listed.some((one) => one.storeId === storeId);
     if (found === undefined) return isListed;
-    const state = found.states.find(({ descriptor }) => descriptor.logletId === segment.logletId);
+    const state = found.states.get(segment.logletId);
     const isComplete = state?.later === true && state.firstHeld <= from && state.localTail >= planned.end;
     return found.storeId === storeId && isComplete && (isListed || !lacksMore(state, segment));
   });

@@ -1,4 +1,4 @@
-import type { Chain } from '../../../core/chain.ts';
+import { type Chain, findSegment } from '../../../core/chain.ts';
 import type { NodesetMember } from '../../../core/durability.ts';
 import { damagedDescriptors } from '../../../core/findings/checks/servers.ts';
 import {
@@ -83,7 +83,7 @@ function planLog({ logId, register }: LogState, all: readonly Redundancy[]): Rep
 function planSegment(segment: Redundancy, register: Chain): SegmentRepair[] {
   const { info, end, live, completions, record } = segment;
   const { index, logletId } = info;
-  const inRegister = register.segments.find((one) => one.logletId === logletId);
+  const inRegister = findSegment(register, logletId);
   // A copy that knows of committed entries beyond the end refuses the close record, unless an operator accepted their
   // loss.
   const unaware = live

@@ -1,7 +1,7 @@
 import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../core/archive.ts';
 import type { Chain } from '../../../core/chain.ts';
 import { DrError } from '../../../core/errors.ts';
-import { deriveState, findLoglet, type LogState } from '../../../core/findings/clusterState.ts';
+import { deriveState, findLoglet, findVerdict, type LogState } from '../../../core/findings/clusterState.ts';
 import { barred, runChecks } from '../../../core/findings/findings.ts';
 import { endedSegments } from '../../../core/findings/redundancy.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
@@ -96,7 +96,7 @@ function listNeeds(log: LogState & { readonly register: Chain }): Need[] {
   const { register, rebuilt } = log;
   return register.segments.flatMap((segment): Need[] => {
     const from = segment.start > register.trimPoint ? segment.start : register.trimPoint;
-    const verdict = rebuilt.segments.find(({ logletId }) => logletId === segment.logletId);
+    const verdict = findVerdict(log, segment.logletId);
     const silent = [...new Set(verdict?.missing.flatMap((gap) => gap.wouldReturn) ?? [])];
     if (segment.end !== undefined) {
       const missing = verdict?.missing.map((gap) => ({ from: gap.from, to: gap.to })) ?? [];
