@@ -10,6 +10,7 @@ import type { Benchmark, Outcome } from './harness/benchmark.ts';
 import { describeMachine, type Machine } from './harness/machine.ts';
 import { markdownOf, tableOf } from './harness/print.ts';
 import { ROOT } from './harness/programs.ts';
+import { longChain } from './longChain.ts';
 import { read } from './read.ts';
 import { rebuild } from './rebuild.ts';
 import { reconfigure } from './reconfigure.ts';
@@ -28,6 +29,7 @@ import { virtualisation } from './virtualisation.ts';
 const BENCHMARKS: readonly Benchmark[] = [
   startup,
   rebuild,
+  longChain,
   seal,
   backupInPath,
   backupFollow,
@@ -124,7 +126,9 @@ async function main(): Promise<number> {
     return 2;
   }
   const machine = await describeMachine(tmpdir());
-  const chosen = BENCHMARKS.filter(({ name }) => positionals.length === 0 || positionals.includes(name));
+  const chosen = BENCHMARKS.filter(({ name, isFullOnly }) =>
+    positionals.length === 0 ? !(values.quick && isFullOnly) : positionals.includes(name),
+  );
   const outcomes = new Map<string, Outcome>();
   let broke = 0;
   for (const benchmark of chosen) {

@@ -11,8 +11,9 @@ import { interleaved, type Measured, statisticsOf, type Work } from './harness/m
 import { findProgram, runProgram, vlogDr } from './harness/programs.ts';
 
 const SEGMENTS_PER_LOG = 100;
-const GOAL = 1.5;
-const GOAL_MB = 300;
+/** The goals for a plan of 100,000 segments. */
+const GOAL_MS = 15_000;
+const GOAL_MB = 400;
 /** With ten times as many segments, planning may take at most `10 * LINEAR` times as long. */
 const LINEAR = 1.3;
 
@@ -72,7 +73,7 @@ async function linesOf(
       ours,
       peer: { name: 'five raw downloads', measured: limit },
       ratio,
-      ...(segments >= 10_000 && { goal: { says: `≤ ${GOAL} ×`, met: ratio <= GOAL } }),
+      ...(segments >= 100_000 && { goal: { says: `≤ ${GOAL_MS / 1_000} s`, met: ours.median <= GOAL_MS } }),
     },
     ...(etcd === undefined
       ? []

@@ -25,7 +25,7 @@ const ROOMS = [
  * import.
  */
 const QUIET: Readonly<Record<string, readonly string[]>> = {
-  'src/core': ['zod', '@node-rs/crc32', 'node:crypto'],
+  'src/core': ['zod', '@node-rs/crc32', 'node:crypto', 'node:zlib'],
   'src/compat/formats': ['node:crypto'],
   'src/repository/snapshots': ['zod'],
   'src/repository/data': ['zod'],

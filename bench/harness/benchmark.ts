@@ -35,5 +35,7 @@ export interface Outcome {
 
 export interface Benchmark {
   readonly name: string;
+  /** A benchmark that shows nothing at a small size. `--quick` runs it only if it is named. */
+  readonly isFullOnly?: true;
   run(setting: Setting): Promise<Outcome>;
 }

@@ -25,6 +25,11 @@ export interface Fill {
 
 const COMMIT_WRITES = 4_096;
 const NODESET = 3;
+/**
+ * A descriptor holds the digest of the chain that it extends. Computing that for every version of a long chain would take
+ * quadratic time, and no benchmark reads it, so the digest covers only this many segments.
+ */
+const DIGESTED_SEGMENTS = 128;
 
 /**
  * Writes directly to a cluster's stores what reconfigurations would have written, only faster, and returns the chains.
@@ -75,7 +80,16 @@ class FilledLog {
 
   chain(): Chain {
     if (this.#chain === undefined) throw new Error('a log has at least one segment');
-    return this.#chain;
+    const segments = this.#descriptors.map((descriptor, index) => {
+      const end = this.#descriptors[index + 1]?.start;
+      const isRequired = this.#descriptors[index - 1]?.snapshots.mode === 'required';
+      return {
+        ...toSegment(descriptor),
+        ...(end !== undefined && { end }),
+        ...(isRequired && { snapshotRequired: true }),
+      };
+    });
+    return { ...this.#chain, segments };
   }
 
   extend(): void {
@@ -96,7 +110,7 @@ class FilledLog {
       stores: this.#members.map(({ serverId: id, storeId }) => ({ serverId: id, storeId })),
       createdAt: 0,
     };
-    const chain = this.#chain;
+    const chain = this.#chain && { ...this.#chain, segments: this.#chain.segments.slice(-DIGESTED_SEGMENTS) };
     const descriptor =
       chain === undefined ? this.#first(chosen) : successorDescriptor(chain, BigInt(index), chosen);
     this.#descriptors.push(descriptor);
@@ -108,8 +122,11 @@ class FilledLog {
     const copies = new Map<ServerId, Copy[]>();
     for (const [index, descriptor] of this.#descriptors.entries()) {
       const successor = this.#descriptors[index + 1];
-      for (const { serverId: id } of descriptor.nodeset)
-        copies.set(id, [...(copies.get(id) ?? []), { descriptor, ...(successor && { successor }) }]);
+      for (const { serverId: id } of descriptor.nodeset) {
+        const held = copies.get(id) ?? [];
+        held.push({ descriptor, ...(successor && { successor }) });
+        copies.set(id, held);
+      }
     }
     return [...copies];
   }

@@ -302,7 +302,7 @@ export const ERROR_CATALOGUE = {
   E_CHAIN_TOO_LARGE: {
     title: 'The chain does not fit into the MetaStore',
     exit: EXIT.refused,
-    hint: 'Trim the log (`vlog-dr log trim --help`): segments below the trim point leave the chain, and it gets smaller.',
+    hint: 'Raise the limit or move to another MetaStore; both keep every entry. Trimming (`vlog-dr log trim --help`) also makes room, but deletes entries.',
   },
   E_UNEXPECTED: {
     title: 'Something went wrong that should not',

@@ -5,6 +5,7 @@ import type { Location } from './durability.ts';
 import type { Generation } from './generation.ts';
 import type { ClusterId, LogId, Position, ServerId, StoreId } from './ids.ts';
 import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from './logletState.ts';
+import type { RegisterLimit } from './registerSize.ts';
 
 export type AccessFailure = 'credentials' | 'tls';
 
@@ -110,6 +111,8 @@ export interface Observation {
   readonly registers: readonly { readonly logId: LogId; readonly chain: Chain }[];
   /** False when the target MetaStore did not answer. */
   readonly registerReadable: boolean;
+  /** The size limit of the target MetaStore, if it has one. */
+  readonly registerLimit?: RegisterLimit;
 }
 
 /** A copy of a loglet on one of the stores that answered. */

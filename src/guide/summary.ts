@@ -60,6 +60,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   WRONG_CLUSTER: ['An address is answered by a server of another cluster.'],
   SEGMENT_UNDER_REPLICATED: ['Some segments have fewer copies than promised.'],
   RECOVERY_NOT_VERIFIED: ['A recovery has not been verified yet.', 'Do not trim anything yet.'],
+  REGISTER_FILLING: ["A log's chain is approaching the size limit of the MetaStore."],
   METASTORE_FILLING: ['The MetaStore has little room left.'],
   METASTORE_DEGRADED: ['Some members of the MetaStore are missing; it still works.'],
   ARCHIVE_GAP: ['The record archive has a gap, so some moments cannot be restored.'],

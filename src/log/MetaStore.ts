@@ -1,6 +1,7 @@
 import type { Chain, ChainIdentity } from '../core/chain.ts';
 import type { MetaStoreHealth } from '../core/codec/chain.ts';
 import type { LogId } from '../core/ids.ts';
+import type { RegisterLimit } from '../core/registerSize.ts';
 
 export type { MetaStoreHealth };
 
@@ -15,7 +16,12 @@ export type CompareAndSetOutcome =
  */
 export interface MetaStore {
   /** The kind of store (`file`, `etcd`, …) and its endpoints, for display. It never contains secrets. */
-  readonly description: { readonly kind: string; readonly endpoints: readonly string[] };
+  readonly description: {
+    readonly kind: string;
+    readonly endpoints: readonly string[];
+    /** Absent if a register can have any size. */
+    readonly registerLimit?: RegisterLimit;
+  };
 
   /** Linearizable. `undefined` when the register was never written. */
   get(logId: LogId): Promise<Chain | undefined>;
@@ -47,8 +53,11 @@ export interface MetaStore {
    * Proves that a compare-and-set on this register could succeed now, without changing its value. Clients call it
    * before they seal a loglet, because sealing while the MetaStore is down makes a healthy log unavailable. `corrupt`
    * is checked last, and means that only a compare-and-set that expects no value could succeed.
+   *
+   * A store with a size limit also proves that the chain can get another segment, and otherwise throws
+   * `E_CHAIN_TOO_LARGE`. `planned` is the chain that will replace the current value, if the caller has one.
    */
-  proveWritable(logId: LogId): Promise<void>;
+  proveWritable(logId: LogId, planned?: Chain): Promise<void>;
 
   /**
    * Yields the values that the store still retains, from the oldest to the current one. With `after`, it yields only

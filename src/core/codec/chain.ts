@@ -15,6 +15,8 @@ import {
   toJson,
   UNTIL_FIRST_PROBLEM,
 } from './common.ts';
+import { packSegments, unpackSegments } from './packedSegments.ts';
+import { isPlainWithin } from './plainSize.ts';
 import { compiled, SameText, shared, sharedById } from './remembered.ts';
 import { chainIdentitySchema, chainSchema, segmentSchema } from './shapes.ts';
 
@@ -44,6 +46,23 @@ const registerSchema = z.strictObject({
   chain: leanChainSchema,
 });
 
+/** A chain without its segments. The compact formats store the segments separately. */
+export const chainHeadSchema = chainSchema.omit({ segments: true });
+
+/** The stored form of a long chain. `digest` is the digest of the whole chain, as in the plain form. */
+const compactRegisterSchema = z.strictObject({
+  schemaVersion: z.literal(2),
+  digest: digestSchema,
+  head: chainHeadSchema,
+  packed: z.string(),
+});
+
+/**
+ * A chain is stored as plain JSON up to this size, because earlier releases read only that form. It is half of etcd's
+ * default limit.
+ */
+const PLAIN_BYTES = 768 * 1024;
+
 /** The result of decoding stored bytes: a value, or the reason why they are invalid. */
 export type Decoded<T> =
   | { readonly ok: true; readonly value: T }
@@ -52,10 +71,24 @@ export type Decoded<T> =
 /**
  * Throws if the chain could not be decoded again. That indicates a bug, and an unreadable value must never be stored.
  */
-export function encodeRegister(logId: LogId, chain: Chain): string {
-  const text = toJson({ schemaVersion: 1, digest: chainDigest(chain), chain });
+export function encodeRegister(logId: LogId, chain: Chain, plainBytes = PLAIN_BYTES): string {
+  const text = isPlainWithin(chain, plainBytes)
+    ? toJson({ schemaVersion: 1, digest: chainDigest(chain), chain })
+    : encodeCompact(chain);
   const back = decodeRegister(logId, text);
   if (!back.ok) throw new Error(`not a chain of log ${logId}: ${back.problem}`);
+  return text;
+}
+
+/** A chain is measured, written to the MetaStore and cached, and packing it once is enough for all three. */
+const compactTexts = new WeakMap<Chain, string>();
+
+function encodeCompact(chain: Chain): string {
+  const { segments, ...head } = chain;
+  const text =
+    compactTexts.get(chain) ??
+    toJson({ schemaVersion: 2, digest: chainDigest(chain), head, packed: packSegments(segments) });
+  compactTexts.set(chain, text);
   return text;
 }
 
@@ -67,15 +100,53 @@ export function decodeRegister(logId: LogId, text: string): Decoded<Chain> {
 
 /** Decodes the register of any log, such as one that a client cached or that `etcdctl` printed. */
 export function decodeAnyRegister(text: string): Decoded<Chain> {
-  return registers.take(text, () => checked(text));
+  return text.includes('"packed":')
+    ? compactRegisters.take(text, () => decodeCompact(text))
+    : registers.take(text, () => decodePlain(text));
 }
 
 const registers = new SameText<Decoded<Chain>>();
+/** A compact text decodes to twenty times its size, so only a few are cached. */
+const compactRegisters = new SameText<Decoded<Chain>>({ texts: 2, longest: 16 * 1024 * 1024 });
 
-function checked(text: string): Decoded<Chain> {
+function decodePlain(text: string): Decoded<Chain> {
   const parsed = decodeJson(registerSchema, text);
   if (!parsed.ok) return parsed.isUnknownVersion || matchesOwnDigest(text) ? UNKNOWN_VERSION : parsed;
-  const { chain, digest } = parsed.value;
+  return checkChain(parsed.value.chain, parsed.value.digest);
+}
+
+const anyCompactSchema = z.looseObject({
+  schemaVersion: z.literal(2),
+  digest: z.unknown(),
+  head: z.looseObject({}),
+  packed: z.string(),
+});
+
+function decodeCompact(text: string): Decoded<Chain> {
+  const envelope = decodeJson(anyCompactSchema, text, 2);
+  if (!envelope.ok) return envelope;
+  const segments = decodeSegments(envelope.value.packed);
+  if (!segments.ok) return segments;
+  const parsed = compactRegisterSchema.safeParse(envelope.value, UNTIL_FIRST_PROBLEM);
+  if (!parsed.success) {
+    const { digest, head } = envelope.value;
+    const isIntact = matchesOwnDigest(toJson({ digest, chain: { ...head, segments: segments.value } }));
+    return isIntact ? UNKNOWN_VERSION : { ok: false, problem: firstProblem(parsed.error) };
+  }
+  const chain = { ...parsed.data.head, segments: segments.value };
+  compactTexts.set(chain, text);
+  return checkChain(chain, parsed.data.digest);
+}
+
+/** Decodes the result of `packSegments`. */
+export function decodeSegments(packed: string): Decoded<Chain['segments']> {
+  const segments = unpackSegments(packed);
+  if (segments === 'unknown version') return UNKNOWN_VERSION;
+  if (segments === 'damaged') return { ok: false, problem: 'Its segments cannot be unpacked.' };
+  return { ok: true, value: segments };
+}
+
+function checkChain(chain: Chain, digest: string): Decoded<Chain> {
   if (chainDigest(chain) !== digest) return { ok: false, problem: 'It does not match its own digest.' };
   const problems = chainProblems(chain);
   return problems.length > 0 ? { ok: false, problem: problems.join(' ') } : { ok: true, value: chain };
@@ -97,14 +168,14 @@ const UNKNOWN_VERSION = {
   isUnknownVersion: true,
 } as const;
 
-/** Whether a document declares a later format than version 1, the only one so far. */
-export function hasLaterVersion(json: unknown): boolean {
+/** Whether a document declares a later format than `known`, the latest version of its kind. */
+export function hasLaterVersion(json: unknown, known = 1): boolean {
   const version = (json as { schemaVersion?: unknown } | null)?.schemaVersion;
-  return Number.isInteger(version) && Number(version) > 1;
+  return Number.isInteger(version) && Number(version) > known;
 }
 
 /** Parses and validates JSON text. Returns the value or a one-line problem, and never throws. */
-export function decodeJson<T>(schema: z.ZodType<T>, text: string): Decoded<T> {
+export function decodeJson<T>(schema: z.ZodType<T>, text: string, knownVersion = 1): Decoded<T> {
   let json: unknown;
   try {
     json = JSON.parse(text);
@@ -113,7 +184,9 @@ export function decodeJson<T>(schema: z.ZodType<T>, text: string): Decoded<T> {
   }
   const parsed = compiled(schema).safeParse(json, UNTIL_FIRST_PROBLEM);
   if (parsed.success) return { ok: true, value: parsed.data };
-  return hasLaterVersion(json) ? UNKNOWN_VERSION : { ok: false, problem: firstProblem(parsed.error) };
+  return hasLaterVersion(json, knownVersion)
+    ? UNKNOWN_VERSION
+    : { ok: false, problem: firstProblem(parsed.error) };
 }
 
 /** `metastore.json`: which cluster a directory of registers belongs to. */

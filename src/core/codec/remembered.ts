@@ -145,14 +145,20 @@ const LONGEST = 256 * 1024;
  * same reply.
  */
 export class SameText<T extends object> {
-  readonly #values = new Remembered<T>(REMEMBERED);
+  readonly #values: Remembered<T>;
+  readonly #longest: number;
+
+  constructor({ texts = REMEMBERED, longest = LONGEST } = {}) {
+    this.#values = new Remembered<T>(texts);
+    this.#longest = longest;
+  }
 
   /** Errors thrown by `decode` are not cached. */
   take(text: string, decode: () => T): T {
     const before = this.#values.get(text);
     if (before !== undefined) return before;
     const value = decode();
-    if (text.length <= LONGEST) this.#values.set(text, value);
+    if (text.length <= this.#longest) this.#values.set(text, value);
     return value;
   }
 }

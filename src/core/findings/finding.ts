@@ -276,6 +276,11 @@ const CODES = {
       `The recovery of ${logs} is not verified: nothing may be trimmed until it is. Appends and reads go on.`,
   },
   METASTORE_FILLING: { severity: 'warning' },
+  REGISTER_FILLING: {
+    severity: 'warning',
+    many: ({ logs }) =>
+      `The chains of ${logs} take more than half of the size that the MetaStore accepts. A log whose register is full cannot be reconfigured. \`vlog-dr assess --verbose\` shows the sizes and the remedies.`,
+  },
   METASTORE_DEGRADED: { severity: 'warning', next: nextCommand('doctor') },
   ARCHIVE_GAP: { severity: 'critical' },
   ARCHIVE_BEHIND: { severity: 'critical' },

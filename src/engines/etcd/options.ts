@@ -43,6 +43,8 @@ export interface EtcdAdminOptions {
   readonly workDir: string;
   /** The directory that records the members' processes. Set if vlog-dr may start and stop them. */
   readonly localRunDir?: string;
+  /** The configured request limit. Members that vlog-dr starts must accept the registers that the old ones held. */
+  readonly maxRequestBytes?: number;
   /** Each address needs its own gateway, because a user's token from one etcd is not valid on another. */
   openGateway(endpoint: string): Gateway;
   readonly clock: Clock;

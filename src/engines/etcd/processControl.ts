@@ -121,7 +121,9 @@ export class LocalControl implements MemberControl {
 
   async #start(member: MemberConfig, flags: readonly string[]): Promise<void> {
     await makeDirectory(this.#runDir);
-    const all = [...memberFlags(member, dataDirOf(member)), ...flags, ...LOGGING];
+    const { maxRequestBytes } = this.#options;
+    const limit = maxRequestBytes === undefined ? [] : ['--max-request-bytes', String(maxRequestBytes)];
+    const all = [...memberFlags(member, dataDirOf(member)), ...flags, ...limit, ...LOGGING];
     const place = { file: this.#file(member), output: join(this.#runDir, `${member.name}.output.txt`) };
     const started = startInBackground('etcd', all, { ...place, env: cleanEnvironment() });
     const lives = await started.catch((error: unknown) => Promise.reject(programFailed('etcd', error)));

@@ -92,7 +92,7 @@ class TolerantReading {
       list: () => this.#list(),
       marks: () => inner.marks(),
       compareAndSet: (...args) => inner.compareAndSet(...args),
-      proveWritable: (logId) => inner.proveWritable(logId),
+      proveWritable: (...args) => inner.proveWritable(...args),
       history: (...args) => inner.history(...args),
       health: () => inner.health(),
       close: () => inner.close(),

@@ -1,4 +1,5 @@
 import type { Chain } from '../../core/chain.ts';
+import { jsonBytes } from '../../core/codec/plainSize.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import { outdated } from '../../core/findings/outdated.ts';
@@ -6,6 +7,7 @@ import type { LogId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { chainsOf } from '../../core/reconstruct/order.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
+import { assertRoom, measureRegister } from '../../core/registerSize.ts';
 import { replaceChain } from '../../log/client/reconfigure/install.ts';
 import { type Cluster, logContext, requireRegister } from './cluster.ts';
 import { snapshotChain } from './finish.ts';
@@ -78,6 +80,7 @@ export async function changeChain(
   { effect, next }: { readonly effect: string; readonly next: (chain: Chain) => Chain | undefined },
 ): Promise<Chain> {
   const ctx = logContext(cluster, logId);
+  const { registerLimit } = cluster.metaStore.description;
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
     const chain = await requireRegister(cluster, logId);
     const changed = next(chain);
@@ -87,6 +90,9 @@ export async function changeChain(
       return chain;
     }
     const to = { ...changed, version: chain.version + 1 };
+    // The room that the next reconfiguration needs is not used for anything else.
+    if (measureRegister(to, registerLimit)?.isFull && jsonBytes(to) > jsonBytes(chain))
+      assertRoom(to, registerLimit, effect);
     const { installed, current } = await replaceChain(ctx, { from: chain, to, effect });
     await ctx.view.learn(current);
     if (!installed) continue;

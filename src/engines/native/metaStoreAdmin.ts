@@ -85,6 +85,7 @@ async function optionsOf(
     workDir: join(stateDir, 'force-new-cluster'),
     openGateway: (endpoint: string) => new EtcdGateway({ ...reach, endpoints: [endpoint] }),
     credentials: credentialsOf(etcd),
+    ...omitUndefined({ maxRequestBytes: etcd.maxRequestBytes }),
     ...(etcd.localRunDir !== undefined && { localRunDir: etcd.localRunDir }),
   };
 }

@@ -17,7 +17,7 @@ import type { MetaStore } from '../../log/MetaStore.ts';
 import { type Cluster, readRegisters } from './cluster.ts';
 import { readInventory, readNumbersTaken, readRepository } from './inventories.ts';
 
-type Registers = Pick<MetaStore, 'list' | 'get'>;
+type Registers = Pick<MetaStore, 'list' | 'get'> & Partial<Pick<MetaStore, 'description'>>;
 
 /** Evidence beyond the live servers, as the operator names it. */
 export interface ExtraEvidence {
@@ -79,6 +79,7 @@ export async function observe(
     ...survivors.flatMap((one) => one.chains),
     ...registers.chains,
   ];
+  const { registerLimit } = into.description ?? cluster.metaStore.description;
   const numberTaken = repository.numbersTaken.at(-1);
   const ours = found.filter(({ chain }) => chain.clusterId === cluster.clusterId);
   const others = found.filter(({ chain }) => chain.clusterId !== cluster.clusterId);
@@ -98,6 +99,7 @@ export async function observe(
     ...(numberTaken !== undefined && { numberTaken }),
     registers: registers.chains.map(({ chain }) => ({ logId: chain.logId, chain })),
     registerReadable: registers.readable,
+    ...(registerLimit && { registerLimit }),
   };
 }
 

@@ -205,8 +205,19 @@ class HistoryCheck {
           id,
           `Segment ${index} differs from the same segment in the previous version.`,
         );
+    for (const key of document.damagedCopies ?? []) this.#reportCopy(key);
     this.newest = document;
     this.#isBlind = false;
+  }
+
+  /** Many snapshots share a part, and its damage is reported once. */
+  #reportCopy(key: string): void {
+    if (this.problems.some(({ id }) => id === key)) return;
+    this.#report(
+      'damaged',
+      key,
+      'This copy of a part of the chain is damaged or missing. The other copy is intact, so every snapshot can still be read.',
+    );
   }
 
   #report(kind: Kind, id: string, message: string): void {

@@ -13,6 +13,7 @@ import { toJson } from '../../core/codec/common.ts';
 import { DrError, messageOf, PORT_FAILURES, PortError, UnknownVersion } from '../../core/errors.ts';
 import { compareMoments } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
+import type { RegisterLimit } from '../../core/registerSize.ts';
 import { type Call, Connection, type ConnectionOptions, splitLines, toFailure } from '../http/connection.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../MetaStore.ts';
 import { holds } from './sameCluster.ts';
@@ -20,6 +21,9 @@ import { holds } from './sameCluster.ts';
 interface HttpMetaStoreOptions extends Pick<ConnectionOptions, 'url' | 'credentials'> {
   readonly requestTimeoutMs?: number;
 }
+
+/** The server accepts requests of 256 MiB, and a request has a few fields besides the chain. */
+const REGISTER_LIMIT: RegisterLimit = { of: 'http', bytes: 255 * 1024 * 1024 };
 
 /** The client of `serve metastore`. It never retries, and reports only what is known about the outcome of a call. */
 export class HttpMetaStore implements MetaStore {
@@ -29,7 +33,7 @@ export class HttpMetaStore implements MetaStore {
 
   constructor({ requestTimeoutMs = 5_000, ...options }: HttpMetaStoreOptions) {
     this.#url = options.url.replace(/\/+$/, '');
-    this.description = { kind: 'file', endpoints: [this.#url] };
+    this.description = { kind: 'file', endpoints: [this.#url], registerLimit: REGISTER_LIMIT };
     this.#connection = new Connection({ ...options, requestTimeoutMs });
   }
 

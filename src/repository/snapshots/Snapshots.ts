@@ -39,6 +39,7 @@ import {
   type SnapshotItem,
 } from './read.ts';
 import { type Ensured, type EnsureOptions, ensureSnapshot } from './write.ts';
+import { removeUnusedParts } from './writeParts.ts';
 
 /**
  * The chains of one cluster in a repository. Objects are immutable and written with create-if-absent, and every read
@@ -94,8 +95,9 @@ export class Snapshots {
 
   /** Lists all documents, including fences, openings and gaps, oldest first. Each is read and checked on demand. */
   async *documents(logId: LogId): AsyncIterable<Found> {
-    for (const ref of await documentRefs(this.#writer, logId)) {
-      const found = await findDocument(this.#writer, ref);
+    const store = { ...this.#writer, partCache: new Map() };
+    for (const ref of await documentRefs(store, logId)) {
+      const found = await findDocument(store, ref);
       if (found !== undefined) yield found;
     }
   }
@@ -165,6 +167,11 @@ export class Snapshots {
   /** Idempotent. The caller must have checked that this is not the newest snapshot of its log. */
   remove(ref: SnapshotRef): Promise<void> {
     return this.repository.delete(documentKey(this.#writer.clusterId, ref));
+  }
+
+  /** Deletes the parts of a long chain that none of the log's remaining snapshots lists. */
+  removeUnusedParts(logId: LogId): Promise<void> {
+    return removeUnusedParts(this.#writer, logId);
   }
 
   /**

@@ -29,17 +29,25 @@ export async function putDocument(
   const key = documentKey(writer.clusterId, document);
   const created = await createObject(writer.repository, key, bytes);
   if (created.outcome === 'created') return undefined;
-  const found = examine(writer, document, created.bytes);
+  const found = await examine(writer, document, created.bytes);
   if ('problem' in found) throw badSnapshot(writer, found.ref, found.problem);
   return found.document;
 }
 
+type Link = NonNullable<SnapshotDocument['previous']>;
+
+/** Builds a snapshot in the plain form, which holds the whole chain. */
 export function snapshotDocument(
   writer: SnapshotWriter,
   chain: Chain,
-  previous: SnapshotDocument | undefined,
+  previous: Link | undefined,
 ): SnapshotDocument {
-  return withDigest({
+  return withDigest({ ...snapshotFields(writer, chain, previous), chain });
+}
+
+/** The fields that both forms of a snapshot have. */
+export function snapshotFields(writer: SnapshotWriter, chain: Chain, previous: Link | undefined) {
+  return {
     kind: 'snapshot' as const,
     ...stamp(writer, chain),
     version: chain.version,
@@ -47,8 +55,7 @@ export function snapshotDocument(
       ? { generation: previous.generation, version: previous.version, digest: previous.digest }
       : null,
     chainDigest: chainDigest(chain),
-    chain,
-  });
+  };
 }
 
 export function openingDocument(writer: SnapshotWriter, chain: Chain): OpeningDocument {

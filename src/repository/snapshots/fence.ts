@@ -30,7 +30,7 @@ import {
   type SnapshotItem,
   type SnapshotStore,
 } from './read.ts';
-import { sound } from './write.ts';
+import { intactObject } from './write.ts';
 
 /** The number of versions that a live writer may write ahead of the fence before fencing gives up. */
 const CHASES = 1_000;
@@ -88,7 +88,7 @@ async function occupy(
 ): Promise<{ fence: FenceDocument } | { fence: undefined; next: number }> {
   const found = await findDocument(writer, ref);
   const fence = fenceDocument(writer, ref, recovery);
-  const there = found === undefined ? await putDocument(writer, fence) : sound(writer, found);
+  const there = found === undefined ? await putDocument(writer, fence) : intactObject(writer, found);
   if (there === undefined) return { fence };
   switch (there.kind) {
     case 'fence':

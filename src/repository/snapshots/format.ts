@@ -1,10 +1,11 @@
 import { z } from 'zod';
 import { digestOf } from '../../core/canonical.ts';
 import { type Chain, chainDigest, chainProblems } from '../../core/chain.ts';
-import { type Decoded, decodeJson, leanChainSchema } from '../../core/codec/chain.ts';
+import { chainHeadSchema, type Decoded, decodeJson, leanChainSchema } from '../../core/codec/chain.ts';
 import {
   clusterIdSchema,
   digestSchema,
+  type Frozen,
   generationSchema,
   logIdSchema,
   recoveryIdSchema,
@@ -35,6 +36,7 @@ export const CLUSTERS_PREFIX = 'clusters/';
 export const generationsPrefix = (cluster: ClusterId) => `clusters/${cluster}/generations/`;
 export const logsPrefix = (cluster: ClusterId) => `clusters/${cluster}/logs/`;
 export const logPrefix = (cluster: ClusterId, log: LogId) => `${logsPrefix(cluster)}${log}/`;
+export const partsPrefix = (cluster: ClusterId, log: LogId) => `clusters/${cluster}/chain-parts/${log}/`;
 export const configPrefix = (cluster: ClusterId) => `clusters/${cluster}/config/`;
 
 export function claimKey(cluster: ClusterId, number: number): string {
@@ -51,17 +53,32 @@ export function configKey(cluster: ClusterId, digest: string): string {
 }
 
 export function documentKey(cluster: ClusterId, ref: SnapshotRef): string {
-  const { number, recoveryId } = ref.generation;
-  const generation = `${padded(number, GENERATION_DIGITS)}-${recoveryId}`;
-  return `${logPrefix(cluster, ref.logId)}${generation}/${padded(ref.version, VERSION_DIGITS)}.json`;
+  return `${logPrefix(cluster, ref.logId)}${versionPath(ref)}.json`;
+}
+
+function versionPath({ generation, version }: Omit<SnapshotRef, 'logId'>): string {
+  return `${padded(generation.number, GENERATION_DIGITS)}-${generation.recoveryId}/${padded(version, VERSION_DIGITS)}`;
+}
+
+/** The keys of the two copies of a part. `of` is any snapshot that lists the part. */
+export function partKeys(
+  cluster: ClusterId,
+  of: SnapshotRef,
+  { version, digest }: PartRef,
+): [string, string] {
+  const name = `${partsPrefix(cluster, of.logId)}${versionPath({ generation: of.generation, version })}-${digest}`;
+  return [`${name}-a.json`, `${name}-b.json`];
+}
+
+/** Identifies the snapshot for which a part was written. Returns `undefined` if the key is not that of a part. */
+export function refOfPartKey(cluster: ClusterId, key: string): SnapshotRef | undefined {
+  const [, path] = /^clusters\/[^/]+\/chain-parts\/(.+)-[0-9a-f]{64}-[ab]\.json$/.exec(key) ?? [];
+  return path === undefined ? undefined : refOfKey(cluster, `${logsPrefix(cluster)}${path}.json`);
 }
 
 /** The key is outside `logs/`, so that the object cannot be mistaken for a snapshot. */
 export function divergentKey(cluster: ClusterId, ref: SnapshotRef, chainDigest: string): string {
-  const { number, recoveryId } = ref.generation;
-  const generation = `${padded(number, GENERATION_DIGITS)}-${recoveryId}`;
-  const name = `${padded(ref.version, VERSION_DIGITS)}-${chainDigest}`;
-  return `clusters/${cluster}/divergent/${ref.logId}/${generation}/${name}.json`;
+  return `clusters/${cluster}/divergent/${ref.logId}/${versionPath(ref)}-${chainDigest}.json`;
 }
 
 /** The inverse of `documentKey`. Returns `undefined` for any other key. */
@@ -104,6 +121,35 @@ const snapshotSchema = z.strictObject({
   ...made,
 });
 
+const segmentIndex = z.number().int().min(0);
+
+/** A part holds the segments with the indexes [from, to). `version` is the snapshot for which it was written. */
+const partRefSchema = z.strictObject({
+  version: versionSchema,
+  from: segmentIndex,
+  to: segmentIndex,
+  /** The digest of the list of segments. */
+  digest: digestSchema,
+});
+export type PartRef = z.infer<typeof partRefSchema>;
+
+export const partSchema = z.strictObject({
+  schemaVersion: z.literal(1),
+  kind: z.literal('part'),
+  packed: z.string(),
+});
+
+/** The stored form of a long chain's snapshot. Its segments are those of `parts`, followed by those in `packed`. */
+const compactSnapshotSchema = snapshotSchema.omit({ chain: true }).extend({
+  schemaVersion: z.literal(2),
+  head: chainHeadSchema,
+  /** The index of the chain's first segment. */
+  firstIndex: segmentIndex,
+  parts: z.array(partRefSchema).max(1_024),
+  packed: z.string(),
+});
+export type CompactSnapshot = Frozen<z.infer<typeof compactSnapshotSchema>>;
+
 /** Occupies the key of a generation's next snapshot, so that no writer of that generation can continue. */
 const fenceSchema = z.strictObject({
   kind: z.literal('fence'),
@@ -136,7 +182,14 @@ const gapSchema = z.strictObject({
 
 const documentSchema = z.discriminatedUnion('kind', [snapshotSchema, fenceSchema, openingSchema, gapSchema]);
 
-export type SnapshotDocument = Omit<z.infer<typeof snapshotSchema>, 'chain'> & { readonly chain: Chain };
+/** A snapshot with its whole chain, in whichever form it was stored. `digest` covers the stored form. */
+export type SnapshotDocument = Omit<z.infer<typeof snapshotSchema>, 'chain' | 'schemaVersion'> & {
+  readonly schemaVersion: 1 | 2;
+  readonly chain: Chain;
+  readonly parts?: readonly PartRef[];
+  /** The keys of copies of its parts that are damaged or missing. The other copy of each is intact. */
+  readonly damagedCopies?: readonly string[];
+};
 export type FenceDocument = z.infer<typeof fenceSchema>;
 export type OpeningDocument = z.infer<typeof openingSchema>;
 type GapDocument = z.infer<typeof gapSchema>;
@@ -155,9 +208,11 @@ export function encodeDocument(document: object): Uint8Array {
   return new TextEncoder().encode(toJson(document));
 }
 
-export function decodeLogDocument(bytes: Uint8Array): Decoded<LogDocument> {
+/** Decodes an object under `logs/`. A compact snapshot is returned as stored; `assembleSnapshot` reads its chain. */
+export function decodeLogDocument(bytes: Uint8Array): Decoded<LogDocument | CompactSnapshot> {
   if (bytes.length > DOCUMENT_BYTES) return TOO_LARGE;
   const text = new TextDecoder().decode(bytes);
+  if (text.includes('"packed":')) return decodeSignedText(compactSnapshotSchema, text, 2);
   // Cache the result: a document is decoded after it is written, when it is looked up, and as the next one's
   // predecessor.
   return logDocuments.take(text, () => {
@@ -170,7 +225,7 @@ export function decodeLogDocument(bytes: Uint8Array): Decoded<LogDocument> {
 
 const logDocuments = new SameText<Decoded<LogDocument>>();
 
-function snapshotProblems(snapshot: SnapshotDocument): string[] {
+export function snapshotProblems(snapshot: SnapshotDocument): string[] {
   const { chain } = snapshot;
   const problems = chainProblems(chain);
   if (chainDigest(chain) !== snapshot.chainDigest) problems.push('Its chain does not match its digest.');
@@ -194,8 +249,12 @@ export function decodeSigned<T extends { digest: string }>(
     : decodeSignedText(schema, new TextDecoder().decode(bytes));
 }
 
-function decodeSignedText<T extends { digest: string }>(schema: z.ZodType<T>, text: string): Decoded<T> {
-  const decoded = decodeJson(schema, text);
+function decodeSignedText<T extends { digest: string }>(
+  schema: z.ZodType<T>,
+  text: string,
+  knownVersion = 1,
+): Decoded<T> {
+  const decoded = decodeJson(schema, text, knownVersion);
   if (!decoded.ok) return decoded;
   const { digest, ...rest } = decoded.value;
   return digestOf(rest) === digest ? decoded : { ok: false, problem: 'It does not match its own digest.' };

@@ -5,9 +5,10 @@ import {
   type Generation,
   sameGeneration,
 } from '../../core/generation.ts';
-import type { ClusterId, LogId } from '../../core/ids.ts';
+import type { LogId } from '../../core/ids.ts';
 import { listed, type Repository, readObject } from '../Repository.ts';
 import {
+  type CompactSnapshot,
   decodeLogDocument,
   documentKey,
   type LogDocument,
@@ -17,30 +18,35 @@ import {
   type SnapshotDocument,
   type SnapshotRef,
 } from './format.ts';
+import { assembleSnapshot, type PartStore } from './parts.ts';
 
-export interface SnapshotStore {
-  readonly repository: Repository;
-  readonly clusterId: ClusterId;
-}
+export type SnapshotStore = PartStore;
 
 /** A stored document, or the reason why the object is not a valid one. A damaged document never hides the others. */
 export type Found<Document = LogDocument> =
   | { readonly ref: SnapshotRef; readonly document: Document; readonly sizeBytes: number }
-  | { readonly ref: SnapshotRef; readonly problem: string };
+  | {
+      readonly ref: SnapshotRef;
+      readonly problem: string;
+      /** Present if the object itself is intact, and only its chain cannot be assembled. */
+      readonly stored?: CompactSnapshot;
+    };
 
 export type SnapshotItem = Found<SnapshotDocument>;
 
 /** Returns `undefined` if no object has the key. */
 export async function findDocument(store: SnapshotStore, ref: SnapshotRef): Promise<Found | undefined> {
   const key = documentKey(store.clusterId, ref);
-  const found = await readObject(store.repository, key, (bytes) => {
-    return { ok: true, value: examine(store, ref, bytes) };
-  });
-  return found && (found.ok ? found.value : { ref, problem: found.problem });
+  const read = () => readObject(store.repository, key, (bytes) => ({ ok: true, value: bytes }));
+  const object = await read();
+  if (!object?.ok) return object && { ref, problem: object.problem };
+  const found = await examine(store, ref, object.value);
+  // A concurrent prune may have deleted the snapshot, and then its parts.
+  return 'stored' in found && (await read()) === undefined ? undefined : found;
 }
 
-/** Checks the digests, and that the document's fields match its key. */
-export function examine(store: SnapshotStore, ref: SnapshotRef, bytes: Uint8Array): Found {
+/** Checks the digests, and that the document's fields match its key. Reads the parts of a compact snapshot. */
+export async function examine(store: SnapshotStore, ref: SnapshotRef, bytes: Uint8Array): Promise<Found> {
   const decoded = decodeLogDocument(bytes);
   if (!decoded.ok) return { ref, problem: decoded.problem };
   const document = decoded.value;
@@ -49,9 +55,13 @@ export function examine(store: SnapshotStore, ref: SnapshotRef, bytes: Uint8Arra
     document.logId === ref.logId &&
     document.version === ref.version &&
     sameGeneration(document.generation, ref.generation);
-  return isOurs
-    ? { ref, document, sizeBytes: bytes.length }
-    : { ref, problem: 'The document belongs under a different key, so it was moved or copied here.' };
+  if (!isOurs)
+    return { ref, problem: 'The document belongs under a different key, so it was moved or copied here.' };
+  if (!('packed' in document)) return { ref, document, sizeBytes: bytes.length };
+  const assembled = await assembleSnapshot(store, document);
+  return assembled.ok
+    ? { ref, document: assembled.value, sizeBytes: bytes.length }
+    : { ref, problem: assembled.problem, stored: document };
 }
 
 /** Lists every document of a log, sorted by generation and version. Only the keys are held in memory. */

@@ -1,17 +1,10 @@
 import { type Chain, chainDigest } from '../../core/chain.ts';
 import { DrError } from '../../core/errors.ts';
 import { compareMoments, sameGeneration } from '../../core/generation.ts';
+import { gapDocument, openingDocument, putDocument, type SnapshotWriter, sameBytes } from './documents.ts';
 import {
-  gapDocument,
-  openingDocument,
-  putDocument,
-  type SnapshotWriter,
-  sameBytes,
-  snapshotDocument,
-} from './documents.ts';
-import {
+  type CompactSnapshot,
   documentKey,
-  encodeDocument,
   type LogDocument,
   type SnapshotDocument,
   type SnapshotRef,
@@ -27,6 +20,7 @@ import {
   findLastSnapshot,
   givenUp,
 } from './read.ts';
+import { type Previous, prepareSnapshot, restoreParts } from './writeParts.ts';
 
 /**
  * The versions of one generation are written without holes, each with create-if-absent:
@@ -64,7 +58,7 @@ export interface Ensured {
   readonly gaps: readonly number[];
   /** The stored snapshot. Absent if it was pruned. */
   readonly document?: SnapshotDocument;
-  /** The size of the document, if this call wrote it. */
+  /** The size of the document and of its new parts, if this call wrote it. */
   readonly sizeBytes?: number;
 }
 
@@ -85,7 +79,7 @@ export async function ensureSnapshot(
     options.guard?.(),
   ]);
   if (there !== undefined) {
-    const document = assertHolds(writer, chain, sound(writer, there));
+    const document = assertHolds(writer, chain, sound(writer, await withPartsRestored(writer, chain, there)));
     return { ref, outcome: 'there', added: [], gaps: [], document };
   }
   const base = await findBase(writer, chain, before);
@@ -95,11 +89,20 @@ export async function ensureSnapshot(
   return { ref, added: lower.added, gaps: lower.gaps, ...snapshot };
 }
 
+/** If copies of the parts of this chain's snapshot are missing, writes them again and reads the snapshot once more. */
+async function withPartsRestored(writer: SnapshotWriter, chain: Chain, found: Found): Promise<Found> {
+  const snapshot = 'problem' in found ? found.stored : found.document;
+  if (snapshot?.kind !== 'snapshot' || snapshot.chainDigest !== chainDigest(chain)) return found;
+  if ('chain' in snapshot && snapshot.damagedCopies === undefined) return found;
+  await restoreParts(writer, chain, snapshot.parts ?? []);
+  return (await findDocument(writer, found.ref)) ?? found;
+}
+
 interface Base {
   /** The lowest missing version. */
   readonly next: number;
   /** The snapshot that precedes `next`. */
-  readonly previous: SnapshotDocument | undefined;
+  readonly previous: Previous | undefined;
 }
 
 /** Finds the previous version in the same generation, which almost always exists. */
@@ -113,7 +116,7 @@ async function findBase(
   chain: Chain,
   before: Found | undefined,
 ): Promise<'superseded' | Base> {
-  const document = before && sound(writer, before);
+  const document = before && intactObject(writer, before);
   if (document?.kind === 'snapshot') return { next: chain.version, previous: document };
   const all = await documentRefs(writer, chain.logId);
   const own = all.filter((ref) => sameGeneration(ref.generation, chain.generation) && ref.version > 0);
@@ -128,7 +131,7 @@ async function findBase(
 
 async function assertNotFenced(writer: SnapshotWriter, ref: SnapshotRef): Promise<void> {
   const found = await findDocument(writer, ref);
-  const document = found && sound(writer, found);
+  const document = found && intactObject(writer, found);
   if (document?.kind === 'fence') throw fenced(writer, ref, document.recovery);
 }
 
@@ -183,20 +186,22 @@ async function addGap(writer: SnapshotWriter, ref: SnapshotRef): Promise<Snapsho
 async function addSnapshot(
   writer: SnapshotWriter,
   chain: Chain,
-  { previous, options }: { previous: SnapshotDocument | undefined; options: EnsureOptions },
+  { previous, options }: { previous: Previous | undefined; options: EnsureOptions },
 ): Promise<Pick<Ensured, 'outcome' | 'sizeBytes'> & { readonly document: SnapshotDocument }> {
   const ref = refOf(chain, chain.version);
-  const document = snapshotDocument(writer, chain, previous);
-  const bytes = encodeDocument(document);
+  const { document, bytes, sizeBytes } = await prepareSnapshot(writer, chain, previous);
   const there = await putDocument(writer, document, bytes);
   if (there !== undefined) return { outcome: 'there', document: assertHolds(writer, chain, there) };
-  const written = { outcome: 'written', document, sizeBytes: bytes.length } as const;
+  const written = { outcome: 'written', document, sizeBytes } as const;
   if (options.readBack === false) return written;
   const back = await writer.repository.get(documentKey(writer.clusterId, ref));
   if (back === undefined) throw badSnapshot(writer, ref, 'It was written, but could not be read back.');
   // If the bytes are identical to those sent, there is no need to decode them.
   if (sameBytes(back, bytes)) return written;
-  return { ...written, document: assertHolds(writer, chain, sound(writer, examine(writer, ref, back))) };
+  return {
+    ...written,
+    document: assertHolds(writer, chain, sound(writer, await examine(writer, ref, back))),
+  };
 }
 
 /** Throws unless the document at a chain's key is a snapshot of exactly that chain. */
@@ -215,6 +220,11 @@ function assertHolds(writer: SnapshotWriter, chain: Chain, there: LogDocument): 
 export function sound(writer: SnapshotWriter, found: Found): LogDocument {
   if ('problem' in found) throw badSnapshot(writer, found.ref, found.problem);
   return found.document;
+}
+
+/** Like `sound`, but accepts a snapshot whose parts are unreadable. Writing the next version does not need them. */
+export function intactObject(writer: SnapshotWriter, found: Found): LogDocument | CompactSnapshot {
+  return ('problem' in found ? found.stored : undefined) ?? sound(writer, found);
 }
 
 function assertOurs(writer: SnapshotWriter, chain: Chain): void {

@@ -1,6 +1,6 @@
 import { type Cli, type Clusters, type Command, confirmApply } from '../../cli/app.ts';
 import { sameCommand } from '../../cli/typed.ts';
-import type { Chain } from '../../core/chain.ts';
+import { type Chain, findSegment } from '../../core/chain.ts';
 import { smallest, sumBy } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
@@ -119,7 +119,7 @@ async function planLog(snapshots: BackupDeps['snapshots'], logId: LogId, retenti
         skipped: `${formatId(found.ref)} is damaged.`,
       };
     const { kind, version, takenAt } = found.document;
-    const chain = found.document.kind === 'snapshot' ? found.document.chain : undefined;
+    const chain = found.document.kind === 'snapshot' ? belowTrimPoint(found.document.chain) : undefined;
     if (kind === 'snapshot' || kind === 'gap')
       entries.push({ ref: found.ref, version, kind, takenAt, ...(chain && { chain }) });
   }
@@ -128,6 +128,12 @@ async function planLog(snapshots: BackupDeps['snapshots'], logId: LogId, retenti
   const chains = retained.flatMap(({ chain }) => chain ?? []);
   const refs = superfluous.map(({ ref }) => ref);
   return { logId, kept: retained.length, chains, delete: refs, newest: retained.at(-1)?.ref };
+}
+
+/** Only trimmed segments can make data prunable. Keeping the others for every version would take quadratic memory. */
+function belowTrimPoint(chain: Chain): Chain {
+  const segments = chain.segments.filter(({ end }) => end !== undefined && end <= chain.trimPoint);
+  return { ...chain, segments };
 }
 
 /**
@@ -145,6 +151,7 @@ export async function applyPrune(
     await deps.snapshots.read(log.newest);
     // Delete snapshots before entries, so that no remaining snapshot refers to deleted entries.
     for (const ref of log.delete) await deps.snapshots.remove(ref);
+    await deps.snapshots.removeUnusedParts(log.logId);
     for (const key of data) await archive?.remove(key);
   }
   return describePrune(plan, { applied: true });
@@ -237,9 +244,7 @@ function endOf(named: NamedData, retained: readonly Chain[]): Position {
     case 'segment':
       return named.ref.end;
     case 'part': {
-      const segment = retained
-        .flatMap(({ segments }) => segments)
-        .find(({ logletId }) => logletId === named.logletId);
+      const [segment] = retained.flatMap((chain) => findSegment(chain, named.logletId) ?? []);
       return segment?.end ?? NEVER;
     }
   }

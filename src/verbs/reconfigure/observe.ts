@@ -2,6 +2,7 @@ import { type Chain, lastSegment } from '../../core/chain.ts';
 import type { Durability, NodesetMember } from '../../core/durability.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
+import { assertRoom } from '../../core/registerSize.ts';
 import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
 import { type Cluster, logContext } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
@@ -48,6 +49,7 @@ export async function observeReconfigure(
   // Sealing the loglet would fail with the same contradiction.
   if (last.loss === undefined && inferred.kind === 'tail' && inferred.contradiction !== undefined)
     throw contradicted(last, inferred.contradiction, 'Nothing was changed.');
+  assertRoom(chain, cluster.metaStore.description.registerLimit, 'Nothing was changed.');
   const responders = copies.map((copy) => copy.serverId);
   return { chain, responders, ...(await preview(cluster, chain, request)) };
 }

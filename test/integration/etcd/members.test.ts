@@ -201,7 +201,8 @@ test('reports a permanent error when the endpoint is not an etcd server', async 
 
 /** Returns a chain that is padded with retired stores until its encoded size is about `sizeBytes`. */
 function ofSize(sizeBytes: number): Chain {
-  const bare = encodeRegister(LOG, aChain()).length;
+  // The list of retired stores is not packed, so each one adds 39 bytes to the compact form too.
+  const bare = encodeRegister(LOG, aChain(), 0).length;
   const count = Math.floor((sizeBytes - bare) / 39);
   const retired = Array.from({ length: count }, (_, index) =>
     storeId(`22222222-2222-4222-8222-${String(index).padStart(12, '0')}`),

@@ -77,6 +77,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'A server at a configured address belongs to a different cluster. No plan is applied to a native cluster until that is corrected.',
   SEGMENT_UNDER_REPLICATED: 'A sealed segment has too few complete copies.',
   RECOVERY_NOT_VERIFIED: 'A rebuilt log has not been read back yet. Trimming is disabled until then.',
+  REGISTER_FILLING:
+    "A log's chain takes more than half of the size that the MetaStore accepts. It is critical once the chain has no room for another segment.",
   METASTORE_FILLING: 'The MetaStore is full or nearly full. Once it is full, no log can be reconfigured.',
   METASTORE_DEGRADED: 'The MetaStore works, but some of its members or requests are failing.',
   SNAPSHOT_BROKEN: 'A snapshot in the repository is damaged.',

@@ -1,4 +1,5 @@
 import { listed } from '../../logNames.ts';
+import { describeWaysForward, measureRegister } from '../../registerSize.ts';
 import type { ClusterState } from '../clusterState.ts';
 import type { Check, Finding } from '../finding.ts';
 import { outdated } from '../outdated.ts';
@@ -43,6 +44,25 @@ export function fillingFound({ kind, members }: Pick<ClusterState['metaStore'], 
   const help = kind === 'etcd' ? describeCompaction({ members }) : 'Give its disk more room.';
   return [{ code: 'METASTORE_FILLING' as const, message: `${message} ${help}` }];
 }
+
+/** Warns from half of the size limit on, which leaves time to raise the limit before a reconfiguration needs it. */
+const registerFilling: Check = ({ logs, observation: { registerLimit } }) =>
+  logs.flatMap(({ logId, register }) => {
+    const size = register && measureRegister(register, registerLimit);
+    if (register === undefined || size === undefined || registerLimit === undefined) return [];
+    const percent = Math.floor((100 * size.sizeBytes) / size.limitBytes);
+    const effect = size.isFull
+      ? 'The log cannot be reconfigured, so one failed server can stop its appends.'
+      : 'Once it is full, the log cannot be reconfigured.';
+    return [
+      {
+        code: 'REGISTER_FILLING',
+        logId,
+        ...(size.isFull && { severity: 'critical' as const }),
+        message: `The chain of log ${logId} has ${register.segments.length} segments, and takes ${percent}% of the ${size.limitBytes} bytes that the MetaStore accepts. ${effect} ${describeWaysForward(registerLimit)} Trimming the log also makes room.`,
+      },
+    ];
+  });
 
 /** An empty register for a log that once had a chain means a lost MetaStore, not a new log. */
 const metaStoreLost: Check = ({ observation, logs, unreadable }) => {
@@ -138,6 +158,7 @@ export const metaStoreChecks: readonly Check[] = [
   ({ metaStore }) => findSplit(metaStore),
   metaStoreDegraded,
   ({ metaStore }) => fillingFound(metaStore),
+  registerFilling,
   metaStoreLost,
   onlyTrimPointLeft,
   metaStoreStale,

@@ -2,6 +2,7 @@ import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../../core/quorum.ts';
+import { assertRoom } from '../../../core/registerSize.ts';
 import { type Contradiction, contradictionText, inferTail, tailAnswer } from '../../../core/tail.ts';
 import { describeReplies } from '../askAll.ts';
 import { metaStoreFailed } from '../chainView.ts';
@@ -108,6 +109,7 @@ export function contradicted(segment: Segment, gap: Contradiction, effect: strin
  * members were reachable.
  */
 export async function prove(ctx: LogContext, chain: Chain): Promise<LiveServers> {
+  assertRoom(chain, ctx.metaStore.description.registerLimit, 'Nothing was sealed.');
   const [live] = await Promise.all([
     probeServers(ctx, chain.clusterId),
     proveWritable(ctx),

@@ -1,8 +1,14 @@
 import { type Chain, type ChainIdentity, identityOf } from '../../../core/chain.ts';
-import { encodeRegister } from '../../../core/codec/chain.ts';
 import { DrError, PortError } from '../../../core/errors.ts';
 import { compareMoments } from '../../../core/generation.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
+import {
+  assertRoom,
+  describeWaysForward,
+  encodeWithin,
+  type RegisterLimit,
+  requiredRoom,
+} from '../../../core/registerSize.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../MetaStore.ts';
 import { holds, orDamaged } from '../sameCluster.ts';
 import { EtcdError, translate, translated } from './failures.ts';
@@ -22,8 +28,6 @@ export interface EtcdMetaStoreOptions extends GatewayOptions {
 const MAX_REQUEST_BYTES = 1_572_864;
 /** The overhead of a request beyond its value: keys, comparisons and framing. */
 const AROUND_BYTES = 8 * 1024;
-/** The most that one reconfiguration can add to a chain: the largest nodeset, with long names. */
-const ROOM_BYTES = 64 * 1024;
 /** Room for the next segment, and for the few pages by which the probe itself may grow etcd's database. */
 const QUOTA_MARGIN_BYTES = 32 * 1024;
 
@@ -31,12 +35,14 @@ const QUOTA_MARGIN_BYTES = 32 * 1024;
 export class EtcdMetaStore implements MetaStore {
   readonly description;
   readonly #options: EtcdMetaStoreOptions;
+  readonly #limit: RegisterLimit;
   readonly #gateway: EtcdGateway;
   readonly #registers: EtcdRegisters;
 
   constructor(options: EtcdMetaStoreOptions) {
     this.#options = options;
-    this.description = { kind: 'etcd', endpoints: options.endpoints };
+    this.#limit = { of: 'etcd', bytes: (options.maxRequestBytes ?? MAX_REQUEST_BYTES) - AROUND_BYTES };
+    this.description = { kind: 'etcd', endpoints: options.endpoints, registerLimit: this.#limit };
     this.#gateway = new EtcdGateway(options);
     this.#registers = new EtcdRegisters(this.#gateway, options.prefix, options.clusterId);
   }
@@ -63,14 +69,15 @@ export class EtcdMetaStore implements MetaStore {
     expected: ChainIdentity | undefined,
     chain: Chain,
   ): Promise<CompareAndSetOutcome> {
-    const text = encodeRegister(logId, chain);
+    const text = encodeWithin(this.#limit, logId, chain);
+    const sizeBytes = Buffer.byteLength(text);
     this.#registers.assertBelongs(chain.clusterId, this.#options.clusterId);
-    this.#assertFits(logId, Buffer.byteLength(text), 0);
+    if (sizeBytes > this.#limit.bytes)
+      throw this.#tooLarge(logId, sizeBytes, `the limit is ${this.#limit.bytes}`);
     try {
       return await compareAndSet(this.#registers, expected, { chain, text });
     } catch (error) {
-      if (error instanceof EtcdError && error.reason === 'tooLarge')
-        throw tooLarge(logId, Buffer.byteLength(text), 'etcd refused it');
+      this.#throwIfTooLarge(error, logId, sizeBytes);
       throw translate(`compareAndSet ${logId}`, error);
     }
   }
@@ -79,13 +86,19 @@ export class EtcdMetaStore implements MetaStore {
    * Also checks that the chain can still grow, so that a log is not sealed and then left without room for its next
    * segment.
    */
-  proveWritable(logId: LogId): Promise<void> {
+  proveWritable(logId: LogId, planned?: Chain): Promise<void> {
     return translated(`prove writable ${logId}`, async () => {
       const { written, cluster } = await this.#registers.readForChange(logId);
       this.#registers.checkCluster(cluster, this.#options.clusterId);
-      const sizeBytes = Buffer.byteLength(written?.text ?? '');
-      this.#assertFits(logId, sizeBytes, ROOM_BYTES);
-      await this.#registers.probe(logId, sizeBytes + QUOTA_MARGIN_BYTES);
+      // Measure the value that this version would write. An earlier release may have stored a much larger one.
+      const chain = planned ?? sound(this.#registers, logId, written);
+      if (chain !== undefined) assertRoom(chain, this.#limit, 'The register was not changed.');
+      const sizeBytes = chain === undefined ? 0 : Buffer.byteLength(encodeWithin(this.#limit, logId, chain));
+      const marginBytes = Math.min(QUOTA_MARGIN_BYTES, requiredRoom(this.#limit));
+      await this.#registers.probe(logId, sizeBytes + marginBytes).catch((error: unknown) => {
+        this.#throwIfTooLarge(error, logId, sizeBytes);
+        throw error;
+      });
       this.#registers.decode(logId, written);
     });
   }
@@ -114,11 +127,17 @@ export class EtcdMetaStore implements MetaStore {
     await this.#gateway.close();
   }
 
-  #assertFits(logId: LogId, sizeBytes: number, roomBytes: number): void {
-    const most = (this.#options.maxRequestBytes ?? MAX_REQUEST_BYTES) - AROUND_BYTES;
-    if (sizeBytes + roomBytes <= most) return;
-    const room = roomBytes > 0 ? `, it needs room for ${roomBytes} more` : '';
-    throw tooLarge(logId, sizeBytes, `that is its size${room}, and etcd accepts at most ${most}`);
+  /** etcd does not report its limit, so the configured one may be too high. */
+  #throwIfTooLarge(error: unknown, logId: LogId, sizeBytes: number): void {
+    if (error instanceof EtcdError && error.reason === 'tooLarge')
+      throw this.#tooLarge(logId, sizeBytes, 'etcd refused it');
+  }
+
+  #tooLarge(logId: LogId, sizeBytes: number, why: string): DrError {
+    return new DrError('E_CHAIN_TOO_LARGE', {
+      message: `The chain of log ${logId} is too large for etcd: ${sizeBytes} bytes (${why}). ${describeWaysForward(this.#limit)} The register was not changed.`,
+      context: { logId, sizeBytes },
+    });
   }
 }
 
@@ -150,13 +169,6 @@ async function revisionsAfter(
       later = revisions.length;
   }
   return revisions.slice(0, later).reverse();
-}
-
-function tooLarge(logId: LogId, sizeBytes: number, why: string): DrError {
-  return new DrError('E_CHAIN_TOO_LARGE', {
-    message: `The chain of log ${logId} is too large for etcd: ${sizeBytes} bytes (${why}). Nothing was written, and the register is unchanged.`,
-    context: { logId, sizeBytes },
-  });
 }
 
 /**

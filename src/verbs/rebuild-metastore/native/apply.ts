@@ -55,17 +55,19 @@ const AT_A_TIME = 16;
 /**
  * Checks that the registers are writable before anything is sealed. Otherwise, if the MetaStore were down, the recovery
  * would take a healthy log down. Each existing register is tested, because it may be damaged or full. One test is
- * enough for all missing registers.
+ * enough for all missing registers; it uses the longest chain.
  */
 export async function proveRegisters({ logs }: RebuildPlan, into: MetaStore): Promise<void> {
   const written = logs.filter(({ decision }) => decision === 'install');
-  const missing = written.find(({ registerBefore }) => registerBefore === null);
+  const [missing] = written
+    .filter(({ registerBefore }) => registerBefore === null)
+    .sort((a, b) => b.segments.length - a.segments.length);
   const proven = written.filter((log) => log.registerBefore !== null || log === missing);
   await TaskPool.each(proven, AT_A_TIME, (log) => proveRegister(into, log));
 }
 
-async function proveRegister(into: MetaStore, { logId, registerBefore }: LogPlan): Promise<void> {
-  await into.proveWritable(logId).catch((error: unknown) => {
+async function proveRegister(into: MetaStore, { logId, registerBefore, chain }: LogPlan): Promise<void> {
+  await into.proveWritable(logId, chain).catch((error: unknown) => {
     // `corrupt` is reported only after the register has accepted a write, so a damaged register is still writable.
     if (registerBefore !== null || !isPortError(error, 'corrupt')) throw error;
   });
@@ -152,6 +154,12 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
   if (first === undefined) return;
   const contradicted = refused.find((log) => log.verdict === 'contradiction');
   if (contradicted !== undefined) throw contradiction(contradicted);
+  const large = refused.find(({ tooLarge }) => tooLarge !== undefined);
+  if (large !== undefined)
+    throw new DrError('E_CHAIN_TOO_LARGE', {
+      message: `${large.tooLarge} Nothing was changed.`,
+      context: { logId: large.logId },
+    });
   const needs = consentFlags(refused.flatMap((log) => log.needs));
   const others = refused.slice(1).map((log) => log.logId);
   const unsealable = refused.find((log) => log.lastSegment === 'unsealable');

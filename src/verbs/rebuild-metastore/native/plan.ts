@@ -10,6 +10,7 @@ import { listSides } from '../../../core/reconstruct/holdings.ts';
 import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
 import { registerOf } from '../../../core/reconstruct/order.ts';
 import { logsIn, type Reconstruction, reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
+import { findRoomProblem } from '../../../core/registerSize.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import {
   assumptions,
@@ -192,6 +193,7 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
   const version = rebuilt.versionSeen + VERSION_LIFT;
   const ruled = rebuilt.chain && snapshotRule(rebuilt.chain, input);
   const chain = ruled && { ...ruled.chain, generation, version, generationStart: version };
+  const tooLarge = chain && findRoomProblem(chain, observation.registerLimit);
   // No consent can override a contradiction, and none is needed for a log that is left unchanged.
   const isOpen = rebuilt.verdict !== 'contradiction' && hasLoglets(rebuilt);
   const needs = isOpen ? consentNeeded(rebuilt, observation) : [];
@@ -201,7 +203,10 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
     verdict: rebuilt.verdict,
     decision: !hasLoglets(rebuilt)
       ? 'nothing left'
-      : rebuilt.verdict === 'contradiction' || chain === undefined || missing.length > 0
+      : rebuilt.verdict === 'contradiction' ||
+          chain === undefined ||
+          missing.length > 0 ||
+          tooLarge !== undefined
         ? 'refuse'
         : 'install',
     version,
@@ -214,6 +219,7 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
     wouldSettle: distinctSets(rebuilt.problems.flatMap((problem) => problem.wouldSettle ?? [])),
     changes: ruled?.changes ?? [],
     ...(ruled?.missing !== undefined && { repositoryMissing: ruled.missing }),
+    ...(tooLarge !== undefined && { tooLarge }),
     needs,
     ...setAside(rebuilt),
     ...describeFork(rebuilt, generation, input),

@@ -74,6 +74,8 @@ const logPlanSchema = z.strictObject({
    * without it.
    */
   repositoryMissing: z.uuid().exactOptional(),
+  /** Present if the chain does not fit into the MetaStore. It explains how to continue without giving up entries. */
+  tooLarge: z.string().exactOptional(),
   /** The flags that are required to apply the plan for this log. */
   needs: z.array(z.string()),
   orphans: z.array(

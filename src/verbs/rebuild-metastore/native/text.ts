@@ -74,6 +74,7 @@ function logText(log: LogPlan, isVerbose: boolean): string[] {
         `  ${problem.weighs === 'contradiction' ? 'CONTRADICTION' : 'UNPROVEN'}: ${problem.message}`,
     ),
     log.wouldSettle.length > 0 && `  To resolve this, bring back any of these: ${anyOfText(log.wouldSettle)}`,
+    log.tooLarge !== undefined && `  TOO LARGE: ${log.tooLarge}`,
     ...log.changes.map((change) => `  ${change}`),
     log.needs.length > 0 && `  Requires: ${log.needs.join(' ')}`,
   );
@@ -93,6 +94,8 @@ function briefText(log: LogPlan): string {
   const lost = gone.length > 0 ? 'LOST' : silent.length + unknown.length > 0 ? 'POSSIBLY LOST' : undefined;
   return listOf(
     `${log.verdict.toUpperCase()}, ${what}.`,
+    log.tooLarge !== undefined &&
+      'Its chain does not fit into the MetaStore; `--verbose` shows the remedies.',
     lost !== undefined && `Some of its entries are ${lost}; \`--verbose\` lists them.`,
     wouldSettle.length > 0 && `To resolve this, bring back any of these: ${anyOfText(wouldSettle)}.`,
     needs.length > 0 && `Needs ${needs.map((flag) => flag.replace(` ${log.logId}`, '')).join(', ')}.`,
@@ -227,6 +230,8 @@ export function nextForRebuild({ logs, consent }: RebuildPlan, typed: Typed): Ad
   }
   if (logs.some((log) => log.verdict === 'contradiction'))
     return 'do not change or wipe anything, and find out which side is correct: `vlog-dr playbook run split-brain`';
+  if (refused.some(({ tooLarge }) => tooLarge !== undefined))
+    return 'make room for the chain as described above, then plan again';
   const needs = consentArgs(refused.flatMap((log) => log.needs));
   return needs.length === 0
     ? 'bring back the servers listed above'

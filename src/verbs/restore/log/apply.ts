@@ -1,11 +1,18 @@
 import { coverageOfAll, type Span, union, without } from '../../../core/archive.ts';
-import { canonicalJson } from '../../../core/canonical.ts';
-import { type AcceptedLoss, type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
+import { canonicalJson, sha256 } from '../../../core/canonical.ts';
+import {
+  type AcceptedLoss,
+  type Chain,
+  findSegment,
+  lastSegment,
+  type Segment,
+} from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import { sameGeneration } from '../../../core/generation.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
+import { assertRoom, type RegisterLimit } from '../../../core/registerSize.ts';
 import { logContext, requireRegister } from '../../../engines/native/cluster.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
@@ -97,7 +104,7 @@ async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promis
     if (last.loss?.from === end) return undefined;
     if (last.loss !== undefined)
       throw outOfDate(input.plan, `a loss starting at ${last.loss.from} is already recorded`);
-    return withSegment(chain, { ...last, loss: toAcceptedLoss(input.plan, logletId, end) });
+    return withSegments(chain, [{ ...last, loss: toAcceptedLoss(input.plan, logletId, end) }]);
   });
 }
 
@@ -155,25 +162,38 @@ async function install(
   digests: ReadonlyMap<string, string>,
 ): Promise<{ version: number }> {
   const effect = 'The repository is unchanged, and the segments are read as before.';
-  const chain = await change(input, effect, (held) => {
-    const changed = input.plan.segments.reduce(
-      (sum, segment) => archived(input.plan, sum, segment, digests),
-      held,
-    );
-    return changed === held ? undefined : changed;
-  });
+  const chain = await change(input, effect, (held) => withArchives(input.plan, held, digests));
   return { version: chain.version };
 }
 
+/** Returns the chain with the planned archives, or `undefined` if it already has them. */
+function withArchives(
+  plan: RestorePlan,
+  chain: Chain,
+  digests: ReadonlyMap<string, string>,
+): Chain | undefined {
+  const changed = plan.segments.flatMap((planned) => archived(plan, chain, planned, digests) ?? []);
+  return changed.length === 0 ? undefined : withSegments(chain, changed);
+}
+
+/** Throws if the restored chain would leave no room in the MetaStore. Every archive adds a digest to the chain. */
+export function assertRestoreFits(plan: RestorePlan, chain: Chain, limit: RegisterLimit | undefined): void {
+  const ended = { ...plan, segments: plan.segments.filter(({ place }) => place === 'ended') };
+  // The manifests do not exist yet. Any other random digest takes the same space.
+  const digests = new Map(ended.segments.map(({ logletId }) => [logletId, sha256(logletId)]));
+  assertRoom(withArchives(ended, chain, digests) ?? chain, limit, 'Nothing was changed.');
+}
+
+/** Returns the segment as an archive, or `undefined` if it needs no change. */
 function archived(
   plan: RestorePlan,
   chain: Chain,
   planned: RestoredSegment,
   digests: ReadonlyMap<string, string>,
-): Chain {
-  const segment = chain.segments.find(({ logletId }) => logletId === planned.logletId);
+): Segment | undefined {
+  const segment = findSegment(chain, planned.logletId);
   // The segment has been trimmed since planning, so it needs no archive.
-  if (segment === undefined && chain.trimPoint >= planned.end) return chain;
+  if (segment === undefined && chain.trimPoint >= planned.end) return undefined;
   const manifest = digests.get(planned.logletId);
   if (segment?.end !== planned.end || manifest === undefined)
     throw outOfDate(plan, `segment ${planned.index} differs from the one in the plan`);
@@ -189,7 +209,7 @@ function archived(
     ...(first !== undefined &&
       planned.silent.length === 0 && { lost: union([...(segment.lost ?? []), ...left]) }),
   };
-  return canonicalJson(next) === canonicalJson(segment) ? chain : withSegment(chain, next);
+  return canonicalJson(next) === canonicalJson(segment) ? undefined : next;
 }
 
 /** Changes the chain. `next` returns `undefined` if the change is already in place. */
@@ -208,9 +228,9 @@ function change(
   });
 }
 
-function withSegment(chain: Chain, segment: Segment): Chain {
-  const segments = chain.segments.map((one) => (one.logletId === segment.logletId ? segment : one));
-  return { ...chain, segments };
+function withSegments(chain: Chain, changed: readonly Segment[]): Chain {
+  const byId = new Map(changed.map((segment) => [segment.logletId, segment]));
+  return { ...chain, segments: chain.segments.map((segment) => byId.get(segment.logletId) ?? segment) };
 }
 
 function toAcceptedLoss(plan: RestorePlan, logletId: string, from: bigint): AcceptedLoss {

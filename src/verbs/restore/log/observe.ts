@@ -15,7 +15,7 @@ import type { LogArchive } from '../../../repository/data/LogArchive.ts';
 import { repositoryIdentity } from '../../../repository/snapshots/identity.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { observeReconfigure } from '../../reconfigure/observe.ts';
-import { planRestore } from './apply.ts';
+import { assertRestoreFits, planRestore } from './apply.ts';
 import { namesDigest, readSound } from './objects.ts';
 import type { RestorePlan, RestoreState, SegmentInNeed } from './plan.ts';
 
@@ -55,13 +55,15 @@ export async function observeAndPlan(
       message: `${archive.repository.url} was never used as a repository, and is empty. Nothing was changed.`,
       hint: 'Check the address of the repository.',
     });
-  return planRestore({
+  const plan = planRestore({
     cluster: { id: cluster.clusterId, name: cluster.name },
     state: await observeRestore({ archive, cluster, repositoryId }, { ...log, register }),
     final: await finalLoglets(archive, register, endedSegments(log, register)),
     barred: barred(state, findings),
     acceptLoss,
   });
+  if (plan.decision === 'apply') assertRestoreFits(plan, register, state.observation.registerLimit);
+  return plan;
 }
 
 /**

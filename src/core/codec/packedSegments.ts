@@ -1,0 +1,168 @@
+import { constants, deflateSync, inflateSync } from 'node:zlib';
+import { z } from 'zod';
+import type { Segment } from '../chain.ts';
+import type { NodesetMember } from '../durability.ts';
+import { LIMITS } from '../limits.ts';
+import {
+  logletIdSchema,
+  nodesetMemberSchema,
+  positionSchema,
+  sequencerSchema,
+  toJson,
+  UNTIL_FIRST_PROBLEM,
+} from './common.ts';
+import { mostSegmentBytes } from './plainSize.ts';
+import { compiled } from './remembered.ts';
+import { segmentSchema } from './shapes.ts';
+
+/**
+ * The packed form of consecutive segments (docs/formats.md, "Packed segments"). Values that repeat are stored once in
+ * tables, indexes and positions are stored as differences, and the result is compressed. Little remains except the
+ * random part of each id: a segment takes 25 to 60 bytes, instead of about 500 as JSON.
+ */
+const column = <T extends z.ZodType>(item: T) => z.array(item).max(LIMITS.segmentsPerChain);
+const reference = z.number().int().min(0);
+
+const columnsSchema = z.strictObject({
+  firstIndex: segmentSchema.shape.index,
+  start: positionSchema,
+  tables: z.strictObject({
+    members: column(nodesetMemberSchema),
+    sequencers: column(sequencerSchema),
+    /** All fields of a segment that have no column of their own. */
+    details: column(
+      segmentSchema.omit({
+        index: true,
+        logletId: true,
+        start: true,
+        end: true,
+        nodeset: true,
+        copies: true,
+        sequencer: true,
+      }),
+    ),
+  }),
+  logletIds: column(logletIdSchema).min(1),
+  /** `null` for a segment that has no end. */
+  lengths: column(positionSchema.nullable()),
+  nodesets: column(z.array(reference).min(1).max(LIMITS.nodesetSize)),
+  copies: column(z.array(reference).max(LIMITS.nodesetSize)),
+  sequencers: column(reference.nullable()),
+  details: column(reference),
+});
+type Columns = z.infer<typeof columnsSchema>;
+
+/** These limit the memory that a small, highly compressed input can claim. Over 600,000 segments fit. */
+const INFLATED_BYTES = 256 * 1024 * 1024;
+const EXPANDED_BYTES = 500 * 1024 * 1024;
+
+/** Collects distinct values, and numbers them in the order of their first use. */
+class Table<T extends object> {
+  readonly values: T[] = [];
+  readonly #numbers = new Map<string, number>();
+  readonly #key: (value: T) => string;
+
+  constructor(key: (value: T) => string) {
+    this.#key = key;
+  }
+
+  readonly add = (value: T): number => {
+    const key = this.#key(value);
+    const known = this.#numbers.get(key);
+    if (known !== undefined) return known;
+    this.#numbers.set(key, this.values.length);
+    return this.values.push(value) - 1;
+  };
+}
+
+/** Packs one or more segments. They must have consecutive indexes, and each must start where the previous one ends. */
+export function packSegments(segments: readonly Segment[]): string {
+  const members = new Table<NodesetMember>((one) => `${one.serverId} ${one.storeId} ${one.location}`);
+  const sequencers = new Table<NonNullable<Segment['sequencer']>>(
+    (one) => `${one.serverId} ${one.incarnation}`,
+  );
+  const details = new Table<object>(toJson);
+  const json = JSON.stringify({
+    firstIndex: segments[0]?.index,
+    start: String(segments[0]?.start),
+    logletIds: segments.map(({ logletId }) => logletId),
+    lengths: segments.map(({ start, end }) => (end === undefined ? null : String(end - start))),
+    nodesets: segments.map(({ nodeset }) => nodeset.map(members.add)),
+    copies: segments.map(({ copies = [] }) => copies.map(members.add)),
+    sequencers: segments.map(({ sequencer }) => (sequencer === undefined ? null : sequencers.add(sequencer))),
+    details: segments.map((segment) => details.add(pickDetails(segment))),
+    tables: {
+      members: members.values,
+      sequencers: sequencers.values,
+      details: JSON.parse(toJson(details.values)),
+    },
+  });
+  // Random ids contain many short matches by chance, and this strategy does not waste space on them.
+  return deflateSync(json, { strategy: constants.Z_FILTERED }).toString('base64');
+}
+
+function pickDetails({
+  index,
+  logletId,
+  start,
+  end,
+  nodeset,
+  copies,
+  sequencer,
+  ...details
+}: Segment): object {
+  return details;
+}
+
+/**
+ * The inverse of `packSegments`. Never throws. Returns `unknown version` if the data passes its checksum but has fields
+ * that this version does not know.
+ */
+export function unpackSegments(packed: string): Segment[] | 'damaged' | 'unknown version' {
+  try {
+    const json = inflateSync(Buffer.from(packed, 'base64'), { maxOutputLength: INFLATED_BYTES });
+    const columns = compiled(columnsSchema).safeParse(JSON.parse(json.toString()), UNTIL_FIRST_PROBLEM);
+    return columns.success ? toSegments(columns.data) : 'unknown version';
+  } catch {
+    return 'damaged';
+  }
+}
+
+/** Throws if a column is too short, or refers to a value that its table lacks. */
+function toSegments({ tables, ...columns }: Columns): Segment[] {
+  const known = new Map<string, readonly NodesetMember[]>();
+  const membersAt = (references: readonly number[]): readonly NodesetMember[] => {
+    const key = references.join();
+    const members = known.get(key) ?? references.map((one) => at(tables.members, one));
+    known.set(key, members);
+    return members;
+  };
+  let next = columns.start;
+  const segments = columns.logletIds.map((logletId, row): Segment => {
+    const start = next;
+    const length = at(columns.lengths, row);
+    const sequencer = at(columns.sequencers, row);
+    const copies = at(columns.copies, row);
+    next += length ?? 0n;
+    return {
+      index: columns.firstIndex + row,
+      logletId,
+      start,
+      ...(length !== null && { end: next }),
+      nodeset: membersAt(at(columns.nodesets, row)),
+      ...at(tables.details, at(columns.details, row)),
+      ...(sequencer !== null && { sequencer: at(tables.sequencers, sequencer) }),
+      ...(copies.length > 0 && { copies: membersAt(copies) }),
+    };
+  });
+  if (mostSegmentBytes(segments) > EXPANDED_BYTES) throw new RangeError('too large');
+  // The last segment has the highest index and positions, so this checks the limits of all segments.
+  segmentSchema.parse(JSON.parse(toJson(segments.at(-1))));
+  return segments;
+}
+
+function at<T>(values: readonly T[], index: number): T {
+  const value = values[index];
+  if (value === undefined) throw new RangeError(`no value at ${index}`);
+  return value;
+}

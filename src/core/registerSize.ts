@@ -1,0 +1,66 @@
+import type { Chain } from './chain.ts';
+import { encodeRegister } from './codec/chain.ts';
+import { isPlainWithin, jsonBytes } from './codec/plainSize.ts';
+import { DrError } from './errors.ts';
+import type { LogId } from './ids.ts';
+
+/** The largest register that a MetaStore accepts. */
+export interface RegisterLimit {
+  /** `etcd` limits the stored value, which may be compact. `http` limits the request, which is always plain JSON. */
+  readonly of: 'etcd' | 'http';
+  readonly bytes: number;
+}
+
+/** The size of a register that has reached half of its limit. */
+export interface RegisterSize {
+  readonly sizeBytes: number;
+  readonly limitBytes: number;
+  /** True if the register has no room for another segment. Its log must then not be sealed. */
+  readonly isFull: boolean;
+}
+
+/** The most that one reconfiguration can add to a chain: the largest nodeset, with long names. */
+const ROOM_BYTES = 64 * 1024;
+
+/** The space that must be free before a log is sealed. */
+export function requiredRoom({ bytes }: RegisterLimit): number {
+  return Math.min(ROOM_BYTES, Math.floor(bytes / 4));
+}
+
+/** Encodes a register for etcd. It stays plain, and readable by earlier releases, up to half of the limit. */
+export function encodeWithin(limit: RegisterLimit, logId: LogId, chain: Chain): string {
+  return encodeRegister(logId, chain, limit.bytes / 2);
+}
+
+/** Measures the register that would hold a chain. Returns `undefined` if it takes at most half of the limit. */
+export function measureRegister(chain: Chain, limit: RegisterLimit | undefined): RegisterSize | undefined {
+  if (limit === undefined || isPlainWithin(chain, limit.bytes / 2)) return undefined;
+  const sizeBytes =
+    limit.of === 'etcd' ? Buffer.byteLength(encodeWithin(limit, chain.logId, chain)) : jsonBytes(chain);
+  if (sizeBytes <= limit.bytes / 2) return undefined;
+  return { sizeBytes, limitBytes: limit.bytes, isFull: sizeBytes + requiredRoom(limit) > limit.bytes };
+}
+
+/** Explains why a chain cannot get another segment, or returns `undefined` if it can. */
+export function findRoomProblem(chain: Chain, limit: RegisterLimit | undefined): string | undefined {
+  const size = measureRegister(chain, limit);
+  if (limit === undefined || size?.isFull !== true) return undefined;
+  return `The chain of log ${chain.logId} takes ${size.sizeBytes} bytes. The MetaStore accepts ${size.limitBytes} bytes, which leaves no room for another segment. ${describeWaysForward(limit)}`;
+}
+
+/** Throws `E_CHAIN_TOO_LARGE` unless the chain can get another segment. `effect` describes the state of the log. */
+export function assertRoom(chain: Chain, limit: RegisterLimit | undefined, effect: string): void {
+  const problem = findRoomProblem(chain, limit);
+  if (problem === undefined) return;
+  throw new DrError('E_CHAIN_TOO_LARGE', {
+    message: `${problem} ${effect}`,
+    context: { logId: chain.logId, sizeBytes: measureRegister(chain, limit)?.sizeBytes },
+  });
+}
+
+/** The remedies that keep every entry. Trimming also makes room, but it deletes entries. */
+export function describeWaysForward({ of }: RegisterLimit): string {
+  return of === 'etcd'
+    ? 'To keep every entry, restart each etcd member with a higher `--max-request-bytes` and set `metaStore.maxRequestBytes` to the same value, or move to a `file` MetaStore with `vlog-dr rebuild-metastore --into`.'
+    : "To keep every entry, use the MetaStore's directory directly (`metaStore.dir`), or move to another MetaStore with `vlog-dr rebuild-metastore --into`.";
+}
