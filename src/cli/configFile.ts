@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
@@ -56,10 +57,10 @@ function setting(name: keyof typeof ENVIRONMENT, flags: Flags, env: Environment)
 }
 
 async function findFile(given: string | undefined, env: Environment, cwd: string): Promise<string> {
-  if (given !== undefined) return resolve(cwd, given);
+  if (given !== undefined) return resolvePath(cwd, given, env);
   const home = env.XDG_CONFIG_HOME || join(findHome(env), '.config');
   const candidates = [join(cwd, 'vlog-dr.yaml'), join(home, 'vlog-dr', 'config.yaml')];
-  for (const candidate of candidates) {
+  for (const candidate of candidates.flatMap((path) => [path, path.replace(/yaml$/, 'yml')])) {
     if (await isThere(candidate)) return candidate;
   }
   throw new DrError('E_CONFIG', {
@@ -91,10 +92,28 @@ function createContext(file: string, env: Environment, cwd: string): Context {
   const state = env.XDG_STATE_HOME || join(findHome(env), '.local', 'state');
   return {
     file,
-    resolveFromFile: (path) => resolve(dirname(file), path),
-    resolveFromHere: (path) => resolve(cwd, path),
+    resolveFromFile: (path) => resolvePath(dirname(file), path, env),
+    resolveFromHere: (path) => resolvePath(cwd, path, env),
     defaultStateDir: (name) => join(state, 'vlog-dr', name),
   };
+}
+
+/**
+ * Resolves a path, and expands a leading `~` and environment variables in braces. Earlier releases took both literally,
+ * so a path that exists under its literal name is still used as it is.
+ */
+function resolvePath(base: string, path: string, env: Environment): string {
+  const literal = resolve(base, path);
+  if (!/^~(\/|$)|\$\{/.test(path) || existsSync(literal)) return literal;
+  const expanded = path.replace(/^~(?=\/|$)|\$\{([^}]*)\}/g, (_, name: string | undefined) => {
+    const value = name === undefined ? findHome(env) : env[name];
+    if (value) return value;
+    throw new DrError('E_CONFIG', {
+      message: `The path ${path} uses the environment variable ${name}, which is not set. Nothing was changed.`,
+      hint: 'Set the variable, or write the path in full.',
+    });
+  });
+  return resolve(base, expanded);
 }
 
 /** A container may run as a user that has no passwd entry. The home directory is then `/`, as in container engines. */

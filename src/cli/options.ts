@@ -3,7 +3,22 @@ import { DrError } from '../core/errors.ts';
 import { type LogId, logId, type ServerId, serverId } from '../core/ids.ts';
 import type { Replication } from '../core/restate/values.ts';
 
-const UNITS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const UNITS: readonly (readonly [spelling: RegExp, ms: number])[] = [
+  [/^(s|secs?|seconds?)$/i, 1_000],
+  // A capital M often means months, so it is not accepted for minutes.
+  [/^(m|[Mm]ins?|[Mm]inutes?)$/, 60_000],
+  [/^(h|hrs?|hours?)$/i, 3_600_000],
+  [/^(d|days?)$/i, 86_400_000],
+];
+
+/** Returns `undefined` unless the text is one or more numbers with units, and their sum is positive. */
+function parseDuration(text: string): number | undefined {
+  if (!/^\s*(\d{1,6} ?[a-z]+\s*)+$/i.test(text)) return undefined;
+  let total = 0;
+  for (const [, count, unit = ''] of text.matchAll(/(\d+) ?([a-z]+)/gi))
+    total += Number(count) * (UNITS.find(([spelling]) => spelling.test(unit))?.[1] ?? Number.NaN);
+  return total > 0 ? total : undefined;
+}
 
 /** The options of one command line, read with their type; a wrong value is a usage error that names its flag. */
 export class Options {
@@ -54,12 +69,10 @@ export class Options {
     });
   }
 
-  /** `90s`, `15m`, `2h` or `7d`, in milliseconds. */
+  /** `90s`, `15 min`, `1h30m` or `7d`, in milliseconds. */
   duration(name: string): number | undefined {
     return this.parsed(name, 'a time like 90s, 15m, 2h or 7d', (text) => {
-      const [, count = '', unit = ''] = /^([1-9]\d{0,5})([smhd])$/.exec(text) ?? [];
-      const ms = UNITS[unit];
-      return ms === undefined ? undefined : Number(count) * ms;
+      return parseDuration(text);
     });
   }
 
@@ -70,7 +83,9 @@ export class Options {
   }
 
   oneOf<T extends string>(name: string, allowed: readonly T[]): T | undefined {
-    return this.parsed(name, allowed.join(', '), (text) => allowed.find((one) => one === text));
+    return this.parsed(name, allowed.join(', '), (text) =>
+      allowed.find((one) => one.toLowerCase() === text.toLowerCase()),
+    );
   }
 
   /** `parse` returns `undefined` to reject the text, and the usage error then says what the flag `takes`. */

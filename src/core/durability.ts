@@ -93,7 +93,9 @@ export function describeDurability(policy: Durability): string {
 }
 
 /** The inverse of `describeDurability`. Returns `undefined` if the text is not a policy. */
-export function parseDurability(text: string): Durability | undefined {
+export function parseDurability(given: string): Durability | undefined {
+  // Keywords may have any case. Server ids, which follow `any-of:`, keep theirs.
+  const text = given.trim().replace(/^any-of:|^.*$/i, (keywords) => keywords.toLowerCase());
   if (text === 'all' || text === 'majority') return { kind: text };
   const count = /^count:(\d{1,2})$/.exec(text);
   if (count) return { kind: 'count', copies: Number(count[1]) };

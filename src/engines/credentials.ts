@@ -25,7 +25,7 @@ export function readCredential(file: string, what: string, hint?: string): strin
 
 export function credentialsIn({ tokenFile, caFile, certFile, keyFile }: CredentialFiles): Credentials {
   return {
-    ...(tokenFile && { token: readCredential(tokenFile, 'token file') }),
+    ...(tokenFile && { token: readCredential(tokenFile, 'token file').replace(/^Bearer\s+/i, '') }),
     ...(caFile && { ca: readCredential(caFile, 'certificate file') }),
     ...(certFile && { cert: readCredential(certFile, 'certificate file') }),
     ...(keyFile && { key: readCredential(keyFile, 'key file') }),

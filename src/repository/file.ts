@@ -176,7 +176,7 @@ async function holdsSomething(dir: string): Promise<boolean> {
  * exists and is empty. For other kinds of repository this is false, because their own responses show it.
  */
 export async function isNotMade(url: string): Promise<boolean> {
-  if (!url.startsWith('file:')) return false;
+  if (!/^file:/i.test(url)) return false;
   return await stat(directoryOf(url)).then(
     () => false,
     (error: unknown) => isFileError(error, 'ENOENT'),

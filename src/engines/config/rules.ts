@@ -120,6 +120,12 @@ function problem(path: string, expected: string, received?: string | number): Co
 }
 
 function addressProblems(path: string, url: string | undefined): ConfigProblem[] {
+  if (url !== undefined && /\$\{|^file:\/+~(\/|$)/i.test(url))
+    return problem(
+      path,
+      'an address without ~ or variables, which are not expanded here (write a literal $ as %24, and ~ as %7E)',
+      url,
+    );
   return url === undefined || repositoryScheme(url) !== undefined ? [] : problem(path, REPOSITORY_FORMS, url);
 }
 

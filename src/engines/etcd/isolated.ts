@@ -141,7 +141,7 @@ const run = promisify(execFile);
 /** `etcdctl` prints only a few lines. */
 const OUTPUT_BYTES = 1024 * 1024;
 
-const PACKAGES = { etcd: 'etcd-server', etcdctl: 'etcd-client' } as const;
+const PACKAGES = { etcd: 'etcd-server', etcdctl: 'etcd-client', etcdutl: 'etcd-client' } as const;
 
 /**
  * Removes the user's etcd variables. They are not meant for our processes, and etcd rejects some settings that are
@@ -166,6 +166,21 @@ export async function etcdctl(
     await run('etcdctl', args, { env, maxBuffer: OUTPUT_BYTES });
   } catch (error) {
     throw programFailed('etcdctl', error);
+  }
+}
+
+/** Runs `snapshot restore`. etcd 3.4 has it only in `etcdctl`, 3.6 only in `etcdutl`, and 3.5 in both. */
+export async function restoreSnapshot(args: readonly string[]): Promise<void> {
+  const command = ['snapshot', 'restore', ...args];
+  try {
+    await run('etcdutl', command, { env: cleanEnvironment(), maxBuffer: OUTPUT_BYTES });
+  } catch (error) {
+    const failure = programFailed('etcdutl', error);
+    if (!(failure instanceof DrError)) throw failure;
+    await etcdctl(command).catch((fallback: PortError | DrError) => {
+      const { stderr = '' } = (fallback.cause ?? {}) as { stderr?: string };
+      throw /unknown (flag|command)/.test(stderr) ? failure : fallback;
+    });
   }
 }
 

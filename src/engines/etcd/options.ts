@@ -1,3 +1,4 @@
+import { isIP } from 'node:net';
 import type { Chain } from '../../core/chain.ts';
 import { attempt, isPortError, PortError } from '../../core/errors.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
@@ -88,10 +89,17 @@ export function memberFlags(member: MemberConfig, dataDir: string): string[] {
   const { name, clientUrl, peerUrl } = member;
   return [
     ...['--name', name, '--data-dir', dataDir],
-    ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
-    ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
+    ...['--listen-client-urls', toListenUrl(clientUrl), '--advertise-client-urls', clientUrl],
+    ...['--listen-peer-urls', toListenUrl(peerUrl), '--initial-advertise-peer-urls', peerUrl],
     ...tlsFlags(member),
   ];
+}
+
+/** etcd can advertise a DNS name, but listens only on an IP address or `localhost`. For a name, it gets every interface. */
+function toListenUrl(url: string): string {
+  const { hostname } = new URL(url);
+  if (hostname === 'localhost' || isIP(hostname.replace(/^\[|\]$/g, '')) !== 0) return url;
+  return url.replace(/(?<=\/\/)[^:/]+/, '0.0.0.0');
 }
 
 function tlsFlags({ tls, clientUrl, peerUrl }: MemberConfig): string[] {

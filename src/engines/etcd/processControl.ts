@@ -187,7 +187,7 @@ export class OperatorControl implements MemberControl {
     const dataDir = usualDataDir(member);
     this.#report(member, [
       `# copy ${file} from this machine to that host as recovered.db, then run:`,
-      `ETCDCTL_API=3 etcdctl snapshot restore recovered.db ${shellText(restoreFlags({ ...member, dataDir, token }))}`,
+      `ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot restore recovered.db ${shellText(restoreFlags({ ...member, dataDir, token }))}`,
       '# start etcd with its previous settings (certificates, system user) and these flags:',
       `etcd ${shellText([...memberFlags(member, dataDir), '--initial-cluster', initialCluster([member])])} ${shellText(['--initial-cluster-token', token])}`,
     ]);

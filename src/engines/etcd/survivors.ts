@@ -5,7 +5,7 @@ import { DrError } from '../../core/errors.ts';
 import { exists, makeDirectory } from '../../system/durableFile.ts';
 import type { SurvivorCopy, SurvivorSource } from '../MetaStoreAdmin.ts';
 import type { EtcdCalls } from './cluster.ts';
-import { etcdctl, type NewMember, startIsolated } from './isolated.ts';
+import { etcdctl, type NewMember, restoreSnapshot, startIsolated } from './isolated.ts';
 import type { Closable, Engine, EtcdAdminOptions } from './options.ts';
 
 /** The identity of a temporary copy. No real cluster ever uses it. */
@@ -97,7 +97,7 @@ async function readAndClose<Registers extends Closable, Held extends object>(
 export async function restore(file: string, to: NewMember): Promise<void> {
   await rm(to.dataDir, { recursive: true, force: true });
   const skip = (await checkSnapshotFile(file)) === 'none' ? ['--skip-hash-check'] : [];
-  await etcdctl(['snapshot', 'restore', file, ...restoreFlags(to), ...skip]);
+  await restoreSnapshot([file, ...restoreFlags(to), ...skip]);
 }
 
 export function restoreFlags(to: NewMember): string[] {

@@ -25,7 +25,8 @@ export type NewPoint<P extends RestorePoint = RestorePoint> = P extends RestoreP
 
 const TIME_DIGITS = 16;
 const PREFIX = 'restore-points/';
-const NAMED = /^restore-points\/([0-9a-f-]+)\/(\d{16})-([0-9A-Z]{26})(?:-([A-Za-z][A-Za-z0-9._-]*))?\.json$/;
+const NAMED =
+  /^restore-points\/([0-9a-fA-F-]+)\/(\d{16})-([0-9A-Z]{26})(?:-([A-Za-z][A-Za-z0-9._-]*))?\.json$/;
 
 /** Identifies a cluster within a repository: the id of a native cluster, or the fingerprint of a Restate cluster. */
 type PointCluster = RestorePoint['cluster'];

@@ -99,19 +99,34 @@ const LONGEST_LINE = 8 * LIMITS.entryBytes;
 /**
  * Splits a stream into lines without their terminators. The last line needs no terminator. The bytes are not decoded.
  */
-export async function* splitLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  let rest: Uint8Array = new Uint8Array();
+export async function* splitLines(
+  chunks: AsyncIterable<Uint8Array>,
+  longest = LONGEST_LINE,
+): AsyncGenerator<Uint8Array> {
+  // The pieces of a line are joined once, at its end. Joining them for each chunk would take quadratic time.
+  let pieces: Uint8Array[] = [];
+  let length = 0;
+  let number = 1;
   for await (const chunk of chunks) {
-    const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
     let start = 0;
-    for (let end = bytes.indexOf(10); end >= 0; end = bytes.indexOf(10, start)) {
-      yield bytes.slice(start, end > start && bytes[end - 1] === 13 ? end - 1 : end);
+    for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, start)) {
+      const line = length === 0 ? chunk.slice(start, end) : join([...pieces, chunk.subarray(start, end)]);
+      yield line.at(-1) === 13 ? line.subarray(0, -1) : line;
+      pieces = [];
+      length = 0;
+      number += 1;
       start = end + 1;
     }
-    rest = bytes.slice(start);
-    if (rest.length > LONGEST_LINE) throw refused(`A line is longer than ${LONGEST_LINE} bytes.`);
+    pieces.push(chunk.slice(start));
+    length += chunk.length - start;
+    // The extra byte may be the carriage return of a line that is exactly at the limit.
+    if (length > longest + 1) throw refused(`Line ${number} is longer than ${longest} bytes.`);
   }
-  if (rest.length > 0) yield rest;
+  if (length > 0) yield join(pieces);
+}
+
+function join(pieces: readonly Uint8Array[]): Uint8Array {
+  return pieces.length === 1 && pieces[0] !== undefined ? pieces[0] : Buffer.concat(pieces);
 }
 
 /**

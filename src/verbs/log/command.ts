@@ -7,6 +7,7 @@ import { describeEntry } from '../../core/codec/exportedEntry.ts';
 import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { logletId } from '../../core/ids.ts';
+import { LIMITS } from '../../core/limits.ts';
 import { appendCommand } from '../../core/reconstruct/holdings.ts';
 import { openLog } from '../../engines/connection.ts';
 import { newLogIn } from '../../engines/native/cluster.ts';
@@ -28,7 +29,8 @@ export const logAppendCommand: Command<PlanApp> = async (app, [name = ''], optio
   if (app.stdin.isTerminal)
     throw usageError('`log append` reads lines from stdin, but stdin is a terminal. Use a pipe or a file.');
   const log = openLog(await app.connect(), parseLogId(name));
-  const lines = untilInterrupted(splitLines(app.stdin.chunks), app.signal);
+  const longest = options.flag('exported') ? undefined : LIMITS.entryBytes;
+  const lines = untilInterrupted(splitLines(app.stdin.chunks, longest), app.signal);
   const appended = await appendAll(log, options.flag('exported') ? exportedEntries(lines) : lines);
   app.out.result({ logId: name, ...appended }, () => {
     const where = appended.ranges.map(describeRange).join(', ');

@@ -1,10 +1,23 @@
 import type { Cli, Command, RunningServer, Servers, ServingLaunch } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import { clusterIdSchema, locationSchema, serverIdSchema } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 
 export const serveLogServerCommand: Command<Cli & Servers> = async (app, _, options) => {
   const peersFile = options.text('peers');
+  // A store that was formatted with an invalid value could never be opened.
+  options.parsed(
+    'serverId',
+    'letters, digits, dots, dashes and underscores',
+    (text) => serverIdSchema.safeParse(text).data,
+  );
+  options.parsed('clusterId', 'a UUID', (text) => clusterIdSchema.safeParse(text).data);
+  options.parsed(
+    'location',
+    'region/zone/rack, without spaces',
+    (text) => locationSchema.safeParse(text).data,
+  );
   const server = await app.serveLogServer({
     dataDir: options.required('dataDir'),
     serverId: options.required('serverId'),

@@ -112,13 +112,14 @@ export type AckedEntry = z.infer<typeof ackedEntrySchema>;
  * skipping it would make the check worthless.
  */
 export function parseAcked(text: string, file: string): Map<string, AckedEntry[]> {
-  const lines = text.split('\n');
-  const isCut = lines.pop() !== '';
-  if (isCut && lines.length === 0) throw badLine(file, 1);
-  const entries = lines.map((line, index) => {
+  const lines = text.split('\n').map((line) => line.trim());
+  const entries = lines.flatMap((line, index) => {
+    if (line === '') return [];
     const decoded = decodeJson(ackedEntrySchema, line);
-    if (!decoded.ok) throw badLine(file, index + 1);
-    return decoded.value;
+    if (decoded.ok) return [decoded.value];
+    const isTruncated = index > 0 && index === lines.length - 1 && !line.endsWith('}');
+    if (isTruncated) return [];
+    throw badLine(file, index + 1);
   });
   return grouped(entries, ({ log }) => log ?? '1');
 }

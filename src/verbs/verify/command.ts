@@ -73,6 +73,7 @@ const VERDICT_EXIT: Readonly<Record<Verification['verdict'], ExitCode>> = {
 
 async function verifyFile(app: Cli & Files & Clusters, file: string): Promise<ExitCode> {
   const byLog = parseAcked(await app.readText(file), file);
+  if (byLog.size === 0) app.reporter.warn(`${file} lists no entries, so this check proves nothing.`);
   const connection = await app.connect();
   const verdicts: AckedVerdict[] = [];
   for (const [name, entries] of byLog) {
@@ -96,6 +97,7 @@ function printVerdict(app: Cli & Files & Clusters, verdicts: readonly AckedVerdi
 }
 
 function sound(checked: number, trimmed: number): string {
+  if (checked === 0) return 'No entries were checked.';
   const given = trimmed === 0 ? '' : ` ${trimmed} of them were trimmed intentionally.`;
   return `All ${checked} acknowledged entries are present.${given}`;
 }

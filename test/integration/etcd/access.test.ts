@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { identityOf } from '../../../src/core/chain.ts';
 import { logId } from '../../../src/core/ids.ts';
 import { aChain, extended } from '../../support/chains.ts';
@@ -95,5 +95,51 @@ describeWith(['etcd', 'openssl'], 'an etcd that wants certificates', () => {
     const store = etcd.store({ tls: { ca: tls.ca } });
     await expect(store.get(LOG)).rejects.toThrow(/certificate/);
     await expect(store.compareAndSet(LOG, undefined, aChain())).rejects.toThrow(/certificate/);
+  });
+});
+
+describeWith(['etcd', 'openssl'], 'an etcd with authentication and certificates or JWTs', () => {
+  const root = { name: 'root', password: 'root' };
+  let dir: string;
+  let tls: EtcdTls;
+  beforeAll(async () => {
+    dir = await mkdtemp(join(tmpdir(), 'vlog-dr-auth-'));
+    tls = await makeCertificates(dir);
+  });
+  afterAll(() => rm(dir, { recursive: true, force: true }));
+
+  async function enableAuthentication(etcd: Etcd): Promise<void> {
+    await etcd.call('/v3/auth/user/add', root);
+    await etcd.call('/v3/auth/user/grant', { user: 'root', role: 'root' });
+    await etcd.call('/v3/auth/enable', {});
+  }
+
+  test('renews a JWT after a user was added', async () => {
+    const etcd = await Etcd.start({ members: 1 });
+    onTestFinished(() => etcd.stop());
+    await enableAuthentication(etcd);
+    await etcd.kill('m1');
+    await etcd.begin('m1', { flags: ['--auth-token', `jwt,priv-key=${tls.files.key},sign-method=ES256`] });
+    const store = etcd.store({ user: root });
+    await store.compareAndSet(LOG, undefined, aChain());
+    const { token } = await etcd.call<{ token: string }>('/v3/auth/authenticate', root);
+    const added = await fetch(`${etcd.endpoints[0]}/v3/auth/user/add`, {
+      method: 'POST',
+      headers: { authorization: token },
+      body: JSON.stringify({ name: 'another', password: 'x' }),
+    });
+    expect(added.status).toBe(200);
+    expect(await store.get(LOG)).toEqual(aChain());
+  });
+
+  test('reports a client certificate with a common name as denied, and says what to use instead', async () => {
+    const etcd = await Etcd.start({ members: 1, tls });
+    onTestFinished(() => etcd.stop());
+    await enableAuthentication(etcd);
+    const store = etcd.store({ user: root, tls: { ca: tls.ca, ...tls.client } });
+    await expect(store.get(LOG)).rejects.toMatchObject({
+      failure: 'denied',
+      message: expect.stringContaining('without a CN'),
+    });
   });
 });

@@ -35,6 +35,14 @@ describeWith('etcd', 'an etcd that Restate keeps its registers in', () => {
     expect((await store.readAll()).size).toBe(EPOCHS.size);
   });
 
+  test('fills registers that together exceed the size of one request', async () => {
+    const large = [1_200_000, 500_000].map(
+      (size) => [`large_${size}`, { version: 1, bytes: Buffer.alloc(size) }] as const,
+    );
+    await store.fill(new Map([...EPOCHS, ...large]));
+    expect((await store.readAll()).size).toBe(EPOCHS.size + 2);
+  });
+
   test('reports that it is full until the NOSPACE alarm is disarmed', async () => {
     const { members } = await etcd.call<{ members: { ID: string }[] }>('/v3/cluster/member/list', {});
     const alarm = { memberID: members[0]?.ID, alarm: 'NOSPACE' };

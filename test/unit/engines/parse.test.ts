@@ -213,7 +213,9 @@ test('rejects a duplicate key, even among 20,000 keys', () => {
 
 test('hides a password in a URL from the error message', () => {
   const found = problems(`${healthy}repository: {url: 'https://key:secret@minio:9000/b'}\n`);
-  expect(found['repository.url']).toBe('s3://bucket/prefix or file:///dir | "https://…@minio:9000/b"');
+  expect(found['repository.url']).toBe(
+    's3://bucket/prefix, gs://bucket/prefix, az://container/prefix or file:///dir | "https://…@minio:9000/b"',
+  );
 });
 
 test('applies the checks that all drivers share to a Restate configuration', () => {

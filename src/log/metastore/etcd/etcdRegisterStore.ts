@@ -36,6 +36,14 @@ const PAGE = 5_000;
 /** By default etcd allows 128 operations in a transaction. Writing a register takes two. */
 const READ_AT_ONCE = 128;
 const FILL_AT_ONCE = 64;
+/** The default of etcd's `--max-request-bytes`. */
+const DEFAULT_REQUEST_BYTES = 1536 * 1024;
+/** An upper bound for the encoding of one register's comparison and two puts, apart from its name and value. */
+const OVERHEAD_BYTES = 512;
+
+interface RegisterStoreOptions extends GatewayOptions {
+  readonly maxRequestBytes?: number;
+}
 
 /**
  * Each register has a second key that holds its version as four little-endian bytes. One transaction writes both keys.
@@ -50,10 +58,10 @@ const PROBE = 'vlog-dr::probe';
  */
 export class EtcdRegisterStore implements RegisterStore {
   readonly description;
-  readonly #options: GatewayOptions;
+  readonly #options: RegisterStoreOptions;
   readonly #gateway: EtcdGateway;
 
-  constructor(options: GatewayOptions) {
+  constructor(options: RegisterStoreOptions) {
     this.#options = options;
     this.description = { kind: 'etcd', endpoints: options.endpoints };
     this.#gateway = new EtcdGateway(options);
@@ -107,7 +115,7 @@ export class EtcdRegisterStore implements RegisterStore {
         message: `the store is not empty: ${differs} holds a different value. Nothing was written`,
       });
     const missing = inFillOrder(set).filter(([key]) => !there.has(key));
-    for (const part of toChunks(missing, FILL_AT_ONCE)) {
+    for (const part of toBatches(missing, this.#options.maxRequestBytes ?? DEFAULT_REQUEST_BYTES)) {
       const compare = part.map(([key]) => buildGuard(key, undefined));
       const puts = part.flatMap(([key, value]) => buildPuts(key, value));
       if (await this.#change('fill', compare, puts)) continue;
@@ -209,6 +217,28 @@ function versionBytes(version: number): string {
   const buffer = Buffer.alloc(4);
   buffer.writeUInt32LE(version);
   return buffer.toString('base64');
+}
+
+/** Groups registers, in order, into transactions that respect etcd's limits on both operations and bytes. */
+function toBatches<T extends readonly [string, RegisterValue]>(
+  registers: readonly T[],
+  maxBytes: number,
+): T[][] {
+  const batches: T[][] = [];
+  let used = 0;
+  for (const register of registers) {
+    const [key, { bytes: value }] = register;
+    const size = value.length + 3 * Buffer.byteLength(key) + OVERHEAD_BYTES;
+    const last = batches.at(-1);
+    if (last !== undefined && last.length < FILL_AT_ONCE && used + size <= maxBytes) {
+      last.push(register);
+      used += size;
+    } else {
+      batches.push([register]);
+      used = size;
+    }
+  }
+  return batches;
 }
 
 function toChunks<T>(all: readonly T[], size: number): T[][] {

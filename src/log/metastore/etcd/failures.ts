@@ -29,7 +29,7 @@ type Reason =
 
 /** Known etcd error messages. They are matched by text, whichever status a given etcd version sends with them. */
 const SAID: readonly (readonly [RegExp, Reason])[] = [
-  [/invalid auth token|revision in header is old/, 'tokenExpired'],
+  [/invalid auth token|revision (in header|of auth store) is old/, 'tokenExpired'],
   [/permission denied|user name|invalid user|authentication|role name/, 'denied'],
   [/has been compacted/, 'compacted'],
   [/request is too large|larger than max/, 'tooLarge'],
@@ -45,8 +45,13 @@ const MEANING: Partial<Record<Reason, string>> = {
   noGateway: 'this address is not an etcd of version 3.4 or later, or its JSON gateway is disabled',
 };
 
+const COMMON_NAME =
+  'if authentication is enabled, the JSON gateway refuses client certificates that have a common name. Use a certificate without a CN, and set `username` and `passwordFile`';
+
 /** Classifies an error response. Only a known kind of refusal guarantees that etcd did nothing. */
 export function refusal(status: number, message: string): EtcdError {
+  if (/CommonName of client/.test(message))
+    return new EtcdError('notDone', 'denied', `${message}: ${COMMON_NAME}`);
   const known = SAID.find(([pattern]) => pattern.test(message))?.[1];
   if (known !== undefined) return new EtcdError('notDone', known, withMeaning(known, message));
   if (WITHOUT_LEADER.test(message)) return new EtcdError('lost', 'noLeader', message);

@@ -1,4 +1,4 @@
-import { appendFileSync, closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
+import { appendFileSync, closeSync, existsSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs';
 import { chmod, mkdtemp, realpath, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -52,12 +52,27 @@ const ownerSchema = z.strictObject({ owner: z.string() });
 /** The size of the virtual memory map. The file itself grows as needed. */
 const MAP_BYTES = 2 ** 40;
 
+/** Besides the map, Node reserves address space for its heap and about 10 GiB for each WebAssembly memory. */
+const NEEDED_ADDRESS_BYTES = MAP_BYTES + 2 ** 36;
+
+/** LMDB crashes the process if it cannot create its map, so the limit is checked first. Only Linux reports it. */
+function assertAddressSpace(): void {
+  const limits = existsSync('/proc/self/limits') ? readFileSync('/proc/self/limits', 'utf8') : '';
+  const limit = /^Max address space\s+(\d+)/m.exec(limits)?.[1];
+  if (limit === undefined || Number(limit) >= NEEDED_ADDRESS_BYTES) return;
+  throw new DrError('E_CONFIG', {
+    message: `The address space of this process is limited to ${Math.round(Number(limit) / 2 ** 20)} MiB (\`ulimit -v\`, or LimitAS in systemd). A store reserves 1 TiB of addresses, which uses no memory. The store was not opened.`,
+    hint: 'Remove the limit. To limit memory, use a cgroup, such as MemoryMax in systemd.',
+  });
+}
+
 export function dataFile(dataDir: string): string {
   return join(dataDir, 'data.mdb');
 }
 
 export function openDatabases(path: string, readOnly: boolean): Databases {
   assertLmdb(path);
+  assertAddressSpace();
   const root = open<Buffer, string>({
     path,
     noSubdir: true,

@@ -1,0 +1,91 @@
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { stringify } from 'yaml';
+import { loadConfig } from '../../../src/cli/configFile.ts';
+import { Options } from '../../../src/cli/options.ts';
+import { parseDurability } from '../../../src/core/durability.ts';
+import { credentialsIn } from '../../../src/engines/credentials.ts';
+import { splitLines } from '../../../src/verbs/log/appendLines.ts';
+import { parseAcked } from '../../../src/verbs/verify/acked.ts';
+import { runMain } from '../../support/inProcess.ts';
+import { collect } from '../../support/snapshots.ts';
+
+const ID = '6F9619FF-8B86-4011-B42D-00C04FC964FF';
+const VARIABLE = ['$', '{NAME}'].join('');
+
+let dir: string;
+beforeEach(async () => {
+  dir = await mkdtemp(join(tmpdir(), 'vlog-dr-input-'));
+});
+afterEach(() => rm(dir, { recursive: true }));
+
+async function load(settings: object, env = {}) {
+  const logServers = [{ id: 's1', url: 'http://127.0.0.1:1', location: 'eu' }];
+  const base = { cluster: { name: 'c', id: ID }, metaStore: { kind: 'file', dir: 'm' }, logServers };
+  await writeFile(join(dir, 'vlog-dr.yml'), stringify({ ...base, ...settings }));
+  return await loadConfig({}, { HOME: '/home/u', ...env }, dir);
+}
+
+test('finds vlog-dr.yml, and accepts an upper-case scheme and durability', async () => {
+  const repository = { url: 'S3://bucket', retention: { mode: 'governance', days: 1 } };
+  expect(await load({ repository, durability: 'Majority' })).toMatchObject({
+    durability: { kind: 'majority' },
+  });
+  expect(parseDurability('Any-Of:A+b')).toEqual({ kind: 'any-of', quorums: [['A', 'b']] });
+});
+
+test('expands ~ and variables in a path, unless the literal path exists', async () => {
+  expect((await load({ stateDir: `~/${VARIABLE}` }, { NAME: 'st' })).stateDir).toBe('/home/u/st');
+  await expect(load({ stateDir: VARIABLE })).rejects.toMatchObject({ code: 'E_CONFIG' });
+  await mkdir(join(dir, '~/st'), { recursive: true });
+  expect((await load({ stateDir: '~/st' })).stateDir).toBe(join(dir, '~/st'));
+});
+
+test.each([`file:///x/${VARIABLE}`, 'file:///~/x'])('refuses the repository %s', async (url) => {
+  await expect(load({ repository: { url } })).rejects.toThrow('not expanded');
+});
+
+test.each([
+  ['15 min', 900_000],
+  ['1h30m', 5_400_000],
+  ['2 Days', 172_800_000],
+])('reads the duration %s', (every, ms) => {
+  expect(new Options({ every }).duration('every')).toBe(ms);
+});
+
+test.each(['0s', '5', '1M', '10ms', '1.5h'])('refuses the duration %s', (every) => {
+  expect(() => new Options({ every }).duration('every')).toThrow('--every');
+});
+
+test('accepts a token file that starts with Bearer', async () => {
+  await writeFile(join(dir, 'token'), 'Bearer abc\n');
+  expect(credentialsIn({ tokenFile: join(dir, 'token') })).toEqual({ token: 'abc' });
+});
+
+test('reads every acknowledged entry despite blank lines or a missing final newline', () => {
+  const line = JSON.stringify({ position: '0', sha256: 'a'.repeat(64) });
+  const count = (text: string) => parseAcked(text, 'f').get('1')?.length;
+  expect([line, `\n${line}\r\n\n${line}`, `${line}\n${line.slice(0, 20)}`].map(count)).toEqual([1, 2, 1]);
+  expect(() => count(`${line}\n{}`)).toThrow();
+});
+
+test('refuses an endless line as soon as it passes the limit', async () => {
+  let chunks = 0;
+  async function* zeros() {
+    for (; ; chunks += 1) yield new Uint8Array(100);
+  }
+  await expect(collect(splitLines(zeros(), 1_000))).rejects.toMatchObject({ code: 'E_USAGE' });
+  expect(chunks).toBe(10);
+});
+
+test.each([
+  ['--location', 'eu/zone a/r1'],
+  ['--server-id', 's 1'],
+  ['--cluster-id', 'orders'],
+])('serve logserver refuses %s %s before it writes anything', async (...wrong) => {
+  const flags = ['--data-dir', join(dir, 's1'), '--server-id', 's1', '--cluster-id', ID, '--format'];
+  expect((await runMain(['serve', 'logserver', ...flags, ...wrong])).code).toBe(2);
+  expect(await readdir(dir)).toEqual([]);
+});
