@@ -14,6 +14,7 @@ import { longChain } from './longChain.ts';
 import { read } from './read.ts';
 import { rebuild } from './rebuild.ts';
 import { reconfigure } from './reconfigure.ts';
+import { restateArchive } from './restateArchive.ts';
 import { restorePoint } from './restorePoint.ts';
 import { rto } from './rto.ts';
 import { seal } from './seal.ts';
@@ -42,6 +43,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   dataBackup,
   dataRestore,
   signing,
+  restateArchive,
 ];
 
 const { values, positionals } = parseArgs({

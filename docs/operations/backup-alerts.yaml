@@ -31,6 +31,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: Restore points are failing. If the whole cluster is lost, so is everything appended since the newest point.
+      - alert: VlogDrArchiveBroken
+        expr: vlog_dr_alarms{kind=~"archiveGap|archiveBehind|archiveFailing|baseFailing"} > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: Restate's record archive is not keeping up, so recent moments cannot be restored. Run `vlog-dr assess`.
       - alert: VlogDrMetaStoreUnwell
         expr: vlog_dr_metastore_health < 2
         for: 2m

@@ -44,7 +44,8 @@ export function withoutLost(rebuilt: RebuiltSet, evidence: SetEvidence): Rebuilt
   const shortened = logs.filter((log, index) => log !== rebuilt.logs[index]);
   const replicaSet = (partitionId: number): number[] => {
     const log = rebuilt.logs.find(({ logId }) => logId === partitionId);
-    const end = shortened.find(({ logId }) => logId === partitionId)?.lost[0]?.from;
+    const own = shortened.find(({ logId }) => logId === partitionId);
+    const end = own?.archived?.from ?? own?.lost[0]?.from;
     return log === undefined ? [] : findHolders(survivors, log, end);
   };
   const made = [

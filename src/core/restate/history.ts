@@ -1,4 +1,5 @@
 import type { Span } from '../archive.ts';
+import type { Segment } from './values.ts';
 
 /** A committed record of a Restate log. Its keys and body are opaque. */
 export interface ArchivedRecord {
@@ -70,6 +71,14 @@ export function findHistoryAt<T extends History>(histories: readonly T[], at: nu
 
 export function findExtent({ logs }: Progress, logId: number): LogExtent | undefined {
   return logs.find((log) => log.logId === logId);
+}
+
+/** Whether the chain has the segment from which the extent's last record was read, and did not end it before that record. */
+export function isContinuedBy({ next, last }: LogExtent, segments: readonly Segment[]): boolean {
+  const holder = segments.findLast(({ base }) => base < next);
+  return (
+    holder?.kind === 'replicated' && holder.index === last?.segmentIndex && holder.base === last.segmentBase
+  );
 }
 
 /** Combines two states of the same history. */

@@ -47,9 +47,10 @@ export interface RebuiltSegment {
    *
    *   - `register`: a register lists it.
    *   - `loglets`: it was found on the log-servers, and its base is the sum of the preceding tails.
+   *   - `archive`: the recovery copies its records from the record archive.
    *   - `fillers`: the recovery writes it.
    */
-  readonly from: 'register' | 'loglets' | 'fillers';
+  readonly from: 'register' | 'loglets' | 'archive' | 'fillers';
   readonly observed?: LogletStatus;
   /** Present if no register and no node reported the segment's sequencer. */
   readonly isSequencerGuessed?: true;
@@ -73,6 +74,13 @@ export interface RebuiltLog {
   readonly lost: readonly Interval[];
   /** Present if the log is shortened and its surviving records were read. */
   readonly application?: ApplicationLoss;
+  /** The LSNs [from, to) that the surviving nodes lack and a history of the record archive supplies, and their new loglet. */
+  readonly archived?: {
+    readonly logletId: bigint;
+    readonly history: number;
+    readonly from: bigint;
+    readonly to: bigint;
+  };
   /** The loglet after the cut: `count` records that use up sequence numbers, then one probe for each partition. */
   readonly fillers?: { readonly logletId: bigint; readonly count: bigint };
   /** How many segments the register did not have. */

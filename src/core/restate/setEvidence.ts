@@ -41,6 +41,8 @@ export interface SetEvidence extends IdentityEvidence {
   readonly unverified?: readonly number[];
   /** The loss of each log that is shortened, as the surviving records show it. */
   readonly losses?: ReadonlyMap<number, MeasuredLoss>;
+  /** The archived records that continue each shortened log after its surviving ones. */
+  readonly archived?: ReadonlyMap<number, ArchivedTail>;
   /** The features that the nodes' version gives a new cluster. Requested only if no nodes configuration survives. */
   readonly defaultFeatures?: readonly string[];
   /** The operator's statements, and the time in seconds at which they were made. */
@@ -52,6 +54,11 @@ export interface SetEvidence extends IdentityEvidence {
     /** Present if the cluster continues without its unreachable nodes. It lists those declared lost, by name or id. */
     readonly lost?: readonly string[];
   };
+}
+
+/** Committed records of one log that were verified in the record archive. */
+export interface ArchivedTail extends Span {
+  readonly history: number;
 }
 
 export interface StoredLoglet extends ScatteredCopy {

@@ -18,15 +18,23 @@ export interface Survivors {
   readonly probes: number;
 }
 
-/** Ends a log where its partition can read no further. A loglet of fillers follows, and then the segment for new records. */
+/**
+ * Ends a log where its partition can read no further. A loglet of archived records follows if the archive continues the
+ * log from there, then a loglet of fillers, and then the segment for new records.
+ */
 export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
   const { evidence, left, lost, nodes, replication, probes } = survivors;
   const { logId } = log;
   const applied = appliedBy(survivors, logId);
   const stored = listStored(survivors, logId);
-  const end = readableUntil(log, applied + 1n, stored);
-  const retained = log.segments.filter(({ segment }) => segment.kind !== 'sealed' && segment.base < end);
-  const unused = Math.max(-1, ...log.segments.map(({ segment }) => segment.index), ...existing(stored)) + 1;
+  const cut = readableUntil(log, applied + 1n, stored);
+  const tail = evidence.archived?.get(logId);
+  const archived = tail?.from === cut ? tail : undefined;
+  const end = archived?.to ?? cut;
+  const retained = log.segments.filter(({ segment }) => segment.kind !== 'sealed' && segment.base < cut);
+  const firstUnused =
+    Math.max(-1, ...log.segments.map(({ segment }) => segment.index), ...existing(stored)) + 1;
+  const unused = archived === undefined ? firstUnused : firstUnused + 1;
   const loglet = (index: number, base: bigint, sequencer: ClusterNode | undefined): Loglet => ({
     kind: 'replicated',
     index,
@@ -40,19 +48,16 @@ export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
   // A single partition has no other one that could drop its messages.
   const count = probes > 1 ? surveyed?.fillers : undefined;
   const resumesAt = count === undefined ? end : end + count + BigInt(probes);
-  const [holder] = findHolders(survivors, log, end);
+  const [holder] = findHolders(survivors, log, cut);
   const segments: RebuiltSegment[] = retained.map((one, index) =>
-    index === retained.length - 1 ? { ...one, end } : one,
+    index === retained.length - 1 ? { ...one, end: cut } : one,
   );
-  if (count !== undefined) {
-    // A live sequencer would take this loglet for empty, so the chain names a lost node.
-    const segment = loglet(
-      unused,
-      end,
-      nodes.find(({ id }) => lost.has(id)),
-    );
-    segments.push({ segment, end: resumesAt, from: 'fillers' });
-  }
+  // A live sequencer would take a loglet that the recovery writes for empty, so the chain names a lost node.
+  const lostNode = nodes.find(({ id }) => lost.has(id));
+  if (archived !== undefined)
+    segments.push({ segment: loglet(firstUnused, cut, lostNode), end, from: 'archive' });
+  if (count !== undefined)
+    segments.push({ segment: loglet(unused, end, lostNode), end: resumesAt, from: 'fillers' });
   const sequencer = left.find(({ id }) => id === holder) ?? left[0];
   segments.push({
     segment: loglet(count === undefined ? unused : unused + 1, resumesAt, sequencer),
@@ -68,6 +73,7 @@ export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
     segments,
     last: 'active',
     lost: [{ from: end }],
+    ...(archived && { archived: { ...archived, logletId: makeLogletId(logId, firstUnused) } }),
     ...(surveyed !== undefined && { application: surveyed.application }),
     ...(count !== undefined && { fillers: { logletId: makeLogletId(logId, unused), count } }),
     problems,

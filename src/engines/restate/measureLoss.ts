@@ -1,3 +1,4 @@
+import type { Span } from '../../core/archive.ts';
 import { largest, smallest } from '../../core/compare.ts';
 import { isPortError } from '../../core/errors.ts';
 import { withoutLost } from '../../core/restate/giveUp.ts';
@@ -8,7 +9,9 @@ import type { StoredRecord } from '../../core/restate/records.ts';
 import type { SetEvidence } from '../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../core/restate/sets.ts';
 import { type Loglet, PARTITIONS, type PartitionTable } from '../../core/restate/values.ts';
+import type { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
 import { TaskPool } from '../../system/concurrency.ts';
+import { type FoundTails, findArchivedTails } from './archive/archivedTails.ts';
 import type { RecordAccess, RestateCluster } from './Cluster.ts';
 import { decodeRecord } from './format/envelope.ts';
 
@@ -16,6 +19,7 @@ import { decodeRecord } from './format/envelope.ts';
 const MAX_RECORDS = 250_000;
 const MIN_RECORDS_PER_LOG = 5_000;
 const CHUNK = 2_000n;
+const ARCHIVE_CHUNK = 20_000n;
 const LOGS_AT_A_TIME = 4;
 
 export interface ScanInput {
@@ -26,18 +30,22 @@ export interface ScanInput {
   readonly logs: readonly RebuiltLog[];
   /** The first LSN that is given up, for each log that is shortened. */
   readonly ends: ReadonlyMap<number, bigint>;
+  /** The records before those ends that come from the archive. */
+  readonly archived?: FoundTails;
 }
 
 export interface LossReport {
   readonly losses: ReadonlyMap<number, MeasuredLoss>;
   /** Why some log-servers could not be read. */
   readonly failures: readonly string[];
+  readonly archived?: FoundTails;
 }
 
 /** Returns `undefined` if no log is shortened, or if the nodes have not joined a cluster and so serve no records. */
 export async function observeLoss(
   cluster: RestateCluster,
   evidence: SetEvidence,
+  { archive, isInspection }: { readonly archive: RecordArchive | undefined; readonly isInspection: boolean },
 ): Promise<LossReport | undefined> {
   const partitions = newestCopy(PARTITIONS, evidence.sets)?.set.table?.partitions;
   if (evidence.stated.lost === undefined || evidence.replicas === undefined || partitions === undefined)
@@ -49,13 +57,14 @@ export async function observeLoss(
     ),
   );
   if (ends.size === 0) return undefined;
-  return await measureLoss({
-    records: cluster.records,
-    stored: evidence.stored,
-    partitions,
-    logs: rebuilt.logs,
-    ends,
-  });
+  const found = { records: cluster.records, stored: evidence.stored, logs: rebuilt.logs, ends };
+  const archived = archive
+    ? await findArchivedTails({ ...found, archive })
+    : { tails: new Map(), problems: [] };
+  // An inspection writes no fillers, so it needs only the ends of the logs.
+  if (isInspection) return { losses: new Map(), failures: [], archived };
+  for (const [logId, { to }] of archived.tails) ends.set(logId, to);
+  return { ...(await measureLoss({ ...found, partitions, archived })), archived };
 }
 
 /** Reads the records that survive around the cuts. Changes nothing. */
@@ -108,6 +117,8 @@ interface Gap {
   readonly isUnread: boolean;
 }
 
+type RawRecord = Pick<StoredRecord, 'createdAt' | 'body'> & { readonly lsn: bigint };
+
 /** Reads a log from newest to oldest, merging what each surviving log-server holds. */
 class BackwardReader {
   /** Keyed by address. A log-server that failed once is not asked again. */
@@ -121,19 +132,46 @@ class BackwardReader {
   async *read(log: RebuiltLog, tail: bigint): AsyncGenerator<ScannedRecord | Gap> {
     let expected = tail - 1n;
     let budget = Math.max(MIN_RECORDS_PER_LOG, Math.floor(MAX_RECORDS / this.#input.logs.length));
-    for (const { segment, end = tail } of log.segments.toReversed()) {
-      if (segment.kind !== 'replicated') continue;
-      for await (const { offset, createdAt, body } of this.#readLoglet(segment, smallest(end, tail))) {
-        const lsn = segment.base + offset - 1n;
-        if (lsn < expected) yield { gapFrom: lsn + 1n, isUnread: this.failures.size > 0 };
-        const content = decodeRecord(body);
-        yield content === undefined ? { gapFrom: lsn, isUnread: true } : { lsn, createdAt, content };
-        expected = lsn - 1n;
-        budget -= 1;
-        if (budget === 0 && expected > 0n) return yield { gapFrom: 1n, isUnread: true };
-      }
+    for await (const { lsn, createdAt, body } of this.#readLog(log, tail)) {
+      if (lsn < expected) yield { gapFrom: lsn + 1n, isUnread: this.failures.size > 0 };
+      const content = decodeRecord(body);
+      yield content === undefined ? { gapFrom: lsn, isUnread: true } : { lsn, createdAt, content };
+      expected = lsn - 1n;
+      budget -= 1;
+      if (budget === 0 && expected > 0n) return yield { gapFrom: 1n, isUnread: true };
     }
     if (expected > 0n) yield { gapFrom: 1n, isUnread: this.failures.size > 0 };
+  }
+
+  /** The archive supplies its own range, and the surviving nodes the records before and after it. */
+  async *#readLog(log: RebuiltLog, tail: bigint): AsyncGenerator<RawRecord> {
+    const { reader, tails } = this.#input.archived ?? {};
+    const archived = tails?.get(log.logId);
+    if (reader === undefined || archived === undefined)
+      return yield* this.#readSurviving(log, { from: 1n, to: tail });
+    yield* this.#readSurviving(log, { from: archived.to, to: tail });
+    for (let to = smallest(archived.to, tail); to > archived.from; to -= ARCHIVE_CHUNK) {
+      const found: RawRecord[] = [];
+      for await (const records of reader.read(log.logId, {
+        from: largest(to - ARCHIVE_CHUNK, archived.from),
+        to,
+      }))
+        for (const { lsn, createdAt, body } of records)
+          found.push({ lsn, createdAt: Number(createdAt / 1_000_000n), body });
+      yield* found.reverse();
+    }
+    yield* this.#readSurviving(log, { from: 1n, to: smallest(archived.from, tail) });
+  }
+
+  async *#readSurviving(log: RebuiltLog, { from, to }: Span): AsyncGenerator<RawRecord> {
+    for (const { segment, end = to } of log.segments.toReversed()) {
+      if (segment.kind !== 'replicated') continue;
+      for await (const { offset, createdAt, body } of this.#readLoglet(segment, smallest(end, to))) {
+        const lsn = segment.base + offset - 1n;
+        if (lsn < from) return;
+        yield { lsn, createdAt, body };
+      }
+    }
   }
 
   async *#readLoglet({ logletId, base }: Loglet, end: bigint): AsyncGenerator<StoredRecord> {

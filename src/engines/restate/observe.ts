@@ -13,6 +13,7 @@ import type { MetaStoreHealth } from '../../log/MetaStore.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
 import type { Repository } from '../../repository/Repository.ts';
 import type { SetBackups } from '../../repository/registerSets.ts';
+import { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
 import { errorCodes, tlsFailure } from '../../system/network.ts';
 import type { Clock } from '../../system/ports.ts';
 import type { EtcdRemains } from '../survivors.ts';
@@ -130,11 +131,14 @@ export async function observeRestate(
   };
   // If nodes are given up, every partition gets a new leader anyway.
   const isAsked = store.state === 'serves' && extra.stated.lost === undefined;
-  const loss = extra.isInspection ? undefined : await observeLoss(cluster, found);
+  const archive =
+    deps.backups && identity && new RecordArchive(deps.backups.repository, identity.fingerprint);
+  const loss = await observeLoss(cluster, found, { archive, isInspection: extra.isInspection === true });
+  const { tails: archived = new Map(), problems: unarchived = [] } = loss?.archived ?? {};
   const evidence = {
     ...found,
     ...(isAsked && { answers: await observeAnswers(cluster, found) }),
-    ...(loss !== undefined && { losses: loss.losses }),
+    ...(loss !== undefined && { losses: loss.losses, archived }),
   };
   const unread = (loss?.failures ?? []).map((failure) => `Surviving records could not be read: ${failure}.`);
   return {
@@ -143,8 +147,8 @@ export async function observeRestate(
     store,
     locations: processControl.locations,
     controlledBy: processControl.controlledBy,
-    damaged: [...backups.problems, ...all.flatMap(({ damaged }) => damaged), ...unread],
-    usesUnsigned: backups.found.length > 0 && deps.backups?.repository.signed === undefined,
+    damaged: [...backups.problems, ...all.flatMap(({ damaged }) => damaged), ...unread, ...unarchived],
+    usesUnsigned: backups.found.length + archived.size > 0 && deps.backups?.repository.signed === undefined,
   };
 }
 

@@ -25,7 +25,7 @@ export class HistoryWriter {
   #history: History;
   #checkpoint: number;
   #sequence = 0;
-  /** What the newest checkpoint covers. */
+  /** The progress of the newest checkpoint. */
   #covered: Progress;
   /** For each log, the records after the newest checkpoint. */
   readonly #pending: Map<number, readonly Run[]>;

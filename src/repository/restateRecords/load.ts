@@ -18,7 +18,7 @@ export interface LoadedHistory {
   readonly history?: History;
   /** The number of the newest checkpoint, readable or not. */
   readonly checkpoint: number;
-  /** What the newest readable checkpoint covers. */
+  /** The progress of the newest readable checkpoint. */
   readonly compacted: Progress;
   /** For each log, the records that are only in batches so far. They end at the log's `next`. */
   readonly recent: ReadonlyMap<number, readonly Run[]>;

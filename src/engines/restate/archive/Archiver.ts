@@ -230,7 +230,7 @@ export class Archiver {
 }
 
 /**
- * Where a log begins in the history after a gap. A gap in the backlog skips to the last segment, because an earlier
+ * Chooses the start of a log in the history after a gap. A gap in the backlog skips to the last segment, because an earlier
  * recovery may have left many holes, and each would end another history.
  */
 function skipGap(view: ClusterView, { before, ...step }: Outcome, isBacklog: boolean): LogExtent {

@@ -88,6 +88,7 @@ function inPlaceSteps(
       describe: plan.inspection
         ? 'Write the registers that end the logs and let the partitions elect leaders.'
         : describeFill(plan),
+      describeArchived: describeArchived(plan),
       describeFillers:
         givesUpNodes || fillers > 0n
           ? `Store about ${fillers} records that have no effect after the ends of the shortened logs. They advance each partition's sequence numbers, so that other partitions do not drop its new messages as duplicates.`
@@ -104,6 +105,14 @@ function inPlaceSteps(
       run: (input) => disableLostNodes(withSaved(input, saved)),
     },
   ];
+}
+
+function describeArchived({ logs }: Draft<RegistersPlan>): string | undefined {
+  const ranges = logs.flatMap(({ logId, archived }) =>
+    archived === undefined ? [] : [`${archived.from} to ${archived.to - 1n} of log ${logId}`],
+  );
+  if (ranges.length === 0) return undefined;
+  return `Copy records ${ranges.join(', ')} from the record archive to the surviving nodes, so that they are not lost.`;
 }
 
 function whyRestarted({ stated, releasesHeldLogs }: Draft<RegistersPlan>): string {

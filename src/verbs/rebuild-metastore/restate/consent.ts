@@ -99,6 +99,7 @@ export function describeLog(log: RebuiltLog, registers: readonly PlannedRegister
       possiblyLost: log.atRisk === undefined ? [] : [log.atRisk],
       ...(log.application && { application: log.application }),
     },
+    ...(log.archived && { archived: { ...log.archived, logletId: logletName(log.archived.logletId) } }),
     ...(log.fillers && { fillers: { logletId: logletName(log.fillers.logletId), count: log.fillers.count } }),
     problems: log.problems.map(({ message }) => message),
     wouldSettle: distinct(log.problems.flatMap(({ wouldSettle }) => wouldSettle ?? [])),
@@ -113,6 +114,7 @@ function logIdOf({ logId: number }: RebuiltLog): LogId {
 const ORIGINS: Readonly<Record<RebuiltSegment['from'], string>> = {
   register: 'listed in a register',
   loglets: 'found on the log-servers',
+  archive: 'copied by this recovery from the record archive',
   fillers: 'written by this recovery to advance sequence numbers',
 };
 

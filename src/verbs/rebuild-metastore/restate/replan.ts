@@ -114,6 +114,10 @@ export function unknownsBeyond(reviewed: RegistersPlan, now: RegistersPlan): str
   ];
 }
 
+function usesArchive({ logs }: RegistersPlan): boolean {
+  return logs.some(({ archived }) => archived !== undefined);
+}
+
 function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
   // A leader whose records are skipped answers no calls, so restarting it is harmless. Elections also happen all the
   // time.
@@ -134,6 +138,7 @@ function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
       .map(({ name }) => `${name} would be restarted, too`),
     ...listOf(
       now.frozenElections && !reviewed.frozenElections && 'frozen leader elections would be lifted',
+      usesArchive(now) && !usesArchive(reviewed) && 'records would be copied from the record archive',
       now.guessedFeatures && !reviewed.guessedFeatures && 'the features would be guessed',
     ),
     ...now.registers

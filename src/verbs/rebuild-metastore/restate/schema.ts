@@ -63,6 +63,15 @@ const restateLogSchema = z.strictObject({
     possiblyLost: z.array(intervalSchema),
     application: applicationLossSchema.exactOptional(),
   }),
+  /** The LSNs [from, to) that are copied from this history of the record archive into a new loglet, and so are not lost. */
+  archived: z
+    .strictObject({
+      logletId: z.string(),
+      history: z.number().int(),
+      from: positionSchema,
+      to: positionSchema,
+    })
+    .exactOptional(),
   /** The loglet with which a shortened log uses up the sequence numbers that other partitions have already seen. */
   fillers: z.strictObject({ logletId: z.string(), count: positionSchema }).exactOptional(),
   problems: z.array(z.string()),

@@ -4,6 +4,7 @@ import { nodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Step, type StepResult } from '../../../plans/steps.ts';
 import { listOf } from '../../../plans/text.ts';
+import { storeArchived } from './archived.ts';
 import { assertAllReachable, awaitWaiting, fillStore, replaceEpochsOfNodes } from './fill.ts';
 import { storeFillers } from './messages.ts';
 import {
@@ -77,6 +78,8 @@ const ATTEMPTS = 5;
 
 interface FillOptions {
   readonly describe: string;
+  /** Absent if no record can come from the archive. */
+  readonly describeArchived?: string | undefined;
   /** Absent if the registers can have no fillers. */
   readonly describeFillers?: string | undefined;
   /** The key of a register that a later step writes. */
@@ -108,6 +111,12 @@ export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions)
           run: (input) =>
             replanAndSave(now(input), 'Some registers were written, and each of them is valid on its own.'),
         }),
+      options.describeArchived !== undefined && {
+        name: `store archived records${suffix}`,
+        describe: retrying || options.describeArchived,
+        isNeeded: () => saved.value.plan.logs.some(({ archived }) => archived !== undefined),
+        run: (input) => storeArchived(now(input)),
+      },
       options.describeFillers !== undefined && {
         name: `store fillers${suffix}`,
         describe: retrying || options.describeFillers,

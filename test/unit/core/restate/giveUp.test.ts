@@ -55,6 +55,18 @@ test('refuses to give up a node that shows a sign of life, and reports no loss',
 });
 
 describe('when two of three nodes are permanently lost', () => {
+  test.each([
+    [17n, 40n],
+    [18n, 17n],
+  ])('archived records from LSN %s on move the loss to %s', (from, lostFrom) => {
+    const archived = new Map([[0, { history: 1, from, to: 40n }]]);
+    const { last, set } = goneOn([WHOLE, held(1, 'open 9/7', [1n, 9n])], { archived });
+    expect(set.logs[0]?.lost).toEqual([{ from: lostFrom }]);
+    expect(last?.base).toBe(lostFrom);
+    const copied = set.logs[0]?.segments.filter((one) => one.from === 'archive');
+    expect(copied).toMatchObject(from === 17n ? [{ segment: { index: 2, base: 17n }, end: 40n }] : []);
+  });
+
   test('the log continues on the remaining node, after the records known to be acknowledged', () => {
     const { last, set } = goneOn([WHOLE, held(1, 'open 9/7', [1n, 9n])]);
     expect(last).toMatchObject({ base: 17n, index: 2, nodeset: [1], replication: { node: 1 } });
