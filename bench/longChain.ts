@@ -1,4 +1,4 @@
-import { readdir, stat } from 'node:fs/promises';
+import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Chain, lastSegment } from '../src/core/chain.ts';
 import { encodeRegister } from '../src/core/codec/chain.ts';
@@ -67,9 +67,12 @@ async function recover(setting: Setting, segments: number) {
   const run = async (...args: string[]): Promise<number> => {
     setting.say(args.join(' '));
     const options = { stdoutFile: join(setting.dir, 'result.json'), mayFail: true };
-    const { ms, code, stderr } = await vlogDr([...args, '--json', '--config', cluster.config], options);
-    if (code !== 0) throw new Error(`${args.join(' ')} ended with ${code}: ${stderr.slice(-2_000)}`);
-    return ms;
+    // The sandbox's short timeout can expire on a busy machine. The dead server refuses connections, so none is waited for.
+    const common = ['--json', '--config', cluster.config, '--request-timeout', '30000'];
+    const { ms, code, stderr } = await vlogDr([...args, ...common], options);
+    if (code === 0) return ms;
+    const output = `${stderr.slice(-2_000)}${(await readFile(options.stdoutFile, 'utf8')).slice(-2_000)}`;
+    throw new Error(`${args.join(' ')} ended with ${code}: ${output}`);
   };
   const register = async (length: number): Promise<Chain> => {
     const chain = await cluster.connection.cluster.metaStore.get(LONG);
