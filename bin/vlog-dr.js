@@ -20,7 +20,10 @@ const LONG_MS = 5_000;
 const DAY_MS = 86_400_000;
 const DIGEST_BYTES = 20;
 const argv = process.argv.slice(2);
-await load(fileURLToPath(new URL('../dist/bundle/main.cjs', import.meta.url)), argv[0]).runAsProcess(argv);
+const bundle = load(fileURLToPath(new URL('../dist/bundle/main.cjs', import.meta.url)), argv[0]);
+// A large plan keeps much data alive, and by default V8 lets garbage grow to several times that size before it collects.
+if (argv[0] === 'rebuild-metastore') setFlagsFromString('--heap-growing-percent=25');
+await bundle.runAsProcess(argv);
 
 /**
  * Node 20 optimises the parser of HTTP (WebAssembly) after a few answers, and a short command would wait 0.1 s for that when it ends.
