@@ -105,6 +105,10 @@ export async function createApp(
       defer(() => server.disconnect());
       return server;
     },
+    openThrowAwayRestate: async (clusterName) => {
+      const { startThrowAwayRestate } = await import('./engines/restate/throwAway.ts');
+      return await startThrowAwayRestate({ dir: await throwAwayDirectory(), clusterName, clock: context.clock, defer });
+    },
     openMetaStoreAdmin: async (loaded) => {
       const { openMetaStoreAdmin } = await import('./engines/native/metaStoreAdmin.ts');
       return opened(await openMetaStoreAdmin(loaded, context));

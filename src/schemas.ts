@@ -39,6 +39,7 @@ import {
   backupsShowResultSchema,
 } from './verbs/backup/results.ts';
 import { pointTestedSchema } from './verbs/backups/testPoint.ts';
+import { restateTestedSchema } from './verbs/backups/testRestate.ts';
 import { testRestoreResultSchema } from './verbs/backups/testRestore.ts';
 import { doctorResultSchema, initResultSchema } from './verbs/doctor/clocks.ts';
 import { fenceResultSchema } from './verbs/fence/plan.ts';
@@ -68,6 +69,7 @@ import { repairResultSchema } from './verbs/repair/native/schema.ts';
 import { restateRepairResultSchema } from './verbs/repair/restate/plan.ts';
 import { restoreResultSchema } from './verbs/restore/log/plan.ts';
 import { restorePointResultSchema } from './verbs/restore/native/plan.ts';
+import { restoreClusterResultSchema } from './verbs/restore/repository/plan.ts';
 import {
   pointCreatedSchema,
   pointReleasedSchema,
@@ -104,7 +106,7 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   'backups-list': backupsListResultSchema,
   'backups-prune': backupsPruneResultSchema,
   'backups-show': backupsShowResultSchema,
-  'backups-test-restore': z.union([testRestoreResultSchema, pointTestedSchema]),
+  'backups-test-restore': z.union([testRestoreResultSchema, pointTestedSchema, restateTestedSchema]),
   'backups-verify': backupsVerifyResultSchema,
   doctor: doctorResultSchema,
   'drill-list': drillListSchema,
@@ -130,7 +132,7 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
     endLogResultDocumentSchema,
   ]),
   repair: z.union([repairResultSchema, restateRepairResultSchema]),
-  restore: z.union([restoreResultSchema, restorePointResultSchema]),
+  restore: z.union([restoreResultSchema, restorePointResultSchema, restoreClusterResultSchema]),
   'restore-point-create': pointCreatedSchema,
   'restore-point-list': pointsListSchema,
   'restore-point-release': pointReleasedSchema,

@@ -6,6 +6,7 @@ import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../engi
 import type { AnyConnection, Connection } from '../engines/connection.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/MetaStoreAdmin.ts';
 import type { RegisterKeep, RestateCluster } from '../engines/restate/Cluster.ts';
+import type { ThrowAwayRestate } from '../engines/restate/throwAway.ts';
 import type { InventoryItem, LogServer, StoppedServer } from '../log/LogServer.ts';
 import type { MetaStore } from '../log/MetaStore.ts';
 import type { Repository } from '../repository/Repository.ts';
@@ -183,6 +184,8 @@ export interface Servers {
   openThrowAwayMetaStore(config: Config): Promise<MetaStore>;
   /** Starts an empty local LogServer that is not yet admitted. It is deleted when the command ends. */
   openThrowAwayLogServer(clusterId: ClusterId): Promise<LogServer>;
+  /** Starts an empty Restate node on loopback. It is deleted when the command ends. */
+  openThrowAwayRestate(clusterName: string): Promise<ThrowAwayRestate>;
   /**
    * Starts a process that runs `command` if this process dies. Returns a function that stops the watchdog, or
    * `undefined` if it did not start.

@@ -80,7 +80,13 @@ export interface Decision {
   readonly given: readonly string[];
 }
 
-const RESTATE_KINDS = ['rebuild-registers', 'end-log', 'restore-registers', 'restate-repair'] as const;
+const RESTATE_KINDS = [
+  'rebuild-registers',
+  'end-log',
+  'restore-registers',
+  'restore-cluster',
+  'restate-repair',
+] as const;
 
 export type RestateKind = (typeof RESTATE_KINDS)[number];
 

@@ -14,6 +14,11 @@ export function formatInvocationId(partitionKey: bigint, unique: bigint): string
   return `${PREFIX}${toBase62(reverseBytes(partitionKey), KEY_DIGITS)}${toBase62(unique, 22)}`;
 }
 
+/** A snapshot id ends with a 128-bit number in the same encoding. */
+export function formatSnapshotId(unique: bigint): string {
+  return `snap_1${toBase62(unique, 22)}`;
+}
+
 export function parsePartitionKey(invocationId: string): bigint {
   const digits = [...invocationId.slice(PREFIX.length, PREFIX.length + KEY_DIGITS)];
   return reverseBytes(digits.reduce((sum, digit) => sum * 62n + BigInt(DIGITS.indexOf(digit)), 0n));

@@ -185,6 +185,9 @@ export interface RestateCluster {
    */
   snapshotPartition(partitionId: number, minLsn?: bigint): Promise<void>;
 
+  /** Provisions a cluster without partitions through the waiting node at `address`. Does nothing if it is provisioned. */
+  provision(address: string, replication: Replication): Promise<void>;
+
   /** Deletes the records up to and including `upTo`. A replica that would need them starts from a snapshot instead. */
   trim(logId: number, upTo: bigint): Promise<void>;
 

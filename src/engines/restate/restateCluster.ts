@@ -28,6 +28,7 @@ import { formatReplication } from './format/flexbuffers.ts';
 import { findSignsOfLife, type LivenessDeps } from './liveness.ts';
 import { NodeRegisters } from './nodeRegisters.ts';
 import { addressesIn, askDefaultFeatures, askFirstAble, observeNode, onceEach, readIdent } from './nodes.ts';
+import { provisionWithoutPartitions } from './provision.ts';
 import {
   askTables,
   listAliveNodes,
@@ -312,6 +313,10 @@ export class GrpcRestateCluster implements RestateCluster {
       ...(minLsn !== undefined && { min_target_lsn: minLsn.toString() }),
     };
     await this.#control('CreatePartitionSnapshot', request, true, FLUSH_TIMEOUT_MS);
+  }
+
+  provision(...[address, replication]: Parameters<RestateCluster['provision']>): Promise<void> {
+    return provisionWithoutPartitions(this.#client, address, replication);
   }
 
   async trim(logId: number, upTo: bigint): Promise<void> {

@@ -21,7 +21,9 @@ export function findAllowance(
     until,
   }: { partitions: number; checkpoints: readonly Checkpoint[]; until: number },
 ): Allowance {
-  const point = applied.find((plan) => plan.kind === 'restore-registers')?.point;
+  const point =
+    applied.find((plan) => plan.kind === 'restore-cluster') ??
+    applied.find((plan) => plan.kind === 'restore-registers')?.point;
   if (point !== undefined) return { restorePoint: { at: point.at, until } };
   const losses = Array.from({ length: partitions }, (_, partition) => partition).flatMap((partition) =>
     applied

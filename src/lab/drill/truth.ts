@@ -26,6 +26,7 @@ export function toVerdict(plan: AnyPlan): Verdict {
     case 'several-logs':
       return worst(plan.logs.map(toVerdict)) ?? 'proven';
     case 'rebuild-registers':
+    case 'restore-cluster':
       return plan.verdict;
     case 'seal':
     case 'restore':
@@ -71,6 +72,7 @@ export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
     case 'rebuild-registers':
       return plan.logs.filter((log) => log.logId === logId).flatMap(({ loss }) => [...loss.lost]);
     case 'restore-registers':
+    case 'restore-cluster':
     case 'restore-point':
       return plan.logs.filter((log) => log.logId === logId).map(({ end }) => ({ from: end }));
     case 'end-log':

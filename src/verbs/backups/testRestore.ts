@@ -18,6 +18,7 @@ import type { SnapshotDocument } from '../../repository/snapshots/format.ts';
 import { describeRef, type SnapshotItem } from '../../repository/snapshots/read.ts';
 import type { Clock } from '../../system/ports.ts';
 import { pointTestedText, testRestorePoint, throwAwayCluster } from './testPoint.ts';
+import { testRestate } from './testRestate.ts';
 
 /**
  * `backups test-restore [ID…]`: restores the newest snapshots, or the named ones, into a temporary MetaStore. It exits
@@ -25,8 +26,12 @@ import { pointTestedText, testRestorePoint, throwAwayCluster } from './testPoint
  * contradicts them. With `--point POINT`, it restores all entries of a restore point instead.
  */
 export const backupsTestRestoreCommand: Command<Cli & Clusters & Servers> = async (app, ids, options) => {
-  const connection = await app.connect();
+  const connection = await app.connectAny();
   const point = options.text('point');
+  if (connection.engine === 'restate') {
+    if (ids.length > 0) throw usageError('A Restate cluster is restored as a whole. Name the moment with --point.');
+    return await testRestate(app, connection, point ?? 'latest');
+  }
   if (point !== undefined) {
     if (ids.length > 0) throw usageError('Specify either snapshots or a restore point, not both.');
     const points = openPoints(connection);

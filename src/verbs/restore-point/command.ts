@@ -11,6 +11,7 @@ import { openPoints, restatePoint } from '../../engines/restorePoints.ts';
 import { pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
 import { pickPoint, unknownPoint } from '../../repository/snapshots/restorePoints.ts';
 import { type VerifiedPoint, verifyPoint } from '../restore/native/observe.ts';
+import { verifyPointData } from '../restore/repository/select.ts';
 import { verifyRestatePoint } from '../restore/restate/observe.ts';
 import { createPoint } from './create.ts';
 import { pointCreatedText, pointShownText, pointsVerifiedText } from './results.ts';
@@ -130,7 +131,7 @@ export const restorePointVerifyCommand: Command<Cli & Clusters & Servers> = asyn
   return ok ? EXIT.done : EXIT.attention;
 };
 
-type Verified = Omit<VerifiedPoint, 'bytes'> & { readonly unchecked?: string };
+type Verified = Omit<VerifiedPoint, 'bytes'> & { readonly bytes?: number; readonly unchecked?: string };
 
 function statusOf({ problems, unchecked }: Verified): 'ok' | 'damaged' | 'unknown' {
   if (problems.length > 0) return 'damaged';
@@ -153,13 +154,14 @@ async function verifyNative(connection: Connection, names: readonly string[]): P
   return points;
 }
 
-/** Checks the points against the data that the reachable nodes hold now. */
+/** Reads each point's data in the repository. A point without any is checked against the reachable nodes. */
 async function verifyOfRestate(connection: RestateConnection, names: readonly string[]): Promise<Verified[]> {
   const points: Verified[] = [];
   for (const wanted of names.length === 0 ? ['latest'] : names) {
     const found = await restatePoint(connection, wanted);
     const { id, name, at } = found.point;
-    const check = await verifyRestatePoint(restateDeps(connection), found);
+    const check =
+      (await verifyPointData(connection, found.point)) ?? (await verifyRestatePoint(restateDeps(connection), found));
     points.push({ id, at, ...check, ...(name !== undefined && { name }) });
   }
   return points;

@@ -10,6 +10,7 @@ import { restoreKind } from './log/apply.ts';
 import { observeAndPlan } from './log/observe.ts';
 import { planRestorePoint, restorePointKind } from './native/apply.ts';
 import { observePoint } from './native/observe.ts';
+import { restoreFromRepository, usesVolumes } from './repository/command.ts';
 import { planRestore, restoreRegistersKind } from './restate/apply.ts';
 import { observeForRestore } from './restate/observe.ts';
 
@@ -28,6 +29,12 @@ export const restoreCommand: Command<PlanApp> = async (app, [name], options) => 
       'A Restate cluster is restored as a whole: `vlog-dr restore --to latest`. `vlog-dr restore-point list` shows the points.',
     );
   }
+  if (
+    options.text('from') !== undefined ||
+    options.flag('nearestProven') ||
+    options.texts('acceptUnproven').length > 0
+  )
+    throw usageError('--from, --nearest-proven and --accept-unproven apply only to Restate.');
   if (name === undefined) return await restoreToPoint(app, connection, point ?? '', options);
   const acceptLoss = new Set(options.texts('acceptLoss').map(logId));
   const plan = await observeAndPlan(dataDeps(connection), parseLogId(name), acceptLoss);
@@ -47,13 +54,15 @@ async function restoreToPoint(
   return finishPlan(app, connection, { plan, kind: restorePointKind }, options);
 }
 
-/** `restore --to POINT` for Restate: restores all nodes to one moment, from copies of their volumes. */
+/** `restore --to POINT` for Restate: restores all nodes to one moment, from the repository or from volume copies. */
 async function restoreRestateToPoint(
   app: PlanApp,
   connection: RestateConnection,
   wanted: string,
   options: Options,
 ): Promise<ExitCode> {
+  if (!(await usesVolumes(connection, wanted, options)))
+    return await restoreFromRepository(app, connection, wanted, options);
   const found = await restatePoint(connection, wanted);
   const observed = await observeForRestore(restateDeps(connection), found, options.texts('lost'));
   const plan = planRestore(observed, {

@@ -17,6 +17,7 @@ import { repairPlanSchema } from '../repair/native/schema.ts';
 import { restateRepairPlanSchema } from '../repair/restate/plan.ts';
 import { restorePlanSchema } from '../restore/log/plan.ts';
 import { restorePointPlanSchema } from '../restore/native/plan.ts';
+import { restoreClusterPlanSchema } from '../restore/repository/plan.ts';
 import { restoreRegistersPlanSchema } from '../restore/restate/plan.ts';
 import { retirePlanSchema } from '../retire/plan.ts';
 import { sealPlanSchema } from '../seal/native/plan.ts';
@@ -47,6 +48,7 @@ export const anyPlanSchema = z.discriminatedUnion('kind', [
   registersPlanSchema,
   endLogPlanSchema,
   restoreRegistersPlanSchema,
+  restoreClusterPlanSchema,
   restateRepairPlanSchema,
 ]);
 
@@ -76,6 +78,7 @@ const KINDS: Kinds = {
   'end-log': async () => (await import('../seal/restate/apply.ts')).endLogKind,
   'restore-point': async () => (await import('../restore/native/apply.ts')).restorePointKind,
   'restore-registers': async () => (await import('../restore/restate/apply.ts')).restoreRegistersKind,
+  'restore-cluster': async () => (await import('../restore/repository/apply.ts')).restoreClusterKind,
   restore: async () => (await import('../restore/log/apply.ts')).restoreKind,
   dismiss: async () => (await import('../log/dismissal.ts')).dismissKind,
   repair: async () => (await import('../repair/native/apply.ts')).repairKind,

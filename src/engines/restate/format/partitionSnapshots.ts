@@ -3,7 +3,7 @@ import { sha256 } from '../../../core/canonical.ts';
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { firstProblem } from '../../../core/codec/common.ts';
 import type { Value } from '../../../core/restate/values.ts';
-import { formatJson, parseJson } from './flexbuffers.ts';
+import { formatJson, parseJson, recordIn } from './flexbuffers.ts';
 
 /** A snapshot of a partition in Restate's own repository. It covers the partition's log at least up to `lsn`. */
 export interface PartitionSnapshot {
@@ -65,6 +65,41 @@ export function decodeSnapshotFiles(bytes: Uint8Array): Decoded<SnapshotFile[]> 
     identity: sha256(Buffer.from(formatJson([metadata.value.node_name, file as Value]))),
   }));
   return { ok: true, value };
+}
+
+export interface SnapshotOwner {
+  readonly name: string;
+  readonly fingerprint: bigint;
+}
+
+/** Returns the `metadata.json` and the `latest.json` under which another cluster accepts a copy of a snapshot. */
+export function encodeAdopted(
+  original: string,
+  { id, lsn, path }: PartitionSnapshot,
+  owner: SnapshotOwner,
+): { readonly metadata: Uint8Array; readonly latest: Uint8Array } {
+  const fields = recordIn(parseJson(original));
+  const identity = { cluster_name: owner.name, cluster_fingerprint: owner.fingerprint, snapshot_id: id };
+  const reference = { snapshot_id: id, min_applied_lsn: lsn, created_at: fields.created_at ?? null, path };
+  const latest = {
+    version: 'V2',
+    partition_id: fields.partition_id ?? null,
+    log_id: fields.log_id ?? fields.partition_id ?? null,
+    node_name: fields.node_name ?? null,
+    ...identity,
+    ...reference,
+    retained_snapshots: [reference],
+  };
+  return {
+    metadata: Buffer.from(formatJson({ ...fields, ...identity })),
+    latest: Buffer.from(formatJson(latest)),
+  };
+}
+
+/** The fingerprint of the cluster that wrote a `latest.json`, if it names one. */
+export function decodeOwner(bytes: Uint8Array): bigint | undefined {
+  const latest = read(z.looseObject({ cluster_fingerprint: z.bigint() }), bytes);
+  return latest.ok ? latest.value.cluster_fingerprint : undefined;
 }
 
 function read<T>(schema: z.ZodType<T>, bytes: Uint8Array): Decoded<T> {

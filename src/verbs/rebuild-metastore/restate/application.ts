@@ -71,7 +71,7 @@ export function applicationSteps(
 
 const QUERYING = { forMs: 20_000, everyMs: 500 };
 
-async function checkInvocations(messaging: Messaging): Promise<ApplicationResult> {
+export async function checkInvocations(messaging: Messaging): Promise<ApplicationResult> {
   const { deps, clock, plan } = messaging;
   try {
     const pinned = await retry(clock, QUERYING, () => listPinnedToLostDeployments(deps.cluster));

@@ -1,5 +1,6 @@
 import { smallest } from '../../../core/compare.ts';
 import { isPortError, PortError } from '../../../core/errors.ts';
+import type { LogId } from '../../../core/ids.ts';
 import { findOwner, formatInvocationId } from '../../../core/restate/invocationId.ts';
 import { logletNamed } from '../../../core/restate/loglets.ts';
 import type { NewRecord } from '../../../core/restate/records.ts';
@@ -22,7 +23,12 @@ import type { MessageCheck } from './schema.ts';
 type Partition = PartitionTable['partitions'][number];
 
 /** The partitions of the cluster under recovery, and the means to write to them. */
-export interface Messaging extends Pick<SavedInput, 'deps' | 'clock' | 'plan'> {
+export interface Messaging extends Pick<SavedInput, 'deps' | 'clock'> {
+  readonly plan: {
+    readonly nodes: readonly { readonly id?: string; readonly address: string }[];
+    readonly logs: readonly { readonly logId: LogId; readonly fillers?: { readonly count: bigint } }[];
+    readonly stated: { readonly plannedAt?: number };
+  };
   readonly partitions: readonly Partition[];
 }
 
@@ -49,13 +55,12 @@ export async function storeFillers(input: SavedInput): Promise<void> {
       ?.find((one) => one.kind === 'replicated' && one.logletId === logletNamed(fillers.logletId));
     if (sender === undefined || loglet?.kind !== 'replicated')
       throw new Error(`the run's ${CHAINS} has no ${fillers.logletId}`);
-    const probes = partitions.map((receiver) => encodeProbe(sender.from, probeId(round, sender, receiver)));
     const holders = plan.nodes.filter(({ id }) => loglet.nodeset.some((member) => toServerId(member) === id));
     for (const { address } of holders) {
       const { records: access } = deps.cluster;
       let firstOffset = 1n;
       try {
-        for (const records of [...fillerBatches(sender, fillers.count), probes]) {
+        for (const records of listFillersAndProbes(round, sender, partitions, fillers.count)) {
           const batch = { firstOffset, records, createdAt: Number(round) };
           await retry(clock, RETRYING, () => access.store(address, loglet, batch), isTransient);
           firstOffset += BigInt(records.length);
@@ -68,6 +73,17 @@ export async function storeFillers(input: SavedInput): Promise<void> {
       await retry(clock, RETRYING, () => access.seal(address, loglet, firstOffset), isTransient);
     }
   }
+}
+
+/** The batches of records that `checkMessages` expects a partition to apply. `round` is the time of planning in milliseconds. */
+export function listFillersAndProbes(
+  round: bigint,
+  sender: Partition,
+  receivers: readonly Partition[],
+  count: bigint,
+): NewRecord[][] {
+  const probes = receivers.map((receiver) => encodeProbe(sender.from, probeId(round, sender, receiver)));
+  return [...fillerBatches(sender, count), probes];
 }
 
 function isTransient(error: unknown): boolean {

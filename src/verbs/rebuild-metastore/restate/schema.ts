@@ -260,7 +260,7 @@ export const savedStepSchema = z.strictObject({ plan: registersPlanSchema, keptA
 export const sequencersStepSchema = z.number().int().nullable();
 export const tailsStepSchema = z.array(restateLogResultSchema);
 
-export function hasFillers({ logs }: Pick<RegistersPlan, 'logs'>): boolean {
+export function hasFillers({ logs }: { readonly logs: readonly { readonly fillers?: object }[] }): boolean {
   return logs.some(({ fillers }) => fillers !== undefined);
 }
 

@@ -1,0 +1,92 @@
+import { sha256 } from '../../../core/canonical.ts';
+import { formatSnapshotId } from '../../../core/restate/invocationId.ts';
+import type { Repository } from '../../../repository/Repository.ts';
+import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restateBases/format.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { withProgress } from '../../../system/progress.ts';
+import { encodeAdopted, type PartitionSnapshot, type SnapshotOwner } from '../format/partitionSnapshots.ts';
+import { countSnapshotBytes, type Progress, type Source } from './source.ts';
+
+/** Puts the snapshots of a base into Restate's snapshot destination, from which new nodes start their partitions. */
+
+export interface Staging {
+  readonly source: Source;
+  readonly destination: Repository;
+  readonly runId: string;
+}
+
+const FILES_AT_A_TIME = 4;
+
+/**
+ * The copy gets its own id and directory. The new cluster prunes it in time, and would otherwise delete a snapshot of
+ * the old cluster. The id depends only on the run, so a resumed run finds its own files.
+ */
+function nameCopy(runId: string, { logId }: BaseLog, { lsn }: BaseSnapshot): PartitionSnapshot {
+  const id = formatSnapshotId(BigInt(`0x${sha256(Buffer.from(`${runId} ${logId}`)).slice(0, 32)}`));
+  return { id, lsn, path: `lsn_${String(lsn).padStart(20, '0')}-${id}` };
+}
+
+/** Copies the data files. Restate does not see them until `publishSnapshots` has run. */
+export async function stageSnapshots(
+  { source, destination, runId }: Staging,
+  progress: Progress,
+): Promise<void> {
+  const files = source.base.logs.flatMap((log) => {
+    const { snapshot, logId } = log;
+    if (snapshot === undefined) return [];
+    const { path } = nameCopy(runId, log, snapshot);
+    return snapshot.files.map((file) => ({ key: `${logId}/${path}/${file.name}`, file }));
+  });
+  const work = {
+    title: 'copying the snapshots',
+    total: countSnapshotBytes(source.base),
+    unit: 'bytes',
+  } as const;
+  await withProgress(progress, work, (advance) =>
+    TaskPool.each(files, FILES_AT_A_TIME, async ({ key, file }) => {
+      // An object appears only when it is complete, so a resumed run skips it.
+      for await (const there of destination.list(key)) if (there === key) return advance(file.bytes);
+      await copyFile({ source, destination, advance }, key, file);
+    }),
+  );
+}
+
+async function copyFile(
+  copying: Omit<Staging, 'runId'> & { readonly advance: (bytes: number) => void },
+  key: string,
+  { chunks }: BaseFile,
+): Promise<void> {
+  const { source, destination, advance } = copying;
+  const parts = chunks.map((digest) => ({
+    digest,
+    read: async (): Promise<Uint8Array> => {
+      const bytes = await source.bases.readChunk(digest);
+      advance(bytes.length);
+      return bytes;
+    },
+  }));
+  if (parts.length > 1 && destination.putInParts !== undefined)
+    return await destination.putInParts(key, parts);
+  await destination.put(key, Buffer.concat(await TaskPool.each(parts, 2, ({ read }) => read())));
+}
+
+/**
+ * Makes the staged snapshots the newest ones of the new cluster. The previous `latest.json` of each partition is saved
+ * next to it. No snapshot of the old cluster is changed, and the new cluster never prunes one.
+ */
+export async function publishSnapshots(
+  { source, destination, runId }: Staging,
+  owner: SnapshotOwner,
+): Promise<void> {
+  await TaskPool.each(source.base.logs, FILES_AT_A_TIME, async (log) => {
+    const { logId, snapshot } = log;
+    const latestKey = `${logId}/latest.json`;
+    const previous = await destination.get(latestKey);
+    if (previous !== undefined) await destination.putIfAbsent(`${logId}/latest.${runId}.json`, previous);
+    if (snapshot === undefined) return await destination.delete(latestKey);
+    const copy = nameCopy(runId, log, snapshot);
+    const { metadata, latest } = encodeAdopted(snapshot.metadata, copy, owner);
+    await destination.put(`${logId}/${copy.path}/metadata.json`, metadata);
+    await destination.put(latestKey, latest);
+  });
+}

@@ -1,0 +1,81 @@
+import { type Options, usageError } from '../../../cli/options.ts';
+import type { ExitCode } from '../../../core/errorCatalogue.ts';
+import { type RestateConnection, restateDeps } from '../../../engines/connection.ts';
+import { openPoints } from '../../../engines/restorePoints.ts';
+import { finishPlan, type PlanApp } from '../../../plans/flow.ts';
+import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
+import { unknownPoint } from '../../../repository/snapshots/restorePoints.ts';
+import { setOf } from '../restate/copies.ts';
+import { planRestoreCluster, restoreClusterKind } from './apply.ts';
+import { findClusterAt, findPoint, parseTime, type Selected, selectPoint, selectTime } from './select.ts';
+import { observeNodes, withDestination } from './target.ts';
+
+/** Decides where the data of a restore comes from. Unless `--from` says so, the nodes' own data is preferred. */
+export async function usesVolumes(
+  connection: RestateConnection,
+  wanted: string,
+  options: Options,
+): Promise<boolean> {
+  const from = options.text('from');
+  if (from !== undefined && from !== 'volumes' && from !== 'repository')
+    throw usageError(`--from takes \`repository\` or \`volumes\`, not ${JSON.stringify(from)}.`);
+  const hasVolumeFlags =
+    from === 'volumes' || options.texts('lost').length + options.texts('acceptLoss').length > 0;
+  const hasRepositoryFlags =
+    from === 'repository' || options.flag('nearestProven') || parseTime(wanted) !== undefined;
+  if (hasVolumeFlags && hasRepositoryFlags)
+    throw usageError(
+      '--lost, --accept-loss and `--from volumes` apply only to restoring a point onto volume copies. A restore from the repository needs empty nodes.',
+    );
+  if (hasVolumeFlags || hasRepositoryFlags) return hasVolumeFlags;
+  const point = await findPoint(connection, wanted);
+  if (point !== undefined && (await mayHaveVolumes(connection, point))) return true;
+  if (wanted !== 'latest') return point?.base === undefined;
+  // Without a fingerprint or a backup there is no cluster to look for, and the other path reports that.
+  const isKnown =
+    connection.config.cluster.fingerprint !== undefined ||
+    (await connection.backups?.clusters())?.length === 1;
+  return !isKnown || (await findClusterAt(connection, Infinity)) === undefined;
+}
+
+async function mayHaveVolumes(connection: RestateConnection, point: RestatePoint): Promise<boolean> {
+  const { fingerprint = BigInt(point.cluster.fingerprint) } = connection.config.cluster;
+  if (fingerprint !== BigInt(point.cluster.fingerprint)) return false;
+  const { nodes } = await observeNodes(restateDeps(connection), setOf(point));
+  return nodes.some(({ state }) => state === 'old data') || nodes.every(({ state }) => state === 'silent');
+}
+
+/** Resolves a restore point, a time or `latest`, and reads everything that it needs. */
+export async function select(
+  connection: RestateConnection,
+  wanted: string,
+  nearestProven: boolean,
+): Promise<Selected> {
+  const time = wanted === 'latest' ? Infinity : parseTime(wanted);
+  if (time !== undefined) return await selectTime(connection, time, { nearestProven });
+  const point = await findPoint(connection, wanted);
+  if (point === undefined) throw unknownPoint(openPoints(connection).repository, wanted);
+  return await selectPoint(connection, point);
+}
+
+/** `restore --to` for Restate, onto empty nodes. */
+export async function restoreFromRepository(
+  app: PlanApp,
+  connection: RestateConnection,
+  wanted: string,
+  options: Options,
+): Promise<ExitCode> {
+  const accepted = options.texts('acceptUnproven');
+  if (accepted.some((value) => value !== 'cluster'))
+    throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
+  const deps = restateDeps(connection);
+  const { selection, old } = await select(connection, wanted, options.flag('nearestProven'));
+  const target = await withDestination(deps, await observeNodes(deps, old), old);
+  const plan = planRestoreCluster(selection, target, {
+    cluster: { id: deps.fingerprint?.toString() ?? selection.source.fingerprint, name: deps.name },
+    plannedAt: Math.floor(app.clock.now() / 1_000),
+    isSigned: deps.backups?.repository.signed !== undefined,
+    acceptUnproven: accepted.length > 0,
+  });
+  return finishPlan(app, connection, { plan, kind: restoreClusterKind }, options);
+}

@@ -1,0 +1,127 @@
+import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
+import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import { makeLogletId, showsExistence } from '../../../core/restate/loglets.ts';
+import { sameAddress } from '../../../core/restate/setEvidence.ts';
+import type { FoundSet } from '../../../core/restate/sets.ts';
+import { NODES } from '../../../core/restate/values.ts';
+import type { NodeLocation } from '../../../engines/restate/Cluster.ts';
+import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
+import { decodeOwner } from '../../../engines/restate/format/partitionSnapshots.ts';
+import { detectStoreKind, isOfAnother, type RestateDeps } from '../../../engines/restate/observe.ts';
+import { decodeSet } from '../../../engines/restate/observeLogs.ts';
+import { readOrigin } from '../../../repository/restateBases/origins.ts';
+import type { Target, TargetNode } from './plan.ts';
+
+/** Observes the nodes onto which the cluster with the registers `old` would be restored. Changes nothing. */
+export async function observeNodes(deps: RestateDeps, old: FoundSet): Promise<Target> {
+  const { cluster, processControl } = deps;
+  const known = await cluster.observe();
+  const others = processControl.locations.filter(
+    (location) => !known.some(({ address }) => sameAddress(address, location.address)),
+  );
+  const observed = [
+    ...known,
+    ...(await Promise.all(others.map(({ address }) => cluster.observeNode(address)))),
+  ];
+  const store = await attempt(() => cluster.registers.readAll());
+  const stored = isPortError(store) ? undefined : decodeSet('store', 'the store', store).set;
+  // An interrupted restore leaves a cluster that has neither logs nor partitions. It holds no data.
+  const isUsed = (stored?.table?.partitions.length ?? 0) + (stored?.chains?.logs.size ?? 0) > 0;
+  const isBare = stored?.nodes !== undefined && !isUsed;
+  const nodes = await Promise.all(observed.map((node) => classify(deps, node, { old, isBare })));
+  const kind = detectStoreKind(cluster.registers);
+  const problems = isUsed
+    ? ['The metadata store is not empty. Give the new nodes an empty one.']
+    : kind === 'etcd' && isPortError(store)
+      ? [`The etcd is unreachable (${store.message}). Start an empty one.`]
+      : [];
+  return { nodes, problems };
+}
+
+async function classify(
+  deps: RestateDeps,
+  { address, answer }: NodeEvidence,
+  { old, isBare }: { readonly old: FoundSet; readonly isBare: boolean },
+): Promise<TargetNode> {
+  const location = deps.processControl.locations.find((one) => sameAddress(one.address, address));
+  const named = { address, ...(location && { name: location.name }) };
+  if (answer.kind === 'silent') return { ...named, state: await classifyStopped(deps, location) };
+  const { roles, clusterName, node, metadataServer } = answer.ident;
+  const running = { ...named, roles, clusterName };
+  if (isBare) return { ...running, state: 'empty' };
+  if (node !== undefined) {
+    const isOld = readFingerprint({ address, answer }) === old.nodes?.fingerprint;
+    return { ...running, state: isOld ? 'old data' : 'in use' };
+  }
+  const hasStore = metadataServer === 'MEMBER' || metadataServer === 'STANDBY';
+  const hasData = hasStore || (roles.includes('log-server') && (await hasLoglets(deps, address, old)));
+  return { ...running, state: hasData ? 'old data' : 'empty' };
+}
+
+async function classifyStopped(
+  { processControl }: RestateDeps,
+  location?: NodeLocation,
+): Promise<TargetNode['state']> {
+  if (location?.dataDir === undefined) return 'silent';
+  const withoutData = processControl.controlledBy === 'tool' ? 'stopped' : 'silent';
+  try {
+    const marker = await processControl.marker(location.dataDir, location.name);
+    if (isOfAnother(marker, location.name, processControl.locations)) return withoutData;
+    return (marker.nodeId ?? marker.fingerprint) === undefined ? withoutData : 'old data';
+  } catch (error) {
+    if (error instanceof DrError && error.code === 'E_USAGE') return withoutData;
+    if (isPortError(error)) return 'silent';
+    throw error;
+  }
+}
+
+const NEWEST_SEGMENTS = 4;
+
+/** Looks for the old cluster's newest loglets, and for the ones that the restore is going to write. */
+async function hasLoglets({ cluster }: RestateDeps, address: string, { chains }: FoundSet): Promise<boolean> {
+  const ids = [...(chains?.logs ?? [])].flatMap(([logId, segments]) => [
+    makeLogletId(logId, 0),
+    ...segments.slice(-NEWEST_SEGMENTS).flatMap((one) => (one.kind === 'replicated' ? [one.logletId] : [])),
+  ]);
+  return ((await ignorePortError(() => cluster.copies(address, ids))) ?? []).some(showsExistence);
+}
+
+function readFingerprint({ answer }: NodeEvidence): bigint | undefined {
+  if (answer.kind === 'silent') return undefined;
+  return decodedOrUndefined(answer.caches.get(NODES), decodeNodes)?.fingerprint;
+}
+
+/** Adds the snapshot destination. A restore replaces its `latest.json` files, so no running cluster may depend on it. */
+export async function withDestination(deps: RestateDeps, target: Target, old: FoundSet): Promise<Target> {
+  const { partitionSnapshots: destination } = deps;
+  if (destination === undefined) return target;
+  const latest = await Promise.all(
+    (old.table?.partitions ?? []).map(({ id }) => destination.get(`${id}/latest.json`)),
+  );
+  const owners = new Set(latest.flatMap((bytes) => (bytes && decodeOwner(bytes)) ?? []));
+  const problems = [...target.problems];
+  for (const owner of owners) {
+    const conflict = await describeOwner(deps, owner);
+    if (conflict !== undefined)
+      problems.push(
+        `${destination.url} holds the snapshots of ${conflict}. Give the new nodes a snapshot destination of their own, and set \`partitionSnapshots\` to it.`,
+      );
+  }
+  return { ...target, problems, destination: destination.url };
+}
+
+/** Returns `undefined` if the cluster is one of ours and none of its nodes runs. */
+async function describeOwner({ backups, cluster }: RestateDeps, owner: bigint): Promise<string | undefined> {
+  if (backups === undefined) return undefined;
+  const ref = (await backups.list(owner)).at(-1);
+  if (ref === undefined)
+    return (await readOrigin(backups.repository, owner))
+      ? undefined
+      : `an unknown cluster (fingerprint ${owner})`;
+  const item = await backups.read(ref);
+  const nodes =
+    'document' in item ? decodedOrUndefined(item.document.set.get(NODES), decodeNodes)?.nodes : [];
+  const observed = await Promise.all((nodes ?? []).map(({ address }) => cluster.observeNode(address)));
+  const running = observed.find((node) => readFingerprint(node) === owner);
+  return running && `a cluster that is still running at ${running.address}`;
+}
