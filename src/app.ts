@@ -107,7 +107,12 @@ export async function createApp(
     },
     openThrowAwayRestate: async (clusterName) => {
       const { startThrowAwayRestate } = await import('./engines/restate/throwAway.ts');
-      return await startThrowAwayRestate({ dir: await throwAwayDirectory(), clusterName, clock: context.clock, defer });
+      return await startThrowAwayRestate({
+        dir: await throwAwayDirectory(),
+        clusterName,
+        clock: context.clock,
+        defer,
+      });
     },
     openMetaStoreAdmin: async (loaded) => {
       const { openMetaStoreAdmin } = await import('./engines/native/metaStoreAdmin.ts');

@@ -231,7 +231,7 @@ function whereNothingAnswers({ driver, repository }: AnyConfig): string {
   if (repository === undefined) return `${check} Keep every disk: no repository is configured.`;
   const lost =
     driver === 'restate'
-      ? '`vlog-dr playbook run restate-cluster-lost` leads back to a restore point, from copies of the nodes’ volumes.'
+      ? '`vlog-dr playbook run restate-cluster-lost` restores it from copies of the nodes’ volumes, and `vlog-dr playbook run restate-point-in-time` from the repository alone.'
       : '`vlog-dr restore-point list` shows the moments that it can be brought back to.';
   return `${check} If everything is lost, ${lost}`;
 }

@@ -67,7 +67,10 @@ export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRe
   if (await pollUntil(clock, STARTING, isUp, (up) => up || child.exitCode !== null))
     return { address, cluster, destination };
   const said = (await readFile(outputFile, 'utf8')).trim().split('\n').at(-1);
-  throw new PortError('unavailable', { subject: 'the temporary Restate node', message: `it did not start: ${said}` });
+  throw new PortError('unavailable', {
+    subject: 'the temporary Restate node',
+    message: `it did not start: ${said}`,
+  });
 }
 
 async function openDestination(root: string): Promise<Repository> {
@@ -90,7 +93,11 @@ async function serveReadOnly({ dir, defer, clock }: Launch): Promise<string> {
     const file = isAllowed ? await stat(join(dir, key)).catch(() => undefined) : undefined;
     if (file?.isFile() !== true) return void response.writeHead(isAllowed ? 404 : 403).end();
     const modified = new Date(clock.now()).toUTCString();
-    response.writeHead(200, { 'content-length': file.size, etag: `"${file.size}"`, 'last-modified': modified });
+    response.writeHead(200, {
+      'content-length': file.size,
+      etag: `"${file.size}"`,
+      'last-modified': modified,
+    });
     // The node repeats a download that fails.
     await pipeline(createReadStream(join(dir, key)), response).catch(() => response.destroy());
   });

@@ -18,6 +18,7 @@ import {
   restateLostLogServers,
   restateLostMetadata,
   restateNaiveProvision,
+  restatePointInTime,
   restateSilentLogServers,
   restateStaleBackup,
   restateStuckLog,
@@ -42,6 +43,7 @@ export const SCENARIOS: readonly AnyScenario[] = [
   ...[returnedServer, thinCopies, badDisk, lostRepository, movedLog, testRestore, lostCluster],
   ...[restateLostMetadata, restateNaiveProvision, restateStaleBackup, restateLostEtcd],
   ...[restateSilentLogServers, restateLostLogServers, restateStuckLog, restateLostCluster],
+  restatePointInTime,
 ];
 
 export function findScenario(name: string): AnyScenario {

@@ -46,7 +46,12 @@ export const backups: readonly CommandSpec<App>[] = [
     description:
       'Restores the newest snapshot of each log, or the named snapshots, and compares the result with the live registers and loglets. With --point, it restores a whole restore point into a temporary cluster and reads every entry. For Restate, it restores the latest moment, or the one that --point names, into a temporary node that never calls a deployment. The live cluster is not changed.',
     examples: ['vlog-dr backups test-restore', 'vlog-dr backups test-restore --point latest'],
-    options: [['--point <POINT>', 'restore this restore point instead: a name, an id or `latest`; for Restate also a time']],
+    options: [
+      [
+        '--point <POINT>',
+        'restore this restore point instead: a name, an id or `latest`; for Restate also a time',
+      ],
+    ],
     load: async () => (await import('./testRestore.ts')).backupsTestRestoreCommand,
   },
   {

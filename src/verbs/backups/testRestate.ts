@@ -7,7 +7,12 @@ import type { ReplicaStatus } from '../../core/restate/evidence.ts';
 import { SCHEMA } from '../../core/restate/values.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import { awaitMembers, provisionEmpty, writeChains, writePartitions } from '../../engines/restate/revive/registers.ts';
+import {
+  awaitMembers,
+  provisionEmpty,
+  writeChains,
+  writePartitions,
+} from '../../engines/restate/revive/registers.ts';
 import { publishSnapshots, stageSnapshots } from '../../engines/restate/revive/snapshots.ts';
 import { pollUntil } from '../../system/retry.ts';
 import { patienceFor } from '../restore/repository/apply.ts';
@@ -37,7 +42,11 @@ type RestateTested = z.infer<typeof restateTestedSchema>;
  * given the register with the deployments and Kafka subscriptions, and no partition gets a leader. Only a leader runs
  * invocations, fires timers and takes snapshots.
  */
-export async function testRestate(app: Cli & Servers, connection: RestateConnection, wanted: string): Promise<ExitCode> {
+export async function testRestate(
+  app: Cli & Servers,
+  connection: RestateConnection,
+  wanted: string,
+): Promise<ExitCode> {
   const { clock, reporter } = app;
   const startedAt = clock.now();
   const { selection } = await select(connection, wanted, false);

@@ -29,7 +29,8 @@ export const backupsTestRestoreCommand: Command<Cli & Clusters & Servers> = asyn
   const connection = await app.connectAny();
   const point = options.text('point');
   if (connection.engine === 'restate') {
-    if (ids.length > 0) throw usageError('A Restate cluster is restored as a whole. Name the moment with --point.');
+    if (ids.length > 0)
+      throw usageError('A Restate cluster is restored as a whole. Name the moment with --point.');
     return await testRestate(app, connection, point ?? 'latest');
   }
   if (point !== undefined) {

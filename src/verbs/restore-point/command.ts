@@ -161,7 +161,8 @@ async function verifyOfRestate(connection: RestateConnection, names: readonly st
     const found = await restatePoint(connection, wanted);
     const { id, name, at } = found.point;
     const check =
-      (await verifyPointData(connection, found.point)) ?? (await verifyRestatePoint(restateDeps(connection), found));
+      (await verifyPointData(connection, found.point)) ??
+      (await verifyRestatePoint(restateDeps(connection), found));
     points.push({ id, at, ...check, ...(name !== undefined && { name }) });
   }
   return points;

@@ -6,7 +6,7 @@ export const restorePoint: readonly CommandSpec<App>[] = [
     path: 'restore-point create',
     summary: 'record one consistent moment of the whole cluster',
     description:
-      "Briefly pauses all logs at once, and records where each one ends. Appends wait during the pause, and none fails. It also saves the data to the repository: the entries of a native cluster, or the partition snapshots and records of Restate.",
+      'Briefly pauses all logs at once, and records where each one ends. Appends wait during the pause, and none fails. It also saves the data to the repository: the entries of a native cluster, or the partition snapshots and records of Restate.',
     examples: ['vlog-dr restore-point create --name before-upgrade'],
     options: [['--name <NAME>', 'a name for the point; named points never expire']],
     endsItself: true,

@@ -16,8 +16,11 @@ interface Drill {
   readonly statedLoss: readonly unknown[];
 }
 
+/** `pointInTimeDrill.extended.test.ts` runs the remaining scenario. */
+const IN_CI = SCENARIOS.filter(isRestate).filter(({ name }) => name !== 'restate-point-in-time');
+
 describe('the playbook recovers the cluster unattended, and the bank passes its check:', () => {
-  for (const { name, expect: truth = PROVEN, cluster } of SCENARIOS.filter(isRestate))
+  for (const { name, expect: truth = PROVEN, cluster } of IN_CI)
     it.skipIf(cluster.metaStores[0] === 'etcd' && !needs('etcd'))(name, async () => {
       const ran = await runCli(['drill', 'run', name, '--seed', '7', '--json']);
       const drill = validated<Drill>('drill-run', ran.stdout);

@@ -1,11 +1,11 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { afterEach, expect, test, vi } from 'vitest';
+import { openFileRepository } from '../../../src/repository/file.ts';
+import { listed } from '../../../src/repository/Repository.ts';
 import { validated } from '../../support/inProcess.ts';
 import { describeWith } from '../../support/programs.ts';
 import { replaceAllNodes, upWithSnapshots } from '../../support/restate/newNodes.ts';
 import type { RestateSandbox } from '../../support/restate.ts';
-import { openFileRepository } from '../../../src/repository/file.ts';
-import { listed } from '../../../src/repository/Repository.ts';
 
 let sandbox: RestateSandbox | undefined;
 afterEach(async () => {
@@ -24,7 +24,17 @@ describeWith('s3', 'without any copy of a volume', () => {
     const point = JSON.parse((await cli.must(0, 'restore-point', 'create', '--name', 'p', '--json')).stdout);
     expect(point).toMatchObject({ needsVolumes: false, warnings: [] });
     await sandbox.until(load, 10);
-    const occupied = await cli.must(4, 'restore', '--to', 'p', '--from', 'repository', '--apply', '--yes', '--json');
+    const occupied = await cli.must(
+      4,
+      'restore',
+      '--to',
+      'p',
+      '--from',
+      'repository',
+      '--apply',
+      '--yes',
+      '--json',
+    );
     expect(JSON.parse(occupied.stdout).error.code).toBe('E_NOT_RESTORABLE');
     await sandbox.stopLoad();
     await replaceAllNodes(sandbox, ['x1']);

@@ -55,12 +55,18 @@ describeWith('s3', 'after every node and disk is lost under load', () => {
     const until = Date.now();
     const payments = structuredClone(bank.ledger.payments);
 
-    const tested = validated('backups-test-restore', (await cli.must(0, 'backups', 'test-restore', '--json')).stdout);
+    const tested = validated(
+      'backups-test-restore',
+      (await cli.must(0, 'backups', 'test-restore', '--json')).stdout,
+    );
     expect(tested).toMatchObject({ ok: true, problems: [] });
 
     const fingerprints = new Set<string>();
     for (const [round, count] of NODE_COUNTS.entries()) {
-      await replaceAllNodes(begun, Array.from({ length: count }, (_, index) => `r${round}n${index}`));
+      await replaceAllNodes(
+        begun,
+        Array.from({ length: count }, (_, index) => `r${round}n${index}`),
+      );
       bank.ledger.payments = structuredClone(payments);
       const wanted = first + random.below(last - first);
       const choice = round % 2 === 0 ? ['--accept-unproven', 'cluster'] : ['--nearest-proven'];
@@ -68,7 +74,14 @@ describeWith('s3', 'after every node and disk is lost under load', () => {
       if (round === 2) {
         expect((await cli.run(command, { killAtRecord: KILL_AT_RECORD })).signal).toBe('SIGKILL');
         const { runs } = JSON.parse((await cli.must(0, 'runs', 'list', '--json')).stdout);
-        command = ['runs', 'resume', runs.map(({ runId }: { runId: string }) => runId).sort().at(-1)];
+        command = [
+          'runs',
+          'resume',
+          runs
+            .map(({ runId }: { runId: string }) => runId)
+            .sort()
+            .at(-1),
+        ];
       }
       const restored: Restored = JSON.parse((await cli.must(0, ...command, '--json')).stdout);
       fingerprints.add(restored.fingerprint);
@@ -76,7 +89,9 @@ describeWith('s3', 'after every node and disk is lost under load', () => {
       else expect([restored.verdict, restored.at <= wanted]).toEqual(['proven', true]);
       // A proven cut may include work between its own time and the wanted one.
       bank.ledger.payments = bank.ledger.payments.map((payment) =>
-        payment.begunAt > restored.at && payment.begunAt <= wanted ? { ...payment, begunAt: restored.at } : payment,
+        payment.begunAt > restored.at && payment.begunAt <= wanted
+          ? { ...payment, begunAt: restored.at }
+          : payment,
       );
       const { repeated, jobs } = await begun.check({ restorePoint: { at: restored.at, until } });
       console.log(

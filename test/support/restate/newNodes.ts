@@ -2,7 +2,11 @@ import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { vi } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { saveSandbox } from '../../../src/lab/sandbox/layout.ts';
-import { nodeConfig, nodeConfigPath, restateSandboxConfig } from '../../../src/lab/sandbox/restate/members.ts';
+import {
+  nodeConfig,
+  nodeConfigPath,
+  restateSandboxConfig,
+} from '../../../src/lab/sandbox/restate/members.ts';
 import { freePorts } from '../../../src/system/network.ts';
 import { RestateSandbox } from '../restate.ts';
 import { startS3 } from '../s3/s3.ts';
@@ -17,7 +21,10 @@ export async function upWithSnapshots({ inBucket }: { readonly inBucket: boolean
   const { RESTATE_WORKER__SNAPSHOTS__AWS_ENDPOINT_URL: endpoint } = process.env;
   const sandbox = await RestateSandbox.up('builtin', ...(inBucket ? [] : ['--repo', 'file:///REPO']));
   const repository = { url: `s3://${await s3.newBucket()}/dr`, endpoint: s3.endpoint, region: s3.region };
-  const settings = { partitionSnapshots: { url, endpoint, region: s3.region }, ...(inBucket && { repository }) };
+  const settings = {
+    partitionSnapshots: { url, endpoint, region: s3.region },
+    ...(inBucket && { repository }),
+  };
   await appendFile(sandbox.cli.file('vlog-dr.yaml'), stringify(settings));
   return sandbox;
 }

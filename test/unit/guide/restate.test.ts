@@ -72,7 +72,7 @@ describe('the playbook chosen for a Restate cluster', () => {
     [
       'every node is gone',
       { health: 'lost', findings: ['METASTORE_LOST', 'SERVER_UNREACHABLE'], joined: 0 },
-      ['restate-awaiting-provisioning', 'restate-cluster-lost'],
+      ['restate-awaiting-provisioning', 'restate-cluster-lost', 'restate-point-in-time'],
     ],
     ['nodes are silent', { findings: ['SERVER_UNREACHABLE'], joined: 2 }, ['restate-logserver-lost']],
     [

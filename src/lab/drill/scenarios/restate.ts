@@ -250,3 +250,23 @@ export const restateLostCluster: RestateScenario = {
   answers: { disks: 'copies', point: 'latest' },
   expect: { verdict: 'proven', loss: 'as stated' },
 };
+
+export const restatePointInTime: RestateScenario = {
+  engine: 'restate',
+  name: 'restate-point-in-time',
+  title: 'Restate: every node and disk is lost, and only the repository is left',
+  about: 'A restore point is created while calls continue. Empty nodes are then restored to it from the repository.',
+  playbook: 'restate-point-in-time',
+  cluster: { metaStores: ['builtin'], backup: 'stale' },
+  callers: 'call on',
+  prepare: async (_, { app }) => {
+    const { id, pauseMs } = await createPoint(app, await app.connectAny({ create: true }));
+    return `restore point ${id}, which paused the logs for ${pauseMs} ms`;
+  },
+  disaster: async ({ volumes }) => {
+    await volumes.replace([]);
+    return 'every node killed, every disk deleted';
+  },
+  answers: { disks: 'gone', moment: 'latest' },
+  expect: { verdict: 'proven', loss: 'as stated' },
+};

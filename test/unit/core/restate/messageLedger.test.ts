@@ -12,7 +12,11 @@ function cut(...logs: readonly (readonly string[])[]) {
         ...(kind === 'from' && { message: { sender: Number(first), sequenceNumber: BigInt(second) } }),
         ...(kind === 'drop' && { sentUpTo: BigInt(first) }),
       };
-      ledger.add(logId, { lsn: BigInt(index + 1), createdAt: index }, kind === 'undecodable' ? undefined : content);
+      ledger.add(
+        logId,
+        { lsn: BigInt(index + 1), createdAt: index },
+        kind === 'undecodable' ? undefined : content,
+      );
     }
   const wanted = new Map(logs.map((records, logId) => [logId, BigInt(records.length + 1)]));
   const kept = [...(ledger.findProvenCut(wanted)?.ends.values() ?? [])].map((end) => Number(end) - 1);
@@ -20,7 +24,10 @@ function cut(...logs: readonly (readonly string[])[]) {
 }
 
 test('a cut is proven when every received message was dropped by its sender, and the reverse', () => {
-  expect(cut(['other', 'drop 1'], ['from 0 0', 'from 0 1', 'from 0 0'])).toEqual({ kept: [2, 3], fillers: [0, 0] });
+  expect(cut(['other', 'drop 1'], ['from 0 0', 'from 0 1', 'from 0 0'])).toEqual({
+    kept: [2, 3],
+    fillers: [0, 0],
+  });
 });
 
 test('a message is left out unless the log of its sender shows that it was sent', () => {
