@@ -255,7 +255,8 @@ export const restatePointInTime: RestateScenario = {
   engine: 'restate',
   name: 'restate-point-in-time',
   title: 'Restate: every node and disk is lost, and only the repository is left',
-  about: 'A restore point is created while calls continue. Empty nodes are then restored to it from the repository.',
+  about:
+    'A restore point is created while calls continue. Empty nodes are then restored to it from the repository.',
   playbook: 'restate-point-in-time',
   cluster: { metaStores: ['builtin'], backup: 'stale' },
   callers: 'call on',
