@@ -1,3 +1,4 @@
+import { decodeTime } from 'ulidx';
 import { largest, sumBy } from '../../../core/compare.ts';
 import {
   type ArchivedRecord,
@@ -82,7 +83,9 @@ export async function findRestorable(deps: SearchDeps, fingerprint: bigint, want
   const damage = problems.map(describeDamage);
   let expected: number | undefined;
   for (const ref of (await bases.list()).filter(({ at }) => at <= wanted).toReversed()) {
-    const history = findHistoryAt(histories, ref.at);
+    const latest = findHistoryAt(histories, ref.at);
+    // A base that was begun before the history did may contain snapshots of an earlier one.
+    const history = latest && decodeTime(ref.id) >= latest.start.at ? latest : undefined;
     try {
       const base = await readBase(bases, ref).finally(() => {
         // A follower's base is not a restorable moment until the archive has caught up with it.
