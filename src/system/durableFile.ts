@@ -17,8 +17,31 @@ export function fileFailure(subject: string, error: unknown): unknown {
   return new PortError(isRefused ? 'denied' : 'unavailable', fields);
 }
 
-/** Makes the names in a directory durable. */
-export async function syncDirectory(dir: string): Promise<void> {
+/** The syncs of each directory: the last one that was requested, and whether it is still waiting to start. */
+const syncs = new Map<string, { readonly done: Promise<void>; isWaiting: boolean }>();
+
+/**
+ * Makes the names in a directory durable. Concurrent callers share an fsync, but only one that starts after their call,
+ * because an earlier one may have missed their change.
+ */
+export function syncDirectory(dir: string): Promise<void> {
+  const previous = syncs.get(dir);
+  if (previous?.isWaiting === true) return previous.done;
+  const run = async (): Promise<void> => {
+    await previous?.done.catch(() => undefined);
+    sync.isWaiting = false;
+    try {
+      await fsyncDirectory(dir);
+    } finally {
+      if (syncs.get(dir) === sync) syncs.delete(dir);
+    }
+  };
+  const sync = { isWaiting: true, done: run() };
+  syncs.set(dir, sync);
+  return sync.done;
+}
+
+async function fsyncDirectory(dir: string): Promise<void> {
   const handle = await open(dir, 'r');
   try {
     await handle.sync();

@@ -8,6 +8,11 @@ interface Sharing<Item, Result> {
   readonly weigh: (item: Item) => number;
   /** Whether two items may share a request. By default, all may. */
   readonly alike?: (first: Item, other: Item) => boolean;
+  /**
+   * After a large batch, calls wait briefly for company. The logs of a recovery otherwise drift apart while they write
+   * their snapshots, and then cost one request each.
+   */
+  readonly lingers?: true;
 }
 
 /** The limit of requests in flight: one can travel while the server processes the other. */
@@ -17,6 +22,17 @@ const UNDER_WAY = 2;
  * anyway.
  */
 const LONGEST_WAIT_MS = 20;
+
+/** A batch of this many calls shows that many callers are active. They are assumed to be gone after `CROWD_MS` of silence. */
+const CROWD = 24;
+const CROWD_MS = 10_000;
+/**
+ * While many callers are active, calls wait for a third of the crowd to gather. They wait as long as the last request
+ * took, within these bounds, so that the number of requests does not grow on a slow machine.
+ */
+const LINGER_MS = { least: 50, most: 500 };
+/** The expected crowd shrinks by this factor whenever it fails to gather, so that a few callers do not wait forever. */
+const CROWD_DECAY = 0.8;
 
 interface Waiting<Item, Result> {
   readonly item: Item;
@@ -35,6 +51,8 @@ export class Batcher<Item, Result> {
   #underWay = 0;
   #begun = false;
   #timer: NodeJS.Timeout | undefined;
+  #crowd = { size: 0, until: 0 };
+  #lingerMs = LINGER_MS.least;
 
   constructor(sharing: Sharing<Item, Result>) {
     this.#sharing = sharing;
@@ -43,13 +61,31 @@ export class Batcher<Item, Result> {
   ask(item: Item): Promise<Result> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ item, resolve, reject });
-      if (this.#underWay >= UNDER_WAY) this.#waitForAnswer();
-      else if (!this.#begun) this.#begin();
+      this.#schedule();
     });
   }
 
-  #waitForAnswer(): void {
-    this.#timer ??= setTimeout(() => this.#overtake(), LONGEST_WAIT_MS);
+  #schedule(): void {
+    if (this.#begun || this.#waiting.length === 0) return;
+    if (this.#expectsMore()) this.#waitAtMost(this.#lingerMs);
+    else if (this.#underWay >= UNDER_WAY) this.#waitAtMost(LONGEST_WAIT_MS);
+    else this.#begin();
+  }
+
+  #expectsMore(): boolean {
+    return this.#waiting.length < this.#crowd.size / 3 && performance.now() < this.#crowd.until;
+  }
+
+  #noteBatch(size: number): void {
+    if (this.#sharing.lingers !== true) return;
+    const now = performance.now();
+    const expected = now < this.#crowd.until ? this.#crowd.size : 0;
+    const crowd = size < expected / 3 ? expected * CROWD_DECAY : Math.max(size, expected);
+    this.#crowd = { size: crowd < CROWD ? 0 : crowd, until: now + CROWD_MS };
+  }
+
+  #waitAtMost(ms: number): void {
+    this.#timer ??= setTimeout(() => this.#overtake(), ms);
   }
 
   /** Defers sending briefly so that calls made together share a request. One response often wakes many callers. */
@@ -59,7 +95,7 @@ export class Batcher<Item, Result> {
     later(() => {
       this.#begun = false;
       while (this.#waiting.length > 0 && this.#underWay < UNDER_WAY) this.#sendNext();
-      if (this.#waiting.length > 0) this.#waitForAnswer();
+      this.#schedule();
     });
   }
 
@@ -72,9 +108,13 @@ export class Batcher<Item, Result> {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     this.#underWay += 1;
-    this.#send(this.#next()).finally(() => {
+    const batch = this.#next();
+    this.#noteBatch(batch.length);
+    const sentAt = performance.now();
+    this.#send(batch).finally(() => {
+      this.#lingerMs = Math.min(LINGER_MS.most, Math.max(LINGER_MS.least, performance.now() - sentAt));
       this.#underWay -= 1;
-      if (this.#waiting.length > 0 && !this.#begun) this.#begin();
+      this.#schedule();
     });
   }
 

@@ -37,6 +37,8 @@ export interface Call {
   readonly changes?: boolean;
   /** Overrides the default timeout for this server. */
   readonly timeoutMs?: number;
+  /** Multiplies the default timeout, for a request that carries many calls. */
+  readonly timeoutFactor?: number;
 }
 
 export interface Reply {
@@ -52,12 +54,14 @@ export class Connection {
   readonly #isOverheard: boolean;
   readonly #credentials: () => Credentials;
   readonly #agent: Agent;
+  readonly #timeoutMs: number;
 
   constructor(options: ConnectionOptions) {
     const { url, requestTimeoutMs, credentials = () => NONE, connections } = options;
     this.#origin = parseSocketPath(url) === undefined ? url.replace(/\/+$/, '') : 'http://localhost';
     this.#isOverheard = isOverheard(this.#origin);
     this.#credentials = credentials;
+    this.#timeoutMs = requestTimeoutMs;
     this.#agent = new Agent({
       connect: createConnector(options, credentials),
       headersTimeout: requestTimeoutMs,
@@ -106,7 +110,7 @@ export class Connection {
     }).finally(() => clearTimeout(timer));
   }
 
-  #requestOptions({ path, body, timeoutMs, accept, contentType = 'application/json' }: Call) {
+  #requestOptions({ path, body, timeoutMs, timeoutFactor, accept, contentType = 'application/json' }: Call) {
     const { token } = this.#credentials();
     if (token !== undefined && this.#isOverheard) throw overheard(this.#origin);
     const headers = {
@@ -114,12 +118,13 @@ export class Connection {
       ...(body === undefined ? {} : { 'content-type': contentType }),
       ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
     };
+    const extendedMs = timeoutFactor === undefined ? undefined : timeoutFactor * this.#timeoutMs;
     return {
       origin: this.#origin,
       path,
       method: body === undefined ? 'GET' : 'POST',
       headers,
-      ...omitUndefined({ body, headersTimeout: timeoutMs }),
+      ...omitUndefined({ body, headersTimeout: timeoutMs ?? extendedMs, bodyTimeout: extendedMs }),
     };
   }
 

@@ -20,6 +20,7 @@ import type {
 import { decodeFrame, encodeFrame, FRAME_TYPE } from '../wire/frames.ts';
 import {
   appendOutcomeSchema,
+  BATCH_CALLS,
   JSON_CALLS,
   type JsonCall,
   type JsonReply,
@@ -27,10 +28,19 @@ import {
   localTailSchema,
   tailSchema,
 } from '../wire/logServer.ts';
+import { BatchedCalls } from './batchedCalls.ts';
 import { Batcher } from './batches.ts';
 import type { Call } from './connection.ts';
 import { Inventories } from './inventories.ts';
-import { answerAlike, broken, decode, decodeAnswer, Transport, type TransportOptions } from './transport.ts';
+import {
+  answerAlike,
+  assertAnswered,
+  broken,
+  decode,
+  decodeAnswer,
+  Transport,
+  type TransportOptions,
+} from './transport.ts';
 
 interface HttpLogServerOptions extends Omit<TransportOptions, 'requestTimeoutMs' | 'probePath'> {
   readonly serverId: ServerId;
@@ -59,16 +69,20 @@ export class HttpLogServer implements LogServer {
       return askers.map(() => status);
     },
     weigh: () => 0,
+    lingers: true,
   });
   readonly #seals = new Batcher<Sealing, SealedLoglet[]>({
     send: (sealings) => this.#sealAll(sealings),
     weigh: ({ logletIds }) => logletIds.length / LOGLETS_PER_CALL,
     alike: (a, b) => sameGeneration(a.generation, b.generation),
+    lingers: true,
   });
   readonly #states = new Batcher<readonly LogletId[], SealedLoglet[]>({
     send: async (asked) => parted(asked, await this.#readStates(asked.flat())),
     weigh: (logletIds) => logletIds.length / LOGLETS_PER_CALL,
+    lingers: true,
   });
+  readonly #batches: ReadonlyMap<JsonCall, BatchedCalls>;
   /** One batcher per loglet, because each loglet has its own sequencer. */
   readonly #appends = new Map<LogletId, Batcher<readonly Uint8Array[], AppendOutcome>>();
 
@@ -89,6 +103,13 @@ export class HttpLogServer implements LogServer {
       ...(waitOnce === true && { probePath: '/v1/status' }),
     });
     this.#inventories = new Inventories(serverId, this.#transport, descriptors ?? new Descriptors());
+    const send = (call: Call) => this.#transport.ask(call);
+    this.#batches = new Map(
+      BATCH_CALLS.map((name) => {
+        const batch = { subject: `${serverId} ${name}`, path: `/v1/batch/${name}`, changes: true };
+        return [name, new BatchedCalls({ batch, send, broken })];
+      }),
+    );
   }
 
   status(): Promise<ServerStatus> {
@@ -270,7 +291,8 @@ export class HttpLogServer implements LogServer {
     const subject = `${this.serverId} ${name}`;
     const call = { subject, path: `/v1/${name}`, body: toJson(body), changes: !READS.has(name) };
     const schema = JSON_CALLS[name].reply as unknown as z.ZodType<JsonReply<Name>>;
-    return answerAlike(call, schema, await this.#transport.ask(call));
+    const reply = await (this.#batches.get(name)?.ask(call, call.body) ?? this.#transport.ask(call));
+    return answerAlike(call, schema, assertAnswered(call, reply));
   }
 
   /** Asks about any number of loglets, in requests of at most `LOGLETS_PER_CALL` each. */

@@ -37,6 +37,7 @@ export class Inventories {
   readonly #logs = new Batcher<LogId, InventoryItem[] | PortError>({
     send: (logIds) => this.#readLogs(logIds),
     weigh: () => 1 / LOGS_PER_REQUEST,
+    lingers: true,
   });
 
   constructor(serverId: ServerId, transport: Transport, descriptors: Descriptors) {

@@ -53,11 +53,9 @@ export class Transport {
     if (this.#silence?.lasts) throw unsent(call);
     const answersBefore = this.#silence?.answers;
     try {
-      const reply = await connection.ask(call, call.timeoutMs ?? this.#timeoutMs);
+      const reply = await connection.ask(call, call.timeoutMs ?? (call.timeoutFactor ?? 1) * this.#timeoutMs);
       this.#silence?.answered();
-      if (reply.status !== 200 && reply.status !== 409)
-        throw refused(call, reply.status, reply.body.toString());
-      return reply;
+      return assertAnswered(call, reply);
     } catch (error) {
       // A call with its own timeout waits for other servers, so its failure says nothing about this server.
       if (call.timeoutMs === undefined) this.#silence?.heard(error, answersBefore);
@@ -166,6 +164,12 @@ function unsent({ subject }: Call): PortError {
     subject,
     message: 'the server has not answered any request within the timeout',
   });
+}
+
+/** Returns a response with status 200 or 409 (a refusal), and throws for any other. */
+export function assertAnswered(call: Call, reply: Reply): Reply {
+  if (reply.status === 200 || reply.status === 409) return reply;
+  throw refused(call, reply.status, reply.body.toString());
 }
 
 /** Converts an error response into a `PortError`. */

@@ -10,11 +10,26 @@ import {
   registerReplySchema,
 } from '../../core/codec/chain.ts';
 import { toJson } from '../../core/codec/common.ts';
-import { DrError, messageOf, PORT_FAILURES, PortError, UnknownVersion } from '../../core/errors.ts';
+import {
+  DrError,
+  messageOf,
+  NotOffered,
+  PORT_FAILURES,
+  PortError,
+  UnknownVersion,
+} from '../../core/errors.ts';
 import { compareMoments } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { RegisterLimit } from '../../core/registerSize.ts';
-import { type Call, Connection, type ConnectionOptions, splitLines, toFailure } from '../http/connection.ts';
+import { BatchedCalls } from '../http/batchedCalls.ts';
+import {
+  type Call,
+  Connection,
+  type ConnectionOptions,
+  type Reply,
+  splitLines,
+  toFailure,
+} from '../http/connection.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../MetaStore.ts';
 import { holds } from './sameCluster.ts';
 
@@ -30,6 +45,9 @@ export class HttpMetaStore implements MetaStore {
   readonly description;
   readonly #url: string;
   readonly #connection: Connection;
+  readonly #gets = this.#batched('get', { changes: false });
+  readonly #writes = this.#batched('compare-and-set', { changes: true });
+  readonly #proofs = this.#batched('prove-writable', { changes: false });
 
   constructor({ requestTimeoutMs = 5_000, ...options }: HttpMetaStoreOptions) {
     this.#url = options.url.replace(/\/+$/, '');
@@ -38,7 +56,8 @@ export class HttpMetaStore implements MetaStore {
   }
 
   async get(logId: LogId): Promise<Chain | undefined> {
-    const reply = await this.#ask(registerReplySchema, { subject: `get ${logId}`, path: pathOf(logId) });
+    const call = { subject: `get ${logId}`, path: pathOf(logId) };
+    const reply = decodeReply(registerReplySchema, call, await this.#gets.ask(call, toJson({ logId })));
     return reply.chain ?? undefined;
   }
 
@@ -60,16 +79,14 @@ export class HttpMetaStore implements MetaStore {
     const body = toJson({ expected: expected ?? null, chain });
     const path = `${pathOf(logId)}/compare-and-set`;
     const call = { subject: `compareAndSet ${logId}`, path, body, changes: true };
-    const reply = await this.#ask(compareAndSetReplySchema, call);
+    const item = `{"logId":${toJson(logId)},"body":${body}}`;
+    const reply = decodeReply(compareAndSetReplySchema, call, await this.#writes.ask(call, item));
     return reply.outcome === 'conflict' ? { ...reply, current: reply.current ?? undefined } : reply;
   }
 
   async proveWritable(logId: LogId): Promise<void> {
-    await this.#send({
-      subject: `prove writable ${logId}`,
-      path: `${pathOf(logId)}/prove-writable`,
-      body: '{}',
-    });
+    const call = { subject: `prove writable ${logId}`, path: `${pathOf(logId)}/prove-writable`, body: '{}' };
+    successBody(call, await this.#proofs.ask(call, toJson({ logId })));
   }
 
   history(logId: LogId, after?: ChainIdentity): AsyncIterable<Chain> {
@@ -96,19 +113,27 @@ export class HttpMetaStore implements MetaStore {
   }
 
   async #ask<T>(schema: z.ZodType<T>, call: Call): Promise<T> {
-    const decoded = decodeJson(schema, await this.#send(call));
-    if (decoded.ok) return decoded.value;
-    throw broken(call, decoded.problem);
+    return decodeReply(schema, call, await this.#send(call));
   }
 
-  async #send(call: Call): Promise<string> {
+  async #send(call: Call): Promise<Reply> {
     try {
-      const { status, body } = await this.#connection.ask(call);
-      if (status === 200) return body.toString();
-      throw refused(call, status, body.toString());
+      return await this.#connection.ask(call);
     } catch (error) {
       throw toFailure(call, error);
     }
+  }
+
+  #batched(name: string, { changes }: { readonly changes: boolean }): BatchedCalls {
+    const batch = { subject: name, path: `/v1/batch/${name}`, changes };
+    const send = async (call: Call): Promise<Reply> => {
+      const reply = await this.#send(call);
+      if (call.path !== batch.path || reply.status === 200) return reply;
+      if (reply.status === 404)
+        throw new NotOffered({ subject: name, message: 'the server accepts no batches' });
+      throw refused(call, reply.status, reply.body.toString());
+    };
+    return new BatchedCalls({ batch, send, broken });
   }
 
   /** Streams chains, and throws unless the server marks the stream as complete. */
@@ -146,6 +171,17 @@ async function* skipThrough(after: ChainIdentity, chains: AsyncIterable<Chain>):
     }
   }
   yield* held;
+}
+
+function successBody(call: Call, { status, body }: Reply): string {
+  if (status === 200) return body.toString();
+  throw refused(call, status, body.toString());
+}
+
+function decodeReply<T>(schema: z.ZodType<T>, call: Call, reply: Reply): T {
+  const decoded = decodeJson(schema, successBody(call, reply));
+  if (decoded.ok) return decoded.value;
+  throw broken(call, decoded.problem);
 }
 
 function pathOf(logId: LogId): string {

@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream';
-import type { FastifyRequest } from 'fastify';
+import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { type Chain, type ChainIdentity, chainProblems, identityOf } from '../../core/chain.ts';
 import { compareAndSetRequestSchema } from '../../core/codec/chain.ts';
@@ -10,6 +10,7 @@ import { DrError, PortError, UnknownVersion } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { CompareAndSetOutcome, MetaStore } from '../MetaStore.ts';
 import type { Outcome } from '../serving/access.ts';
+import { sendBatch } from '../serving/batch.ts';
 import {
   BadRequest,
   type HttpServer,
@@ -18,6 +19,7 @@ import {
   STATUS,
   sendJson,
 } from '../serving/httpServer.ts';
+import { batchRequestSchema } from '../wire/batch.ts';
 
 interface MetaStoreServerOptions extends Serving {
   /** The MetaStore to serve. The caller owns it, so `stop` does not close it. */
@@ -48,7 +50,16 @@ export async function startMetaStoreServer(options: MetaStoreServerOptions): Pro
   return { url: await server.listen(), stop: () => server.close() };
 }
 
-function addRoutes({ routes: server, audit }: HttpServer, store: MetaStore): void {
+/** More concurrent writes would only queue for the disk, and would delay the calls of other clients. */
+const CALLS_AT_A_TIME = 8;
+
+const batchItemSchema = z.strictObject({ logId: logIdSchema, body: z.unknown().optional() });
+
+/** A call that concerns one register. It returns the body of the response. */
+type RegisterCall = (request: FastifyRequest, logId: LogId, body: unknown) => Promise<object>;
+
+function addRoutes(http: HttpServer, store: MetaStore): void {
+  const { routes: server, audit } = http;
   const reads = { config: { role: 'monitor' } };
   const changes = { config: { role: 'operate' } };
   server.get('/v1/health', reads, async (_, reply) => sendJson(reply, await store.health()));
@@ -57,25 +68,35 @@ function addRoutes({ routes: server, audit }: HttpServer, store: MetaStore): voi
     const isAsked = 'marks' in (request.query as object);
     return sendJson(reply, { logs: [...marks.keys()], ...(isAsked && { marks: [...marks.values()] }) });
   });
-  server.get('/v1/logs/:logId', reads, async (request, reply) =>
-    sendJson(reply, { chain: (await store.get(parseLogId(request))) ?? null }),
-  );
-  server.post('/v1/logs/:logId/compare-and-set', changes, async (request, reply) => {
-    const logId = parseLogId(request);
-    const { expected, chain } = parsed(compareAndSetRequestSchema, request.body);
+  const get: RegisterCall = async (_, logId) => ({ chain: (await store.get(logId)) ?? null });
+  const compareAndSet: RegisterCall = async (request, logId, body) => {
+    const { expected, chain } = parsed(compareAndSetRequestSchema, body);
     assertWellFormed(logId, chain);
     const what = { logId, expected, written: { ...identityOf(chain), trimPoint: chain.trimPoint } };
     const run = () => store.compareAndSet(logId, expected ?? undefined, chain);
     const outcome = await audit.record(request, { call: 'compare-and-set', what }, { run, toOutcome });
-    return sendJson(
-      reply,
-      outcome.outcome === 'conflict' ? { ...outcome, current: outcome.current ?? null } : outcome,
-    );
-  });
-  server.post('/v1/logs/:logId/prove-writable', changes, async (request, reply) => {
-    await store.proveWritable(parseLogId(request));
-    return sendJson(reply, {});
-  });
+    return outcome.outcome === 'conflict' ? { ...outcome, current: outcome.current ?? null } : outcome;
+  };
+  const proveWritable: RegisterCall = async (_, logId) => {
+    await store.proveWritable(logId);
+    return {};
+  };
+  const single = (call: RegisterCall) => async (request: FastifyRequest, reply: FastifyReply) =>
+    sendJson(reply, await call(request, parseLogId(request), request.body));
+  const batch = (call: RegisterCall) => async (request: FastifyRequest, reply: FastifyReply) => {
+    const run = async (given: unknown) => {
+      const { logId, body } = parsed(batchItemSchema, given);
+      return { status: 200, body: await call(request, logId, body) };
+    };
+    const { calls } = parsed(batchRequestSchema, request.body);
+    return sendBatch(http, reply, { calls, atATime: CALLS_AT_A_TIME, run });
+  };
+  server.get('/v1/logs/:logId', reads, single(get));
+  server.post('/v1/logs/:logId/compare-and-set', changes, single(compareAndSet));
+  server.post('/v1/logs/:logId/prove-writable', changes, single(proveWritable));
+  server.post('/v1/batch/get', reads, batch(get));
+  server.post('/v1/batch/compare-and-set', changes, batch(compareAndSet));
+  server.post('/v1/batch/prove-writable', changes, batch(proveWritable));
   server.get('/v1/logs/:logId/history', reads, async (request, reply) => {
     const lines = chainLines(store.history(parseLogId(request), parseAfter(request)));
     return reply.type('application/x-ndjson').send(Readable.from(lines));

@@ -49,6 +49,8 @@ interface Kind {
 export interface HttpServer {
   readonly routes: FastifyInstance;
   readonly audit: Audit;
+  /** Encodes an error as the error handler does, and reports it if it is the server's fault. */
+  readonly toFailureReply: Kind['failureReply'];
   /** Starts listening, and returns the server's address. */
   listen(): Promise<string>;
   /** Finishes the requests in progress. A client that never completes its request is disconnected. */
@@ -63,12 +65,18 @@ const STOP_TIMEOUT_MS = 10_000;
  */
 export function newHttpServer(serving: Serving, kind: Kind): HttpServer {
   assertSafe(serving, kind);
-  const server = newFastify(serving, kind);
+  const toFailureReply: Kind['failureReply'] = (error) => {
+    const reply = kind.failureReply(error);
+    if (reply.status >= 500) serving.report?.(error);
+    return reply;
+  };
+  const server = newFastify(serving, { ...kind, failureReply: toFailureReply });
   const audit = new Audit(kind.name, serving.clock, serving.audit ?? (() => {}));
   guardRequests(server, serving, audit);
   return {
     routes: server,
     audit,
+    toFailureReply,
     listen: () => listen(server, serving, kind),
     async close() {
       const closed = new AbortController();
@@ -87,10 +95,9 @@ function assertSafe({ host, socket, tls, access }: Serving, { name, harm }: Kind
   });
 }
 
-function newFastify({ tls, report }: Serving, { bodyLimit, failureReply }: Kind): FastifyInstance {
+function newFastify({ tls }: Serving, { bodyLimit, failureReply }: Kind): FastifyInstance {
   const fail = (error: unknown, reply: FastifyReply) => {
     const { status, body } = failureReply(error);
-    if (status >= 500) report?.(error);
     return reply.code(status).send(body);
   };
   const common = {

@@ -227,6 +227,9 @@ export const JSON_CALLS = {
   },
 } as const satisfies Record<string, { role: Role; summary: string; body: z.ZodType; reply: z.ZodType }>;
 
+/** The calls that a recovery makes for one loglet at a time. They can be batched: `POST /v1/batch/<name>`. */
+export const BATCH_CALLS = ['provision', 'activate', 'close'] as const satisfies readonly JsonCall[];
+
 export type JsonCall = keyof typeof JSON_CALLS;
 export type JsonBody<Call extends JsonCall> = z.infer<(typeof JSON_CALLS)[Call]['body']>;
 export type JsonReply<Call extends JsonCall> = z.infer<(typeof JSON_CALLS)[Call]['reply']>;

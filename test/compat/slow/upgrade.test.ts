@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { rebuildManyLogs } from '../../support/manyLogs.ts';
 import { needs } from '../../support/programs.ts';
 import { Build, CHECKOUT, Operator, until } from '../support/build.ts';
 import { RELEASES, temporaryDir } from '../support/fixtures.ts';
@@ -145,4 +146,11 @@ describe.each(RELEASES)('a cluster of %s', (release) => {
     await current.run('sandbox load --entries 5');
     await expectNothingLost(current);
   });
+});
+
+test.each(RELEASES)('many logs are rebuilt on servers of %s, which accept no batches', async (release) => {
+  const logs = 40;
+  const requests = await rebuildManyLogs(await Build.ofCommit(release), { logs, metaStore: 'file' });
+  expect(requests['/v1/batch/compare-and-set']).toBeGreaterThan(0);
+  expect(requests['/v1/logs/ID/compare-and-set']).toBeGreaterThanOrEqual(2 * logs);
 });

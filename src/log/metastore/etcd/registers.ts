@@ -3,21 +3,10 @@ import { decodeJson, decodeRegister, metaStoreIdentitySchema } from '../../../co
 import { logIdSchema, toJson } from '../../../core/codec/common.ts';
 import { DrError, PortError, UnknownVersion } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { EtcdBatches, RANGE } from './batching.ts';
 import { EtcdError } from './failures.ts';
-import {
-  type Compare,
-  type EtcdGateway,
-  encodeText,
-  type KeyValue,
-  type Operation,
-  rangeReply,
-  rangeRequest,
-  txnReply,
-  txnRequest,
-} from './gateway.ts';
+import { type Compare, type EtcdGateway, encodeText, type KeyValue } from './gateway.ts';
 
-const RANGE = { path: '/v3/kv/range', request: rangeRequest, reply: rangeReply };
-const TXN = { path: '/v3/kv/txn', request: txnRequest, reply: txnReply };
 const PAGE = 5_000;
 
 /**
@@ -58,11 +47,15 @@ function keysUnder(prefix: string) {
 export class EtcdRegisters {
   readonly keys: Keys;
   readonly #gateway: EtcdGateway;
+  readonly #batches: EtcdBatches;
   readonly #clusterId: ClusterId | undefined;
+  /** The change in progress that also writes the cluster key. */
+  #firstChange: Promise<boolean> | undefined;
 
   constructor(gateway: EtcdGateway, prefix: string, clusterId: ClusterId | undefined) {
     this.#gateway = gateway;
     this.keys = keysUnder(prefix);
+    this.#batches = new EtcdBatches(gateway, this.keys.probe);
     this.#clusterId = clusterId;
   }
 
@@ -71,10 +64,9 @@ export class EtcdRegisters {
    * revision.
    */
   async read(logId: LogId, at?: bigint): Promise<Written | undefined> {
-    const reply = await this.#gateway.read(RANGE, {
-      key: encodeText(this.keys.register(logId)),
-      ...(at === undefined ? {} : { revision: String(at) }),
-    });
+    const key = this.keys.register(logId);
+    if (at === undefined) return writtenIn((await this.#batches.read([key]))[0]);
+    const reply = await this.#gateway.read(RANGE, { key: encodeText(key), revision: String(at) });
     return writtenIn(reply.kvs[0]);
   }
 
@@ -98,9 +90,7 @@ export class EtcdRegisters {
   /** Reads the register, its identity key and the cluster key at one revision, as the basis of a compare-and-set. */
   async readForChange(logId: LogId): Promise<Before> {
     const keys = [this.keys.register(logId), this.keys.identity(logId), this.keys.cluster];
-    const success = keys.map((key): Operation => ({ request_range: { key: encodeText(key) } }));
-    const { responses } = await this.#gateway.read(TXN, { compare: [], success, failure: [] });
-    const [register, identity, cluster] = responses.map((one) => one.response_range?.kvs[0]);
+    const [register, identity, cluster] = await this.#batches.read(keys);
     return { written: writtenIn(register), identity: identity?.value, cluster: cluster?.value };
   }
 
@@ -110,6 +100,16 @@ export class EtcdRegisters {
    * content is compared through the small identity key, so that the request does not carry two chains.
    */
   async change(before: Before, chain: Chain, text: string): Promise<boolean> {
+    if (before.cluster !== undefined) return await this.#change(before, chain, text);
+    // Of all concurrent changes that found no cluster key, only one can succeed. The others need not be sent.
+    if (this.#firstChange !== undefined && (await this.#firstChange.catch(() => false))) return false;
+    this.#firstChange = this.#change(before, chain, text).finally(() => {
+      this.#firstChange = undefined;
+    });
+    return await this.#firstChange;
+  }
+
+  #change(before: Before, chain: Chain, text: string): Promise<boolean> {
     const { register, identity, cluster } = this.keys;
     const { clusterId, logId } = chain;
     const key = encodeText(register(logId));
@@ -121,33 +121,19 @@ export class EtcdRegisters {
         ? [[cluster, toJson({ schemaVersion: 1, clusterId })] satisfies [string, string]]
         : []),
     ];
-    const { succeeded } = await this.#gateway.change(TXN, {
+    return this.#batches.change({
       compare: [
         { key, target: 'MOD', result: 'EQUAL', mod_revision: place },
         unchanged(identity(logId), before.identity),
         unchanged(cluster, before.cluster),
       ],
-      success: puts.map(([name, value]) => ({
-        request_put: { key: encodeText(name), value: encodeText(value) },
-      })),
-      failure: [],
+      puts,
     });
-    return succeeded;
   }
 
-  /**
-   * Commits a write through the majority. It requires permission to write this register, but does not change it. The
-   * comparison is never true, but etcd charges the larger branch of a transaction to its quota, so the probe fails if a
-   * value of `sizeBytes` would not fit.
-   */
-  async probe(logId: LogId, sizeBytes: number): Promise<void> {
-    await this.#gateway.assertRoomFor(sizeBytes);
-    const key = encodeText(this.keys.register(logId));
-    await this.#gateway.change(TXN, {
-      compare: [{ key, target: 'VERSION', result: 'LESS', version: '0' }],
-      success: [{ request_put: { key, value: encodeText(' '.repeat(sizeBytes)) } }],
-      failure: [{ request_put: { key: encodeText(this.keys.probe), value: encodeText('a probe') } }],
-    });
+  /** Proves that a value of `sizeBytes` could be written to this register, without changing it. */
+  probe(logId: LogId, sizeBytes: number): Promise<void> {
+    return this.#batches.probe(this.keys.register(logId), sizeBytes);
   }
 
   /** Every register's key, with the revision of its last write. */

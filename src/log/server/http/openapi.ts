@@ -14,10 +14,12 @@ import {
   serverStatusSchema,
 } from '../../../core/codec/shapes.ts';
 import type { Role } from '../../serving/access.ts';
+import { batchLineSchema, CALLS_PER_BATCH } from '../../wire/batch.ts';
 import { FRAME_TYPE, INVENTORY_TYPE } from '../../wire/frames.ts';
 import { inventoryRequestSchema, PAGED_INVENTORY_TYPE } from '../../wire/inventory/format.ts';
 import {
   appendOutcomeSchema,
+  BATCH_CALLS,
   errorBodySchema,
   generationQuerySchema,
   inventoryItemSchema,
@@ -162,7 +164,20 @@ export function openApiDocument(): object {
   const jsonCalls = Object.entries(JSON_CALLS).map(([id, { body, reply, ...call }]) => {
     return [id, { ...call, url: `/v1/${id}`, body: json(body), reply: json(reply) }] as const;
   });
-  const all: (readonly [id: string, Endpoint])[] = [...jsonCalls, ...Object.entries(ENDPOINTS)];
+  const batches = BATCH_CALLS.map((id) => {
+    const { role, body } = JSON_CALLS[id];
+    const summary = `Several \`${id}\` calls. Each line of the response has the status and the body of one call, in order.`;
+    const calls = z.strictObject({ calls: z.array(body).min(1).max(CALLS_PER_BATCH) });
+    const endpoint = {
+      url: `/v1/batch/${id}`,
+      role,
+      summary,
+      body: json(calls),
+      reply: lines(batchLineSchema),
+    };
+    return [`${id}Batch`, endpoint] as const;
+  });
+  const all: (readonly [id: string, Endpoint])[] = [...jsonCalls, ...batches, ...Object.entries(ENDPOINTS)];
   const paths: Record<string, object> = {};
   for (const [id, endpoint] of all) {
     const path = endpoint.url.replace(':logletId', '{logletId}');

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import type { FastifyReply, RouteHandlerMethod } from 'fastify';
+import type { FastifyReply, FastifyRequest, RouteHandlerMethod } from 'fastify';
 import type { Registry } from 'prom-client';
 import { z } from 'zod';
 import { toJson, UNTIL_FIRST_PROBLEM } from '../../../core/codec/common.ts';
@@ -11,7 +11,9 @@ import type { LogletId } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import type { Answer, SealedLoglet } from '../../LogServer.ts';
 import type { Outcome } from '../../serving/access.ts';
+import { type CallReply, sendBatch } from '../../serving/batch.ts';
 import { BadRequest, type HttpServer, STATUS, sendJson } from '../../serving/httpServer.ts';
+import { batchRequestSchema, CALLS_PER_BATCH } from '../../wire/batch.ts';
 import {
   decodeFrame,
   encodeFrame,
@@ -24,6 +26,7 @@ import {
 } from '../../wire/frames.ts';
 import { inventoryRequestSchema, PAGED_INVENTORY_TYPE } from '../../wire/inventory/format.ts';
 import {
+  BATCH_CALLS,
   generationQuerySchema,
   inventoryQuerySchema,
   JSON_CALLS,
@@ -155,25 +158,36 @@ function answered(loglets: unknown): Answer<unknown> {
   return { ok: true, value: { loglets } };
 }
 
-/** Registers `POST /v1/<call>` for a call whose request and response are both JSON. */
-function addJsonRoute<Call extends JsonCall>(
-  { routes, audit }: HttpServer,
-  node: LogServerNode,
-  call: Call,
-): void {
+/** Registers `POST /v1/<call>` for a call whose request and response are both JSON, and its batch route if it has one. */
+function addJsonRoute<Call extends JsonCall>(server: HttpServer, node: LogServerNode, call: Call): void {
+  const { routes, audit } = server;
   const { role } = JSON_CALLS[call];
   const schema = JSON_CALLS[call].body as unknown as z.ZodType<JsonBody<Call>>;
-  const options = { config: { role }, bodyLimit: LIMITS.descriptorBytes * 2 };
-  routes.post(`/v1/${call}`, options, async (request, reply) => {
-    const body = parse(schema, 'body', request.body);
+  const execute = async (request: FastifyRequest, given: unknown): Promise<Answer<unknown>> => {
+    const body = parse(schema, 'body', given);
     const run = () => CALLS[call](node, body);
-    if (role !== 'operate') return sendAnswer(reply, await run());
-    return sendAnswer(
-      reply,
-      await audit.record(request, { call, what: subjectOf(body) }, { run, toOutcome }),
-    );
-  });
+    if (role !== 'operate') return await run();
+    return await audit.record(request, { call, what: subjectOf(body) }, { run, toOutcome });
+  };
+  routes.post(
+    `/v1/${call}`,
+    { config: { role }, bodyLimit: LIMITS.descriptorBytes * 2 },
+    async (request, reply) => sendAnswer(reply, await execute(request, request.body)),
+  );
+  if (!BATCH_CALLS.some((name) => name === call)) return;
+  routes.post(
+    `/v1/batch/${call}`,
+    { config: { role }, bodyLimit: BATCH_BODY_BYTES },
+    async (request, reply) => {
+      const { calls } = parse(batchRequestSchema, 'body', request.body);
+      const run = async (given: unknown) => toCallReply(await execute(request, given));
+      // All calls start at once, so that they share one commit.
+      return sendBatch(server, reply, { calls, atATime: CALLS_PER_BATCH, run });
+    },
+  );
 }
+
+const BATCH_BODY_BYTES = 4 * 1024 * 1024;
 
 /** The subject of a change, for the audit log. A descriptor is reduced to its log id and loglet id. */
 function subjectOf(body: object): object {
@@ -258,6 +272,11 @@ function parse<T>(schema: z.ZodType<T>, what: string, given: unknown): T {
 }
 
 /** A refusal is an answer rather than an error. It is sent as a 409 that describes the actual state. */
+function toCallReply(answer: Answer<unknown>): CallReply {
+  return answer.ok ? { status: 200, body: answer.value } : { status: 409, body: { refusal: answer.refusal } };
+}
+
 function sendAnswer(reply: FastifyReply, answer: Answer<unknown>): FastifyReply {
-  return answer.ok ? sendJson(reply, answer.value) : sendJson(reply.code(409), { refusal: answer.refusal });
+  const { status, body } = toCallReply(answer);
+  return sendJson(reply.code(status), body);
 }

@@ -13,6 +13,7 @@ import type { Applied, PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
 import { anyOfText } from '../../../plans/text.ts';
+import { limitRequests } from '../../../repository/limited.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { readConsent } from './consent.ts';
 import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
@@ -47,10 +48,12 @@ export const rebuildKind: PlanKind<RebuildPlan> = {
 };
 
 /**
- * This many concurrent logs keep every server busy. More would only queue on the servers, and a call that waits too
- * long counts as unanswered.
+ * Concurrent logs share their requests to the LogServers and the MetaStore, so this number sets the size of the batches.
+ * It also bounds how many logs are sealed without a register if the MetaStore fails during the run.
  */
-const AT_A_TIME = 16;
+const AT_A_TIME = 350;
+/** A repository has no batches, so the concurrent logs take turns. */
+const REPOSITORY_REQUESTS = 32;
 
 /**
  * Checks that the registers are writable before anything is sealed. Otherwise, if the MetaStore were down, the recovery
@@ -131,7 +134,7 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
             reviewed.get(log.logId)?.renewed ? { ...log, renewed: true as const } : log,
           );
           results = await restoreEach(
-            { ...input, plan: fenced.value },
+            { ...input, cluster: withLimitedRepository(input.cluster), plan: fenced.value },
             marked,
             new Map(forks.map(({ log, file }) => [log.logId, file.value])),
           );
@@ -140,6 +143,13 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
     ],
     result: () => results,
   };
+}
+
+function withLimitedRepository(cluster: Cluster): Cluster {
+  const snapshots = cluster.snapshots?.through((repository) =>
+    limitRequests(repository, REPOSITORY_REQUESTS),
+  );
+  return snapshots === undefined ? cluster : { ...cluster, snapshots };
 }
 
 export async function applyRebuild(input: ApplyInput): Promise<readonly LogResult[]> {
