@@ -1,11 +1,14 @@
 import { logIdSchema } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
+import type { LogId } from '../core/ids.ts';
 import { recoveryId, type ServerId } from '../core/ids.ts';
 import type { LogServer } from '../log/LogServer.ts';
 import type { MetaStore } from '../log/MetaStore.ts';
+import { limitRequests } from '../repository/limited.ts';
 import type { SnapshotRef } from '../repository/snapshots/format.ts';
 import type { SnapshotItem } from '../repository/snapshots/read.ts';
 import type { Snapshots } from '../repository/snapshots/Snapshots.ts';
+import { TaskPool } from '../system/concurrency.ts';
 import type { Reporter } from '../system/ports.ts';
 import type { Connection, RestateConnection } from './connection.ts';
 import type { DataBackupDeps } from './native/backupData.ts';
@@ -76,4 +79,23 @@ export async function findSnapshot({ snapshots }: BackupDeps, text: string): Pro
     message: `${snapshots.repository.url} has no snapshot "${text}".`,
     hint: 'An id is LOG, LOG:VERSION or LOG:GENERATION-RECOVERY:VERSION; `vlog-dr backups list` shows them.',
   });
+}
+
+const LOGS_AT_A_TIME = 24;
+/** Below the 50 connections of the S3 client. */
+const REQUESTS_AT_A_TIME = 48;
+
+/**
+ * Runs `work` for several logs at a time, and returns the results in order. Without `logs`, it covers every log in the
+ * repository. `work` receives dependencies that limit the total number of concurrent requests.
+ */
+export async function mapLogs<R>(
+  deps: BackupDeps,
+  logs: readonly LogId[] | undefined,
+  work: (deps: BackupDeps, logId: LogId) => Promise<R>,
+): Promise<R[]> {
+  const logIds = [...(logs ?? [])];
+  if (logs === undefined) for await (const logId of deps.snapshots.listLogs()) logIds.push(logId);
+  const snapshots = deps.snapshots.through((repository) => limitRequests(repository, REQUESTS_AT_A_TIME));
+  return await TaskPool.each(logIds, LOGS_AT_A_TIME, (logId) => work({ ...deps, snapshots }, logId));
 }

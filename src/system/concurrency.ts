@@ -71,3 +71,22 @@ export class Semaphore {
     }
   }
 }
+
+/**
+ * Yields the results of `work` in the order of the items, with up to `ahead` items in progress. An error is thrown when
+ * its item's turn comes, and is ignored if the consumer stops before then.
+ */
+export async function* mapAhead<T, R>(
+  items: Iterable<T> | AsyncIterable<T>,
+  ahead: number,
+  work: (item: T) => Promise<R>,
+): AsyncGenerator<R, void> {
+  const started: Promise<R>[] = [];
+  for await (const item of items) {
+    const result = work(item);
+    result.catch(() => undefined);
+    started.push(result);
+    if (started.length >= ahead) yield await (started.shift() as Promise<R>);
+  }
+  for (let result = started.shift(); result !== undefined; result = started.shift()) yield await result;
+}

@@ -6,8 +6,11 @@ import type { LogId, Position } from '../../core/ids.ts';
 import type { DataManifest, NamedData } from '../../repository/data/format.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
 import type { LogDocument, SnapshotDocument } from '../../repository/snapshots/format.ts';
-import { type BackupDeps, formatId } from '../backups.ts';
+
+import { Semaphore } from '../../system/concurrency.ts';
+import { type BackupDeps, formatId, mapLogs } from '../backups.ts';
 import { archiveReportSchema } from '../restate/archive/summary.ts';
+
 import { neededByPoints } from '../restorePoints.ts';
 
 const historyProblemSchema = z.object({
@@ -67,11 +70,13 @@ export async function verifyBackups(
   deps: BackupDeps,
   options: { readonly logs?: readonly LogId[]; readonly archive?: LogArchive } = {},
 ): Promise<BackupsVerifyResult> {
-  const logs: LogVerdict[] = [];
   const { archive } = options;
-  const data = archive && { archive, points: await neededByPoints(archive) };
-  for await (const logId of options.logs ?? deps.snapshots.listLogs())
-    logs.push(await verifyLog(deps, logId, data));
+  const data = archive && {
+    archive,
+    points: await neededByPoints(archive),
+    turns: new Semaphore(DATA_LOGS_AT_A_TIME),
+  };
+  const logs = await mapLogs(deps, options.logs, (limited, logId) => verifyLog(limited, logId, data));
   return {
     // An empty repository has no problems, but it is not ok, because nothing can be restored from it.
     ok: logs.length > 0 && logs.every(({ problems, newest }) => problems.length === 0 && newest !== null),
@@ -80,11 +85,18 @@ export async function verifyBackups(
   };
 }
 
+/** Each log holds one object of entries in memory while its data is verified. */
+const DATA_LOGS_AT_A_TIME = 4;
+
 async function verifyLog(
   deps: BackupDeps,
   logId: LogId,
   data:
-    | { readonly archive: LogArchive; readonly points: ReadonlyMap<LogId, Position> | undefined }
+    | {
+        readonly archive: LogArchive;
+        readonly points: ReadonlyMap<LogId, Position> | undefined;
+        readonly turns: Semaphore;
+      }
     | undefined,
 ): Promise<LogVerdict> {
   const check = new HistoryCheck();
@@ -99,7 +111,7 @@ async function verifyLog(
   const trimPoint = chain?.trimPoint ?? 0n;
   const ofPoints = data?.points === undefined ? 0n : (data.points.get(logId) ?? trimPoint);
   const from = ofPoints < trimPoint ? ofPoints : trimPoint;
-  const read = data && (await verifyData(data.archive, logId, { chain, from }));
+  const read = data && (await data.turns.take(() => verifyData(data.archive, logId, { chain, from })));
   const standing =
     register === 'unknown' ? 'unknown' : REPORTED[registerState(register.chain, newest?.chain)];
   return {

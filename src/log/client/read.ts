@@ -10,6 +10,7 @@ import { commitBound, endIsFinal } from './finality.ts';
 import type { Loglet } from './loglets/loglet.ts';
 import { type ArchiveSource, openLoglet } from './loglets/loglets.ts';
 import type { LogletRead } from './loglets/readCopy.ts';
+import { SegmentPrefetch } from './readAhead.ts';
 
 export interface ReadOptions {
   /** Inclusive. Defaults to the start of the log. */
@@ -31,9 +32,11 @@ export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerat
   let isBegun = options.from !== undefined;
   let isFresh = false;
   let ahead: Promise<Served> | undefined;
+  const prefetch = new SegmentPrefetch(ctx, options.to);
   while (options.to === undefined || next < options.to) {
     const segment = segmentAt(chain, next);
-    const served = await (ahead ?? readNext(ctx, chain, segment, { ...options, next }));
+    const prefetched = next < chain.trimPoint ? undefined : await prefetch.take(segment, next);
+    const served = prefetched ?? (await (ahead ?? readNext(ctx, chain, segment, { ...options, next })));
     ahead = undefined;
     if (typeof served === 'bigint') {
       if (isBegun) throw trimmed(chain, next, served);
@@ -49,6 +52,8 @@ export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerat
       ahead.catch(() => {});
     }
     for (const entry of served) yield entry;
+    // Wait until the caller has consumed a whole segment, so that a short read costs no extra requests.
+    if (segment !== undefined && next === endOfSegment(segment)) prefetch.start(chain, segment);
     if (served.length > 0) [isBegun, isFresh] = [true, false];
     else if (isFresh) return;
     else {

@@ -1,45 +1,20 @@
 import { type Chain, chainDigest } from '../../core/chain.ts';
 import { DrError } from '../../core/errors.ts';
-import {
-  compareGenerations,
-  FIRST_GENERATION,
-  type Generation,
-  greatestGeneration,
-} from '../../core/generation.ts';
-import type { ClusterId, LogId } from '../../core/ids.ts';
-import type { Clock, Random } from '../../system/ports.ts';
-import type { Repository } from '../Repository.ts';
+import { compareGenerations, FIRST_GENERATION, type Generation, greatestGeneration } from '../../core/generation.ts';
+import { type ClusterId, type LogId } from '../../core/ids.ts';
+import { mapAhead } from '../../system/concurrency.ts';
+import { type Clock, type Random } from '../../system/ports.ts';
+import { type Repository } from '../Repository.ts';
 import { createObject, type SnapshotWriter } from './documents.ts';
 import { type Claim, claimedNumbers, claimGeneration, claims, fenceLog, type LogFence } from './fence.ts';
-import {
-  divergentKey,
-  documentKey,
-  encodeDocument,
-  type SnapshotDocument,
-  type SnapshotRef,
-  withDigest,
-} from './format.ts';
-import {
-  ensureRepositoryIdentity,
-  loadConfig,
-  repositoryIdentity,
-  type SavedConfig,
-  saveConfig,
-} from './identity.ts';
-import {
-  asSnapshot,
-  badSnapshot,
-  describeRef,
-  documentRefs,
-  type Found,
-  findDocument,
-  loggedIds,
-  newestFirst,
-  newestSnapshot,
-  type SnapshotItem,
-} from './read.ts';
+import { divergentKey, documentKey, encodeDocument, type SnapshotDocument, type SnapshotRef, withDigest } from './format.ts';
+import { ensureRepositoryIdentity, loadConfig, repositoryIdentity, type SavedConfig, saveConfig } from './identity.ts';
+import { asSnapshot, badSnapshot, describeRef, documentRefs, type Found, findDocument, loggedIds, newestFirst, newestSnapshot, type SnapshotItem } from './read.ts';
 import { type Ensured, type EnsureOptions, ensureSnapshot } from './write.ts';
 import { removeUnusedParts } from './writeParts.ts';
+
+/** An object store has high latency but handles concurrent requests well. */
+const DOCUMENTS_AHEAD = 32;
 
 /**
  * The chains of one cluster in a repository. Objects are immutable and written with create-if-absent, and every read
@@ -93,13 +68,12 @@ export class Snapshots {
     }
   }
 
-  /** Lists all documents, including fences, openings and gaps, oldest first. Each is read and checked on demand. */
+  /** Lists all documents, including fences, openings and gaps, oldest first. It reads a few documents ahead. */
   async *documents(logId: LogId): AsyncIterable<Found> {
     const store = { ...this.#writer, partCache: new Map() };
-    for (const ref of await documentRefs(store, logId)) {
-      const found = await findDocument(store, ref);
+    const refs = await documentRefs(store, logId);
+    for await (const found of mapAhead(refs, DOCUMENTS_AHEAD, (ref) => findDocument(store, ref)))
       if (found !== undefined) yield found;
-    }
   }
 
   /** Returns `undefined` if there is no snapshot at `ref`. */

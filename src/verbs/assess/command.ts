@@ -3,6 +3,7 @@ import { type Options, usageError } from '../../cli/options.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
 import { restateDeps } from '../../engines/connection.ts';
+import { limitProbes } from '../../repository/limited.ts';
 import { assess } from './native/assess.ts';
 import { assessRestate } from './restate/assess.ts';
 import type { Assessment } from './result.ts';
@@ -60,14 +61,27 @@ async function watch(
     // The next redraw erases the warning, so keep it for the screen.
     troubles.push(text);
   });
+  const watched = withRareProbes(connection);
   for (;;) {
-    const assessment = await assessAny(connection);
+    const assessment = await assessAny(watched);
     seen = seenSince(seen, assessment, troubles.splice(0));
     const screen = watchTexts(seen, intervalMs / 1_000);
     app.out.update(assessment, { line: assessLine(assessment), screen }, nextAfterAssess(assessment));
     seen.news.forEach(webhook);
     await app.clock.sleep(intervalMs, app.signal);
   }
+}
+
+/** Every refresh still reads the repository. Only the test of its writes is repeated less often. */
+const PROBE_EVERY_MS = 3_600_000;
+
+function withRareProbes(connection: AnyConnection): AnyConnection {
+  if (connection.engine === 'restate') return connection;
+  const { cluster } = connection;
+  const snapshots = cluster.snapshots?.through((repository) =>
+    limitProbes(repository, cluster.clock, PROBE_EVERY_MS),
+  );
+  return snapshots === undefined ? connection : { ...connection, cluster: { ...cluster, snapshots } };
 }
 
 export function chooseExit({ verdict }: Assessment): ExitCode {

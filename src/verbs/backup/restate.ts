@@ -9,7 +9,11 @@ import {
 } from '../../engines/restate/backup.ts';
 import { idOf } from '../../repository/registerSets.ts';
 import { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
+import { mapAhead } from '../../system/concurrency.ts';
 import type { BackupResult, BackupsListResult } from './results.ts';
+
+/** The number of backups that a listing reads concurrently. */
+const SETS_AHEAD = 16;
 
 /** Takes one backup of all of the cluster's registers. Idempotent: an unchanged set is not stored again. */
 export async function backupSet(deps: SetBackupDeps): Promise<BackupResult> {
@@ -30,8 +34,10 @@ export async function backupSet(deps: SetBackupDeps): Promise<BackupResult> {
 export async function listSets({ backups, expected }: SetBackupDeps): Promise<BackupsListResult> {
   const fingerprint = expected.fingerprint ?? (await theOnlyCluster(backups));
   const snapshots: BackupsListResult['snapshots'] = [];
-  for (const ref of await backups.list(fingerprint)) {
-    const item = await backups.read(ref);
+  for await (const item of mapAhead(await backups.list(fingerprint), SETS_AHEAD, (ref) =>
+    backups.read(ref),
+  )) {
+    const { ref } = item;
     const head = { id: idOf(ref.key), takenAt: ref.takenAt, source: ref.source };
     snapshots.push(
       'problem' in item

@@ -7,7 +7,14 @@ import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { describeGeneration, sameGeneration } from '../../core/generation.ts';
 import { type LogId, logId } from '../../core/ids.ts';
-import { type BackupDeps, backupDeps, findSnapshot, formatId, setBackupDeps } from '../../engines/backups.ts';
+import {
+  type BackupDeps,
+  backupDeps,
+  findSnapshot,
+  formatId,
+  mapLogs,
+  setBackupDeps,
+} from '../../engines/backups.ts';
 import { versionsText } from '../../plans/text.ts';
 import type { Found } from '../../repository/snapshots/read.ts';
 import { listSets } from '../backup/restate.ts';
@@ -68,21 +75,26 @@ export const backupsDiffCommand: Command<Cli & Clusters> = async (app, [from = '
 
 /** Reads and checks every snapshot in the repository. Damaged snapshots are included in the list. */
 export async function listBackups(
-  { snapshots }: BackupDeps,
+  deps: BackupDeps,
   options: { readonly logs?: readonly LogId[] } = {},
 ): Promise<BackupsListResult> {
-  const result: BackupsListResult = {
-    repository: snapshots.repository.url,
-    snapshots: [],
-    fences: [],
-    configSavedAt: (await snapshots.loadConfig())?.savedAt ?? null,
+  const configSavedAt = (await deps.snapshots.loadConfig())?.savedAt ?? null;
+  const logs = await mapLogs(deps, options.logs, async ({ snapshots }, logId) => {
+    const listing: Listing = { snapshots: [], fences: [] };
+    for await (const found of snapshots.documents(logId)) add(listing, found);
+    return listing;
+  });
+  return {
+    repository: deps.snapshots.repository.url,
+    snapshots: logs.flatMap(({ snapshots }) => snapshots),
+    fences: logs.flatMap(({ fences }) => fences),
+    configSavedAt,
   };
-  for await (const logId of options.logs ?? snapshots.listLogs())
-    for await (const found of snapshots.documents(logId)) add(result, found);
-  return result;
 }
 
-function add(result: BackupsListResult, found: Found): void {
+type Listing = Pick<BackupsListResult, 'snapshots' | 'fences'>;
+
+function add(result: Listing, found: Found): void {
   const { logId, generation, version } = found.ref;
   const named = { id: formatId(found.ref), logId, generation, version };
   if ('problem' in found) {

@@ -4,16 +4,19 @@ import { type Chain, findSegment } from '../../core/chain.ts';
 import { smallest, sumBy } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
-import type { LogId, LogletId, Position } from '../../core/ids.ts';
-import { type BackupDeps, backupDeps, dataDeps, formatId } from '../../engines/backups.ts';
+import { type LogId, type LogletId, type Position } from '../../core/ids.ts';
+import { type BackupDeps, backupDeps, dataDeps, formatId, mapLogs } from '../../engines/backups.ts';
 import { neededByPoints } from '../../engines/restorePoints.ts';
-import type { NamedData } from '../../repository/data/format.ts';
-import type { LogArchive } from '../../repository/data/LogArchive.ts';
-import type { SnapshotRef } from '../../repository/snapshots/format.ts';
-import type { BackupsPruneResult } from '../backup/results.ts';
+import { type LogArchive } from '../../repository/data/LogArchive.ts';
+import { type NamedData } from '../../repository/data/format.ts';
+import { type SnapshotRef } from '../../repository/snapshots/format.ts';
+import { TaskPool } from '../../system/concurrency.ts';
+import { type BackupsPruneResult } from '../backup/results.ts';
 import { pruneRestate } from './restate.ts';
 
 const DAY_MS = 86_400_000;
+/** The number of logs that are pruned concurrently, and of objects of entries for each of them. */
+const AT_A_TIME = 8;
 
 /** `backups prune`: deletes old snapshots, but never the newest of a log. Without `--confirm` it only lists them. */
 export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, options) => {
@@ -82,7 +85,7 @@ interface PrunePlan {
  * superfluous may be the last intact copy.
  */
 export async function planPruneBackups(
-  { snapshots, metaStore }: BackupDeps,
+  deps: BackupDeps,
   retention: Retention,
   archive?: LogArchive,
 ): Promise<PrunePlan> {
@@ -90,9 +93,8 @@ export async function planPruneBackups(
     throw new DrError('E_USAGE', {
       message: 'At least one snapshot of a log must be kept. Nothing was deleted.',
     });
-  const logs: PrunePlan['logs'][number][] = [];
   const points = archive && (await neededByPoints(archive));
-  for await (const logId of snapshots.listLogs()) {
+  const logs = await mapLogs(deps, undefined, async ({ snapshots, metaStore }, logId) => {
     const { chains, ...log } = await planLog(snapshots, logId, retention);
     // Without the register, there is no way to know which entries the log still needs.
     const register = archive && (await metaStore.get(logId));
@@ -101,9 +103,9 @@ export async function planPruneBackups(
     const data = isClear
       ? prunableData(await namedData(archive, logId), [register, ...chains], points.get(logId))
       : undefined;
-    logs.push({ ...log, ...(data && { data }) });
-  }
-  return { repository: snapshots.repository.url, logs };
+    return { ...log, ...(data && { data }) };
+  });
+  return { repository: deps.snapshots.repository.url, logs };
 }
 
 async function planLog(snapshots: BackupDeps['snapshots'], logId: LogId, retention: Retention) {
@@ -145,15 +147,16 @@ export async function applyPrune(
   plan: PrunePlan,
   archive?: LogArchive,
 ): Promise<BackupsPruneResult> {
-  for (const log of plan.logs) {
+  await TaskPool.each(plan.logs, AT_A_TIME, async (log) => {
     const data = log.data ?? [];
-    if (log.delete.length + data.length === 0 || log.newest === undefined) continue;
+    if (log.delete.length + data.length === 0 || log.newest === undefined) return;
     await deps.snapshots.read(log.newest);
     // Delete snapshots before entries, so that no remaining snapshot refers to deleted entries.
+    // A log's snapshots are deleted in order, because an interrupted prune must not leave a hole in its history.
     for (const ref of log.delete) await deps.snapshots.remove(ref);
     await deps.snapshots.removeUnusedParts(log.logId);
-    for (const key of data) await archive?.remove(key);
-  }
+    await TaskPool.each(data, AT_A_TIME, async (key) => await archive?.remove(key));
+  });
   return describePrune(plan, { applied: true });
 }
 

@@ -20,6 +20,7 @@ import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { holdingText, intervals, listOf } from '../../plans/text.ts';
 import { appendAll, exportedEntries, splitLines, untilInterrupted } from './appendLines.ts';
 import { dismissKind, planDismiss } from './dismissal.ts';
+import { LinePrinter } from './printLines.ts';
 
 /**
  * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output of `log
@@ -74,10 +75,12 @@ export const logReadCommand: Command<PlanApp> = async (app, [name = ''], options
   const limit = options.count('limit', 1);
   const request = { from, to, limit: limit ?? (app.flags.json ? JSON_LIMIT : undefined) };
   const entries: object[] = [];
+  const lines = new LinePrinter((bytes) => app.out.bytes(bytes), options.flag('positions'));
+  // The entries before a failure are printed too.
   const { next, unread } = await readTo(log, request, async (entry) => {
     if (app.flags.json) entries.push(describeEntry(entry));
-    else await printLine(app, entry, options.flag('positions'));
-  });
+    else await lines.print(entry);
+  }).finally(() => lines.flush());
   if (app.flags.json) app.out.result({ logId: name, from, next, unread: unread ?? null, entries }, () => '');
   if (unread === undefined) return EXIT.done;
   app.reporter.warn(`${unreadText(name, unread)} Run \`vlog-dr assess\` to see what to do.`);
@@ -105,12 +108,6 @@ async function readTo(
     next = value.position + 1n;
   }
   return { next };
-}
-
-async function printLine(app: PlanApp, { position, payload }: Entry, withPosition: boolean): Promise<void> {
-  if (withPosition) await app.out.bytes(`${position}\t`);
-  await app.out.bytes(payload);
-  await app.out.bytes('\n');
 }
 
 /**

@@ -13,6 +13,7 @@ import { givenTail } from '../../core/reconstruct/segments.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { type Compared, type CopySpan, common, compareCopies } from '../../engines/native/compareCopies.ts';
 import { ranges } from '../../plans/text.ts';
+import { mapAhead } from '../../system/concurrency.ts';
 import { lowerBound } from '../assess/native/report.ts';
 import type { VerifyProblem } from './result.ts';
 
@@ -26,6 +27,9 @@ export interface LogCheck {
   readonly descriptors: number;
 }
 
+/** Several logs are verified at once too, so this stays low enough for a server to answer each digest in time. */
+const SEGMENTS_AHEAD = 4;
+
 /** Reads every copy of every segment of one log, up to where its positions are determined. */
 export async function verifyLog(
   cluster: Cluster,
@@ -36,11 +40,13 @@ export async function verifyLog(
   const { path } = log.rebuilt.branching;
   const total = { segments: 0, copies: 0, positions: 0n, entries: 0, bytes: 0, descriptors: 0 };
   const problems: VerifyProblem[] = [];
-  for (const [index, info] of path.entries()) {
-    progress(`segment ${info.index}, ${index + 1} of ${path.length}`);
+  const comparisons = mapAhead(path.entries(), SEGMENTS_AHEAD, async ([index, info]) => {
     const next = path[index + 1];
     const end = next?.start ?? (log.last === undefined ? info.start : lowerBound(log.last));
-    const compared = await compareSegment(cluster, log, info, end);
+    return { index, info, next, compared: await compareSegment(cluster, log, info, end) };
+  });
+  for await (const { index, info, next, compared } of comparisons) {
+    progress(`segment ${info.index}, ${index + 1} of ${path.length}`);
     total.segments += 1;
     total.copies += compared.copies;
     total.positions += compared.positions;
