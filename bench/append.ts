@@ -1,3 +1,4 @@
+import { Batcher } from '../src/log/http/batches.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { EtcdClient, etcdMissing, startEtcd } from './harness/etcdPeer.ts';
@@ -26,16 +27,19 @@ export const append: Benchmark = {
     const missing = etcdMissing();
     const contenders = [
       await ours(setting, quick ? 64 : 512),
-      ...(missing.length === 0 ? [await etcds(setting)] : []),
+      ...(missing.length === 0 ? await etcds(setting) : []),
     ];
     const lines: Line[] = [];
     for (const sizeBytes of quick ? [200] : [200, 4096]) {
-      for (const clients of quick ? [1, 64] : [1, 64, 512]) {
+      for (const clients of quick ? [64] : [1, 64, 512]) {
         say(`${clients} clients, ${sizeBytes} bytes`);
         lines.push(...(await compare(contenders, { sizeBytes, clients, quick })));
       }
     }
-    const notes = ['all clients of one side share one process and its connections; so do those of etcd'];
+    const notes = [
+      'vlog-dr merges concurrent appends into one request; "etcd, batched" merges concurrent puts into one transaction in the same way',
+      'all clients of one side share one process and its connections; so do those of etcd',
+    ];
     return { lines, missing, notes };
   },
 };
@@ -57,16 +61,18 @@ async function compare(contenders: readonly Contender[], load: Load): Promise<Li
       latencies.set(contender.name, (latencies.get(contender.name) ?? []).concat(samples));
     },
   }));
-  await interleaved(works, { rounds: load.quick ? 2 : 5 });
-  const [mine, peer] = contenders.map(({ name }) => name);
+  await interleaved(works, { rounds: load.quick ? 1 : 5 });
+  const [mine, peer, batched] = contenders.map(({ name }) => name);
   const what = `${load.clients} × ${load.sizeBytes} B`;
-  return [
-    line(
-      `${what}, rate`,
-      await both(rates, [mine, peer], 'entries/s'),
-      load.clients === 64 ? GOAL : undefined,
-    ),
+  const goal = load.clients === 64 ? GOAL : undefined;
+  const lines = [
+    line(`${what}, rate`, await both(rates, [mine, peer], 'entries/s'), { goal }),
     p99Line(`${what}, latency`, await both(latencies, [mine, peer], 'ms'), load.clients === 1),
+  ];
+  if (batched === undefined) return lines;
+  return [
+    ...lines,
+    line(`${what}, rate`, await both(rates, [mine, batched], 'entries/s'), { name: batched }),
   ];
 }
 
@@ -88,13 +94,17 @@ function thinned(measured: Measured): Measured {
   return { ...measured, samples: measured.samples.filter((_, index) => index % every === 0) };
 }
 
-function line(what: string, { ours, peer }: { ours: Measured; peer?: Measured }, goal?: number): Line {
+function line(
+  what: string,
+  { ours, peer }: { ours: Measured; peer?: Measured },
+  { name = 'etcd', goal }: { name?: string; goal?: number | undefined },
+): Line {
   if (peer === undefined) return { what, ours };
   const ratio = ours.median / peer.median;
   return {
     what,
     ours,
-    peer: { name: 'etcd', measured: peer },
+    peer: { name, measured: peer },
     ratio,
     ...(goal !== undefined && { goal: { says: `≥ ${goal} ×`, met: ratio >= goal } }),
   };
@@ -121,7 +131,7 @@ async function closedLoop(
   const payload = Buffer.alloc(sizeBytes, 'x');
   const samples: number[] = [];
   const began = performance.now();
-  const until = began + (quick ? 500 : 3_000);
+  const until = began + (quick ? 100 : 3_000);
   await Promise.all(
     Array.from({ length: clients }, async (_, number) => {
       for (let sent = performance.now(); sent < until; sent = performance.now()) {
@@ -134,7 +144,7 @@ async function closedLoop(
 }
 
 async function ours(setting: Setting, clients: number): Promise<Contender> {
-  const cluster = await BenchCluster.up(setting, 'append', '--servers', '3', '--nodeset-size', '3');
+  const cluster = await BenchCluster.reusable(setting, 'append', '--servers', '3', '--nodeset-size', '3');
   const logs = Array.from({ length: clients }, () => cluster.log());
   // Load the chains before timing starts. A client that knows the chain does not ask the MetaStore again.
   for (const log of logs) await log.chain();
@@ -147,19 +157,29 @@ async function ours(setting: Setting, clients: number): Promise<Contender> {
   };
 }
 
-async function etcds(setting: Setting): Promise<Contender> {
-  const etcd = await startEtcd(setting);
+/** etcd's default limit on the operations of a transaction. */
+const PUTS_PER_TRANSACTION = 128;
+
+async function etcds(setting: Setting): Promise<Contender[]> {
+  const etcd = await startEtcd(setting, setting.quick ? 1 : 3);
   // Use one connection for each member, because etcd's own clients balance requests across members.
   const connections = etcd.endpoints.map((endpoint) => new EtcdClient(endpoint));
   setting.defer(async () => {
     for (const connection of connections) connection.close();
   });
   let next = 0;
-  return {
-    name: 'etcd',
-    send: async (number, payload) => {
-      next += 1;
-      await connections[number % connections.length]?.put(`entry/${next}`, payload);
+  const nextKey = () => `entry/${next++}`;
+  const connection = (number: number) => connections[number % connections.length];
+  let transactions = 0;
+  const batcher = new Batcher<Uint8Array, true>({
+    weigh: () => 1 / PUTS_PER_TRANSACTION,
+    send: async (payloads) => {
+      await connection(transactions++)?.putAll(payloads.map((payload) => [nextKey(), payload]));
+      return payloads.map(() => true);
     },
-  };
+  });
+  return [
+    { name: 'etcd', send: async (number, payload) => await connection(number)?.put(nextKey(), payload) },
+    { name: 'etcd, batched', send: (_, payload) => batcher.ask(payload) },
+  ];
 }

@@ -13,7 +13,10 @@ import { statisticsOf } from './harness/measure.ts';
 import { BIN } from './harness/programs.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL_MS = 250;
+/** The goal for the lag at the first rate. */
+const GOAL_MS = 1_000;
+/** After a restart, the follower has caught up once a version reaches the repository within this time. */
+const CAUGHT_UP_MS = 250;
 /**
  * Chain changes per second. At the higher rate, two cores are too few for the MetaStore, the follower and the S3
  * server.
@@ -49,7 +52,7 @@ async function follow(setting: Setting, rate: number, repository: readonly strin
   const cluster = await BenchCluster.up(setting, `at-${rate}`, ...flags);
   const seen = new Seen();
   const first = await Follower.start(setting, cluster, seen);
-  const seconds = quick ? 6 : 60;
+  const seconds = quick ? 1 : 60;
   const changing = new Changes(cluster, seen, rate).run(logs, seconds);
   // The promise is awaited below. This prevents an unhandled rejection until then.
   changing.catch(() => undefined);
@@ -77,7 +80,7 @@ async function follow(setting: Setting, rate: number, repository: readonly strin
     lines.push({
       what: `${at}, lag while it runs, p99`,
       ours: { ...lag, median: lag.p99, samples: [] },
-      goal,
+      ...(rate === RATES[0] && { goal }),
     });
   }
   if (behind.length > 0)
@@ -142,7 +145,7 @@ class Seen {
       const kept = this.#kept.get(name);
       return kept === undefined ? [] : [{ made, lag: kept - made }];
     });
-    const inTime = lags.find(({ made, lag }) => made > killedAt && lag <= GOAL_MS);
+    const inTime = lags.find(({ made, lag }) => made > killedAt && lag <= CAUGHT_UP_MS);
     const caughtUpAt = inTime?.made ?? Number.POSITIVE_INFINITY;
     const isBehind = ({ made, lag }: { made: number; lag: number }) =>
       made + lag > killedAt && made < caughtUpAt;

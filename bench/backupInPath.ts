@@ -15,7 +15,14 @@ export const backupInPath: Benchmark = {
     const missing = s3Missing();
     if (missing.length > 0) return { lines: [], missing };
     const s3 = await startS3(setting);
-    const cluster = await BenchCluster.up(setting, 'one', ...s3.flags, '--repo-mode', 'required');
+    const cluster = await BenchCluster.up(
+      setting,
+      'one',
+      ...(setting.quick ? ['--servers', '3'] : []),
+      ...s3.flags,
+      '--repo-mode',
+      'required',
+    );
     const { policy } = cluster.connection.cluster;
     const backed = cluster.log();
     const bare = await cluster.create(logId('bare'), { policy: { ...policy, snapshots: { mode: 'off' } } });
@@ -34,7 +41,7 @@ export const backupInPath: Benchmark = {
         { name: 'without', run: () => bare.reconfigure() },
         { name: 'put', run: put },
       ],
-      { rounds: setting.quick ? 5 : 60 },
+      { rounds: setting.quick ? 1 : 60 },
     );
     const [withIt, without, onePut] = [found.get('with'), found.get('without'), found.get('put')];
     if (withIt === undefined || without === undefined || onePut === undefined)

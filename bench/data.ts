@@ -41,7 +41,8 @@ export const dataBackup: Benchmark = {
         after: () => deleteBelow(s3, 'bare'),
       },
     ];
-    if (restic !== undefined)
+    // restic spends seconds on deriving its key, whatever the amount of data.
+    if (restic !== undefined && !setting.quick)
       works.push({ name: 'restic', before: () => restic.fresh(), run: () => restic.backup() });
     return { ...(await compared(setting, stage, works, 'a multipart upload')), ...missing(restic) };
   },
@@ -57,12 +58,10 @@ export const dataRestore: Benchmark = {
   async run(setting) {
     if (s3Missing().length > 0) return { lines: [], missing: s3Missing() };
     const stage = await filledLog(setting);
-    const { s3, restic, prefix, cluster, log } = stage;
+    const { s3, prefix, cluster, log } = stage;
     const command = (...args: string[]) => ['--config', cluster.config, ...args, '--json'];
     setting.say('backing up, and losing the servers');
     await vlogDr(command('backup', '--data'));
-    await restic?.fresh();
-    await restic?.backup();
     const [first] = (await log.chain()).segments;
     await cluster.sandbox('wipe', ...(first?.nodeset ?? []).map(({ serverId }) => serverId));
     const bare: Work = {
@@ -72,14 +71,12 @@ export const dataRestore: Benchmark = {
         if (bytes < stage.mebibytes * MIB) throw new Error(`${bytes} bytes are in the repository`);
       },
     };
-    const others: Work[] = restic === undefined ? [] : [{ name: 'restic', run: () => restic.restore() }];
     const plan: Work = { name: 'ours', run: () => vlogDr(command('restore', LOG)) };
-    const planned = await compared(setting, stage, [plan, bare, ...others], 'bare GETs');
+    const planned = await compared(setting, stage, [plan, bare], 'bare GETs');
     await vlogDr(command('restore', LOG, '--apply', '--yes'));
     const read = { name: 'ours', run: () => readAll(cluster.log(), stage.mebibytes) };
     const through = await compared(setting, stage, [read, bare], 'bare GETs');
     return {
-      ...missing(restic),
       lines: [
         ...planned.lines.map((line) => ({ ...line, what: `plan, ${line.what}` })),
         ...through.lines.map((line) => ({ ...line, what: `every entry read, ${line.what}` })),
@@ -89,7 +86,7 @@ export const dataRestore: Benchmark = {
 };
 
 async function filledLog(setting: Setting): Promise<Stage> {
-  const mebibytes = setting.sizeMib ?? (setting.quick ? 16 : 1_024);
+  const mebibytes = setting.sizeMib ?? (setting.quick ? 1 : 1_024);
   const s3 = await startS3(setting);
   const cluster = await BenchCluster.up(setting, 'one', '--servers', '6', ...s3.flags);
   const log = cluster.log();

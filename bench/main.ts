@@ -2,15 +2,18 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { TaskPool } from '../src/system/concurrency.ts';
 import { append } from './append.ts';
 import { backupFollow } from './backupFollow.ts';
 import { backupInPath } from './backupInPath.ts';
+import { backups } from './backups.ts';
 import { dataBackup, dataRestore } from './data.ts';
-import type { Benchmark, Outcome } from './harness/benchmark.ts';
+import type { Benchmark, Outcome, Setting } from './harness/benchmark.ts';
 import { describeMachine, type Machine } from './harness/machine.ts';
 import { markdownOf, tableOf } from './harness/print.ts';
 import { ROOT } from './harness/programs.ts';
 import { longChain } from './longChain.ts';
+import { manyLogs } from './manyLogs.ts';
 import { read } from './read.ts';
 import { rebuild } from './rebuild.ts';
 import { reconfigure } from './reconfigure.ts';
@@ -31,6 +34,8 @@ const BENCHMARKS: readonly Benchmark[] = [
   startup,
   rebuild,
   longChain,
+  manyLogs,
+  backups,
   seal,
   backupInPath,
   backupFollow,
@@ -59,36 +64,57 @@ const { values, positionals } = parseArgs({
 // Node 20 reads all these certificates at every start, which would inflate the times of both vlog-dr and bare Node.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
-/** The pending cleanups. They also run on a signal, so that an interrupted run leaves no cluster behind. */
-const undo: (() => Promise<unknown>)[] = [];
+type Cleanups = (() => Promise<unknown>)[];
 
-async function undoAll(say: (text: string) => void): Promise<void> {
-  for (const one of undo.splice(0).reverse()) await one().catch((error: unknown) => say(String(error)));
+/** The pending cleanups of the run, and of each benchmark. They also run on a signal, so that no cluster is left behind. */
+const runCleanups: Cleanups = [];
+const allCleanups: Cleanups[] = [runCleanups];
+
+async function cleanUp(cleanups: Cleanups): Promise<void> {
+  for (const one of cleanups.splice(0).reverse())
+    await one().catch((error: unknown) => process.stderr.write(`${error}\n`));
+}
+
+async function cleanUpAll(): Promise<void> {
+  for (const cleanups of allCleanups.toReversed()) await cleanUp(cleanups);
 }
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
-  process.once(signal, () => {
-    const say = (text: string) => process.stderr.write(`${text}\n`);
-    void undoAll(say).finally(() => process.exit(130));
-  });
+  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
+
+const resources = new Map<string, Promise<unknown>>();
+
+function shared<T>(key: string, start: (setting: Setting) => Promise<T>): Promise<T> {
+  if (!resources.has(key)) resources.set(key, createSetting(key, runCleanups).then(start));
+  return resources.get(key) as Promise<T>;
+}
+
+async function createSetting(name: string, cleanups: Cleanups): Promise<Setting> {
+  const dir = await mkdtemp(join(tmpdir(), `vlog-dr-bench-${name}-`));
+  cleanups.push(() => rm(dir, { recursive: true, force: true }));
+  return {
+    quick: values.quick,
+    ...(values.size !== undefined && { sizeMib: Number(values.size) }),
+    ...(values.segments !== undefined && { segments: Number(values.segments) }),
+    dir,
+    say: (text) => process.stderr.write(`${name}: ${text}\n`),
+    defer: (one) => cleanups.push(one),
+    shared,
+  };
+}
 
 async function runOne(benchmark: Benchmark, machine: Machine): Promise<Outcome> {
-  const dir = await mkdtemp(join(tmpdir(), `vlog-dr-bench-${benchmark.name}-`));
-  undo.push(() => rm(dir, { recursive: true, force: true }));
-  const say = (text: string) => process.stderr.write(`${benchmark.name}: ${text}\n`);
+  const cleanups: Cleanups = [];
+  allCleanups.push(cleanups);
   const began = performance.now();
   try {
-    const sized = {
-      ...(values.size !== undefined && { sizeMib: Number(values.size) }),
-      ...(values.segments !== undefined && { segments: Number(values.segments) }),
-    };
-    const defer = (one: () => Promise<unknown>) => undo.push(one);
-    const outcome = await benchmark.run({ quick: values.quick, ...sized, dir, say, defer });
+    const setting = await createSetting(benchmark.name, cleanups);
+    const outcome = await benchmark.run(setting);
     await keep(benchmark.name, { quick: values.quick, machine, ...outcome });
-    say(`done in ${((performance.now() - began) / 1_000).toFixed(0)} s`);
+    setting.say(`done in ${((performance.now() - began) / 1_000).toFixed(0)} s`);
     return outcome;
   } finally {
-    await undoAll(say);
+    await cleanUp(cleanups);
   }
 }
 
@@ -131,16 +157,19 @@ async function main(): Promise<number> {
   const chosen = BENCHMARKS.filter(({ name, isFullOnly }) =>
     positionals.length === 0 ? !(values.quick && isFullOnly) : positionals.includes(name),
   );
-  const outcomes = new Map<string, Outcome>();
   let broke = 0;
-  for (const benchmark of chosen) {
+  // A quick run measures nothing, so one benchmark can work while another waits.
+  const results = await TaskPool.each(chosen, values.quick ? 2 : 1, async (benchmark) => {
     try {
-      outcomes.set(benchmark.name, await runOne(benchmark, machine));
+      return [[benchmark.name, await runOne(benchmark, machine)] as const];
     } catch (error) {
       broke = 1;
       process.stderr.write(`${benchmark.name} BROKE: ${error instanceof Error ? error.stack : error}\n`);
+      return [];
     }
-  }
+  });
+  await cleanUpAll();
+  const outcomes = new Map(results.flat());
   const about = aboutOf(machine);
   process.stdout.write(`${tableOf(outcomes)}\n${about}\n`);
   if (values.write) await writeDocs(`${about}\n\n${markdownOf(outcomes)}`);

@@ -1,5 +1,6 @@
 import { Agent } from 'undici';
 import { lastSegment } from '../src/core/chain.ts';
+import { logId } from '../src/core/ids.ts';
 import type { Benchmark } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { interleaved, perSecond } from './harness/measure.ts';
@@ -15,9 +16,9 @@ const BATCH = 256;
 export const read: Benchmark = {
   name: 'read',
   async run(setting) {
-    const cluster = await BenchCluster.up(setting, 'one', '--servers', '3');
-    const log = cluster.log();
-    const entries = (setting.quick ? 16 : 1024) * (2 ** 20 / ENTRY_BYTES);
+    const cluster = await BenchCluster.reusable(setting, 'one', '--servers', '3');
+    const log = await cluster.create(logId('read'));
+    const entries = (setting.quick ? 2 : 1024) * (2 ** 20 / ENTRY_BYTES);
     setting.say(`writing ${entries} entries`);
     const batch = Array.from({ length: BATCH }, () => Buffer.alloc(ENTRY_BYTES, 'x'));
     for (let written = 0; written < entries; written += BATCH) await log.append(batch);
@@ -40,7 +41,7 @@ export const read: Benchmark = {
         { name: 'through', run: through },
         { name: 'bare', run: bare },
       ],
-      { rounds: setting.quick ? 2 : 5 },
+      { rounds: setting.quick ? 1 : 5 },
     );
     const rate = (name: string) => {
       const measured = found.get(name);

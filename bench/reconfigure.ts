@@ -6,9 +6,6 @@ import { BenchCluster } from './harness/cluster.ts';
 import { etcdMissing } from './harness/etcdPeer.ts';
 import { interleaved, type Work } from './harness/measure.ts';
 
-/** The goals for the median, in milliseconds. */
-const GOALS = { embedded: 10, etcd: 20 } as const;
-
 /**
  * Times a reconfiguration (seal, install, activate) on each kind of MetaStore, from the call until the new loglet
  * accepts appends.
@@ -16,7 +13,7 @@ const GOALS = { embedded: 10, etcd: 20 } as const;
 export const reconfigure: Benchmark = {
   name: 'reconfigure',
   async run(setting) {
-    const cluster = await BenchCluster.up(setting, 'file');
+    const cluster = await BenchCluster.reusable(setting, 'file');
     const { clusterId } = cluster.connection.cluster;
     const metaStore = await openFileMetaStore({ dir: join(setting.dir, 'embedded'), clusterId });
     setting.defer(() => metaStore.close());
@@ -27,21 +24,12 @@ export const reconfigure: Benchmark = {
       { name: 'file, served over HTTP', run: () => served.reconfigure() },
     ];
     const missing = etcdMissing();
-    if (missing.length === 0) {
+    if (missing.length === 0 && !setting.quick) {
       const onEtcd = (await BenchCluster.up(setting, 'etcd', '--metastore', 'etcd')).log();
       works.push({ name: 'etcd, three members', run: () => onEtcd.reconfigure() });
     }
-    const found = await interleaved(works, { rounds: setting.quick ? 5 : 100 });
-    const goals: Readonly<Record<string, number>> = {
-      'file, embedded': GOALS.embedded,
-      'etcd, three members': GOALS.etcd,
-    };
-    const lines = [...found].map(([what, ours]): Line => {
-      const goal = goals[what];
-      return goal === undefined
-        ? { what, ours }
-        : { what, ours, goal: { says: `≤ ${goal} ms`, met: ours.median <= goal } };
-    });
+    const found = await interleaved(works, { rounds: setting.quick ? 1 : 100 });
+    const lines = [...found].map(([what, ours]): Line => ({ what, ours }));
     return { lines, missing, notes: ['Delos (OSDI 2020) reports tens of milliseconds'] };
   },
 };

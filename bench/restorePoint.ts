@@ -13,26 +13,26 @@ export const restorePoint: Benchmark = {
   name: 'restore-point',
   async run(setting) {
     const lines: Line[] = [];
-    for (const logs of setting.quick ? [10] : [10, 100, 1_000]) {
+    for (const logs of setting.quick ? [1] : [10, 100, 1_000]) {
       setting.say(`${logs} logs`);
-      const cluster = await BenchCluster.up(setting, `of-${logs}`, '--logs', String(logs));
+      const cluster = await BenchCluster.reusable(setting, `of-${logs}`, '--logs', String(logs));
       const one = cluster.log();
       const works: Work[] = [
         { name: 'one', run: () => one.reconfigure() },
         { name: 'all', run: async () => (await pauseLogs(cluster.connection.cluster)).pauseMs },
       ];
-      const found = await interleaved(works, { rounds: setting.quick ? 3 : 20 });
+      const found = await interleaved(works, { rounds: setting.quick ? 1 : 20 });
       const [single, all] = [found.get('one'), found.get('all')];
       if (single === undefined || all === undefined) throw new Error('nothing was measured');
       const ratio = all.p99 / single.p99;
       lines.push({
-        what: `${logs} logs`,
-        ours: all,
-        peer: { name: 'one reconfiguration', measured: single },
+        what: `${logs} logs, p99`,
+        ours: { ...all, median: all.p99 },
+        peer: { name: 'one reconfiguration', measured: { ...single, median: single.p99 } },
         ratio,
         goal: { says: `≤ ${GOAL} ×`, met: ratio <= GOAL },
       });
-      await cluster.sandbox('down', '--delete');
+      if (!setting.quick) await cluster.sandbox('down', '--delete');
     }
     return { lines };
   },

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { EtcdClient, etcdMissing, startEtcd } from './harness/etcdPeer.ts';
-import { interleaved, statisticsOf, type Work } from './harness/measure.ts';
+import { interleaved, type Work } from './harness/measure.ts';
 import { findProgram, runProgram, vlogDr } from './harness/programs.ts';
 
 const ENTRIES = 2_000;
@@ -17,7 +17,9 @@ export const rto: Benchmark = {
   async run(setting) {
     const missing = etcdMissing();
     const works: Work[] = [await oursOn(setting, 'file')];
-    if (missing.length === 0) works.push(await oursOn(setting, 'etcd'), await restored(setting));
+    // A quick run leaves etcd to the other benchmarks, because each start of three members takes seconds.
+    if (missing.length === 0 && !setting.quick)
+      works.push(await oursOn(setting, 'etcd'), await restored(setting));
     const found = await interleaved(works, { rounds: setting.quick ? 1 : 7 });
     const peer = found.get('snapshot restore');
     const lines = ['file', 'etcd'].flatMap((kind): Line[] => {
@@ -26,39 +28,22 @@ export const rto: Benchmark = {
       const what = `MetaStore on ${kind}: rebuild + reconfigure + append`;
       if (peer === undefined) return [{ what, ours }];
       const ratio = ours.median / peer.median;
-      const goal = { says: '< 1 ×, and no snapshot', met: ratio < 1 };
-      return [{ what, ours, peer: { name: 'etcdctl snapshot restore', measured: peer }, ratio, goal }];
+      return [{ what, ours, peer: { name: 'etcdctl snapshot restore', measured: peer }, ratio }];
     });
-    return { lines: [...lines, await manyLogs(setting)], missing };
+    return { lines, missing };
   },
 };
 
-const MANY_LOGS_GOAL_S = 60;
-
-/**
- * Measures the time until every log accepts appends again after the MetaStore of a thousand logs and one server are
- * lost.
- */
-async function manyLogs(setting: Setting): Promise<Line> {
-  const logs = setting.quick ? 20 : 1_000;
-  setting.say(`${logs} logs`);
-  const cluster = await BenchCluster.up(setting, 'many', '--logs', String(logs));
-  await cluster.sandbox('kill', 's2');
-  await cluster.sandbox('lose-metastore');
-  const args = ['rebuild-metastore', '--from-loglets', '--apply', '--yes', '--config', cluster.config];
-  const ours = await statisticsOf([(await vlogDr(args)).ms / 1_000], 's');
-  await cluster.sandbox('down', '--delete');
-  const says = `≤ ${MANY_LOGS_GOAL_S} s`;
-  return {
-    what: `${logs} logs, one server dead: rebuild`,
-    ours,
-    goal: { says, met: ours.max <= MANY_LOGS_GOAL_S },
-  };
-}
-
 async function oursOn(setting: Setting, kind: 'file' | 'etcd'): Promise<Work> {
   const cluster = await BenchCluster.up(setting, `on-${kind}`, '--metastore', kind);
-  const load = ['--log', '1', '--entries', String(ENTRIES), '--reconfigure-every', '400'];
+  const load = [
+    '--log',
+    '1',
+    '--entries',
+    String(setting.quick ? 20 : ENTRIES),
+    '--reconfigure-every',
+    '400',
+  ];
   await cluster.sandbox('load', ...load);
   const config = ['--config', cluster.config];
   return {

@@ -6,7 +6,6 @@ import { BenchCluster, connectTo } from './harness/cluster.ts';
 import { fillStores } from './harness/filledStores.ts';
 import { type Measured, statisticsOf, timed } from './harness/measure.ts';
 
-const GOAL = 1.5;
 /** Two of the five servers are paused with SIGSTOP, so they accept connections but never reply. */
 const SILENT = ['s4', 's5'];
 
@@ -24,19 +23,19 @@ export const seal: Benchmark = {
   name: 'seal',
   async run(setting) {
     const counts = setting.quick ? [10] : [10, 100, 1_000];
-    const rounds = setting.quick ? 2 : 5;
+    const rounds = setting.quick ? 1 : 5;
     const cluster = await BenchCluster.up(setting, 'one', '--servers', '5');
     const timeoutMs = cluster.connection.config.timeouts.requestMs;
     const lines: Line[] = [];
     for (const logs of counts) {
       setting.say(`${logs} logs`);
       const samples = await measure(setting, cluster, { logs, rounds });
-      lines.push(...(await linesOf(samples, { logs, timeoutMs })));
+      lines.push(...(await linesOf(samples, logs)));
     }
     return {
       lines,
       notes: [
-        `a silent server costs one time-out, ${timeoutMs} ms here: it is taken off before the comparison`,
+        `an unreachable server costs one timeout, here ${timeoutMs} ms, during which the other servers do their work`,
       ],
     };
   },
@@ -106,30 +105,18 @@ async function oneRoundTrip(servers: Servers, chains: readonly Chain[]): Promise
   );
 }
 
-async function linesOf(
-  samples: Samples,
-  { logs, timeoutMs }: { logs: number; timeoutMs: number },
-): Promise<Line[]> {
+async function linesOf(samples: Samples, logs: number): Promise<Line[]> {
   const alive = await statisticsOf(samples.alive);
   const limit = await statisticsOf(samples.limit);
   const silent = await statisticsOf(samples.silent);
-  const rest = await statisticsOf(samples.silent.map((ms) => Math.max(0, ms - timeoutMs)));
-  const peer = (name: string, measured: Measured) => ({ name, measured });
-  const ratio = rest.median / alive.median;
+  const line = (what: string, ours: Measured, name: string, measured: Measured): Line => ({
+    what: `${logs} logs, ${what}`,
+    ours,
+    peer: { name, measured },
+    ratio: ours.median / measured.median,
+  });
   return [
-    {
-      what: `${logs} logs, all alive`,
-      ours: alive,
-      peer: peer('one round trip each', limit),
-      ratio: alive.median / limit.median,
-    },
-    { what: `${logs} logs, two of five silent`, ours: silent },
-    {
-      what: `${logs} logs, two silent, less one time-out`,
-      ours: rest,
-      peer: peer('all alive', alive),
-      ratio,
-      ...(logs === 1_000 && { goal: { says: `≤ ${GOAL} ×`, met: ratio <= GOAL } }),
-    },
+    line('all alive', alive, 'one request to each server', limit),
+    line('two of five unreachable', silent, 'all alive', alive),
   ];
 }

@@ -26,7 +26,7 @@ const ENTRY_BYTES = 4_096;
 export const signing: Benchmark = {
   name: 'signing',
   async run(setting) {
-    const cluster = await BenchCluster.up(setting, 'one');
+    const cluster = await BenchCluster.reusable(setting, 'one');
     const reconfigurations = await compared(setting, 'a reconfiguration with its snapshot', async (open) => {
       const { cluster: parts } = cluster.connection;
       const repository = await open();
@@ -36,7 +36,7 @@ export const signing: Benchmark = {
       const log = await cluster.create(logId(parts.random.ulid()), { snapshots, policy });
       return { rounds: 60, run: () => log.reconfigure() };
     });
-    const mebibytes = setting.sizeMib ?? (setting.quick ? 8 : 256);
+    const mebibytes = setting.sizeMib ?? (setting.quick ? 1 : 256);
     await fill(cluster, mebibytes);
     const { clusterId } = cluster.connection.cluster;
     const backups = await compared(setting, `a backup of ${mebibytes} MiB`, async (open) => {
@@ -81,7 +81,7 @@ async function compared(
     { name: 'signed', ...ours },
     { name: 'unsigned', ...peer },
   ];
-  const found = await interleaved(works, { rounds: quick ? 2 : ours.rounds });
+  const found = await interleaved(works, { rounds: quick ? 1 : ours.rounds });
   const [withKeys, without] = [found.get('signed'), found.get('unsigned')];
   if (withKeys === undefined || without === undefined) throw new Error('nothing was measured');
   const ratio = withKeys.median / without.median;

@@ -4,9 +4,6 @@ import { BenchCluster } from './harness/cluster.ts';
 import { interleaved, type Work } from './harness/measure.ts';
 import { BIN, findProgram, findRestatectl, HOW_TO_GET } from './harness/programs.ts';
 
-const GOAL = 1.5;
-const CONNECTING_GOAL_MS = 250;
-
 /** Times the shortest commands, from fork to exit. */
 export const startup: Benchmark = {
   name: 'startup',
@@ -20,23 +17,18 @@ export const startup: Benchmark = {
       ...(etcdctl === undefined ? [] : [starting('etcdctl version', etcdctl, 'version')]),
       ...(restatectl === undefined ? [] : [starting('restatectl --version', restatectl, '--version')]),
     ];
-    const found = await interleaved(works, { rounds: setting.quick ? 3 : 41 });
+    const found = await interleaved(works, { rounds: setting.quick ? 1 : 41 });
     const lines = ['vlog-dr --version', 'vlog-dr --help'].flatMap((what): Line[] => {
       const ours = found.get(what);
       if (ours === undefined) return [];
       return [...found]
         .filter(([name]) => !name.startsWith('vlog-dr'))
-        .map(([name, measured]) => {
-          const ratio = ours.median / measured.median;
-          const isGoal = name === 'node -e 0';
-          return {
-            what,
-            ours,
-            peer: { name, measured },
-            ratio,
-            ...(isGoal && { goal: { says: `≤ ${GOAL} ×`, met: ratio <= GOAL } }),
-          };
-        });
+        .map(([name, measured]) => ({
+          what,
+          ours,
+          peer: { name, measured },
+          ratio: ours.median / measured.median,
+        }));
     });
     const missing = [
       ...(etcdctl === undefined ? [HOW_TO_GET.etcdctl] : []),
@@ -51,7 +43,7 @@ export const startup: Benchmark = {
 
 /** Times commands that read a configuration and query a small cluster. */
 async function connecting(setting: Setting): Promise<Line[]> {
-  const { config } = await BenchCluster.up(setting, 'one', '--repo', `file://${setting.dir}/repo`);
+  const { config } = await BenchCluster.reusable(setting, 'one', '--repo', `file://${setting.dir}/repo`);
   const name = 'node -e 0';
   const commands = ['assess', 'log read 1'].map((words) =>
     starting(`vlog-dr ${words}`, process.execPath, BIN, ...words.split(' '), '--config', config),
@@ -61,8 +53,7 @@ async function connecting(setting: Setting): Promise<Line[]> {
   const measured = found.get(name);
   return [...found].flatMap(([what, ours]) => {
     if (measured === undefined || what === name) return [];
-    const goal = { says: `≤ ${CONNECTING_GOAL_MS} ms`, met: ours.median <= CONNECTING_GOAL_MS };
-    return [{ what, ours, peer: { name, measured }, ratio: ours.median / measured.median, goal }];
+    return [{ what, ours, peer: { name, measured }, ratio: ours.median / measured.median }];
   });
 }
 

@@ -14,7 +14,7 @@ const GOAL_MS = 0.1;
 export const virtualisation: Benchmark = {
   name: 'virtualisation',
   async run(setting) {
-    const cluster = await BenchCluster.up(setting, 'one', '--servers', '3');
+    const cluster = await BenchCluster.reusable(setting, 'one', '--servers', '3');
     const { logServers } = cluster.connection.cluster;
     const spent = { ms: 0 };
     const watched = new Map([...logServers].map(([id, server]) => [id, watchedBy(server, spent)]));
@@ -30,7 +30,7 @@ export const virtualisation: Benchmark = {
     const straight = async () => {
       await loglet.append(payload);
     };
-    const rounds = setting.quick ? 200 : 3_000;
+    const rounds = setting.quick ? 20 : 3_000;
     // Warm up the JIT compiler, because a real client runs compiled code after its first second.
     for (let warm = 0; warm < rounds / 2; warm += 1) await Promise.all([throughLog(), straight()]);
     overhead.length = 0;

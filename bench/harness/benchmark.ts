@@ -14,6 +14,8 @@ export interface Setting {
   readonly say: (text: string) => void;
   /** Registers a cleanup that runs when the benchmark ends, even if it fails. Cleanups run in reverse order. */
   readonly defer: (undo: () => Promise<unknown>) => void;
+  /** Starts a resource once for all benchmarks that use the same key. Its cleanups run when the whole run ends. */
+  readonly shared: <T>(key: string, start: (setting: Setting) => Promise<T>) => Promise<T>;
 }
 
 /** One comparison, shown as a line of the table. */

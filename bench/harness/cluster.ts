@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { loadConfig } from '../../src/cli/configFile.ts';
 import { type LogId, logId } from '../../src/core/ids.ts';
@@ -10,6 +11,9 @@ import type { Setting } from './benchmark.ts';
 import { vlogDr } from './programs.ts';
 
 export const LOG = logId('1');
+
+/** Resolves when every benchmark that has asked for the shared cluster has ended. */
+let lastTurn = Promise.resolve();
 
 /** A cluster of real processes, started through the CLI as a user would start it. This process is its client. */
 export class BenchCluster {
@@ -27,13 +31,26 @@ export class BenchCluster {
   static async up({ dir, defer }: Setting, name: string, ...flags: string[]): Promise<BenchCluster> {
     const place = join(dir, name);
     const down = ['sandbox', 'down', '--dir', place, '--delete'];
-    // The benchmark may already have stopped the cluster.
-    defer(() => vlogDr(down, { mayFail: true }));
+    // The benchmark may already have deleted the cluster.
+    defer(async () => existsSync(place) && (await vlogDr(down, { mayFail: true })));
     const { stdout } = await vlogDr(['sandbox', 'up', '--dir', place, '--json', ...flags]);
     const { logServers } = JSON.parse(stdout) as Pick<BenchCluster, 'logServers'>;
     const { connection, disconnect } = await connectTo(join(place, 'vlog-dr.yaml'));
     defer(disconnect);
     return new BenchCluster(place, connection, logServers);
+  }
+
+  /**
+   * Returns a cluster for a benchmark that harms no server and does not mind the entries of others. In a quick run, such
+   * benchmarks take turns on one small cluster, because starting a cluster takes longer than they do.
+   */
+  static async reusable(setting: Setting, name: string, ...flags: string[]): Promise<BenchCluster> {
+    if (!setting.quick) return await BenchCluster.up(setting, name, ...flags);
+    const ended = new Promise<void>((end) => setting.defer(async () => end()));
+    const previous = lastTurn;
+    lastTurn = previous.then(() => ended);
+    await previous;
+    return await setting.shared('cluster', (own) => BenchCluster.up(own, 'shared', '--servers', '3'));
   }
 
   get config(): string {

@@ -116,12 +116,6 @@ export class Restic {
     return this.#run('backup', this.#data);
   }
 
-  async restore(): Promise<void> {
-    const target = join(this.#dir, 'restored');
-    await this.#run('restore', 'latest', '--target', target);
-    await rm(target, { recursive: true });
-  }
-
   get #repository(): string {
     return join(this.#dir, 'restic');
   }

@@ -24,12 +24,14 @@ type Call = (request: object, done: (error: ServiceError | null, answer: { count
 
 /** A gRPC client. As in etcd's own clients, all calls share one HTTP/2 connection. */
 export class EtcdClient {
-  readonly #client: Client & Record<'Put' | 'Range', Call>;
+  readonly #client: Client & Record<'Put' | 'Range' | 'Txn', Call>;
 
   constructor(endpoint: string) {
     const definition = loadSync(join(ROOT, 'bench', 'harness', 'etcd.proto'));
     const { etcdserverpb } = loadPackageDefinition(definition) as unknown as {
-      etcdserverpb: { KV: new (target: string, secure: object) => Client & Record<'Put' | 'Range', Call> };
+      etcdserverpb: {
+        KV: new (target: string, secure: object) => Client & Record<'Put' | 'Range' | 'Txn', Call>;
+      };
     };
     this.#client = new etcdserverpb.KV(new URL(endpoint).host, credentials.createInsecure());
   }
@@ -40,6 +42,12 @@ export class EtcdClient {
       key: Buffer.from(key),
       value: Buffer.from(value),
     });
+  }
+
+  /** Writes all values in one transaction. */
+  async putAll(entries: readonly (readonly [key: string, value: Uint8Array])[]): Promise<void> {
+    const success = entries.map(([key, value]) => ({ requestPut: { key: Buffer.from(key), value } }));
+    await promisify(this.#client.Txn.bind(this.#client))({ success });
   }
 
   /** Checks for the key with a linearizable read. */

@@ -51,12 +51,17 @@ export interface Ran {
 export async function runProgram(
   path: string,
   args: readonly string[],
-  options: { readonly stdin?: string; readonly stdoutFile?: string; readonly mayFail?: boolean } = {},
+  options: {
+    readonly stdin?: string;
+    readonly stdoutFile?: string;
+    readonly mayFail?: boolean;
+    readonly env?: NodeJS.ProcessEnv;
+  } = {},
 ): Promise<Ran> {
   const file = options.stdoutFile === undefined ? undefined : await open(options.stdoutFile, 'w');
   const began = performance.now();
   const child = spawn(path, args, {
-    env: { ...process.env, NO_COLOR: '1' },
+    env: { ...process.env, NO_COLOR: '1', ...options.env },
     stdio: [options.stdin === undefined ? 'ignore' : 'pipe', file?.fd ?? 'pipe', 'pipe'],
   });
   child.stdin?.end(options.stdin);

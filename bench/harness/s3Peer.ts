@@ -19,16 +19,27 @@ export function s3Missing(): string[] {
 }
 
 /**
- * Starts a real S3 server on loopback, and puts its credentials into the environment of this process and its children.
+ * Creates a bucket on a real S3 server on loopback, and puts the server's credentials into the environment of this
+ * process and its children. The benchmarks of a quick run share one server.
  */
-export async function startS3({ defer }: Setting): Promise<S3Peer> {
-  const { connection, stop } = await launchGateway();
-  defer(stop);
+export async function startS3(setting: Setting): Promise<S3Peer> {
+  const { defer, quick, shared } = setting;
+  const launch = async (owner: Setting) => {
+    const gateway = await launchGateway();
+    owner.defer(gateway.stop);
+    return gateway;
+  };
+  const { connection } = await (quick ? shared('s3', launch) : launch(setting));
   const { endpoint, region, accessKeyId, secretAccessKey } = connection;
   process.env.AWS_ACCESS_KEY_ID = accessKeyId;
   process.env.AWS_SECRET_ACCESS_KEY = secretAccessKey;
   const credentials = { accessKeyId, secretAccessKey };
-  const client = new S3Client({ endpoint, region, forcePathStyle: true, credentials });
+  // vlog-dr switches the SDK's own checksums off, so a peer that computed them would look slower than it is.
+  const checksums = {
+    requestChecksumCalculation: 'WHEN_REQUIRED',
+    responseChecksumValidation: 'WHEN_REQUIRED',
+  } as const;
+  const client = new S3Client({ endpoint, region, forcePathStyle: true, credentials, ...checksums });
   defer(async () => client.destroy());
   const bucket = `bench-${randomBytes(6).toString('hex')}`;
   await client.send(new CreateBucketCommand({ Bucket: bucket }));

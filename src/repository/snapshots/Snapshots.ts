@@ -1,15 +1,44 @@
 import { type Chain, chainDigest } from '../../core/chain.ts';
 import { DrError } from '../../core/errors.ts';
-import { compareGenerations, FIRST_GENERATION, type Generation, greatestGeneration } from '../../core/generation.ts';
-import { type ClusterId, type LogId } from '../../core/ids.ts';
+import {
+  compareGenerations,
+  FIRST_GENERATION,
+  type Generation,
+  greatestGeneration,
+} from '../../core/generation.ts';
+import type { ClusterId, LogId } from '../../core/ids.ts';
 import { mapAhead } from '../../system/concurrency.ts';
-import { type Clock, type Random } from '../../system/ports.ts';
-import { type Repository } from '../Repository.ts';
+import type { Clock, Random } from '../../system/ports.ts';
+import type { Repository } from '../Repository.ts';
 import { createObject, type SnapshotWriter } from './documents.ts';
 import { type Claim, claimedNumbers, claimGeneration, claims, fenceLog, type LogFence } from './fence.ts';
-import { divergentKey, documentKey, encodeDocument, type SnapshotDocument, type SnapshotRef, withDigest } from './format.ts';
-import { ensureRepositoryIdentity, loadConfig, repositoryIdentity, type SavedConfig, saveConfig } from './identity.ts';
-import { asSnapshot, badSnapshot, describeRef, documentRefs, type Found, findDocument, loggedIds, newestFirst, newestSnapshot, type SnapshotItem } from './read.ts';
+import {
+  divergentKey,
+  documentKey,
+  encodeDocument,
+  type SnapshotDocument,
+  type SnapshotRef,
+  withDigest,
+} from './format.ts';
+import {
+  ensureRepositoryIdentity,
+  loadConfig,
+  repositoryIdentity,
+  type SavedConfig,
+  saveConfig,
+} from './identity.ts';
+import {
+  asSnapshot,
+  badSnapshot,
+  describeRef,
+  documentRefs,
+  type Found,
+  findDocument,
+  loggedIds,
+  newestFirst,
+  newestSnapshot,
+  type SnapshotItem,
+} from './read.ts';
 import { type Ensured, type EnsureOptions, ensureSnapshot } from './write.ts';
 import { removeUnusedParts } from './writeParts.ts';
 

@@ -1,0 +1,85 @@
+import { once } from 'node:events';
+import { readFile, writeFile } from 'node:fs/promises';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { type Chain, extendChain, identityOf, lastSegment, trimChain } from '../src/core/chain.ts';
+import { logletId } from '../src/core/ids.ts';
+import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
+import { BenchCluster, LOG } from './harness/cluster.ts';
+import { interleaved } from './harness/measure.ts';
+import { vlogDr } from './harness/programs.ts';
+import { s3Missing, startS3 } from './harness/s3Peer.ts';
+
+const GOAL_MS = 4_000;
+const LATENCY_MS = 20;
+
+/** Times the commands that read every snapshot of a log, on an S3 server with the latency of a nearby region. */
+export const backups: Benchmark = {
+  name: 'backups',
+  async run(setting) {
+    const missing = s3Missing();
+    if (missing.length > 0) return { lines: [], missing };
+    const count = setting.quick ? 10 : 1_000;
+    const s3 = await startS3(setting);
+    const cluster = await BenchCluster.up(setting, 'one', '--servers', '3', ...s3.flags);
+    setting.say(`writing ${count} snapshots`);
+    await writeSnapshots(cluster, count);
+    const config = join(cluster.dir, 'delayed.yaml');
+    const delayed = await startDelayingProxy(setting, s3.endpoint);
+    await writeFile(config, (await readFile(cluster.config, 'utf8')).replaceAll(s3.endpoint, delayed));
+    const works = ['list', 'verify', 'prune'].map((name) => ({
+      name,
+      run: () => vlogDr(['backups', name, '--json', '--config', config]),
+    }));
+    const found = await interleaved(works, { rounds: setting.quick ? 1 : 3 });
+    const lines = [...found].map(([name, ours]): Line => {
+      const what = `${name === 'prune' ? 'plan of prune' : name}, ${count} snapshots, ${LATENCY_MS} ms latency`;
+      const goal = { says: `≤ ${GOAL_MS / 1_000} s`, met: ours.median <= GOAL_MS };
+      return name === 'prune' ? { what, ours } : { what, ours, goal };
+    });
+    return { lines, notes: ['the log is trimmed, so that its chain has 10 to 20 segments'] };
+  },
+};
+
+/** Writes versions as reconfigurations and trims would, but only to the register and the repository. */
+async function writeSnapshots({ connection }: BenchCluster, count: number): Promise<void> {
+  const { metaStore, snapshots, random } = connection.cluster;
+  const first = await metaStore.get(LOG);
+  if (first === undefined || snapshots === undefined)
+    throw new Error('the cluster has no log or no repository');
+  let chain: Chain = first;
+  let { document: after } = await snapshots.ensureSnapshot(chain);
+  while (chain.version < count) {
+    const last = lastSegment(chain);
+    const successor = {
+      ...last,
+      index: last.index + 1,
+      logletId: logletId(random.ulid()),
+      start: last.start + 100n,
+    };
+    chain =
+      chain.segments.length < 20
+        ? extendChain(chain, successor, chain)
+        : trimChain(chain, chain.segments.at(-10)?.start ?? chain.trimPoint);
+    after = (await snapshots.ensureSnapshot(chain, { after, readBack: false })).document;
+  }
+  await metaStore.compareAndSet(LOG, identityOf(first), chain);
+}
+
+/** Starts a proxy that delays every request. It forwards the Host header unchanged, because the signature covers it. */
+async function startDelayingProxy({ defer }: Setting, upstream: string): Promise<string> {
+  const { hostname, port } = new URL(upstream);
+  const server = createServer((incoming, outgoing) => {
+    const { method, url: path, headers } = incoming;
+    setTimeout(() => {
+      const onward = request({ hostname, port, method, path, headers }, (answer) => {
+        answer.pipe(outgoing.writeHead(answer.statusCode ?? 502, answer.headers));
+      });
+      incoming.pipe(onward.on('error', () => outgoing.destroy()));
+    }, LATENCY_MS);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  defer(async () => server.close().closeAllConnections());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
