@@ -21,7 +21,7 @@ const isJson = (app: App) => app.flags.json;
 const isGiven = (name: string) => (_: App, options: Options) =>
   options.flag(name) || options.texts(name).length > 0;
 
-const LOST = ['--lost <NODE>', 'Restate: a node that never comes back', 'repeat'] as const;
+const LOST = ['--lost <NODE>', 'Restate: a node that is permanently lost', 'repeat'] as const;
 const ASK_FOR_LOST = [
   OFFER_LOST,
   'Restate: if the log cannot be sealed, plan to give up the unreachable nodes',
@@ -47,7 +47,7 @@ const EXTENSIONS: Readonly<Record<string, Extension>> = {
   backup: { isNeeded: always, load: async () => (await import('./backup.ts')).withEarlierBackup },
   'backups list': { isNeeded: always, load: async () => (await import('./backup.ts')).withEarlierList },
   'drill run': {
-    hiddenOptions: [['--repeat <N>', 'so many times, with consecutive seeds']],
+    hiddenOptions: [['--repeat <N>', 'run the drill this many times, with consecutive seeds']],
     isNeeded: (app, options) => isGiven('repeat')(app, options) || isGiven('report')(app, options),
     load: async () => (await import('./drills/repeat.ts')).withRepeatAndRecords,
   },
@@ -99,7 +99,7 @@ const HIDDEN_COMMANDS: readonly CommandSpec<App>[] = [
     path: 'drill trend',
     args: '<DIR>',
     summary: 'recovery times and losses of all drills that were recorded in a directory',
-    options: [['--html <FILE>', 'also write the result as a page, into a new file']],
+    options: [['--html <FILE>', 'also write the result to a new HTML file']],
     hidden: true,
     load: async () => (await import('./drills/commands.ts')).trendCommand,
   },

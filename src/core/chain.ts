@@ -105,7 +105,9 @@ export function chainProblems(chain: Chain): string[] {
   const problems: string[] = [];
   if (chain.segments.length === 0) return ['It has no segment.'];
   if (chain.version < chain.generationStart)
-    problems.push(`Version ${chain.version} lies before its generation's first, ${chain.generationStart}.`);
+    problems.push(
+      `Version ${chain.version} is below the first version of its generation, ${chain.generationStart}.`,
+    );
   problems.push(...chain.segments.flatMap(archiveProblems), ...chain.segments.flatMap(copiesProblems));
   chain.segments.forEach((segment, index) => {
     const next = chain.segments[index + 1];
@@ -131,7 +133,7 @@ function archiveProblems({ index, kind, archive, start, end }: Segment): string[
   if (archive === undefined) return [];
   if (end === undefined) return [`Segment ${index} is an archive without an end.`];
   const isInside = archive.spans.every(({ from, to }) => start <= from && from < to && to <= end);
-  return isInside ? [] : [`The archive of segment ${index} holds other positions than its own.`];
+  return isInside ? [] : [`The archive of segment ${index} holds positions outside the segment.`];
 }
 
 /**
@@ -139,7 +141,7 @@ function archiveProblems({ index, kind, archive, start, end }: Segment): string[
  * member's own copy.
  */
 function copiesProblems({ index, copies = [], nodeset, end }: Segment): string[] {
-  if (copies.length > 0 && end === undefined) return [`Segment ${index} has later copies and no end.`];
+  if (copies.length > 0 && end === undefined) return [`Segment ${index} has later copies, but no end.`];
   const stores = copies.length === 0 ? nodeset : [...nodeset, ...copies];
   const isRepeated = stores.some(
     (one, at) => stores.findIndex(({ storeId }) => storeId === one.storeId) < at,

@@ -154,20 +154,21 @@ function copiesProblems(copies: number, size: number): string[] {
 
 function zonesProblems(policy: { zones: number; copies: number }, zones: number): string[] {
   if (policy.zones < 1) return ['A spread needs at least one zone.'];
-  if (policy.zones > policy.copies) return [`${policy.copies} copies cannot lie in ${policy.zones} zones.`];
+  if (policy.zones > policy.copies)
+    return [`${policy.copies} copies cannot be spread over ${policy.zones} zones.`];
   return policy.zones > zones
-    ? [`The nodeset spans ${zones} zones, the policy asks for ${policy.zones}.`]
+    ? [`The nodeset spans ${zones} zones, but the policy requires ${policy.zones}.`]
     : [];
 }
 
 function scopesProblems(copies: ScopedCopies, nodeset: readonly NodesetMember[]): string[] {
   const scopes = namedScopes(copies);
-  if (scopes.length === 0) return ['A replication names at least one scope.'];
+  if (scopes.length === 0) return ['A replication must name at least one scope.'];
   return scopes.flatMap(({ scope, need }) => {
-    if (need < 1) return [`A replication asks for at least one ${scope}.`];
+    if (need < 1) return [`A replication must require at least one ${scope}.`];
     const domains = byDomain(scope, nodeset).size;
     return need > domains
-      ? [`The nodeset spans ${domains} of the scope ${scope}, the replication asks for ${need}.`]
+      ? [`The nodeset spans ${domains} of the ${need} ${scope}s that the replication requires.`]
       : [];
   });
 }
@@ -175,13 +176,16 @@ function scopesProblems(copies: ScopedCopies, nodeset: readonly NodesetMember[])
 function anyOfProblems(quorums: readonly (readonly ServerId[])[], members: ReadonlySet<ServerId>): string[] {
   if (quorums.length === 0) return ['An any-of policy without a quorum can never commit.'];
   if (quorums.length > LIMITS.quorumsPerPolicy)
-    return [`At most ${LIMITS.quorumsPerPolicy} quorums, not ${quorums.length}.`];
+    return [`A policy may have at most ${LIMITS.quorumsPerPolicy} quorums, not ${quorums.length}.`];
   const problems: string[] = [];
   for (const quorum of quorums) {
-    if (quorum.length === 0) problems.push('An empty quorum would acknowledge entries that nobody stored.');
+    if (quorum.length === 0)
+      problems.push('An empty quorum would acknowledge entries that no server stored.');
     const strangers = quorum.filter((id) => !members.has(id));
     if (strangers.length > 0)
-      problems.push(`Quorum ${quorum.join('+')} names ${strangers.join(', ')}, not in the nodeset.`);
+      problems.push(
+        `Quorum ${quorum.join('+')} names servers that are not in the nodeset: ${strangers.join(', ')}.`,
+      );
   }
   return problems;
 }

@@ -28,7 +28,7 @@ export const ERROR_CATALOGUE = {
     hint: 'Correct the file named above.',
   },
   E_NO_INPUT: {
-    title: 'An answer is needed and nobody can be asked',
+    title: 'An answer is needed, but prompting is not possible',
     exit: EXIT.usage,
     hint: 'Give the flag named above.',
   },
@@ -45,15 +45,15 @@ export const ERROR_CATALOGUE = {
   E_UNKNOWN_POINT: {
     title: 'There is no such restore point',
     exit: EXIT.usage,
-    hint: '`vlog-dr restore-point list` shows what is there.',
+    hint: '`vlog-dr restore-point list` lists the restore points.',
   },
   E_NOT_RESTORABLE: {
-    title: 'The restore point cannot be restored as things are',
+    title: 'The restore point cannot be restored at present',
     exit: EXIT.refused,
     hint: 'Remove the cause named above, and plan again.',
   },
   E_WRONG_CLUSTER: {
-    title: 'That belongs to another cluster',
+    title: 'The server or data belongs to another cluster',
     exit: EXIT.refused,
     hint: 'Check `--config` and the addresses in it.',
   },
@@ -75,37 +75,37 @@ export const ERROR_CATALOGUE = {
   E_BAD_PLAN: {
     title: 'The plan file cannot be used',
     exit: EXIT.usage,
-    hint: 'Make a new plan with the command that made this one.',
+    hint: 'Run the original command again to make a new plan.',
   },
   E_BAD_PLAYBOOK: {
     title: 'The playbook cannot be used',
     exit: EXIT.usage,
-    hint: 'Correct what is named above.',
+    hint: 'Correct the problems named above.',
   },
   E_PLAYBOOK_UNFIT: {
-    title: 'The playbook is not for what is seen',
+    title: 'The playbook does not fit the state of the cluster',
     exit: EXIT.refused,
-    hint: '`vlog-dr guide` finds the one that is.',
+    hint: '`vlog-dr guide` selects the right playbook.',
   },
   E_STEP_FAILED: {
     title: 'A step of the playbook failed',
     exit: EXIT.refused,
-    hint: 'Remove the cause, and go on with `vlog-dr guide`.',
+    hint: 'Remove the cause, and continue with `vlog-dr guide`.',
   },
   E_STEP_UNVERIFIED: {
-    title: 'A step is not shown to be done',
+    title: 'A manual step could not be confirmed',
     exit: EXIT.refused,
-    hint: 'Bring it about, and go on with `vlog-dr guide`.',
+    hint: 'Complete the step, and continue with `vlog-dr guide`.',
   },
   E_BAD_JOURNAL: {
     title: 'The journal of a run cannot be read',
     exit: EXIT.refused,
-    hint: 'Run the command again without resuming: it plans from what is there now.',
+    hint: 'Run the command again without resuming. It then plans from the current state.',
   },
   E_BAD_SNAPSHOT: {
     title: 'A snapshot is damaged or forged',
     exit: EXIT.refused,
-    hint: '`vlog-dr backups verify` shows which ones are sound.',
+    hint: '`vlog-dr backups verify` shows which snapshots are intact.',
   },
   E_BAD_DATA: {
     title: 'Log data in the repository is damaged',
@@ -113,9 +113,9 @@ export const ERROR_CATALOGUE = {
     hint: '`vlog-dr backups verify --data` reads all of it and names what is damaged.',
   },
   E_NO_INSTANT: {
-    title: 'No moment could be shown at which all logs stood still',
+    title: 'The logs could not all be paused at the same moment',
     exit: EXIT.refused,
-    hint: 'Run the command again; logs that were sealed go on by themselves.',
+    hint: 'Run the command again. Logs that were sealed resume automatically.',
   },
   E_SNAPSHOT_GAP: {
     title: 'An earlier version of the chain is not in the repository',
@@ -123,12 +123,12 @@ export const ERROR_CATALOGUE = {
     hint: 'Run `vlog-dr backup`: it adds the versions that the MetaStore still keeps, and marks the others.',
   },
   E_PLAN_OUT_OF_DATE: {
-    title: 'What the plan rests on has changed',
+    title: 'The cluster has changed since the plan was made',
     exit: EXIT.refused,
     hint: 'Make a new plan and review it.',
   },
   E_CONSENT_MISSING: {
-    title: 'This needs an explicit consent',
+    title: 'The plan needs explicit consent',
     exit: EXIT.refused,
     hint: 'Give the flag named above, after reading the plan.',
   },
@@ -145,17 +145,17 @@ export const ERROR_CATALOGUE = {
   E_FORK: {
     title: 'Two control planes wrote different chains',
     exit: EXIT.refused,
-    hint: 'Decide which side is right, and keep it with `--choose-side`: `vlog-dr playbook run split-brain` leads through it.',
+    hint: 'Decide which side is right, and keep it with `--choose-side`: `vlog-dr playbook run split-brain` guides you through it.',
   },
   E_STALE_REGISTER: {
     title: 'The MetaStore is out of date',
     exit: EXIT.refused,
-    hint: 'Run `vlog-dr rebuild-metastore --from-loglets`: it completes the register from everything that knows more.',
+    hint: 'Run `vlog-dr rebuild-metastore --from-loglets` to update the register from the loglets and backups.',
   },
   E_STALE_GENERATION: {
-    title: 'A later recovery holds this cluster',
+    title: 'A later recovery has taken over this cluster',
     exit: EXIT.refused,
-    hint: 'Use the MetaStore of that recovery; if it filled none, run `vlog-dr rebuild-metastore --from-loglets`.',
+    hint: 'Use the MetaStore of that recovery. If the recovery never wrote to one, run `vlog-dr rebuild-metastore --from-loglets`.',
   },
   E_FENCED: {
     title: 'The repository was fenced by a recovery',
@@ -163,19 +163,19 @@ export const ERROR_CATALOGUE = {
     hint: 'Use the MetaStore of that recovery.',
   },
   E_REPOSITORY_UNSAFE: {
-    title: 'The repository does not keep its promises',
+    title: 'The repository lacks a required consistency guarantee',
     exit: EXIT.refused,
-    hint: '`vlog-dr doctor` shows which one is broken.',
+    hint: '`vlog-dr doctor` shows which guarantee is missing.',
   },
   E_REGISTER_TAKEN: {
-    title: 'The register holds another value',
+    title: 'The register holds an unexpected value',
     exit: EXIT.refused,
     hint: 'Make a new plan: it will say what the register holds.',
   },
   E_WRONG_REPOSITORY: {
     title: 'This is not the repository that the log requires',
     exit: EXIT.refused,
-    hint: 'Bring that one back, or correct the address. If it is gone for good: `vlog-dr rebuild-metastore --repository-destroyed --apply`, then `vlog-dr backup`.',
+    hint: 'Bring the required repository back, or correct its address. If it is permanently lost, run `vlog-dr rebuild-metastore --repository-destroyed --apply`, and then `vlog-dr backup`.',
   },
   E_METASTORE_LOST: {
     title: 'The MetaStore has no chain of this log',
@@ -185,12 +185,12 @@ export const ERROR_CATALOGUE = {
   E_METASTORE_UNAVAILABLE: {
     title: 'The MetaStore does not answer',
     exit: EXIT.unreachable,
-    hint: 'Appends go on without it. Reconfigurations do not.',
+    hint: 'Appends continue without the MetaStore, but no log can be reconfigured.',
   },
   E_REPOSITORY_UNAVAILABLE: {
     title: 'The repository does not answer',
     exit: EXIT.unreachable,
-    hint: '`vlog-dr doctor` checks its address and credentials. If it is gone for good: `vlog-dr playbook run repository-lost`.',
+    hint: '`vlog-dr doctor` checks its address and credentials. If it is permanently lost, run `vlog-dr playbook run repository-lost`.',
   },
   E_UNREACHABLE: {
     title: 'Not enough servers answer',
@@ -198,9 +198,9 @@ export const ERROR_CATALOGUE = {
     hint: 'Start the servers named above, or plan without them.',
   },
   E_OUTCOME_UNKNOWN: {
-    title: 'It is not known whether this was done',
+    title: 'The outcome of the request is unknown',
     exit: EXIT.attention,
-    hint: 'Read back before trying again.',
+    hint: 'Check whether the request took effect before you retry it.',
   },
   E_APPEND_FAILED: {
     title: 'The entries were not appended',
@@ -210,7 +210,7 @@ export const ERROR_CATALOGUE = {
   E_TRIMMED: {
     title: 'Those positions were trimmed',
     exit: EXIT.refused,
-    hint: 'Read from the trim point on.',
+    hint: 'Start reading at the trim point.',
   },
   E_POSITIONS_LOST: {
     title: 'Positions cannot be read from any server',
@@ -220,15 +220,15 @@ export const ERROR_CATALOGUE = {
   E_CORRUPT: {
     title: 'Stored bytes are damaged',
     exit: EXIT.refused,
-    hint: '`vlog-dr repair` heals them from other copies.',
+    hint: '`vlog-dr repair` restores them from other copies.',
   },
   E_FROZEN: {
-    title: 'Trim and collection are frozen',
+    title: 'Trimming and garbage collection are suspended',
     exit: EXIT.refused,
-    hint: 'Run `vlog-dr verify --apply` first: a recovery is not verified yet.',
+    hint: 'Run `vlog-dr verify --apply` first, because a recovery has not been verified yet.',
   },
   E_NO_ADMISSIBLE_NODESET: {
-    title: 'No admissible nodeset can be made of the live servers',
+    title: 'The reachable servers cannot form a valid nodeset',
     exit: EXIT.unreachable,
     hint: 'Start more servers.',
   },
@@ -245,7 +245,7 @@ export const ERROR_CATALOGUE = {
   E_STILL_NEEDED: {
     title: 'The server is still needed',
     exit: EXIT.refused,
-    hint: 'Do what is named above, and plan again; a server that is gone with every disk is retired with --destroyed.',
+    hint: 'Complete the steps named above, and plan again. If the server and all its disks are lost, retire it with --destroyed.',
   },
   E_STORE_LOCKED: {
     title: 'Another process uses this store',
@@ -264,23 +264,23 @@ export const ERROR_CATALOGUE = {
     hint: 'Check free space and permissions.',
   },
   E_EXISTS: {
-    title: 'That exists already',
+    title: 'The name is already in use',
     exit: EXIT.refused,
     hint: 'Choose another name; nothing was overwritten.',
   },
   E_VERIFY_FAILED: { title: 'The check found losses', exit: EXIT.refused, hint: 'The list is above.' },
   E_DRILL_FAILED: {
-    title: 'The drill did not hold',
+    title: 'The drill failed',
     exit: EXIT.refused,
-    hint: 'Keep its directory with `--keep` and look at the steps.',
+    hint: 'Run the drill with `--keep`, and inspect its directory.',
   },
   E_PROGRAM_MISSING: {
-    title: 'A program that this needs is not installed',
+    title: 'A required program is not installed',
     exit: EXIT.usage,
     hint: 'Install it and run the command again.',
   },
   E_VERSION_TOO_OLD: {
-    title: 'The version that runs there cannot do this',
+    title: 'The version of the server does not support this operation',
     exit: EXIT.refused,
     hint: 'Upgrade it, and run the command again.',
   },
@@ -290,7 +290,7 @@ export const ERROR_CATALOGUE = {
     hint: 'Run the version that wrote it, or a later one. The data is intact: do not delete or format it.',
   },
   E_NEEDS_TLS: {
-    title: 'An address beyond this machine needs TLS and tokens',
+    title: 'A non-loopback address requires TLS and tokens',
     exit: EXIT.usage,
     hint: 'Give certificates and a token file, or listen on loopback.',
   },
@@ -305,9 +305,9 @@ export const ERROR_CATALOGUE = {
     hint: 'Raise the limit or move to another MetaStore; both keep every entry. Trimming (`vlog-dr log trim --help`) also makes room, but deletes entries.',
   },
   E_UNEXPECTED: {
-    title: 'Something went wrong that should not',
+    title: 'An unexpected error occurred',
     exit: EXIT.unexpected,
-    hint: 'Run again with --verbose and report it.',
+    hint: 'Run the command again with --verbose, and report the error.',
   },
 } as const satisfies Record<string, { title: string; exit: ExitCode; hint: string }>;
 

@@ -35,12 +35,12 @@ export type Cut =
 export function findCut(paused: readonly PausedLog[], after: StateAfter): Cut {
   const ends = new Map<LogId, Position>();
   for (const { chain, tail } of paused) {
-    if (tail === undefined) return notShown(chain, 'did not stand still');
+    if (tail === undefined) return notShown(chain, 'did not stay paused');
     const now = after.registers.get(chain.logId);
     if (now === undefined || !sameGeneration(now.generation, chain.generation))
-      return notShown(chain, 'has another register than before');
+      return notShown(chain, 'has a different register than before');
     const successors = listSuccessors(now, lastSegment(chain).logletId);
-    if (successors === undefined) return notShown(chain, 'has another chain than before');
+    if (successors === undefined) return notShown(chain, 'has a different chain than before');
     if (!successors.every((one) => isIdle(one, after.idle.get(one.logletId))))
       return notShown(chain, 'was reconfigured at the same time');
     ends.set(chain.logId, tail);

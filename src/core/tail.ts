@@ -205,7 +205,7 @@ function lackedBy(system: QuorumSystem, responders: readonly TailAnswer[], to: P
 /** Describes the contradiction, and how to recover all the entries, in full sentences. */
 export function contradictionText({ from, to, said, heldBy, lackedBy }: Contradiction, of: string): string {
   if (lackedBy.length === 0)
-    return `${said} knows of acknowledged entries up to ${to} in ${of}, and those who answer hold them up to ${from} only.`;
+    return `${said} knows of acknowledged entries up to ${to} in ${of}, but the reachable servers hold entries only up to ${from}.`;
   const isOne = lackedBy.length === 1;
-  return `${listed(lackedBy)} ${isOne ? 'lacks' : 'lack'} entries ${from} to ${to} of ${of}. They were acknowledged, and ${listed(heldBy)} ${heldBy.length === 1 ? 'has' : 'have'} them: perhaps an older copy of a disk was put back. Stop ${listed(lackedBy)}, and keep ${isOne ? 'its disk' : 'their disks'}: without ${isOne ? 'it' : 'them'} the log can go on, and lacks nothing.`;
+  return `${listed(lackedBy)} ${isOne ? 'lacks' : 'lack'} entries ${from} to ${to} of ${of}. They were acknowledged, and ${listed(heldBy)} ${heldBy.length === 1 ? 'has' : 'have'} them. A disk may have been restored from an older copy. Stop ${listed(lackedBy)}, and keep ${isOne ? 'its disk' : 'their disks'}: without ${isOne ? 'it' : 'them'} the log can continue without loss.`;
 }

@@ -41,7 +41,7 @@ async function resumeEarlierRun(context: Context, step: RunStep, item: string): 
   if (!isDone) runner.say(commandText(runner.commandLine(['runs', 'resume', runId])));
   const resume = async () =>
     isDone
-      ? { exit: 0, text: 'It was done before the playbook was interrupted.', runId }
+      ? { exit: 0, text: 'This step was completed before the playbook was interrupted.', runId }
       : runner.resume(runId);
   return await unlessOutOfDate(context, step, planned, resume);
 }
@@ -92,7 +92,7 @@ async function unlessOutOfDate(
     return true;
   } catch (error) {
     if (!(error instanceof DrError && error.code === 'E_PLAN_OUT_OF_DATE')) throw error;
-    runner.say(`${error.message}\nIt is planned again.`);
+    runner.say(`${error.message}\nThe step is planned again.`);
     return false;
   }
 }

@@ -68,7 +68,7 @@ function accepted(question: Question, value: AnswerValue): AnswerValue {
   if (given.length > 0 && given.every((one) => offered?.includes(one) !== false)) return value;
   throw new DrError(kind === 'typed' ? 'E_CONSENT_MISSING' : 'E_USAGE', {
     message: `The answers give ${JSON.stringify(value)} for \`${key}\`, which takes ${takes(question)}. Nothing was changed by this step.`,
-    hint: 'Correct the answers, or run it with a terminal.',
+    hint: 'Correct the answers, or run the playbook in a terminal.',
     context: { key },
   });
 }
@@ -77,8 +77,8 @@ function nobodyAnswers(question: Question): DrError {
   const { message } = question;
   const key = answerKey(question);
   return new DrError('E_NO_INPUT', {
-    message: `"${message}" cannot be asked: there is no terminal, or \`--no-input\` or CI is set. Nothing was changed by this step.`,
-    hint: `Give \`--answers FILE\`, in it \`${key}\` with ${takes(question)}${key.endsWith('.apply') ? '; or --yes' : ''}.`,
+    message: `"${message}" cannot be asked, because there is no terminal, or \`--no-input\` or CI is set. Nothing was changed by this step.`,
+    hint: `Give \`--answers FILE\`, and set \`${key}\` in it to ${takes(question)}${key.endsWith('.apply') ? ', or give --yes' : ''}.`,
     context: { flag: '--answers', key },
   });
 }
@@ -152,7 +152,7 @@ export async function askFor(context: Context, step: AskStep): Promise<void> {
       value: only,
       by: 'only choice',
     }));
-    context.runner.say(`  ${step.question} ${only}: there is no other.`);
+    context.runner.say(`  ${step.question} ${only} (the only choice).`);
     return;
   }
   const named = choices?.map((value) => ({ value, title: value }));

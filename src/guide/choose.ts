@@ -57,7 +57,11 @@ export function assertFits(playbook: Playbook, assessment: Assessment, others: r
     );
   const reasons = unmet(playbook.appliesWhen, { assessment, ...NO_ANSWERS });
   if (reasons.length === 0) return;
-  throw unfit(`Playbook ${playbook.id} is not for this: ${reasons.join(' ')}`, assessment, others);
+  throw unfit(
+    `Playbook ${playbook.id} does not fit the state of the cluster: ${reasons.join(' ')}`,
+    assessment,
+    others,
+  );
 }
 
 /** Builds the error that refuses a step or a playbook, and lists the playbooks that fit instead. */
@@ -70,8 +74,8 @@ export function unfit(message: string, assessment: Assessment, playbooks: readon
       first === undefined
         ? assessment.verdict === 'ok'
           ? 'Nothing is wrong with the cluster.'
-          : '`vlog-dr assess` says what is wrong; no playbook fits it.'
-        : `What fits now: ${right.map((one) => `\`vlog-dr playbook run ${one.id}\``).join(', ')}.`,
+          : 'No playbook fits. `vlog-dr assess` shows what is wrong.'
+        : `These playbooks fit: ${right.map((one) => `\`vlog-dr playbook run ${one.id}\``).join(', ')}.`,
     context: { fits: right.map((one) => one.id), reasons: message },
   });
 }

@@ -66,13 +66,13 @@ export const playbookListCommand: Command<App> = async (app, _, options) => {
   app.out.result({ playbooks }, () =>
     listOf(
       app.out.table(
-        ['playbook', 'for', 'what it is for'],
+        ['playbook', 'for', 'purpose'],
         shown.map((one) => [one.id, one.severity, one.title]),
       ),
       '',
       shown.length !== playbooks.length &&
         `${playbooks.length - shown.length} more are for Restate clusters.`,
-      '`vlog-dr guide` looks at the cluster and proposes the one that fits.',
+      '`vlog-dr guide` assesses the cluster and proposes the playbook that fits.',
     ).join('\n'),
   );
   return EXIT.done;

@@ -43,7 +43,7 @@ export function holds(condition: Condition, input: ConditionInput): boolean {
 function describeUnmet({ finding, ...rest }: Condition, { assessment }: ConditionInput): string {
   const found = assessment.findings.find((one) => finding?.includes(one.code));
   if (found !== undefined) return `${found.code}: ${found.message}`;
-  return `It is still so: ${Object.keys(rest).join(', ')}.`;
+  return `These findings remain: ${Object.keys(rest).join(', ')}.`;
 }
 
 type Atoms = Omit<Condition, 'any' | 'not'>;
@@ -90,7 +90,7 @@ const CHECKS: {
   },
 
   logs: (wanted, { assessment: { logs } }) =>
-    asWanted(wanted === 'some', logs.length > 0, 'The cluster has logs already.', 'The cluster has no logs.'),
+    asWanted(wanted === 'some', logs.length > 0, 'The cluster already has logs.', 'The cluster has no logs.'),
 
   writable: (wanted, { assessment: { logs } }) => {
     const stuck = logs.filter((log) => !log.writable);
@@ -103,7 +103,7 @@ const CHECKS: {
     return asWanted(
       wanted,
       lost.length > 0,
-      `All servers of ${lost.join(' and ')} are silent.`,
+      `All servers of ${lost.join(' and ')} are unreachable.`,
       'No zone has lost all of its servers.',
     );
   },
@@ -113,8 +113,8 @@ const CHECKS: {
     return asWanted(
       wanted,
       lasts.some((last) => last?.sealable === false && last.responders.length === 0),
-      'No member of a last loglet answers.',
-      'Some member of each last loglet answers.',
+      'No member of the last loglet of some log is reachable.',
+      'The last loglet of every log has a reachable member.',
     );
   },
 
@@ -123,16 +123,16 @@ const CHECKS: {
     asWanted(
       wanted,
       logs.some(({ segments, data }) => data != null && segments.some(({ missing }) => missing.length > 0)),
-      'The repository holds entries of a log that lacks some.',
-      'The repository holds no entries of a log that lacks some.',
+      'The repository holds entries of a log that has gaps.',
+      'The repository holds no entries of the logs that have gaps.',
     ),
 
   remembered: (wanted, { assessment: { logServers } }) =>
     asWanted(
       wanted,
       logServers.some(({ node }) => Object.keys(node?.remembers ?? {}).length > 0),
-      'A node that answers still has the registers in its memory.',
-      'No node that answers has the registers in its memory.',
+      'A reachable node still has the registers in memory.',
+      'No reachable node has the registers in memory.',
     ),
 
   healthy: (wanted, { assessment: { verdict, findings } }) => {

@@ -8,7 +8,7 @@ import type { Frozen } from '../core/codec/common.ts';
 const slug = z
   .string()
   .max(64)
-  .regex(/^[a-z][a-z0-9]*(-[a-z0-9]+)*$/, 'small letters, digits and dashes, a letter first');
+  .regex(/^[a-z][a-z0-9]*(-[a-z0-9]+)*$/, 'lowercase letters, digits and dashes, starting with a letter');
 const line = z.string().trim().min(1).max(200);
 /** Line breaks in the file are ignored, except that an empty line begins a new paragraph. */
 const prose = z

@@ -33,7 +33,7 @@ interface Guide {
 export const guideCommand: Command<App> = async (app, _, options): Promise<ExitCode> => {
   const playbooks = (await loadPlaybooks(app, options)).map((one) => one.playbook);
   const guide: Guide = { app, options, runner: createRunner(app, options), playbooks };
-  const stage = app.reporter.stage('looking at the cluster');
+  const stage = app.reporter.stage('assessing the cluster');
   const assessment = await guide.runner.observe();
   const inService = assessment.logServers.filter(({ state }) => state !== 'retired');
   const answering = inService.filter(({ state }) => state !== 'unreachable');
@@ -47,7 +47,7 @@ export const guideCommand: Command<App> = async (app, _, options): Promise<ExitC
   guide.runner.say(situationText(guidance));
   if (assessment.verdict === 'unreachable')
     throw new DrError('E_UNREACHABLE', {
-      message: `Nothing of ${config.cluster.name} answers, so nothing can be proposed. Nothing was changed.`,
+      message: `No part of ${config.cluster.name} is reachable, so no playbook can be proposed. Nothing was changed.`,
       hint: whereNothingAnswers(config),
     });
   const [unfinished] = guidance.open;
@@ -72,7 +72,7 @@ function isNext(
   if (run === undefined || old === undefined || worst === undefined) return true;
   if (!comesBefore(worst, old, assessment)) return true;
   runner.say(
-    `\`${run.command}\` was not finished, and can wait. Later: \`vlog-dr playbook resume ${run.runId}\`\n`,
+    `\`${run.command}\` was not finished. To resume it later, run \`vlog-dr playbook resume ${run.runId}\`\n`,
   );
   return false;
 }
@@ -111,17 +111,21 @@ async function openRuns(app: App) {
 
 async function askToResume(guide: Guide, { command, startedAt }: Guidance['open'][number]): Promise<boolean> {
   const answer = await ask(guide, {
-    message: `\`${command}\` of ${momentText(startedAt)} was not finished. Go on with it?`,
+    message: `\`${command}\` of ${momentText(startedAt)} was not finished. Resume it?`,
     choices: [
       {
         value: 'go-on',
         title: 'Yes, at the same step',
-        consequence: 'What was done is not done again, and your answers stay.',
+        consequence: 'Completed steps are not repeated, and your answers are kept.',
       },
-      { value: 'new', title: 'No, look anew', consequence: 'It stays open; nothing of it is undone.' },
+      {
+        value: 'new',
+        title: 'No, assess the cluster again',
+        consequence: 'The run stays open, and none of its steps is undone.',
+      },
     ],
     explanation:
-      'A playbook that was stopped or killed can go on where it was. If the situation has changed since, its next step is refused, and you can begin anew.',
+      'A playbook that was stopped or killed can resume at the same step. If the situation has changed since then, it refuses that step, and you can start a new run.',
   });
   return answer === 'go-on';
 }
@@ -138,7 +142,7 @@ async function choose(guide: Guide, { proposals }: Guidance): Promise<string> {
       consequence: `${because[0] ?? ''} Takes ${minutesText(minutes)}.`,
     })),
     explanation:
-      'The most urgent comes first: one that brings the map or the appends back, before those that make copies whole. Afterwards run the guide again for the next.',
+      'The most urgent playbook is listed first: restoring the chain or appends comes before restoring copies. When it has finished, run the guide again for the next one.',
   });
 }
 
@@ -157,13 +161,13 @@ async function proposed(guide: Guide, { proposals }: Guidance, id: string): Prom
           value: 'run',
           title: 'Begin',
           consequence:
-            'Leads through it. Nothing is changed before you have seen a plan and typed the name of the cluster.',
+            'Guides you through the playbook. Nothing is changed until you have seen a plan and typed the name of the cluster.',
         },
         { value: 'read', title: 'Read all of it first', consequence: 'Prints every step, then asks again.' },
         {
           value: 'dry-run',
           title: 'Only plan',
-          consequence: 'Walks through it with plans only. Nothing is changed.',
+          consequence: 'Shows the plan of each step. Nothing is changed.',
         },
       ],
       explanation: `${playbook.symptom.trim()}\n\n${playbook.now.trim()}`,
@@ -188,9 +192,9 @@ async function offerPractice(
       { value: 'nothing', title: 'Nothing', consequence: 'Good.' },
       {
         value: 'drill',
-        title: 'A drill on a throw-away cluster',
+        title: 'Run a drill on a temporary cluster',
         consequence:
-          'Starts a cluster of its own on this machine, loses its MetaStore under load, and recovers it. About a minute. This cluster is not touched.',
+          'Starts a separate cluster on this machine, destroys its MetaStore under load, and recovers it. This takes about a minute, and does not touch your cluster.',
       },
       ...planned.map(({ id, title, minutes }) => ({
         value: id,
@@ -199,7 +203,7 @@ async function offerPractice(
       })),
     ],
     explanation:
-      'Nothing needs to be done. A drill shows whether the tool, this machine and you can do a recovery, and how long it takes.',
+      'Nothing needs to be done. A drill shows whether you can run a recovery from this machine, and how long it takes.',
   });
   if (answer === 'drill') return runner.pass(['drill', 'run', practice]);
   const playbook = planned.find(({ id }) => id === answer);
@@ -221,7 +225,7 @@ async function ask(
   if (reply.kind === 'answer' && typeof reply.value === 'string') return reply.value;
   throw new DrError('E_INTERRUPTED', {
     message: 'The guide was stopped. Nothing was changed.',
-    hint: '`vlog-dr guide` begins anew.',
+    hint: 'Run `vlog-dr guide` to start again.',
   });
 }
 
@@ -232,7 +236,7 @@ function whereNothingAnswers({ driver, repository }: AnyConfig): string {
   const lost =
     driver === 'restate'
       ? '`vlog-dr playbook run restate-cluster-lost` restores it from copies of the nodes’ volumes, and `vlog-dr playbook run restate-point-in-time` from the repository alone.'
-      : '`vlog-dr restore-point list` shows the moments that it can be brought back to.';
+      : '`vlog-dr restore-point list` shows the restore points.';
   return `${check} If everything is lost, ${lost}`;
 }
 
@@ -280,5 +284,5 @@ function guidanceText(guidance: Guidance, config: AnyConfig): string {
 function withoutProposal({ verdict, practice, next }: Guidance, config: AnyConfig): string {
   if (verdict === 'unreachable') return whereNothingAnswers(config);
   if (verdict !== 'ok') return noPlaybook(next);
-  return `Nothing needs to be done. Next: practise, on a throw-away cluster: \`vlog-dr drill run ${practice}\``;
+  return `Nothing needs to be done. Next: practise on a temporary cluster with \`vlog-dr drill run ${practice}\``;
 }

@@ -29,10 +29,7 @@ export async function loadPlaybooks(app: App, options: Options): Promise<KnownPl
     for (const file of await yamlFiles(app, directory)) {
       const { playbook } = await readPlaybook(app, file);
       if (playbook !== undefined) known.set(playbook.id, { playbook, file, isShipped: false });
-      else
-        app.reporter.warn(
-          `${file} is left out: \`vlog-dr playbook lint ${file}\` says what is wrong with it.`,
-        );
+      else app.reporter.warn(`${file} was skipped. \`vlog-dr playbook lint ${file}\` shows its problems.`);
     }
   }
   return [...known.values()];
@@ -43,8 +40,8 @@ export function findPlaybook(known: readonly KnownPlaybook[], id: string): Known
   const found = known.find(({ playbook }) => playbook.id === id);
   if (found !== undefined) return found;
   throw new DrError('E_USAGE', {
-    message: `There is no playbook ${id}; there is ${known.map(({ playbook }) => playbook.id).join(', ')}. Nothing was done.`,
-    hint: '`vlog-dr playbook list` shows them, `vlog-dr guide` chooses one.',
+    message: `There is no playbook ${id}. The playbooks are ${known.map(({ playbook }) => playbook.id).join(', ')}. Nothing was done.`,
+    hint: '`vlog-dr playbook list` lists the playbooks, and `vlog-dr guide` chooses one.',
   });
 }
 
@@ -106,7 +103,7 @@ export function playbookCommands(table: CommandTable<App>): Commands {
     if (given.length > 0) return `a command without ${given.join(' ')}`;
     if (command.some((word) => word.includes('://'))) return 'a command without an address';
     if (plans(command) && command.includes('--apply'))
-      return 'a command without --apply: plans are applied after asking';
+      return 'a command without --apply (the playbook asks before it applies a plan)';
     return notUnderstood(table, command);
   };
   return { findProblem, plans, takes };
@@ -126,6 +123,6 @@ function notUnderstood(table: CommandTable<App>, command: readonly string[]): st
     return invocation === undefined ? 'a command to run' : undefined;
   } catch (error) {
     if (!(error instanceof DrError)) throw error;
-    return `a command line that is understood (${error.context.problem ?? error.message})`;
+    return `a valid command line (${error.context.problem ?? error.message})`;
   }
 }

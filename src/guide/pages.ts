@@ -87,12 +87,12 @@ export class Pages {
 
   async #key(): Promise<void> {
     try {
-      await this.#prompter.text({ message: 'Enter goes on', flag: '--answers FILE' });
+      await this.#prompter.text({ message: 'Press Enter to continue', flag: '--answers FILE' });
     } catch (error) {
       if (!(error instanceof DrError && error.code === 'E_INTERRUPTED')) throw error;
       throw new DrError('E_INTERRUPTED', {
-        message: 'Stopped while something was read. What was done stays done.',
-        hint: '`vlog-dr guide` goes on from there.',
+        message: 'The playbook was stopped while it was showing text. Completed steps remain in effect.',
+        hint: 'Run `vlog-dr guide` to resume.',
       });
     }
   }

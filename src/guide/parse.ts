@@ -63,7 +63,7 @@ function shapedAs<T>(
     // These texts are shown on terminals, so they must not contain escape sequences, overwrite a line or reverse its
     // direction.
     if (textsIn(document).some((one) => /(?![\t\n])[\p{Cc}\p{Bidi_Control}]/u.test(one)))
-      throw new Error('It holds control characters.');
+      throw new Error('The file contains control characters.');
   } catch (error) {
     const received = messageOf(error).split('\n')[0] ?? '';
     return { problems: [{ path: '(the whole file)', expected: 'YAML', received }] };
@@ -169,18 +169,18 @@ function runProblems(path: string, step: RunStep, context: StepContext): void {
   }
   const risky = CONSENT_FLAGS.map((flag) => `--${flag}`).filter((flag) => words.includes(flag));
   if (risky.length > 0)
-    say(`${path}.command`, 'no flag that takes a risk (`consents` offers them)', risky.join(' '));
+    say(`${path}.command`, 'no consent flag (list those under `consents`)', risky.join(' '));
   for (const flag of Object.keys(step.consents ?? {})) {
     if (!commands.takes(words, `--${flag}`))
       say(`${path}.consents.${flag}`, `a flag of ${words[0]}`, `--${flag}`);
   }
   if (commands.plans(words) && step.review === undefined && step.needs === undefined)
-    say(`${path}.needs`, 'what must be so before this is applied', 'nothing');
+    say(`${path}.needs`, 'the conditions that must hold before this step is applied', 'nothing');
 }
 
 function placeholderProblems(path: string, text: string, names: readonly string[], add: AddProblem): void {
   for (const [whole, name = ''] of text.matchAll(/\$\{([^}]*)\}/g))
-    if (!names.includes(name)) add(path, 'the id of an earlier question, or what `each` is of', whole);
+    if (!names.includes(name)) add(path, 'the id of an earlier question, or the subject of `each`', whole);
 }
 
 function conditionProblems(

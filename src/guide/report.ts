@@ -23,14 +23,11 @@ export function playbookReport(story: PlaybookStory): string {
     `${playbook.title}: ${head.cluster.name}`,
     inline(decideVerdict(story, events)),
     list([...describeRunHead(head, records), `Run: ${runId} of playbook ${playbook.id}`]),
-    section('What had happened', inline(playbook.symptom), inline(playbook.now)),
+    section('Initial situation', inline(playbook.symptom), inline(playbook.now)),
     section('What to do next', list(nextSteps(story))),
     ...playbookSections(playbook, events),
-    section(
-      'What was not to be done',
-      list(playbook.doNot.map(({ command, because }) => `\`${command}\`: ${because}`)),
-    ),
-    section('What each command printed', ...printed(events)),
+    section('Precautions', list(playbook.doNot.map(({ command, because }) => `\`${command}\`: ${because}`))),
+    section('Command output', ...printed(events)),
   );
 }
 
@@ -45,19 +42,19 @@ export function describeRunHead({ cluster, at, by }: RunHead, records: readonly 
 /** The sections on decisions, steps and their times. A drill's report includes them too. */
 export function playbookSections(playbook: Playbook, events: readonly TimedEvent[]): string[] {
   return [
-    section('Who was asked what', asked(playbook, events) || 'Nobody was asked anything.'),
+    section('Questions and answers', asked(playbook, events) || 'No questions were asked.'),
     section('What was done', steps(playbook, events)),
   ];
 }
 
 const OPEN: Readonly<Record<PlaybookStory['state'], string>> = {
-  done: 'DONE. Every step of it was done.',
-  running: 'RUNNING. It is under way.',
-  failed: 'FAILED. A step failed; it can be resumed there.',
-  interrupted: 'OPEN. It was left and can be resumed where it stood.',
-  refused: 'REFUSED. Nothing of it was done.',
-  killed: 'KILLED. Its process died; it can be resumed where it stood.',
-  unreadable: 'UNREADABLE. Its journal cannot be trusted.',
+  done: 'DONE. All steps were completed.',
+  running: 'RUNNING. The playbook is still in progress.',
+  failed: 'FAILED. A step failed. The run can be resumed at that step.',
+  interrupted: 'OPEN. The run was interrupted, and can be resumed.',
+  refused: 'REFUSED. No step was carried out.',
+  killed: 'KILLED. The process died. The run can be resumed.',
+  unreadable: 'UNREADABLE. The journal of the run cannot be trusted.',
 };
 
 function decideVerdict({ state, records }: PlaybookStory, events: readonly TimedEvent[]): string {
@@ -71,23 +68,24 @@ function nextSteps({ state, runId, playbook }: PlaybookStory): string[] {
   // Conditional tasks depend on the cluster's state at the end of the playbook, and were printed then.
   const always = (playbook.afterwards ?? []).filter((one) => typeof one === 'string');
   if (state === 'done') return [...always, '`vlog-dr assess`'];
-  if (state === 'running') return [`\`vlog-dr playbook report ${runId}\` when it is through.`];
-  return [`\`vlog-dr playbook resume ${runId}\``, '`vlog-dr assess` shows how the cluster stands meanwhile.'];
+  if (state === 'running') return [`\`vlog-dr playbook report ${runId}\` when the run has finished.`];
+  return [
+    `\`vlog-dr playbook resume ${runId}\``,
+    'Meanwhile, `vlog-dr assess` shows the state of the cluster.',
+  ];
 }
 
 const BY: Readonly<Record<EventOf<'answer'>['by'], string>> = {
   person: 'a person at the prompt',
   answers: 'the answers file',
   flag: 'a flag',
-  'only choice': 'nobody: there was one choice only',
+  'only choice': 'automatic: there was only one choice',
 };
 
 function asked(playbook: Playbook, events: readonly TimedEvent[]): string {
   const rows = events.flatMap(({ event, at }): string[][] => {
     if (event.type === 'back')
-      return [
-        [momentText(at), 'Went back', `to \`${event.to}\`: what was answered after it does not count`, ''],
-      ];
+      return [[momentText(at), 'Went back', `to \`${event.to}\`; later answers were discarded`, '']];
     if (event.type !== 'answer') return [];
     return [[momentText(at), questionOf(playbook, event), answerText(event.value), BY[event.by]]];
   });

@@ -20,7 +20,7 @@ export async function run(context: Context, step: RunStep): Promise<'done' | 'al
   if (step.verify !== undefined && !context.options.dryRun)
     await untilSo(context, step.verify, {
       step: step.id,
-      message: 'The command is done, and its effect is not seen. What now?',
+      message: 'The command finished, but its effect is not visible. What now?',
       explanation: `${step.why}\n\nIf it fails: ${step.ifItFails}`,
     });
   return (context.options.dryRun ? wasNeeded : didSomething(context, step)) ? 'done' : 'already so';
@@ -144,13 +144,13 @@ async function untilSo(
       choices: [
         {
           value: 'look',
-          title: 'Look again',
-          consequence: 'Looks at the cluster once more. Changes nothing.',
+          title: 'Check again',
+          consequence: 'Assesses the cluster again, and changes nothing.',
         },
         {
           value: 'wait',
           title: 'Wait for it',
-          consequence: 'Looks every few seconds until it is so. Ctrl-C ends it.',
+          consequence: 'Checks every few seconds until the condition holds. Press Ctrl-C to stop.',
         },
       ],
       initial: 'look',
@@ -162,10 +162,10 @@ async function untilSo(
 }
 
 function unverified({ runId }: Context, step: string, reasons: readonly string[]): DrError {
-  const onward = runId === undefined ? 'begin again' : `go on with \`vlog-dr playbook resume ${runId}\``;
+  const onward = runId === undefined ? 'start again' : `resume with \`vlog-dr playbook resume ${runId}\``;
   return new DrError('E_STEP_UNVERIFIED', {
-    message: `Step ${step} is not shown to be done: ${reasons.join(' ')} What was done before it stays done.`,
-    hint: `Bring it about and ${onward}, or answer \`${step}: wait\`.`,
+    message: `Step ${step} could not be confirmed: ${reasons.join(' ')} The earlier steps remain in effect.`,
+    hint: `Complete the step and ${onward}, or answer \`${step}: wait\`.`,
     context: { step, reasons },
   });
 }

@@ -85,7 +85,9 @@ async function journaled(
   let finished: Promise<void> | undefined;
   const finish: OpenRun['finish'] = (outcome) => (finished ??= run.finish(outcome));
   const tellOpen = () =>
-    app.reporter.warn(`The playbook is open: \`vlog-dr playbook resume ${runId}\` goes on at the same step.`);
+    app.reporter.warn(
+      `The playbook is unfinished. \`vlog-dr playbook resume ${runId}\` continues at the same step.`,
+    );
   app.defer(async () => {
     if (finished === undefined) tellOpen();
     await finish('interrupted');
@@ -102,8 +104,8 @@ async function journaled(
     await finish(isStopped ? 'interrupted' : 'failed');
     if (!isStopped) throw error;
     throw new DrError('E_INTERRUPTED', {
-      message: 'The playbook waits. What was done stays done.',
-      hint: `\`vlog-dr playbook resume ${runId}\` goes on at the same step.`,
+      message: 'The playbook is paused. Completed steps remain in effect.',
+      hint: `\`vlog-dr playbook resume ${runId}\` continues at the same step.`,
       context: { runId },
     });
   }
@@ -194,7 +196,7 @@ async function finish(
   outcome: 'done' | 'left out' | 'already so',
   because?: string,
 ): Promise<void> {
-  if (outcome === 'already so') runner.say('  Nothing to do: it is already so.');
+  if (outcome === 'already so') runner.say('  Nothing to do: the cluster is already in this state.');
   await record(`finish ${step.id}`, async () => ({
     type: 'finished',
     step: step.id,

@@ -58,7 +58,7 @@ async function answersFor(app: App, options: Options, playbook: Playbook) {
   if (file === undefined) return undefined;
   const answers = parseAnswers(await app.readText(file), file);
   if (answers.playbook === playbook.id) return answers;
-  throw usageError(`${file} answers playbook ${answers.playbook}, not ${playbook.id}.`);
+  throw usageError(`${file} contains answers for playbook ${answers.playbook}, not ${playbook.id}.`);
 }
 
 /**

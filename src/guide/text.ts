@@ -29,7 +29,7 @@ export function stepHead({ title, phase, why }: Step, number: number, total: num
 }
 
 export function leftOutText({ title }: Step): string {
-  return `\n  Left out, not needed now: ${title}`;
+  return `\n  Skipped, because it is not needed: ${title}`;
 }
 
 /** Every command is shown, so that it can be run by hand. */
@@ -69,9 +69,9 @@ export function decisionExplained({ why, options }: DecideStep, recommended: str
 
 export function consentExplained(flag: string, meaning: string): string {
   return [
-    `${flag} takes a risk that the plan names. No other answer takes it, --yes does not either.`,
+    `${flag} accepts a risk that the plan describes. No other answer accepts it, not even --yes.`,
     meaning,
-    'Not sure? Stop here. Nothing has been changed by this step, and the playbook waits.',
+    'If you are unsure, stop here. This step has changed nothing, and you can resume the playbook later.',
   ].join('\n\n');
 }
 
@@ -88,7 +88,7 @@ export function wouldBeAskedText(message: string, choices: readonly Choice[] = [
     ...choices.flatMap(({ value, title }) =>
       folded(`- ${title === value ? '' : `${value}: `}${title}`, '    '),
     ),
-    goesOn !== undefined && `  It goes on as with ${goesOn}.`,
+    goesOn !== undefined && `  The dry run continues as if the answer were ${goesOn}.`,
   ).join('\n');
 }
 
@@ -96,12 +96,12 @@ export function wouldBeAskedText(message: string, choices: readonly Choice[] = [
 export function wouldBeDoneText(instruction: string, notYet: readonly string[]): string {
   return [
     filledLines('You would be asked to do this', instruction),
-    dryRunText(`it would go on when this is no longer so: ${notYet.join(' ')}`),
+    dryRunText(`it would continue once this no longer applies: ${notYet.join(' ')}`),
   ].join('\n');
 }
 
 export function notPlannedText(reasons: readonly string[]): string {
-  return dryRunText(`not planned now, what it needs comes from the steps before it: ${reasons.join(' ')}`);
+  return dryRunText(`not planned yet, because it depends on the earlier steps: ${reasons.join(' ')}`);
 }
 
 export function wouldStopText(because: string): string {
@@ -115,7 +115,7 @@ export function describePlan(text: string, needs: readonly string[], hasWork: bo
       ? `It would ask for ${needs.join(' and ')}.`
       : hasWork
         ? 'It would be applied after you typed the name of the cluster.'
-        : 'There is nothing in it to apply.';
+        : 'The plan has nothing to apply.';
   return [text, '', `Dry run: nothing was applied. ${asked}`].join('\n');
 }
 
@@ -131,7 +131,7 @@ export function introText(playbook: Playbook): string {
     ...doNot.flatMap(({ command, because }) => paragraph(`${command}: ${because}`, '  - ')),
     '',
     ...paragraph(
-      `${steps.length} steps, ${minutes.least} to ${minutes.most} minutes. Every answer and step is written down: Ctrl-C is safe, and it goes on at the same step.`,
+      `${steps.length} steps, ${minutes.least} to ${minutes.most} minutes. Every answer and step is journaled, so you can press Ctrl-C and resume at the same step.`,
       '  ',
     ),
   ].join('\n');
@@ -198,17 +198,17 @@ export function concludedText(
     return [
       ...told,
       '',
-      `Dry run: nothing was changed. \`vlog-dr playbook run ${playbook.id}\` does it.`,
+      `Dry run: nothing was changed. \`vlog-dr playbook run ${playbook.id}\` runs it for real.`,
     ].join('\n');
   return [
     ...told,
     '',
     ...(because === undefined ? [] : paragraph(`Stopped by decision: ${because}`, '')),
-    wrong.length === 0 ? 'Nothing is wrong with the cluster any more.' : 'Still to be looked at:',
+    wrong.length === 0 ? 'The cluster is healthy again.' : 'These findings still need attention:',
     ...wrong.flatMap((one) => paragraph(`${one.code}: ${one.message}`, '  ')),
     // These lines are wrapped only when they are shown, because their commands still get longer before then.
     ...(because === undefined ? afterwards.map((one) => `- ${one.trim().replace(/\s+/g, ' ')}`) : []),
     '',
-    `The record of it: \`vlog-dr playbook report ${runId}\``,
+    `For a report of this run: \`vlog-dr playbook report ${runId}\``,
   ].join('\n');
 }

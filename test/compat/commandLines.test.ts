@@ -59,7 +59,7 @@ describe('on a native cluster', () => {
       ['html', '<!doctype html>'],
     ] as const) {
       const { stdout, stderr } = await operator.start(`playbook report ${runId} --format ${format}`).ended;
-      expect(stdout.startsWith(start) && stdout.includes('Who was asked what'), stdout).toBe(true);
+      expect(stdout.startsWith(start) && stdout.includes('Questions and answers'), stdout).toBe(true);
       expect(warnings(stderr)).toHaveLength(1);
     }
   });

@@ -58,7 +58,7 @@ export class TmuxTerminal {
   /** Presses Enter if a long text is paused at the end of a screen, as a reader would. */
   async #readOn(): Promise<void> {
     const read = await this.screen();
-    if (!/Enter goes on\W*$/.test(read)) return;
+    if (!/Press Enter to continue\W*$/.test(read)) return;
     await this.press('Enter');
     // Wait for the screen to change, because a second key press would answer the next prompt.
     while ((await this.screen()) === read) await run('sleep', ['0.1']);

@@ -66,7 +66,7 @@ export function paint(
 
 const MARKS: readonly (readonly [RegExp, keyof typeof CODES])[] = [
   [
-    /\b(?:CRITICAL|CONTRADICTION|(?:POSSIBLY )?LOST|NOT DONE|NOT SERVING|ACCEPTS NO WRITES)\b(?![_-])/g,
+    /\b(?:CRITICAL|CONTRADICTION|(?:POSSIBLY )?LOST|DOWN|UNAVAILABLE|NOT DONE|NOT SERVING|ACCEPTS NO WRITES)\b(?![_-])/g,
     'red',
   ],
   [/\b(?:WARN|ATTENTION|UNPROVEN|UNKNOWN|NOT CHANGED)\b(?![_-])/g, 'yellow'],

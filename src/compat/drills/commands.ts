@@ -65,7 +65,7 @@ export const trendCommand: Command<App> = async (app, [directory = ''], options)
 
 async function readRecords(app: App, directory: string): Promise<CheckedRecord[]> {
   const records = await checkRecords(app.absolute(directory));
-  if (records.length === 0) throw usageError(`${directory} holds no record of a drill.`);
+  if (records.length === 0) throw usageError(`${directory} contains no drill records.`);
   return records;
 }
 

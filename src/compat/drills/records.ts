@@ -127,7 +127,7 @@ async function checkManifest(
   if (manifest.previous === (previous?.digest ?? null)) return problems;
   const gap =
     previous === undefined
-      ? 'It follows a record that is not here.'
+      ? 'The record that precedes it is missing.'
       : `It does not follow ${previous.record}: a record between them is missing, or that one was changed.`;
   return [...problems, gap];
 }

@@ -54,7 +54,8 @@ function toCause(first: Reported, group: readonly Reported[]): Cause {
   const servers = distinct(group.flatMap((one) => one.servers ?? [])).sort();
   const { many } = EXPLAINED[first.code as FindingCode];
   const isOfMany = logs.length > 1 || (logs.length === 0 && group.length > 1);
-  const more = group.length > 1 ? ` And ${group.length - 1} more like it: \`vlog-dr assess --verbose\`.` : '';
+  const more =
+    group.length > 1 ? ` \`vlog-dr assess --verbose\` shows ${group.length - 1} more of this kind.` : '';
   const message =
     isOfMany && many !== undefined
       ? many({ logs: logsText(logs), servers: listed(servers) })

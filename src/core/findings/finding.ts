@@ -73,7 +73,7 @@ const CODES = {
     severity: 'critical',
     playbook: 'split-brain',
     next: nextCommand('verify'),
-    many: ({ logs }) => `What the servers hold contradicts the chains of ${logs}.`,
+    many: ({ logs }) => `The data on the servers contradicts the chains of ${logs}.`,
   },
   METASTORE_LOST: {
     severity: 'critical',
@@ -87,13 +87,13 @@ const CODES = {
     playbook: 'metastore-stale',
     next: REBUILD,
     many: ({ logs }) =>
-      `The MetaStore holds old chains of ${logs}: segments are missing in them. Do not reconfigure.`,
+      `The MetaStore holds outdated chains of ${logs}, which lack some segments. Do not reconfigure these logs.`,
   },
   REGISTER_UNREADABLE: {
     severity: 'critical',
     playbook: 'metastore-lost',
     next: REBUILD,
-    many: ({ logs }) => `The chains of ${logs} are in the MetaStore and cannot be read.`,
+    many: ({ logs }) => `The chains of ${logs} are in the MetaStore but cannot be read.`,
   },
   METASTORE_UNREACHABLE: {
     severity: 'critical',
@@ -104,20 +104,20 @@ const CODES = {
     severity: 'critical',
     playbook: 'segment-lost',
     many: ({ logs }) =>
-      `Positions of ${logs} are on no server any more. A backup of the data, or an old disk that was replaced, may still have them.`,
+      `Some positions of ${logs} are no longer on any server. A backup of the data, or an old disk that was replaced, may still have them.`,
   },
   LOGLET_UNSEALABLE: {
     severity: 'critical',
     playbook: 'loglet-unsealable',
     next: REBUILD,
     many: ({ logs, servers }) =>
-      `Nobody can say where ${logs} end: ${servers} do not answer with their data, and entries may have been acknowledged there alone.`,
+      `The ends of ${logs} are unknown, because the copies on ${servers} are unavailable and may be the only ones of some acknowledged entries.`,
   },
   SEGMENT_UNREADABLE: {
     severity: 'critical',
     playbook: 'segment-lost',
     many: ({ logs, servers }) =>
-      `Positions of ${logs} are on no server that answers. Do not wipe ${servers}: they may be there.`,
+      `Some positions of ${logs} are not on any reachable server. Do not wipe ${servers}, which may have them.`,
   },
   // Listed before all findings that a reconfiguration fixes, because reconfigurations are refused until this is
   // resolved.
@@ -126,21 +126,21 @@ const CODES = {
     playbook: 'repository-lost',
     next: nextCommand('rebuild-metastore', '--repository-destroyed'),
     many: ({ logs }) =>
-      `The repository that ${logs} require is not there. They cannot be reconfigured without it. Bring it back; if it is gone for good, release the logs from it.`,
+      `The repository that ${logs} require is unavailable, so they cannot be reconfigured. Bring it back. If it is permanently lost, release the logs from this requirement.`,
   },
   LOG_STUCK_SEALED: {
     severity: 'critical',
     playbook: 'log-stuck',
     next: reconfigureLog,
     many: ({ logs }) =>
-      `${capital(logs)} take no appends: a reconfiguration was left half done. No entry is lost by it.`,
+      `${capital(logs)} take no appends, because a reconfiguration was interrupted. No entries are lost.`,
   },
   LOG_NOT_ACTIVATED: {
     severity: 'critical',
     playbook: 'log-stuck',
     next: reconfigureLog,
     many: ({ logs }) =>
-      `${capital(logs)} take no appends: a new loglet was installed and not activated. No entry is lost by it.`,
+      `${capital(logs)} take no appends, because a new loglet was installed but never activated. No entries are lost.`,
   },
   LOG_NOT_WRITABLE: {
     severity: 'critical',
@@ -154,7 +154,7 @@ const CODES = {
   PARTITION_UNUSABLE: {
     severity: 'critical',
     many: ({ logs }) =>
-      `The partitions of ${logs} answer no call, although their logs take records. \`vlog-dr assess --verbose\` shows what is known of the cause.`,
+      `The partitions of ${logs} do not answer calls, although their logs take records. \`vlog-dr assess --verbose\` shows what is known of the cause.`,
   },
   CREDENTIALS_REFUSED: {
     severity: 'warning',
@@ -178,14 +178,14 @@ const CODES = {
   SUCCESSOR_IMPOSSIBLE: {
     severity: 'warning',
     many: ({ logs }) =>
-      `The servers that are left are too few, or in too few zones, for the next loglets of ${logs}. Add servers before the next loss.`,
+      `The remaining servers are too few, or in too few zones, for the next loglets of ${logs}. Add servers before the next loss.`,
   },
   SEQUENCER_GONE: {
     severity: 'warning',
     playbook: 'log-stuck',
     next: reconfigureLog,
     many: ({ logs }) =>
-      `${capital(logs)} take no appends: their sequencers are gone. A reconfiguration makes new ones; a client that appends does it by itself.`,
+      `${capital(logs)} take no appends, because their sequencers are gone. A reconfiguration starts new ones, and clients do that automatically on their next append.`,
   },
   DESCRIPTORS_DIFFER: {
     severity: 'critical',
@@ -204,19 +204,19 @@ const CODES = {
     playbook: 'entries-corrupt',
     next: nextCommand('repair'),
     many: ({ servers }) =>
-      `${servers} hold damaged records. They are not used, and they weaken every proof that rests on these servers.`,
+      `${servers} hold damaged records. They are not used, and they weaken every proof that depends on these servers.`,
   },
   LOGLET_ONE_LOSS_FROM_UNSEALABLE: {
     severity: 'warning',
     playbook: 'logservers-lost',
     next: reconfigureLog,
-    many: ({ logs }) => `One more lost server can leave nobody who knows where ${logs} end.`,
+    many: ({ logs }) => `If one more server fails, the ends of ${logs} may become impossible to determine.`,
   },
   SERVER_UNREACHABLE: {
     severity: 'warning',
     playbook: 'logservers-lost',
     many: ({ servers }) =>
-      `${servers} do not answer. Do not wipe them: they may have entries that nobody else has.`,
+      `${servers} do not answer. Do not wipe them, because they may have the only copies of some entries.`,
   },
   SERVER_UNREACHABLE_FROM_HERE: {
     severity: 'warning',
@@ -225,12 +225,12 @@ const CODES = {
   },
   SERVER_WAITING: {
     severity: 'warning',
-    many: ({ servers }) => `${servers} have not joined the cluster; their log-stores answer.`,
+    many: ({ servers }) => `${servers} have not joined the cluster, but their log-stores answer.`,
   },
   STORAGE_DATA_LOSS: {
     severity: 'warning',
     many: ({ servers }) =>
-      `${servers} say that they lost records: they count for seals, and vouch for nothing.`,
+      `${servers} report that they lost records. They count toward seals, but their answers do not prove that a record is absent.`,
   },
   REGISTERS_DIFFER: { severity: 'warning' },
   SERVER_STALE: {
@@ -244,7 +244,7 @@ const CODES = {
     playbook: 'server-returned',
     next: ({ serverIds = [] }) => nextCommand('admit', ...serverIds),
     many: ({ servers }) =>
-      `${servers} answer with new, empty disks, and take nothing until they are admitted.`,
+      `${servers} answer with new, empty disks, and accept no entries until they are admitted.`,
   },
   GIVEN_UP_SERVED: {
     severity: 'warning',
@@ -254,18 +254,18 @@ const CODES = {
   },
   DISK_FILLING: {
     severity: 'warning',
-    many: ({ servers }) => `The disks of ${servers} have little room left, or none.`,
+    many: ({ servers }) => `The disks of ${servers} are full or almost full.`,
   },
   WRONG_CLUSTER: {
     severity: 'critical',
     next: nextCommand('doctor'),
-    many: ({ servers }) => `At the addresses of ${servers} servers of another cluster answer.`,
+    many: ({ servers }) => `Servers of another cluster answer at the addresses of ${servers}.`,
   },
   SEGMENT_UNDER_REPLICATED: {
     severity: 'warning',
     playbook: 'under-replicated',
     next: nextCommand('repair'),
-    many: ({ logs }) => `Sealed segments of ${logs} have fewer whole copies than they should.`,
+    many: ({ logs }) => `Sealed segments of ${logs} have fewer complete copies than they should.`,
   },
   REPLICATION_TOO_LOW: { severity: 'warning' },
   RECOVERY_NOT_VERIFIED: {
@@ -273,7 +273,7 @@ const CODES = {
     playbook: 'under-replicated',
     next: nextCommand('verify', '--apply'),
     many: ({ logs }) =>
-      `The recovery of ${logs} is not verified: nothing may be trimmed until it is. Appends and reads go on.`,
+      `The recovery of ${logs} has not been verified, so trimming is suspended. Appends and reads continue.`,
   },
   METASTORE_FILLING: { severity: 'warning' },
   REGISTER_FILLING: {
@@ -290,7 +290,7 @@ const CODES = {
     severity: 'warning',
     playbook: 'repository-lost',
     next: nextCommand('backups verify'),
-    many: () => 'Backups are damaged. Until sound ones are written, the repository proves less.',
+    many: () => 'Some backups are damaged. Until intact ones are written, a recovery has less evidence.',
   },
   UNSIGNED_OBJECTS: { severity: 'warning', next: nextCommand('keys list') },
   REPOSITORY_UNREACHABLE: {
@@ -307,7 +307,7 @@ const CODES = {
     severity: 'warning',
     next: nextCommand('backup'),
     many: ({ logs }) =>
-      `The backups of ${logs} are older than the chains. A recovery from backups alone would miss what was added since.`,
+      `The backups of ${logs} are older than the chains. A recovery from backups alone would miss the later changes.`,
   },
   SERVICES_MISSING: { severity: 'warning' },
   SERVICES_NONE: { severity: 'info' },
@@ -321,12 +321,12 @@ const CODES = {
   },
   ORPHAN: {
     severity: 'info',
-    many: ({ logs }) => `Loglets were made for ${logs} and never used.`,
+    many: ({ logs }) => `Loglets were provisioned for ${logs}, but never used.`,
   },
   ABANDONED: {
     severity: 'info',
     many: ({ logs }) =>
-      `Recoveries left loglets of ${logs} out. \`vlog-dr assess --verbose\` names them, and says whether they hold entries that are missing in the log.`,
+      `Recoveries left loglets of ${logs} out. \`vlog-dr assess --verbose\` names them, and says whether they hold entries that are missing from the log.`,
   },
 } satisfies Readonly<Record<string, Explanation>>;
 

@@ -74,9 +74,7 @@ export function isUsable(log: LogState, findings: readonly Finding[]): boolean {
 /** Lists the reasons why the data must not be changed, as full sentences. */
 export function barred({ observation }: ClusterState, findings: readonly Finding[]): string[] {
   if (!observation.registerReadable)
-    return [
-      'The MetaStore does not answer: which segments have ended, and where, is not certain without it.',
-    ];
+    return ['The MetaStore does not answer, so the ends of the segments are not certain.'];
   return findings
     .filter(({ code }) => BARRING.has(code) || code === 'METASTORE_SPLIT')
     .map((one) => one.message);

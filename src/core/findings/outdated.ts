@@ -29,7 +29,7 @@ export function outdated(
   const newer =
     installedAfter(register, branching.path) ?? remembered(register, chains, branching.forks.length > 0);
   if (newer === undefined) return chain && lacksBeginning(register, chain);
-  const message = `The register of log ${register.logId} holds version ${register.version}, and ${newer}. It may be a restored old backup: what a reconfiguration builds on it would hide entries.`;
+  const message = `The register of log ${register.logId} holds version ${register.version}, but ${newer}. The register may have been restored from an old backup. A reconfiguration based on it would hide entries.`;
   return { how: 'older', message };
 }
 
@@ -43,7 +43,7 @@ function lacksBeginning(
   const begins = segments[0]?.start ?? 0n;
   const from = largest(found.segments[0]?.start ?? begins, found.trimPoint);
   if (from >= begins) return undefined;
-  const message = `The register of log ${logId} begins at position ${begins}, and segments from position ${from} on have been found. Nobody can read them until the register is rebuilt. Appends go on.`;
+  const message = `The register of log ${logId} begins at position ${begins}, but earlier segments from position ${from} have been found. They cannot be read until the register is rebuilt. Appends continue.`;
   return { how: 'older', message };
 }
 
@@ -98,6 +98,6 @@ function lockedOut({ logId, generation }: Chain, servers: Observation['servers']
   const greatest = greatestGeneration(later.map(({ held }) => held));
   if (greatest === undefined) return undefined;
   const who = later.map(({ serverId }) => serverId).join(', ');
-  const message = `The register of log ${logId} is of generation ${describeGeneration(generation)}, and a later recovery raised generation ${describeGeneration(greatest)} on ${who}: they refuse every change that it decides. Appends go on. If that recovery filled another MetaStore, use that one; otherwise this register must be rebuilt.`;
+  const message = `The register of log ${logId} is in generation ${describeGeneration(generation)}, but a later recovery raised ${who} to generation ${describeGeneration(greatest)}. These servers refuse every change that is based on this register. Appends continue. If that recovery wrote to another MetaStore, use that one. Otherwise, rebuild this register.`;
   return { how: 'locked out', message };
 }

@@ -33,7 +33,7 @@ export interface Served {
 
 /** Describes which positions can be read and written now, and by which clients. An assessment starts with this text. */
 export function describeService({ cluster, verdict, logs, findings }: Served): string {
-  if (verdict === 'unreachable') return 'Nothing answers: no server, and no MetaStore.';
+  if (verdict === 'unreachable') return 'No server and no MetaStore is reachable.';
   if (logs.length === 0)
     return findings.some(({ code }) => code === 'METASTORE_ACCESS_FAILED')
       ? 'The logs could not be examined.'
@@ -51,9 +51,9 @@ export function describeService({ cluster, verdict, logs, findings }: Served): s
 function forWhom(findings: Served['findings']): string[] {
   const has = (...codes: readonly string[]) => findings.some(({ code }) => codes.includes(code));
   if (has('METASTORE_LOST', 'METASTORE_UNREACHABLE', 'REGISTER_UNREADABLE'))
-    return ['This holds for clients that are already running. A client that starts now finds no log.'];
+    return ['That applies only to running clients. New clients cannot find any log.'];
   if (has('METASTORE_STALE'))
-    return ['A client that starts now is given an old chain, and may not see the newest entries.'];
+    return ['New clients receive an outdated chain, and may not see the newest entries.'];
   return [];
 }
 
@@ -62,13 +62,13 @@ function ofOne(log: ServedLog, findings: Served['findings']): string {
   const takes = `Log ${logId} takes ${writable ? 'appends' : 'no appends'}`;
   if (tail === null && segments.length > 1) return `${takes}, and its tail is unknown.`;
   if (!isReadable(log))
-    return isWhole(log) ? `${takes}. It is empty.` : `${takes}, and nothing of it can be read.`;
+    return isWhole(log) ? `${takes}. It is empty.` : `${takes}, and none of its entries can be read.`;
   const gaps = segments.flatMap(({ missing }) => missing).length;
   const except = gaps === 0 ? '' : `, except for ${gaps === 1 ? 'one gap' : `${gaps} gaps`}`;
   const isForked = findings.some((one) => one.code === 'FORK' && one.logId === logId);
   const where = isForked
     ? 'The other side of the fork has entries, too.'
-    : 'There may be more on silent servers.';
+    : 'Unreachable servers may hold more entries.';
   const more = hasUnknownEnd(log) ? ` ${where}` : '';
   return `${takes}, ${writable ? 'and' : 'but'} positions ${trimPoint} to ${tail} can be read${except}.${more}`;
 }
@@ -78,7 +78,7 @@ function describeAppends(logs: readonly ServedLog[]): string {
   if (unknown.length > 0) {
     const stopped = logs.filter(({ writable, taking }) => !writable && taking !== NOT_EXAMINED);
     const rest =
-      stopped.length === 0 ? '' : ` No appends reach ${logsText(stopped.map(({ logId }) => logId))}.`;
+      stopped.length === 0 ? '' : ` Appends to ${logsText(stopped.map(({ logId }) => logId))} are stopped.`;
     return `Appends to ${logsText(unknown)} could not be examined.${rest}`;
   }
   const stuck = logs.filter((log) => !log.writable).map((log) => log.logId);

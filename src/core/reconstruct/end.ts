@@ -192,9 +192,7 @@ function whyStale({
     .filter(({ source }) => source !== 'snapshot')
     .map(({ chain }) => chain.generation.number)
     .reduce((most, one) => Math.max(most, one), latestGeneration);
-  return reported > known
-    ? `it knows of no recovery after generation ${known}, and there was one`
-    : undefined;
+  return reported > known ? `it does not record the recovery that followed generation ${known}` : undefined;
 }
 
 /**

@@ -176,7 +176,7 @@ export function positionsText({
   if (from === to) return 'no entries';
   return [
     ...(acknowledged > from ? [`${from} to ${acknowledged} acknowledged`] : []),
-    ...(to > acknowledged ? [`${acknowledged} to ${to} perhaps acknowledged`] : []),
+    ...(to > acknowledged ? [`${acknowledged} to ${to} possibly acknowledged`] : []),
   ].join(', ');
 }
 

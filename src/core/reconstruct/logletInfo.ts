@@ -93,7 +93,7 @@ export function mergeLoglets(copies: readonly Copy[], chains: readonly ChainEvid
     if (known.index !== claim.index || known.start !== claim.start) {
       disagreements.push({
         logletId: claim.logletId,
-        message: `${by} says that ${claim.logletId} is segment ${claim.index} from ${claim.start}; others say segment ${known.index} from ${known.start}.`,
+        message: `${by} says that ${claim.logletId} is segment ${claim.index} from ${claim.start}, but other sources say segment ${known.index} from ${known.start}.`,
       });
     }
     return known;

@@ -80,7 +80,7 @@ function forkProblems({ branching, path }: ProblemInput): LogProblem[] {
       (sides): LogProblem => ({
         kind: 'side chosen',
         weighs: 'unproven',
-        message: `${forkText(sides)} The operator keeps the side of ${sides.find((info) => path.includes(info))?.logletId}.`,
+        message: `${forkText(sides)} The operator chose the side of ${sides.find((info) => path.includes(info))?.logletId}.`,
       }),
     ),
   ];
@@ -94,7 +94,7 @@ function hiddenForkProblems({ logId, forked, witnesses, hiddenSibling }: Problem
     {
       kind: 'fork may be hidden',
       weighs: 'unproven',
-      message: `${capital(logsText(forked))} forked, so this log may have forked too. Its other side could be on ${listed(hosts)}. What was acknowledged there would be left out.`,
+      message: `${capital(logsText(forked))} forked, so this log may have forked too. Its other side could be on ${listed(hosts)}. Entries that were acknowledged there would be left out.`,
       wouldSettle: hosts.map((host) => [host]),
     },
   ];
@@ -112,7 +112,7 @@ function hiddenSiblingProblem({ of, unchecked }: HiddenSibling): LogProblem {
 function forkText(sides: readonly LogletInfo[]): string {
   const [first] = sides;
   const ids = sides.map((info) => info.logletId).join(' and ');
-  return `Segment ${first?.index} was installed ${sides.length} times in generation ${describe(first)}: ${ids}. Two control planes ran.`;
+  return `Segment ${first?.index} was installed ${sides.length} times in generation ${describe(first)}: ${ids}. Two control planes were running.`;
 }
 
 function describe(info: LogletInfo | undefined): string {
@@ -128,7 +128,7 @@ function disagreementProblems({ merged, path }: ProblemInput): LogProblem[] {
     (id): LogProblem => ({
       kind: 'descriptors differ',
       weighs: 'unproven',
-      message: `Servers hold different descriptors of ${id}, and nothing tells which one is right. None is used.`,
+      message: `Servers hold different descriptors of ${id}, and there is no evidence of which one is right. None of them is used.`,
     }),
   );
   return [...differing, ...unused];
@@ -230,7 +230,7 @@ function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
   if (end?.last.state !== 'sealed' || trim.claimed <= end.last.tail) return [];
   const { tip, last, proof } = end;
   const isConfirmed = trim.confirmed > last.tail;
-  const by = isConfirmed ? '' : `, as only ${trim.claimedBy} says`;
+  const by = isConfirmed ? '' : `, according to ${trim.claimedBy} alone`;
   const to = isConfirmed ? trim.confirmed : trim.claimed;
   const message = `The log was trimmed to ${to}${by}, but segment ${tip.index} ends at ${last.tail}`;
   // A recovery ended the log there with an operator's consent, and its decision is final.
@@ -239,11 +239,17 @@ function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
       {
         kind: 'trim beyond the tail',
         weighs: 'unproven',
-        message: `${message}, as an earlier recovery decided: what was trimmed lay in a segment that it left out.`,
+        message: `${message}. An earlier recovery decided this, and left out the segment that contained the trim point.`,
       },
     ];
   if (proof.kind === 'none')
-    return [{ kind: 'trim beyond the tail', weighs: 'unproven', message: `${message}: it has a successor.` }];
+    return [
+      {
+        kind: 'trim beyond the tail',
+        weighs: 'unproven',
+        message: `${message}, so it must have a successor.`,
+      },
+    ];
   if (isConfirmed)
     return [
       {
@@ -256,7 +262,7 @@ function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
     {
       kind: 'trim beyond the tail',
       weighs: 'unproven',
-      message: `${message}, and nothing follows it. If that is right, entries are gone, and the log goes on at ${to}. If it is wrong, leave it out of the evidence.`,
+      message: `${message}, and nothing follows it. If the trim point is right, entries are lost, and the log continues at ${to}. If it is wrong, leave its source out of the evidence.`,
     },
   ];
 }
@@ -279,7 +285,7 @@ function headProblems({ path, trim, logId }: ProblemInput): LogProblem[] {
     {
       kind: 'segments unknown',
       weighs: 'unproven',
-      message: `Nothing tells which segments lie below segment ${below.index}, which starts at ${below.start}.`,
+      message: `There is no evidence of the segments before segment ${below.index}, which starts at ${below.start}.`,
     },
   ];
 }
@@ -295,7 +301,7 @@ function successorProblems({ tip, proof }: EndOfChain): LogProblem[] {
   const problems: LogProblem[] = proof.undecided.map((candidate) => ({
     kind: 'successor undecided',
     weighs: 'unproven',
-    message: `${candidate.logletId} was provisioned after segment ${tip.index}. Whether it ever took entries is known only to servers that do not answer.`,
+    message: `${candidate.logletId} was provisioned after segment ${tip.index}. Only unreachable servers know whether it ever accepted entries.`,
     wouldSettle: setsThatWouldDecide(candidate),
   }));
   problems.push(
@@ -310,7 +316,7 @@ function mayExist(of: string, nonWitnesses: readonly NonWitness[]): LogProblem {
   return {
     kind: 'successor may exist',
     weighs: 'unproven',
-    message: `A successor of ${of} could lie on servers that did not witness: ${named}.`,
+    message: `A successor of ${of} could exist on servers that were unable to rule it out: ${named}.`,
     wouldSettle: nonWitnesses.filter(({ why }) => why === 'silent').map(({ server }) => [server.serverId]),
   };
 }
@@ -322,9 +328,9 @@ function sealProblems({ tip, last }: EndOfChain): LogProblem[] {
       {
         kind: 'successor named, not found',
         weighs: 'unproven',
-        message: `A close record names ${tip.logletId} as the loglet from ${tip.start} on. It exists, on ${tip.nodeset
+        message: `A close record names ${tip.logletId} as the loglet that starts at ${tip.start}. It is stored on ${tip.nodeset
           .map((member) => member.serverId)
-          .join(', ')}, and none of these answers.`,
+          .join(', ')}, but none of these servers is reachable.`,
         wouldSettle: last.wouldSettle,
       },
     ];
@@ -333,7 +339,7 @@ function sealProblems({ tip, last }: EndOfChain): LogProblem[] {
     {
       kind: 'not sealable',
       weighs: 'unproven',
-      message: `Segment ${tip.index} cannot be sealed: servers that do not answer may have acknowledged entries alone. Everything below ${last.tailAcceptingLoss} that answering servers hold is kept; from there on nothing is known.`,
+      message: `Segment ${tip.index} cannot be sealed, because unreachable servers may hold the only copies of acknowledged entries. The entries below ${last.tailAcceptingLoss} on the reachable servers are kept. Nothing is known about later positions.`,
       wouldSettle: last.wouldSettle,
     },
   ];

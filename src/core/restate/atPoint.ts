@@ -136,8 +136,7 @@ export function goneOnAt(
       const mark = segments.at(-1);
       const before = segments.slice(0, -1);
       const { unused: index, thin = [] } = goingOn.get(logId) ?? {};
-      if (mark?.kind !== 'sealed' || index === undefined)
-        throw new Error(`log ${logId} does not stand still`);
+      if (mark?.kind !== 'sealed' || index === undefined) throw new Error(`log ${logId} is not paused`);
       return [
         logId,
         [

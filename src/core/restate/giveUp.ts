@@ -173,10 +173,10 @@ function contradictionsIn({ evidence, left, lost, nodes }: Survivors, isNeeded: 
     ({ id, name }) => !lost.has(id) && (named.includes(name) || named.includes(`N${id}`)),
   );
   return [
-    ...unknown.map((name) => says(`There is no node ${name}: it cannot be given up.`)),
-    ...answering.map(({ name }) => says(`${name} answers: it is not lost.`)),
+    ...unknown.map((name) => says(`There is no node ${name}, so it cannot be given up.`)),
+    ...answering.map(({ name }) => says(`${name} answers, so it is not lost.`)),
     ...(!isNeeded
-      ? [says('Every log can go on without the silent nodes: no record has to be given up.')]
+      ? [says('Every log can continue without the unreachable nodes, so no record has to be given up.')]
       : []),
     ...(left.length === 0 ? [says('No log-server would be left.')] : []),
     ...(evidence.replicas === undefined ? [says(explainUnknownProgress(evidence))] : []),
@@ -203,7 +203,7 @@ function nodesRegister(nodes: readonly ClusterNode[], evidence: SetEvidence): Re
       nodes,
     },
   };
-  return asMade(evidence, { key: NODES, content, from: 'what is left, without the lost nodes' });
+  return asMade(evidence, { key: NODES, content, from: 'the surviving copy, without the lost nodes' });
 }
 
 function buildChains(
@@ -224,7 +224,7 @@ function buildChains(
     replication,
     made: new Set(before.map(({ logId }) => logId)),
   };
-  return asMade(evidence, { key: CHAINS, content, from: 'what the nodes that are left can read' });
+  return asMade(evidence, { key: CHAINS, content, from: 'the records that the surviving nodes can read' });
 }
 
 function partitionsOf(
@@ -237,7 +237,7 @@ function partitionsOf(
   if (copy === undefined || table === undefined) return [];
   const content = { kind: 'table' as const, base: copy.value, table: { ...table, replication }, replication };
   return [
-    asMade(evidence, { key: PARTITIONS, content, from: 'what is left, with fewer copies' }),
+    asMade(evidence, { key: PARTITIONS, content, from: 'the surviving copy, with lower replication' }),
     ...table.partitions.map(({ id }) => buildEpoch(survivors, id, findReplicaSet(id))),
   ];
 }
@@ -270,5 +270,5 @@ function buildEpoch(survivors: Survivors, partitionId: number, holders: readonly
     replicaSet: holders.length > 0 ? holders : listWorkers(survivors),
     currentVersion: aboveAll(seen.map((one) => one.currentVersion)),
   };
-  return asEpoch(evidence, epoch, 'the nodes that are left');
+  return asEpoch(evidence, epoch, 'the surviving nodes');
 }

@@ -53,7 +53,7 @@ function unknownNode({ address, name, ident }: ObservedNode): Problem {
   const serves = ident === undefined ? '' : ', which answers,';
   return {
     weighs: 'contradiction',
-    message: `The node id of ${who}${serves} is not known: it stands in its data directory. Give \`--data-dir\` for a stopped one, \`dataDir\` in the configuration, or \`--node ${name ?? 'NAME'}=ID\`.`,
+    message: `The node id of ${who}${serves} is unknown. It is stored in the node's data directory. Give \`--data-dir\` for a stopped node, \`dataDir\` in the configuration, or \`--node ${name ?? 'NAME'}=ID\`.`,
   };
 }
 
@@ -64,7 +64,7 @@ function twiceIn(nodes: readonly ClusterNode[]): Problem[] {
     return [
       {
         weighs: 'contradiction' as const,
-        message: `N${node.id} is said to be ${other.name} (${other.address}) and ${node.name} (${node.address}).`,
+        message: `N${node.id} is recorded both as ${other.name} (${other.address}) and as ${node.name} (${node.address}).`,
       },
     ];
   });
@@ -163,12 +163,12 @@ function strangerIn(claim: Claim, identity: ClusterIdentity): Problem[] {
         ? `name ${claim.name}, not ${identity.name}`
         : undefined;
   if (differs === undefined) return [];
-  const says = `${claim.from} is of another cluster: ${differs} as ${identity.from} says.`;
+  const says = `${claim.from} belongs to another cluster: ${differs} as recorded by ${identity.from}.`;
   if (claim.source !== 'store') return [{ weighs: 'contradiction', message: says }];
   return [
     {
       weighs: 'contradiction',
-      message: `${says} It was provisioned anew: its node ids and chains are fresh ones, and nodes that join it write over the old log-stores. Stop the nodes, set the metadata directories of that store aside, and plan again.`,
+      message: `${says} That cluster was newly provisioned, with new node ids and chains. Nodes that join it overwrite their old log-stores. Stop the nodes, move the metadata directories of that store aside, and plan again.`,
     },
   ];
 }

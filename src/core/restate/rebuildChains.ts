@@ -123,11 +123,11 @@ function otherwise({ stated }: SetEvidence, nodes: readonly ClusterNode[], chain
 const NO_LOGS: Problem = {
   weighs: 'contradiction',
   message:
-    'Nothing that is left tells of any log. Nodes of Restate 1.6 do not say what their log-servers hold while they wait for a metadata store: a backup is needed (`--from-backup`), or a node that still remembers.',
+    'No surviving source lists any log. Restate 1.6 nodes do not report their loglets while they wait for a metadata store. The rebuild needs a backup (`--from-backup`), or a running node that still has the chains in its cache.',
 };
 
 const UNKNOWN_REPLICATION: Problem = {
   weighs: 'contradiction',
   message:
-    'Nothing that is left tells the replication of the logs. Give `--replication`, as `default-replication` in the nodes’ own configuration has it, for example `--replication "{node: 2}"`. Rather too little than too much: with too much, too few nodes would count as enough to end a loglet.',
+    'No surviving source records the replication of the logs. Give `--replication` with the value of `default-replication` in the nodes’ own configuration, for example `--replication "{node: 2}"`. If in doubt, choose the lower value: with one that is too high, a loglet could be sealed with too few nodes.',
 };

@@ -65,7 +65,7 @@ class Walk {
     if (last?.kind === 'other') {
       this.#report(
         'contradiction',
-        `Segment ${last.index} of log ${this.#evidence.logId} is of kind ${last.name}, and loglets exist behind it: it cannot be said where they begin.`,
+        `Segment ${last.index} of log ${this.#evidence.logId} is of kind ${last.name}, so the start of the loglets that follow it cannot be determined.`,
       );
       return;
     }
@@ -104,10 +104,12 @@ class Walk {
     if (highest === told) return told;
     const name = logletName(makeLogletId(this.#evidence.logId, index));
     const upTo =
-      highest === undefined ? 'an unknown place, silent nodes could hold more' : `${base + highest - 1n}`;
+      highest === undefined
+        ? 'an unknown position (unreachable nodes could hold more)'
+        : `${base + highest - 1n}`;
     this.#report(
       'unproven',
-      `Loglet ${name} ends between ${base + told - 1n} and ${upTo}, as ${answering.join(', ') || 'nobody'} tell: taken is the highest that may have been acknowledged of what they hold, ${base + reachable - 1n}. Every later segment begins where these sums put it.`,
+      `Loglet ${name} ends between ${base + told - 1n} and ${upTo}, according to ${answering.join(', ') || 'no node'}. The plan uses ${base + reachable - 1n}, which keeps every record on these nodes that may have been acknowledged. The starts of all later segments are calculated from this end.`,
       this.#assess(index).wouldSettle,
     );
     return reachable;
@@ -191,7 +193,7 @@ class Walk {
     this.#lost.push({ from: reached, to: end });
     this.#report(
       'loss',
-      `Loglet ${name} ended at ${end}, and ${exists ? `its log-servers hold it up to ${reached} only` : 'its log-servers hold nothing of it'}: what is missing was on disks that are gone.`,
+      `Loglet ${name} ended at ${end}, but ${exists ? `its log-servers hold records only up to ${reached}` : 'its log-servers hold none of its records'}. The missing records were on lost disks.`,
     );
   }
 
@@ -207,7 +209,7 @@ class Walk {
     const silent = nodes.filter(({ id, roles }) => roles.includes('log-server') && !answering.has(id));
     this.#report(
       'unproven',
-      `Log ${logId} could go on behind segment ${last?.segment.index ?? 0}: ${silent.map(({ name }) => name).join(', ')} are enough to have acknowledged records of a later loglet, and are silent.`,
+      `Log ${logId} may continue after segment ${last?.segment.index ?? 0}, because ${silent.map(({ name }) => name).join(', ')} are unreachable and could have acknowledged records of a later loglet on their own.`,
       assessLoglet(this.#answersFor(last), otherwise, nodes).wouldSettle,
     );
   }

@@ -130,11 +130,11 @@ function epochEvidence(
 }
 
 const FROM: Readonly<Record<Exclude<RebuiltEpoch['from'], 'kept'>, string>> = {
-  live: 'what live nodes do',
-  raised: 'what partition stores have applied, raised',
-  backup: 'a backup, raised',
-  held: 'the nodes’ directories, high',
-  guessed: 'a guess, high',
+  live: 'the running nodes',
+  raised: 'the partition stores, with a higher epoch',
+  backup: 'a backup, with a higher epoch',
+  held: 'the nodes’ directories, with a high epoch',
+  guessed: 'a guess, with a high epoch',
 };
 
 function registerOf(evidence: SetEvidence, key: string, { epoch, from }: RebuiltEpoch): RebuiltRegister {

@@ -123,7 +123,7 @@ function olderThanLive(evidence: SetEvidence, registers: readonly RebuiltRegiste
     return [
       {
         weighs: 'contradiction',
-        message: `${holder?.name ?? holder?.address ?? 'A live node'} caches version ${live} of ${key}, and ${newest}: the nodes would refuse an older one, and every change after it would fail.`,
+        message: `${holder?.name ?? holder?.address ?? 'A live node'} caches version ${live} of ${key}, but ${newest}. The nodes would refuse an older version, and every later change would fail.`,
       },
     ];
   });
@@ -156,7 +156,7 @@ export interface Unknown {
 
 /** Partitions remember past calls, so a query can list the services that were called but are not registered. */
 export const HOW_TO_SEE_SERVICES =
-  '`restate services list` shows what is registered, and `restate sql "SELECT DISTINCT target_service_name FROM sys_invocation WHERE target_service_name NOT IN (SELECT name FROM sys_service)"` what was called and is not.';
+  '`restate services list` lists the registered services, and `restate sql "SELECT DISTINCT target_service_name FROM sys_invocation WHERE target_service_name NOT IN (SELECT name FROM sys_service)"` lists the services that were called but are not registered.';
 
 const BACKUP = 'a backup (`--from-backup`)';
 
@@ -196,7 +196,7 @@ function listUnknowns(rebuilt: {
       code: 'SERVICES',
       what: 'services and deployments',
       consequence:
-        'None is known: calls fail until every deployment is registered again. No state of theirs is lost. Invocations that were under way stay pinned to the lost deployments and block their objects. The recovery lists them, each with its `restate invocations kill` command.',
+        'No deployment is known, so calls fail until every deployment is registered again. No service state is lost. Invocations that were under way stay pinned to the lost deployments and block their objects. The recovery lists them, each with its `restate invocations kill` command.',
       supply: `${BACKUP}, or registering each deployment`,
       guessed: false,
       mayBeMissing: true,
@@ -206,7 +206,7 @@ function listUnknowns(rebuilt: {
     unknowns.push({
       code: 'SERVICES_SINCE_BACKUP',
       what: `services and deployments that were registered after ${schema.set.name}`,
-      consequence: `Calls to them fail until they are registered again. No state of theirs is lost. ${HOW_TO_SEE_SERVICES}`,
+      consequence: `Calls to them fail until they are registered again. No service state is lost. ${HOW_TO_SEE_SERVICES}`,
       supply: 'a newer backup, or registering each missing one again: `restate deployments register URL`',
       guessed: false,
       mayBeMissing: true,
@@ -216,7 +216,7 @@ function listUnknowns(rebuilt: {
     unknowns.push({
       code: 'RULES',
       what: 'limits and concurrency rules',
-      consequence: 'If there were any, none is in force.',
+      consequence: 'Any limits or rules that were set no longer apply.',
       supply: `${BACKUP}, or setting them again`,
       guessed: false,
     });
@@ -225,7 +225,7 @@ function listUnknowns(rebuilt: {
       code: 'PARTITION_HOLDERS',
       what: 'which nodes hold the state of a partition',
       consequence:
-        'A node that is named and holds none must read the whole log, and cannot where it was trimmed and there is no snapshot repository.',
+        'A replica that is placed on a node without that state must read the whole log. That is impossible if the log was trimmed and there is no snapshot repository.',
       supply: `${BACKUP}, or \`dataDir\` of each node in the configuration`,
       guessed: true,
     });
@@ -293,6 +293,6 @@ function makeNodes(evidence: SetEvidence, identity: ClusterIdentity | undefined)
 function unknownFingerprint(name: string): Problem {
   return {
     weighs: 'contradiction',
-    message: `Nothing tells the fingerprint of cluster ${name}: it stands in the \`.cluster-marker\` of every node's directory. Give \`--data-dir\`, or \`cluster.fingerprint\` in the configuration.`,
+    message: `The fingerprint of cluster ${name} is unknown. It is stored in the \`.cluster-marker\` of every node's directory. Give \`--data-dir\`, or \`cluster.fingerprint\` in the configuration.`,
   };
 }

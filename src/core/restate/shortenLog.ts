@@ -85,8 +85,8 @@ function describeCut(survivors: Survivors, logId: number, end: bigint): Problem 
   const applied = appliedBy(survivors, logId);
   const state =
     applied === 0n
-      ? 'no node that is left shows a state. If the recovery finds an old state or a snapshot that is further on, it uses that and less is lost'
-      : `it has applied everything below ${applied + 1n}`;
+      ? 'no surviving node reports a state. If the recovery finds an old state or a snapshot with later records, it uses that and less is lost'
+      : `a surviving replica has applied every record below ${applied + 1n}`;
   const archived = (survivors.evidence.replicas ?? []).some(
     ({ partitionId, archivedLsn = 0n }) => partitionId === logId && archivedLsn >= end,
   );
@@ -96,7 +96,7 @@ function describeCut(survivors: Survivors, logId: number, end: bigint): Problem 
   return {
     weighs: 'loss',
     logId,
-    message: `Log ${logId} goes on at ${end}. What was acknowledged from there on is lost: only the lost nodes had it, or it lies behind a record that only they had. Of partition ${logId}, ${state}.${snapshot}`,
+    message: `Log ${logId} continues at ${end}. Records that were acknowledged at or after this position are lost, because only the lost nodes had them or an earlier record. For partition ${logId}, ${state}.${snapshot}`,
   };
 }
 

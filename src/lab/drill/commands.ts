@@ -43,7 +43,7 @@ export const drillRunCommand: Command<App> = async (app, [name = ''], options) =
   const record =
     directory === undefined ? undefined : await saveRecord(app.absolute(directory), { result, story, told });
   app.out.result({ ...result, ...(record !== undefined && { record }) }, () =>
-    record === undefined ? told : `${told}\nThe record of it is in ${record}`,
+    record === undefined ? told : `${told}\nThe drill is recorded in ${record}`,
   );
   return result.ok ? EXIT.done : EXIT.refused;
 };
@@ -53,7 +53,7 @@ function parseRequest({ name, cluster }: AnyScenario, options: Options) {
   const playedOn: readonly DrillStore[] = cluster.metaStores;
   const metaStore = options.oneOf('metastore', ['file', 'etcd', 'builtin']) ?? cluster.metaStores[0];
   if (!playedOn.includes(metaStore))
-    throw usageError(`Scenario ${name} is played on ${playedOn.join(' or ')}, not on ${metaStore}.`);
+    throw usageError(`Scenario ${name} runs on ${playedOn.join(' or ')}, not on ${metaStore}.`);
   return { metaStore, ...(repository !== undefined && { repository }) };
 }
 
@@ -87,7 +87,7 @@ function storyText({ out }: App, result: DrillResult): string {
     `${title} (seed ${seed})`,
     '',
     out.table(
-      ['', 'step', 'took', 'what came of it'],
+      ['', 'step', 'took', 'result'],
       steps.map(({ step, ok, elapsedMs, detail }) => [
         ok ? 'ok' : 'FAILED',
         step,
@@ -100,8 +100,8 @@ function storyText({ out }: App, result: DrillResult): string {
     `RPO      ${rpoText(result)}`,
     `verdict  ${verdict}${verdict === expected ? '' : `, expected ${expected}`}`,
     ...problems.map((problem) => `PROBLEM  ${problem}`),
-    result.ok ? 'The drill held.' : 'THE DRILL DID NOT HOLD.',
-    ...(dir === null ? [] : [`Everything is kept in ${dir}`]),
+    result.ok ? 'The drill passed.' : 'THE DRILL DID NOT HOLD.',
+    ...(dir === null ? [] : [`The cluster's files are kept in ${dir}`]),
   ].join('\n');
 }
 

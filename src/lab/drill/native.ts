@@ -89,7 +89,7 @@ async function replace(scene: Scene, load: BackgroundLoad): Promise<void> {
   void load.stop();
   await step('start another cluster in its place', async () => {
     await replaceCluster({ ...app, reporter: silentReporter }, request.dir);
-    return { value: undefined, detail: 'it is empty, and knows the repository' };
+    return { value: undefined, detail: 'it is empty, and uses the same repository' };
   });
   scene.access = await accessSandbox(app, request.dir);
 }
@@ -101,10 +101,10 @@ async function replace(scene: Scene, load: BackgroundLoad): Promise<void> {
 async function appendAgain(scene: Scene, load: BackgroundLoad, after: number) {
   if (load.isRunning()) {
     const at = await acknowledgement(scene, load, (all) => all.find((one) => (one.at ?? 0) >= after)?.at);
-    if (at !== undefined) return { value: at, detail: 'the client that wrote all along was acknowledged' };
+    if (at !== undefined) return { value: at, detail: 'the client that kept writing got an acknowledgement' };
   }
   await runLoad({ ...loadOptions(scene), entries: 1 });
-  return { value: scene.app.clock.now(), detail: 'acknowledged to a new client' };
+  return { value: scene.app.clock.now(), detail: 'a new client got an acknowledgement' };
 }
 
 /** Checks that the control plane works again by creating a new loglet and appending to it. */

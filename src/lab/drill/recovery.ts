@@ -49,7 +49,9 @@ export async function detect({ app }: DrillStage, { runner, playbook }: Operator
     const unfit = unmet(playbook.appliesWhen, info);
     if (unfit.length === 0) return assessment;
     if (app.clock.now() > deadline)
-      throw new Error(`\`assess\` does not show what playbook ${playbook.id} is for: ${unfit.join(' ')}`);
+      throw new Error(
+        `\`assess\` does not report the situation that playbook ${playbook.id} handles: ${unfit.join(' ')}`,
+      );
     await runner.anew(() => app.clock.sleep(POLL_MS, app.signal));
   }
 }

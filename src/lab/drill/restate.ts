@@ -101,7 +101,7 @@ function createClients(
     answeredSince: (at) =>
       step('call', async () => {
         const value = await callers.firstSince(at);
-        return { value, detail: 'the callers that called all along were acknowledged' };
+        return { value, detail: 'the callers that kept calling got acknowledgements' };
       }),
     end: async (operator, isBack, { applied, detectedAt }) => {
       if (isBack)
@@ -168,7 +168,7 @@ async function allAnswer(cluster: RestateCluster, { clock, signal }: App): Promi
   );
   if (silent.length === 0) return;
   throw new DrError('E_UNREACHABLE', {
-    message: `${silent.map(({ address }) => address).join(', ')} was restarted and does not answer. It is this machine's doing, not the disaster's: its output is in the drill's directory.`,
+    message: `${silent.map(({ address }) => address).join(', ')} was restarted but does not answer. This is a problem of this machine, and not part of the scenario. The node's output is in the drill's directory.`,
     hint: 'Run the drill again.',
   });
 }

@@ -144,7 +144,7 @@ function segmentDiffers(registered: Segment, rebuilt: Segment): string[] {
     return [`Segment ${registered.index} would be ${rebuilt.logletId} instead of ${registered.logletId}.`];
   if (registered.start !== rebuilt.start || registered.end !== rebuilt.end)
     return [
-      `Segment ${registered.index} would reach from ${rebuilt.start} ${endText(rebuilt)} instead of from ${registered.start} ${endText(registered)}.`,
+      `Segment ${registered.index} would run from ${rebuilt.start} ${endText(rebuilt)} instead of from ${registered.start} ${endText(registered)}.`,
     ];
   return [];
 }
@@ -192,16 +192,17 @@ export type ShadowResult = Frozen<z.output<typeof shadowResultSchema>>;
 type ShadowLog = ShadowResult['logs'][number];
 
 const HEADLINE: Readonly<Record<ShadowResult['verdict'], string>> = {
-  same: 'OK, every chain would come back as it is, proven by the LogServers alone',
-  moved: 'WARN, production was reconfigured while it was looked at, twice: try again',
+  same: 'OK, the LogServers alone prove every chain, and a rebuild would reproduce it exactly',
+  moved: 'WARN, production was reconfigured during both attempts; try again',
   'not proven': 'WARN, a rebuild from the LogServers alone would not be proven now',
-  differs: 'CRITICAL, a rebuild would not give what the MetaStore has',
+  differs: 'CRITICAL, a rebuild would not reproduce the chains in the MetaStore',
 };
 
 const NEXT: Readonly<Record<ShadowResult['verdict'], string>> = {
   same: 'nothing to do.',
   moved: '`vlog-dr drill shadow` at a quieter moment.',
-  'not proven': 'bring back the silent servers, or have a repository: `vlog-dr backup --follow`.',
+  'not proven':
+    'bring back the unreachable servers, or back up to a repository with `vlog-dr backup --follow`.',
   differs: '`vlog-dr assess`',
 };
 
@@ -211,7 +212,7 @@ export function shadowText(result: ShadowResult): string {
   const silent = servers.silent.length === 0 ? '' : `; silent: ${names(servers.silent)}`;
   return [
     `${cluster.name}: ${HEADLINE[verdict]}`,
-    '  Nothing was written anywhere, and no fence was raised: this is no recovery.',
+    '  This was only a test. Nothing was written, and no fence was raised.',
     '',
     `Servers   ${servers.answered.length} answered${silent}`,
     `Took      ${durationMs} ms: asking ${phases.observeMs}, planning ${phases.planMs}, restoring ${phases.restoreMs}, comparing ${phases.compareMs}`,

@@ -148,9 +148,11 @@ export function findWrongClaims(
 ): string[] {
   return [
     ...(ended === 'done' ? [] : [`The playbook ended as "${ended}", not as "done".`]),
-    ...(verdict === expect.verdict ? [] : [`The verdict was ${verdict}; the truth is ${expect.verdict}.`]),
+    ...(verdict === expect.verdict
+      ? []
+      : [`The verdict was ${verdict}, but should have been ${expect.verdict}.`]),
     ...(expect.loss === 'none' && lost > 0
-      ? [`${lost} acknowledged ${what} are gone; nothing had to be lost.`]
+      ? [`${lost} acknowledged ${what} are gone, although this scenario allows no loss.`]
       : []),
   ];
 }
@@ -172,7 +174,7 @@ export function judge(words: Claims, { lost, acked }: ReadBack): Told {
     ...(unstated.length === 0
       ? []
       : [
-          `${unstated.length} acknowledged entries are gone that no plan had spoken of, the first at ${unstated[0]}.`,
+          `${unstated.length} acknowledged entries are gone although no plan reported them, the first at ${unstated[0]}.`,
         ]),
   ];
   return {

@@ -66,7 +66,7 @@ function membersIn(sandbox: Sandbox, ids: readonly string[], options: Options): 
 function told(app: App, result: VerbResult): ExitCode {
   app.out.result(result, () =>
     result.members
-      .map(({ id, was, state }) => (was === state ? `${id}: ${state} as before` : `${id}: ${was} → ${state}`))
+      .map(({ id, was, state }) => (was === state ? `${id}: already ${state}` : `${id}: ${was} → ${state}`))
       .join('\n'),
   );
   return EXIT.done;
@@ -99,7 +99,8 @@ function sandboxText(out: Output, found: SandboxStatus): string {
 
 export const corrupt: Command<App> = async (app, [server = ''], options) => {
   const access = await accessSandbox(app, options.required('dir'));
-  if (requireMember(access.sandbox, server) !== 'logServer') throw usageError(`${server} is no LogServer.`);
+  if (requireMember(access.sandbox, server) !== 'logServer')
+    throw usageError(`${server} is not a LogServer.`);
   const logId = parseLogId(options.text('log') ?? '1');
   const entries = options.count('entries', 1) ?? 1;
   const result = await corruptEntries(access, { server, logId, entries });
@@ -107,7 +108,7 @@ export const corrupt: Command<App> = async (app, [server = ''], options) => {
   app.out.result(
     result,
     () =>
-      `${positions.length} entries of log ${logId} are damaged on ${server}, the first at ${positions[0]}. It was restarted; nobody noticed yet: \`vlog-dr verify\` does.`,
+      `${positions.length} entries of log ${logId} are damaged on ${server}, the first at ${positions[0]}. The server was restarted, and has not detected the damage. \`vlog-dr verify\` finds it.`,
   );
   return EXIT.done;
 };
@@ -119,7 +120,7 @@ export const strand: Command<App> = async (app, _, options) => {
   app.out.result(
     { dir: sandbox.dir, ...result },
     () =>
-      `Log ${logId}: loglet ${result.sealed} is sealed, and its successor ${result.orphan} is in no chain. Whoever was at it is gone.`,
+      `Log ${logId}: loglet ${result.sealed} is sealed, and its successor ${result.orphan} was not installed, as if the reconfiguring client had crashed.`,
   );
   return EXIT.done;
 };
@@ -130,8 +131,8 @@ export const copy: Command<App> = async (app, _, options) => {
   const result = options.flag('serve') ? await serveCopy(access) : copied;
   app.out.result(result, () =>
     result.config === undefined
-      ? `The registers as they are now lie in ${result.copy}.`
-      : `A second control plane answers at ${result.url}: \`--config ${result.config}\` works under it.`,
+      ? `The current registers were copied to ${result.copy}.`
+      : `A second control plane answers at ${result.url}. To use it, pass \`--config ${result.config}\`.`,
   );
   return EXIT.done;
 };
@@ -146,7 +147,9 @@ export const lose: Command<App> = async (app, _, options) => {
   const result = await (isRestate ? loseOfRestate : loseMetaStore)(access, request);
   app.out.result(result, () => {
     const fresh =
-      result.startedEmpty.length > 0 ? ' Empty ones answer on the same addresses.' : ' None answers.';
+      result.startedEmpty.length > 0
+        ? ' Empty members were started at the same addresses.'
+        : ' No member is running.';
     const retained = result.kept.length > 0 ? ` ${result.kept.join(', ')} went on.` : fresh;
     return `${result.lost.join(', ') || 'Nothing'} lost, data deleted.${retained}`;
   });
@@ -164,7 +167,7 @@ async function restored(app: App, access: SandboxAccess): Promise<ExitCode> {
   const lost = state.metaStore.members.map((member) => member.id);
   app.out.result(
     { dir, lost, kept: [], startedEmpty: [] },
-    () => 'The MetaStore is back, as old as its copy.',
+    () => 'The MetaStore was restored from its old copy.',
   );
   return EXIT.done;
 }
@@ -192,13 +195,19 @@ async function upRestate(app: App, options: Options): Promise<SandboxStatus> {
   const { upRestateSandbox } = await import('./restate/up.ts');
   const repository = options.text('repo');
   const nodes = options.count('servers', 1) ?? 3;
-  if (nodes < 3) throw usageError('A Restate sandbox has copies on two nodes, and needs three to lose one.');
+  if (nodes < 3)
+    throw usageError(
+      'A Restate sandbox keeps two copies, so it needs three nodes to survive the loss of one.',
+    );
   const metaStore = options.oneOf('metastore', ['builtin', 'etcd']) ?? ('builtin' as const);
   const metadataNodes = options.count('metadataNodes', 1) ?? 0;
   if (metadataNodes > 0 && metaStore === 'etcd')
-    throw usageError('--metadata-nodes hold Restate’s built-in store: leave it out with an etcd.');
+    throw usageError(
+      '--metadata-nodes applies only to Restate’s built-in store, and cannot be used with etcd.',
+    );
   for (const name of ['zones', 'durability', 'nodesetSize', 'minNodesetSize', 'repoMode'])
-    if (options.text(name) !== undefined) throw usageError(`${toFlag(name)} is of native clusters.`);
+    if (options.text(name) !== undefined)
+      throw usageError(`${toFlag(name)} applies only to native clusters.`);
   return await upRestateSandbox(app, {
     dir: options.required('dir'),
     madeWith: madeWith(options),
@@ -216,7 +225,7 @@ function parseRequest(options: Options): UpRequest {
   if (zones > servers) throw usageError(`${zones} zones need at least as many servers, not ${servers}.`);
   const nodesetSize = options.count('nodesetSize', 1) ?? Math.min(3, servers);
   if (options.text('metadataNodes') !== undefined)
-    throw usageError('--metadata-nodes is of Restate clusters.');
+    throw usageError('--metadata-nodes applies only to Restate clusters.');
   const repository = options.text('repo');
   const endpoint = options.text('repoEndpoint');
   const region = options.text('repoRegion');

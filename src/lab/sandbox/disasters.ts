@@ -35,7 +35,7 @@ export async function corruptEntries(
   await startLogServerMember(access, server);
   if (positions.length > 0) return { dir: sandbox.dir, server, logId, positions };
   throw new DrError('E_USAGE', {
-    message: `${server} holds no entry of log ${logId} that could be damaged. It was restarted, its data is as it was.`,
+    message: `${server} holds no entry of log ${logId} that could be damaged. The server was restarted, and its data is unchanged.`,
     hint: '`vlog-dr assess` shows which servers have copies of which log.',
   });
 }
@@ -145,7 +145,7 @@ function assertFileStore({ state }: Sandbox): void {
   if (state.metaStore.kind === 'file') return;
   throw new DrError('E_USAGE', {
     message: 'Only a `file` MetaStore can be copied this way. Nothing was done.',
-    hint: 'For etcd: `etcdctl snapshot save copy.db`, and `vlog-dr force-new-cluster --snapshot copy.db`.',
+    hint: 'For etcd, run `etcdctl snapshot save copy.db`, and then `vlog-dr force-new-cluster --snapshot copy.db`.',
   });
 }
 
@@ -155,7 +155,7 @@ async function requireCopy(sandbox: Sandbox): Promise<string> {
   if (await exists(copy)) return copy;
   throw new DrError('E_USAGE', {
     message: 'The MetaStore of this sandbox was never copied. Nothing was done.',
-    hint: `\`vlog-dr sandbox copy-metastore --dir ${shellText([sandbox.dir])}\` first.`,
+    hint: `Run \`vlog-dr sandbox copy-metastore --dir ${shellText([sandbox.dir])}\` first.`,
   });
 }
 

@@ -33,7 +33,7 @@ export async function startEtcdMember(
   const { metaStore } = sandbox.state;
   const members = metaStore.kind === 'etcd' ? metaStore.members : [];
   const member = members.find((one) => one.id === id);
-  if (member === undefined) throw new Error(`${id} is no etcd member of this sandbox`);
+  if (member === undefined) throw new Error(`${id} is not an etcd member of this sandbox`);
   const path = await etcdProgram();
   const hasData = await exists(metaStoreDataOf(sandbox, id));
   const joined = hasData ? undefined : await joinAnew(member, members, clock);
@@ -103,7 +103,7 @@ async function joinAnew(
   if (isAwaited(listed, member)) return clusterOf(listed, members);
   const living = others.filter((_, index) => answers[index] !== undefined);
   if (living.length * 2 <= members.length)
-    throw notTaken(member, `${living.length} of ${members.length} run`);
+    throw notTaken(member, `${living.length} of ${members.length} are running`);
   return clusterOf(await replace(member, living, clock), members);
 }
 
@@ -142,8 +142,8 @@ function clusterOf(listed: Listed, members: readonly EtcdMember[]): string {
 
 function notTaken({ id }: EtcdMember, why: string, cause?: unknown): DrError {
   return new DrError('E_UNREACHABLE', {
-    message: `${id} has no data, and the members that run could not take it in again (${why}). It was not started; their data is as it was.`,
-    hint: 'Without a majority an etcd takes no new members: `sandbox lose-metastore` begins an empty one.',
+    message: `${id} has no data, and the running members could not add it again (${why}). It was not started, and their data is unchanged.`,
+    hint: 'etcd cannot add members without a majority. `sandbox lose-metastore` starts an empty etcd.',
     context: { id },
     cause,
   });

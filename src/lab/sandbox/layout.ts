@@ -55,7 +55,7 @@ export async function openSandbox(directory: string): Promise<Sandbox> {
   const decoded = decodeJson(sandboxStateSchema, text);
   if (decoded.ok) return { dir, state: decoded.value };
   throw new DrError('E_USAGE', {
-    message: `${paths.state(dir)} is damaged or of another version. Nothing was done; processes of the sandbox may be running.`,
+    message: `${paths.state(dir)} is damaged or was written by another version. Nothing was done; processes of the sandbox may be running.`,
     hint: `Their process ids are in ${join(dir, 'run')}.`,
     context: { dir },
   });

@@ -20,7 +20,8 @@ export async function startLogServerMember(access: SandboxAccess, id: string): P
   const { sandbox, logServers } = access;
   const member = sandbox.state.logServers.find((one) => one.id === id);
   const server = logServers.get(serverId(id));
-  if (member === undefined || server === undefined) throw new Error(`${id} is no LogServer of this sandbox`);
+  if (member === undefined || server === undefined)
+    throw new Error(`${id} is not a LogServer of this sandbox`);
   const dataDir = paths.logServerData(sandbox.dir, id);
   const format = (await exists(dataDir)) ? [] : ['--format'];
   await startProcess(access, id, {
@@ -38,7 +39,7 @@ export async function startMetaStoreMember(access: SandboxAccess, id: string): P
   const { sandbox, metaStore } = access;
   if (sandbox.state.metaStore.kind === 'etcd') return await startEtcdMember(access, id);
   const member = sandbox.state.metaStore.members.find((one) => one.id === id);
-  if (member === undefined) throw new Error(`${id} is no MetaStore member of this sandbox`);
+  if (member === undefined) throw new Error(`${id} is not a MetaStore member of this sandbox`);
   await startProcess(access, id, {
     args: ['serve', 'metastore', '--dir', metaStoreDataOf(sandbox, id), '--port', String(member.port)],
     ready: () => answers(() => metaStore.list()),

@@ -32,7 +32,7 @@ export async function startProcess(
   const { path, env } = program ?? { path: process.execPath, env: process.env };
   const all = program === undefined ? [BIN, ...args] : args;
   const options = { file: paths.process(dir, id), output: paths.output(dir, id), cwd: dir, env };
-  const ended = () => failedStart(dir, id, 'ended as soon as it was started');
+  const ended = () => failedStart(dir, id, 'exited immediately after it was started');
   if (!(await startInBackground(path, all, options))) throw await ended();
   const isReady = await pollUntil(clock, STARTING, async () => {
     if (await ready()) return true;
@@ -73,8 +73,8 @@ async function failedStart(dir: string, id: string, what: string): Promise<DrErr
   const file = paths.output(dir, id);
   const message = (await readFile(file, 'utf8').catch(() => '')).trim().split('\n').slice(-6).join('\n');
   return new DrError('E_UNREACHABLE', {
-    message: `${id} ${what}. Its data directory is as it was.${message === '' ? '' : `\n${message}`}`,
-    hint: `What it said is in ${file}.`,
+    message: `${id} ${what}. Its data directory is unchanged.${message === '' ? '' : `\n${message}`}`,
+    hint: `Its output is in ${file}.`,
     context: { id, output: file },
   });
 }

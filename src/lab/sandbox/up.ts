@@ -117,7 +117,7 @@ async function admitAll({ logServers }: SandboxAccess): Promise<void> {
       const answer = await server.admit(FIRST_GENERATION, storeId);
       if (answer.ok || answer.refusal.code === 'alreadyAdmitted') return;
       throw new DrError('E_UNEXPECTED', {
-        message: `${server.serverId} was formatted and not admitted (${answer.refusal.code}). The sandbox holds no data.`,
+        message: `${server.serverId} was formatted, but not admitted (${answer.refusal.code}). The sandbox holds no data.`,
       });
     }),
   );
@@ -144,8 +144,8 @@ function assertSame(dir: string, asked: MadeWith, made: MadeWith | undefined): v
   const other = typed(asked).filter((option) => !known.includes(option));
   if (other.length === 0) return;
   throw new DrError('E_EXISTS', {
-    message: `${dir} holds another sandbox already: it was ${known.length === 0 ? '' : `made with ${known.join(' ')}, `}not made with ${other.join(' ')}. Nothing was started or changed.`,
-    hint: `\`vlog-dr sandbox up --dir ${shellText([dir])}\` starts it as it is. For another one, name a new directory.`,
+    message: `${dir} already holds a different sandbox: it was ${known.length === 0 ? '' : `made with ${known.join(' ')}, `}not made with ${other.join(' ')}. Nothing was started or changed.`,
+    hint: `\`vlog-dr sandbox up --dir ${shellText([dir])}\` starts the existing sandbox. For a different one, name a new directory.`,
     context: { dir },
   });
 }
@@ -187,7 +187,7 @@ async function assertEmpty(dir: string): Promise<void> {
   await makeDirectory(dir);
   if ((await readdir(dir)).length === 0) return;
   throw new DrError('E_EXISTS', {
-    message: `${dir} is not empty and holds no sandbox. It was not touched.`,
+    message: `${dir} is not empty and does not hold a sandbox. It was not touched.`,
     hint: 'Name a new directory.',
     context: { dir },
   });

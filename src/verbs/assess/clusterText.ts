@@ -40,7 +40,7 @@ const METASTORE_STATES: Readonly<Record<string, string>> = {
   METASTORE_ACCESS_FAILED: ', no access',
   METASTORE_SPLIT: ', split into several clusters',
   METASTORE_STALE: ', out of date',
-  METASTORE_FILLING: ', has little room or none',
+  METASTORE_FILLING: ', full or almost full',
 };
 
 function serversText({ logServers }: Assessment): string[] {
@@ -69,7 +69,7 @@ function backupText({ backup }: Assessment): string[] {
 function pointText({ restorePoint }: Assessment): string[] {
   if (restorePoint === undefined) return [];
   const { id, name, ageSeconds } = restorePoint;
-  return [`Point       OK    ${name ?? id}, ${ageText(ageSeconds)} old: all logs can come back to it`];
+  return [`Point       OK    ${name ?? id}, ${ageText(ageSeconds)} old; all logs can be restored to it`];
 }
 
 function archiveText({ archive, findings }: Assessment): string[] {
@@ -114,7 +114,7 @@ function partitionsText({ partitions = [] }: Assessment): string[] {
   const well = partitions.length - leaderless.length - stuck.length;
   const sentences = listOf(
     `${well} of ${partitions.length} ${isAsked ? 'answer calls' : 'have a leader'}`,
-    leaderless.length > 0 && `nobody leads ${names(leaderless)}`,
+    leaderless.length > 0 && `no leader for ${names(leaderless)}`,
     short.length > 0 && `too few working replicas of ${names(short.map(({ id }) => `${id}`))}`,
     stuck.length > 0 && `no answer from ${names(stuck.map(({ id }) => `${id}`))}`,
   );

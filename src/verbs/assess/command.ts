@@ -21,15 +21,15 @@ export const assessCommand: Command<Cli & Files & Clusters & Endpoints> = async 
   const isWatch = options.flag('watch');
   const page = options.text('html');
   if (!isWatch && options.text('webhookFile') !== undefined)
-    throw usageError('--webhook-file belongs to --watch.');
-  if (isWatch && page !== undefined) throw usageError('--html takes one look; --watch takes many.');
+    throw usageError('--webhook-file requires --watch.');
+  if (isWatch && page !== undefined) throw usageError('--html cannot be combined with --watch.');
   const connection = await app.connectAny();
   const intervalS = options.count('interval', 1) ?? DEFAULT_INTERVAL_S;
   if (isWatch) return watch(app, connection, { intervalMs: intervalS * 1_000, options });
   const log = options.text('log');
   const assessment = await assessAny(connection);
   if (log !== undefined && !assessment.logs.some(({ logId }) => logId === log))
-    throw usageError(`No log ${log} is known: neither the MetaStore nor a server that answers has it.`);
+    throw usageError(`Neither the MetaStore nor any reachable server has a log ${log}.`);
   if (page !== undefined) {
     const { assessmentPage } = await import('./page/page.ts');
     await app.writeNewText(page, assessmentPage(assessment));

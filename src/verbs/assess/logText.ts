@@ -1,24 +1,28 @@
 import { folded } from '../../cli/text.ts';
 import { NOT_EXAMINED } from '../../core/findings/lastLoglet.ts';
+import { pictureText } from '../../plans/picture/text.ts';
 import { intervals, listOf, names } from '../../plans/text.ts';
+import { logPicture } from './picture.ts';
 import type { AssessedLog, Assessment } from './result.ts';
 
 type Segment = AssessedLog['segments'][number];
+type Status = 'OK' | 'WARN' | 'DOWN' | 'LOST';
 
 /**
  * Describes one log in full: its chain, the failures that it can still tolerate, its losses, and the verdict of a
  * rebuild.
  */
-export function logText(log: AssessedLog, engine: Assessment['cluster']['engine']): string[] {
+export function logText(log: AssessedLog, assessment: Assessment, hasPicture: boolean): string[] {
   const isEvidence = log.chainFrom === 'evidence';
   const version = isEvidence ? `possibly version ${log.version}` : `version ${log.version}`;
   return listOf(
     '',
     `Log ${log.logId}: ${log.writable ? 'OK, takes appends' : takingText(log)}; ${tailText(log)}; ${version}`,
-    isEvidence && '  Its chain as servers and backups give it, the MetaStore does not:',
-    ...segmentsText(log.segments),
+    isEvidence && '  The MetaStore has no chain of this log. Servers and backups show this one:',
+    ...(hasPicture ? pictureText(logPicture(log, assessment)) : []),
+    ...segmentsText(log),
     ...marginText(log),
-    ...lossText(log, engine),
+    ...lossText(log, assessment.cluster.engine),
     ...dataText(log),
     ...rebuildText(log),
   );
@@ -26,8 +30,8 @@ export function logText(log: AssessedLog, engine: Assessment['cluster']['engine'
 
 function dataText({ data, segments, trimPoint }: AssessedLog): string[] {
   if (data === null) return [];
-  const held = data.upTo > trimPoint ? `${trimPoint} to ${data.upTo}` : 'none without a hole';
-  return [`  Entries in the repository: ${held}; ${data.whole} of ${segments.length} segments whole.`];
+  const held = data.upTo > trimPoint ? `${trimPoint} to ${data.upTo}` : 'no contiguous range';
+  return [`  Entries in the repository: ${held}; ${data.whole} of ${segments.length} segments are complete.`];
 }
 
 /** The keys are the released values of `taking`. */
@@ -52,27 +56,27 @@ function tailText({ tail, tailKind, tailIfSealed }: AssessedLog): string {
 }
 
 /** For a long chain, shows only the first and last segments and those in between that are not OK. */
-function segmentsText(segments: readonly Segment[]): string[] {
+function segmentsText({ segments, loss }: AssessedLog): string[] {
   const lines: string[] = [];
   let hidden = 0;
   const gap = () => {
-    if (hidden > 0) lines.push(`  …  ${hidden} sealed segments, whole`);
+    if (hidden > 0) lines.push(`  …  ${hidden} sealed segments, all complete`);
     hidden = 0;
   };
   segments.forEach((segment, index) => {
     const isEnd = index === 0 || index === segments.length - 1;
-    if (!isEnd && segments.length > 5 && statusLabel(segment) === 'OK') {
+    if (!isEnd && segments.length > 5 && statusLabel(segment, loss) === 'OK') {
       hidden += 1;
       return;
     }
     gap();
-    lines.push(segmentText(segment));
+    lines.push(segmentText(segment, statusLabel(segment, loss)));
   });
   gap();
   return lines;
 }
 
-function segmentText(segment: Segment): string {
+function segmentText(segment: Segment, status: Status): string {
   const { index, start, end, state, durability, nodeset, responders, laterCopies = [] } = segment;
   const silent = nodeset.filter((id) => !responders.includes(id));
   const copies =
@@ -81,13 +85,20 @@ function segmentText(segment: Segment): string {
       : laterCopies.length > 0
         ? `copies on ${names([...responders, ...laterCopies].sort())}`
         : `without ${names(silent)}`;
-  const range = `${start} ${end === null ? 'on' : `to ${end}`}`;
-  const gaps = segment.missing.length > 0 ? `; on nobody who answers: ${intervals(segment.missing)}` : '';
-  return `  ${String(index).padEnd(3)}  ${statusLabel(segment).padEnd(4)}  ${state}, ${range}, ${durability ?? 'policy unknown'}; ${copies}${gaps}`;
+  const shown = state === 'lost' && status === 'DOWN' ? 'unavailable' : state;
+  const range = end === null ? `from ${start}` : `${start} to ${end}`;
+  const gaps =
+    segment.missing.length > 0 ? `; not on any reachable server: ${intervals(segment.missing)}` : '';
+  return `  ${String(index).padEnd(3)}  ${status.padEnd(4)}  ${shown}, ${range}, ${durability ?? 'policy unknown'}; ${copies}${gaps}`;
 }
 
-function statusLabel({ state, missing, underReplicated, sealable }: Segment): 'OK' | 'WARN' | 'LOST' {
-  if (state === 'lost' || missing.length > 0) return 'LOST';
+/** A segment is `DOWN` rather than `LOST` as long as unreachable servers may still hold its missing entries. */
+function statusLabel(segment: Segment, { lost }: AssessedLog['loss']): Status {
+  const { state, start, end, missing, underReplicated, sealable } = segment;
+  if (state === 'lost' || missing.length > 0)
+    return lost.some(({ from, to }) => (end === null || from < end) && (to === undefined || to > start))
+      ? 'LOST'
+      : 'DOWN';
   if (state === 'trimmed') return 'OK';
   return underReplicated || (state === 'active' && !sealable) ? 'WARN' : 'OK';
 }
@@ -95,13 +106,19 @@ function statusLabel({ state, missing, underReplicated, sealable }: Segment): 'O
 function marginText({ segments, unsealableAfterLossOf }: AssessedLog): string[] {
   const last = segments.at(-1);
   if (last === undefined) return [];
-  if (!last.sealable) return ['  The last segment cannot be sealed with those who answer.'];
-  const { servers, zones } = unsealableAfterLossOf;
-  const single = [...servers, ...zones.map((zone) => `zone ${zone}`)];
+  if (!last.sealable) return ['  The last segment cannot be sealed with the reachable servers.'];
+  const single = [
+    ...unsealableAfterLossOf.servers,
+    ...unsealableAfterLossOf.zones.map((zone) => `zone ${zone}`),
+  ];
   const margin = last.lossesUntilUnsealable;
-  const losses =
-    margin === null ? 'No loss makes' : `${margin} more loss${margin === 1 ? '' : 'es'} would make`;
-  return [`  ${losses} it unsealable${single.length > 0 ? `; alone: ${names(single)}` : ''}.`];
+  if (margin === null) return ['  No loss of servers can make the last segment unsealable.'];
+  const causes = listOf(
+    (margin > 1 || single.length === 0) &&
+      (margin === 1 ? '1 more server fails' : `${margin} more servers fail`),
+    single.length > 0 && `${single.length > 1 ? 'any of ' : ''}${names(single)} fails`,
+  );
+  return folded(`The last segment becomes unsealable if ${causes.join(', or if ')}.`, '  ');
 }
 
 function lossText({ loss }: AssessedLog, engine: Assessment['cluster']['engine']): string[] {
@@ -109,10 +126,10 @@ function lossText({ loss }: AssessedLog, engine: Assessment['cluster']['engine']
   const beyond = loss.possiblyLost.filter((one) => one.to === undefined);
   const lines = listOf(
     loss.lost.length > 0 && `  LOST: ${intervals(loss.lost)}`,
-    silent.length > 0 && `  LOST unless silent servers return: ${intervals(silent)}`,
-    beyond.length > 0 && `  NOT KNOWN from what answers: ${intervals(beyond)}`,
+    silent.length > 0 && `  UNAVAILABLE until unreachable servers return: ${intervals(silent)}`,
+    beyond.length > 0 && `  UNKNOWN to the reachable servers: ${intervals(beyond)}`,
     loss.unknownOutcomeResolved.length > 0 &&
-      `  Stored, perhaps not acknowledged, kept: ${intervals(loss.unknownOutcomeResolved)}`,
+      `  Kept, although possibly never acknowledged: ${intervals(loss.unknownOutcomeResolved)}`,
   );
   // For Restate, do not claim that nothing is lost: only `verify` checks that every record exists.
   return lines.length > 0 || engine === 'restate' ? lines : ['  Lost now: nothing.'];
@@ -121,6 +138,6 @@ function lossText({ loss }: AssessedLog, engine: Assessment['cluster']['engine']
 function rebuildText({ ifMetaStoreLost, chainFrom }: AssessedLog): string[] {
   const { verdict, problems } = ifMetaStoreLost;
   const when = chainFrom === 'register' ? 'If the MetaStore were lost now' : 'A rebuild now';
-  if (verdict === 'proven') return [`  ${when}: its chain is proven by what answers.`];
+  if (verdict === 'proven') return [`  ${when}: the reachable servers prove its chain.`];
   return folded(`${when}: ${verdict}. ${problems.join(' ')}`, '  WARN ');
 }

@@ -15,7 +15,7 @@ interface Detail {
 }
 
 /** The parts that are omitted, in this order, if the text is longer than the screen. */
-const GIVES_WAY = ['segments', 'notes', 'warnings', 'cluster'] as const;
+const GIVES_WAY = ['pictures', 'segments', 'notes', 'warnings', 'cluster'] as const;
 
 /** Returns ever shorter versions of the assessment, so that its first sentence need not scroll off a small screen. */
 export function assessTexts(assessment: Assessment, detail: Detail = {}): string[] {
@@ -40,7 +40,9 @@ export function assessText(assessment: Assessment, detail: Detail = {}): string 
     ...folded(`${WORD[toneOf(assessment)]}. ${describeService(assessment)}`, `${cluster.name}: `, ''),
     ...worst.flatMap(findingText),
     ...(isLeftOut('cluster') ? [] : clusterText(assessment, detail.isVerbose)),
-    ...(shown.length > 0 ? shown.flatMap((log) => logText(log, cluster.engine)) : logsSummary(assessment)),
+    ...(shown.length > 0
+      ? shown.flatMap((log) => logText(log, assessment, !isLeftOut('pictures')))
+      : logsSummary(assessment)),
     ...(isLeftOut('notes') ? [] : noted(told)),
     '',
     shown.length === 0 && logs.length > 0 && moreText(assessment, detail),
@@ -49,7 +51,7 @@ export function assessText(assessment: Assessment, detail: Detail = {}): string 
 
 function moreText({ logs }: Assessment, { without = 0 }: Detail): string {
   return without > 0 && logs.length <= MOST_IN_FULL
-    ? 'All of it: `vlog-dr assess --verbose`'
+    ? 'For the full report: `vlog-dr assess --verbose`'
     : `One log in full: \`vlog-dr assess --log ${logs[0]?.logId}\``;
 }
 
@@ -101,8 +103,8 @@ function logsSummary({ logs }: Assessment): string[] {
   const isNow = logs.some((log) => log.chainFrom === 'evidence');
   const proof =
     unproven.length === 0
-      ? 'the servers that answer prove every chain'
-      : `the servers that answer do not prove the chains of ${logsText(unproven)}`;
+      ? 'the reachable servers prove every chain'
+      : `the reachable servers do not prove the chains of ${logsText(unproven)}`;
   return [
     ...folded(
       isNow ? `${capital(proof)}.` : `If the MetaStore were lost now: ${proof}.`,
@@ -123,7 +125,7 @@ export function nextAfterAssess(assessment: Assessment): string {
   if (verdict === 'unreachable')
     return `check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.`;
   if (next === null && findings.some(({ code }) => code === 'METASTORE_FILLING'))
-    return 'make room in the MetaStore, as said above, and assess again.';
+    return 'free space in the MetaStore as described above, and assess again.';
   if (next === null) return withoutCommand(assessment);
   const playbook = next.playbook === null ? '' : ` (playbook ${next.playbook})`;
   const command = `\`${next.command}\`${playbook}`;
@@ -138,10 +140,12 @@ export function nextAfterAssess(assessment: Assessment): string {
  */
 function withoutCommand({ logServers, cluster, findings }: Assessment): string {
   const silent = logServers.find(({ state }) => state === 'unreachable');
-  if (silent === undefined) return 'no command can do more now.';
+  if (silent === undefined) return 'no command can improve the situation at present.';
   const playbook = findings.find((one) => one.playbook !== null)?.playbook ?? null;
   const leads = playbook === null ? '' : ` (playbook ${playbook})`;
   const retire =
-    cluster.engine === 'native' ? ` If ${silent.id} is gone for good: \`vlog-dr retire ${silent.id}\`.` : '';
+    cluster.engine === 'native'
+      ? ` If ${silent.id} is permanently lost, run \`vlog-dr retire ${silent.id}\`.`
+      : '';
   return `bring back the servers named above, and assess again${leads}.${retire}`;
 }

@@ -41,7 +41,7 @@ export function seenSince(
 /** Returns ever shorter versions of one screen: the time, the recent changes, then the assessment. */
 export function watchTexts({ last, entriesPerSecond, changes }: Watched, intervalS: number): string[] {
   const rate = entriesPerSecond === undefined ? '' : `${entriesPerSecond} entries/s, `;
-  const head = [`${timeOf(last)} UTC  ${rate}every ${intervalS} s, Ctrl-C ends`, ...changes, ''];
+  const head = [`${timeOf(last)} UTC  ${rate}every ${intervalS} s, Ctrl-C to stop`, ...changes, ''];
   return assessTexts(last).map((text) => [...head, text].join('\n'));
 }
 

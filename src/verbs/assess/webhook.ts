@@ -29,7 +29,7 @@ export async function openWebhook(
   const url = (await app.readText(file)).trim();
   // Anyone who knows the URL can post to it, so it is never printed.
   if (!/^https?:\/\/\S+$/.test(url) || !URL.canParse(url))
-    throw usageError(`${file} must hold one address, http:// or https://, and nothing else.`);
+    throw usageError(`${file} must contain only one http:// or https:// URL.`);
   const webhook = new Webhook(app, { url, cluster: (await app.anyConfig()).cluster.name, warn });
   app.defer(() => webhook.end());
   return (alarm) => webhook.tell(alarm);
@@ -66,7 +66,7 @@ class Webhook {
     this.#ended.abort();
     const isSent = new AbortController();
     const late = this.#app.clock.sleep(LAST_CHANCE_MS, isSent.signal).then(
-      () => this.#late.abort(new Error('the command had to end')),
+      () => this.#late.abort(new Error('the command was stopped')),
       () => undefined,
     );
     await this.#sending;
@@ -91,7 +91,7 @@ class Webhook {
       } catch (error) {
         if (tries === TRIES || this.#ended.signal.aborted)
           return warn(
-            `The webhook did not take the ${event === 'alarm' ? 'alarm' : 'end of'} ${code}: ${messageOf(error)}`,
+            `The webhook did not accept the ${event === 'alarm' ? 'alarm' : 'end of'} ${code}: ${messageOf(error)}`,
           );
         await clock.sleep(FIRST_PAUSE_MS * 2 ** (tries - 1), this.#ended.signal).catch(() => undefined);
       }

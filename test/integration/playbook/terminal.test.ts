@@ -56,12 +56,12 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
     await terminal.close();
 
     await open('guide');
-    await terminal.shows(/was not finished\. Go/);
+    await terminal.shows(/was not finished\. Resume/);
     await terminal.press('Enter');
     await terminal.shows(/to apply:/);
     await terminal.type('sandbox');
     expect(await terminal.shows(/^exit \d+$/m)).toContain('exit 0');
-    expect(await terminal.text()).toContain('Nothing is wrong with the cluster any more.');
+    expect(await terminal.text()).toContain('The cluster is healthy again.');
     expect(wide(await terminal.text())).toEqual([]);
     // The playbook says what comes next, so the commands that it runs must not.
     expect(await terminal.text()).not.toContain('Next:');
@@ -139,7 +139,7 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
     await terminal.type('yes');
     await terminal.shows(/That is not "accept-loss 1"\. Nothing was changed\./);
     await terminal.type('?');
-    await terminal.shows(/No other answer takes it/);
+    await terminal.shows(/No other answer accepts it/);
     await terminal.type('accept-loss 1');
     await terminal.shows(/to apply:/);
     await terminal.type('accept-loss 1');

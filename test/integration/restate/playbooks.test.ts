@@ -70,7 +70,7 @@ test('the guide proposes restate-log-stuck for a sealed log, and that playbook r
   await sandbox.cluster.setReplication({ log: { node: 4 } });
   await sandbox.cluster.seal({ logId: 0, reason: 'a test' });
   const { situation, proposals } = await guided();
-  expect(situation.wrong).toBe('A log is sealed, and its chain goes no further.');
+  expect(situation.wrong).toBe('A log is sealed and has no successor.');
   expect(proposals.map(({ playbook }) => playbook)).toEqual(['restate-log-stuck']);
   const answers = { copies: 'fewer', replication: '2', 'finish-with-fewer': 'wait' };
   const flags = await unattended('restate-log-stuck', answers);

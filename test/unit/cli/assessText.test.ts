@@ -35,12 +35,20 @@ it('reports a healthy cluster and abridges a long chain', async () => {
     Backup      none
 
     Log 1: OK, takes appends; tail 18; version 9
+      position     0      2      4     6      8      10     12    14     16     18
+      segment      |0-----|1-----|2----|3-----|4-----|5-----|6----|7-----|8-------->
+      s1           #######       ######       #######       ######       ###########
+      s2           #######       ######       #######       ######       ###########
+      s3           #################################################################
+      s4                  #######      #######       #######      #######
+      s5                  #######      #######       #######      #######
+                   # copy
       0    OK    sealed, 0 to 2, all; all 3 answer
-      …  7 sealed segments, whole
-      8    OK    active, 16 on, all; all 3 answer
-      3 more losses would make it unsealable.
+      …  7 sealed segments, all complete
+      8    OK    active, from 16, all; all 3 answer
+      The last segment becomes unsealable if 3 more servers fail.
       Lost now: nothing.
-      If the MetaStore were lost now: its chain is proven by what answers.
+      If the MetaStore were lost now: the reachable servers prove its chain.
 
       INFO     BACKUP_MISSING: No repository is configured: if the MetaStore is
                lost, the chains must be proven from the loglets alone.
@@ -56,19 +64,21 @@ it('lists the worst finding first and the next command last when the MetaStore i
   cluster.server('s2').kill();
   const text = printedAssessment(await assess(ops));
   expect(text).toMatchInlineSnapshot(`
-    "test: CRITICAL. Log 1 takes no appends, but positions 0 to 4 can be read. There
-    may be more on silent servers. This holds for clients that are already running.
-    A client that starts now finds no log.
-      CRITICAL METASTORE_LOST: The register of log 1 is empty, and 3 segments of it
-               exist. Its chain can be rebuilt: unproven. The servers that answer
-               may not hold all of its entries. Do not create the log again.
+    "test: CRITICAL. Log 1 takes no appends, but positions 0 to 4 can be read.
+    Unreachable servers may hold more entries. That applies only to running clients.
+    New clients cannot find any log.
+      CRITICAL METASTORE_LOST: The register of log 1 is empty, but 3 segments of the
+               log exist. Its chain can be rebuilt (verdict: unproven). The servers
+               that answer may not hold all of its entries. Do not create the log
+               again.
       CRITICAL LOG_NOT_WRITABLE: Log 1 takes no appends: without s2 its last loglet
-               has no commit quorum. It can be sealed, and go on in a new loglet.
+               has no commit quorum. It can be sealed, and the log can continue in a
+               new loglet.
       WARN     SERVER_UNREACHABLE: s2 does not answer (s2 inventory: the server is
                down). It has copies of 2 segments; it serves the last loglet of log
                1.
-      WARN     SEGMENT_UNDER_REPLICATED: Segment 0 of log 1 has fewer whole copies
-               than it should.
+      WARN     SEGMENT_UNDER_REPLICATED: Segment 0 of log 1 has fewer complete
+               copies than it should.
 
     MetaStore   LOST  memory, generation 1; it has no chain of log 1
     LogServers  OK    s1, s3, s4, s5
@@ -76,15 +86,24 @@ it('lists the worst finding first and the next command last when the MetaStore i
     Backup      none
 
     Log 1: takes no appends (members missing); tail 4 to 6; possibly version 3
-      Its chain as servers and backups give it, the MetaStore does not:
+      The MetaStore has no chain of this log. Servers and backups show this one:
+      position     0                              2                             4+
+      segment      |0-----------------------------|1----------------------------|2-|
+      s1           ###############################                              ####
+      s2           ...............................                              ....
+      s3           #################################################################
+      s4                                          ##############################
+      s5                                          ##############################
+      missing                                                                   ????
+                   # copy   . copy not available   ? unknown
       0    WARN  sealed, 0 to 2, all; without s2
       1    OK    sealed, 2 to 4, all; all 3 answer
-      2    WARN  active, 4 on, all; without s2
-      2 more losses would make it unsealable.
-      NOT KNOWN from what answers: from 4 on
-      Stored, perhaps not acknowledged, kept: 4 to 6
-      WARN A rebuild now: unproven. A successor of segment 2 could lie on servers
-           that did not witness: s2 (silent).
+      2    WARN  active, from 4, all; without s2
+      The last segment becomes unsealable if 2 more servers fail.
+      UNKNOWN to the reachable servers: from 4 on
+      Kept, although possibly never acknowledged: 4 to 6
+      WARN A rebuild now: unproven. A successor of segment 2 could exist on servers
+           that were unable to rule it out: s2 (silent).
 
       INFO     BACKUP_MISSING: No repository is configured: if the MetaStore is
                lost, the chains must be proven from the loglets alone.
@@ -113,7 +132,9 @@ it('fits the report to the terminal, keeping the first sentence and the next com
     // The shell prompt takes the last row.
     expect(lines.length).toBeLessThan(rows);
     expect(lines[0]).toContain('test: CRITICAL.');
-    expect(lines.join('\n')).toMatch(/All of it: `vlog-dr assess --verbose`\nNext: `vlog-dr [^`]+`/);
+    expect(lines.join('\n')).toMatch(
+      /For the full report: `vlog-dr assess --verbose`\nNext: `vlog-dr [^`]+`/,
+    );
   }
   expect(shown(24, { isVerbose: true }).length).toBeGreaterThan(30);
   expect(shown(100).join('\n')).toContain('Log 1: takes no appends');
@@ -125,7 +146,7 @@ it('asks whether an unreachable MetaStore is only stopped', async () => {
   const { description } = ops.metaStore;
   const metaStore: MetaStore = { ...ops.metaStore, description, list: silent, get: silent, health: silent };
   const text = printedAssessment(await assess({ ...ops, metaStore }));
-  expect(text).toMatch(/METASTORE_UNREACHABLE: [^.]+\.\s+Is\s+it\s+only\s+stopped/);
+  expect(text).toMatch(/METASTORE_UNREACHABLE: [^.]+\.\s+If\s+it\s+is\s+only\s+stopped/);
   expect(text).toMatch(/^MetaStore {3}CRITICAL {2}memory, generation 1, does not answer$/m);
 });
 
@@ -174,6 +195,6 @@ it('suggests retire in case an unreachable server is permanently gone', async ()
   const spare = [...ops.logServers.keys()].find((id) => !nodeset.some(({ serverId }) => serverId === id));
   cluster.server(spare ?? '').kill();
   expect(printedAssessment(await assess(ops))).toMatch(
-    new RegExp(`Next: bring back .* If ${spare} is gone for good: \`vlog-dr retire ${spare}\`\\.$`),
+    new RegExp(`Next: bring back .* If ${spare} is permanently lost, run \`vlog-dr retire ${spare}\`\\.$`),
   );
 });

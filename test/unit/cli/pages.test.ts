@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { fenced, list, report, section, table } from '../../../src/guide/report.ts';
-import { listParts } from '../../../src/verbs/assess/page/chain.ts';
 import { assessmentPage } from '../../../src/verbs/assess/page/page.ts';
 import { saying } from '../../support/assessment.ts';
 
@@ -57,34 +56,5 @@ describe('markdown', () => {
 
   it('omits an empty section', () => {
     expect(report('title', section('nothing', list([]), table(['a'], [])))).toBe('# title\n');
-  });
-});
-
-describe('a long chain', () => {
-  const [template] = saying('').logs[0]?.segments ?? [];
-  if (template === undefined) throw new Error('an assessment without a segment');
-  const segments = Array.from({ length: 40 }, (_, index) => ({
-    ...template,
-    index,
-    start: BigInt(index * 10),
-    end: index === 39 ? null : BigInt(index * 10 + 10),
-    state: index === 39 ? ('active' as const) : index === 20 ? ('lost' as const) : ('sealed' as const),
-  }));
-
-  it('is abridged to its ends and its unusual segments, with no gap between the parts', () => {
-    const parts = listParts({ segments });
-    expect(parts.map(({ name, state }) => `${name} ${state}`)).toEqual([
-      '0 sealed',
-      '1 … 19 sealed',
-      '20 lost',
-      '21 … 35 sealed',
-      '36 sealed',
-      '37 sealed',
-      '38 sealed',
-      '39 active',
-    ]);
-    parts.slice(1).forEach((part, index) => {
-      expect(part.from).toBe(parts[index]?.to);
-    });
   });
 });

@@ -19,7 +19,7 @@ test('--watch shows new findings, cleared findings and the append rate', async (
   member?.kill();
   seen = seenSince(seen, await look(), ['The webhook is down']);
   expect(watchTexts(seen, 5)[0]).toMatch(
-    /^\d\d:\d\d:\d\d UTC .*every 5 s, Ctrl-C ends\n[\d:]{8} {2}The webhook is down\n[\d:]{8} {2}new {3}LOG_/,
+    /^\d\d:\d\d:\d\d UTC .*every 5 s, Ctrl-C to stop\n[\d:]{8} {2}The webhook is down\n[\d:]{8} {2}new {3}LOG_/,
   );
   expect(seen.news[0]).toMatchObject({ event: 'alarm', code: expect.stringMatching(/^LOG_/) });
   member?.restart();

@@ -43,7 +43,7 @@ describe('chain validation', () => {
 
   test.each<[string, Chain]>([
     ['It has no segment.', { ...sound, segments: [] }],
-    ["Version 3 lies before its generation's first, 4.", { ...sound, generationStart: 4 }],
+    ['Version 3 is below the first version of its generation, 4.', { ...sound, generationStart: 4 }],
     ['The last segment, 2, has an end.', changed(2, { end: 30n })],
     ['Segment 1 is followed by 3.', changed(2, { index: 3 })],
     ['Segment 1 ends at 19, the next starts at 20.', changed(1, { end: 19n })],
@@ -53,7 +53,7 @@ describe('chain validation', () => {
     ['Segment 1 is archive, and does not name an archive.', changed(1, { kind: 'archive' })],
     ['Segment 1 is native, and names an archive.', changed(1, { archive: place([10n, 20n]) })],
     ['Segment 2 is an archive without an end.', changed(2, { kind: 'archive', archive: place() })],
-    ['Segment 2 has later copies and no end.', changed(2, { copies: elsewhere })],
+    ['Segment 2 has later copies, but no end.', changed(2, { copies: elsewhere })],
     ['Segment 1 names a store twice.', changed(1, { copies: lastSegment(sound).nodeset })],
   ])('reports the problem: %s', (problem, chain) => {
     expect(chainProblems(chain)).toEqual([problem]);
@@ -64,7 +64,7 @@ describe('chain validation', () => {
     ['ends behind its segment', archived([10n, 12n], [15n, 21n])],
     ['is empty', archived([15n, 15n])],
   ])('rejects an archive if one of its spans %s', (_, chain) => {
-    expect(chainProblems(chain)).toEqual(['The archive of segment 1 holds other positions than its own.']);
+    expect(chainProblems(chain)).toEqual(['The archive of segment 1 holds positions outside the segment.']);
   });
 });
 

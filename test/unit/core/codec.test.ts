@@ -53,14 +53,14 @@ describe('a register', () => {
       stored({ ...chain, trimPoint: 1n }, chainDigest(chain)),
       'It does not match its own digest.',
     ],
-    ['is malformed', stored(malformed), "Version 2 lies before its generation's first, 3."],
+    ['is malformed', stored(malformed), 'Version 2 is below the first version of its generation, 3.'],
     ['belongs to another log', stored({ ...chain, logId: logId('2') }), 'It is the chain of log 2.'],
   ])('is rejected if it %s', (_, text, problem) => {
     expect(decodeRegister(chain.logId, text)).toEqual({ ok: false, problem });
   });
 
   test('is not encoded if the chain is malformed or belongs to another log', () => {
-    expect(() => encodeRegister(chain.logId, malformed)).toThrow('not a chain of log 1: Version 2 lies');
+    expect(() => encodeRegister(chain.logId, malformed)).toThrow('not a chain of log 1: Version 2 is below');
     expect(() => encodeRegister(logId('2'), chain)).toThrow('not a chain of log 2');
   });
 });

@@ -46,6 +46,6 @@ test('finds no cut if the chain no longer contains the paused loglet', async () 
   const { paused, wentOn } = await scene();
   expect(findCut([paused], after({ ...wentOn, segments: wentOn.segments.slice(1) }))).toEqual({
     shown: false,
-    because: `log ${LOG} has another chain than before`,
+    because: `log ${LOG} has a different chain than before`,
   });
 });

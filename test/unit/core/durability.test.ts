@@ -45,9 +45,9 @@ test('accepts a nodeset of 64 servers and a policy of 256 quorums', () => {
 
 test.each<[string, Durability, number]>([
   ['A nodeset holds at most 64 servers, not 65.', ALL, 65],
-  ['At most 256 quorums, not 257.', anyOf(257), 3],
-  ['A replication names at least one scope.', { kind: 'scopes', copies: {} }, 3],
-  ['A replication asks for at least one zone.', { kind: 'scopes', copies: { node: 2, zone: 0 } }, 3],
+  ['A policy may have at most 256 quorums, not 257.', anyOf(257), 3],
+  ['A replication must name at least one scope.', { kind: 'scopes', copies: {} }, 3],
+  ['A replication must require at least one zone.', { kind: 'scopes', copies: { node: 2, zone: 0 } }, 3],
 ])('rejects a policy with the reason: %s', (problem, policy, size) => {
   expect(durabilityProblems(policy, nodeset(size))).toEqual([problem]);
 });

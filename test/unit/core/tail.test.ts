@@ -92,16 +92,16 @@ describe('the message for a contradiction', () => {
 
   it('names the servers to stop so that nothing is lost', () => {
     expect(told(['b', 'c'], ['a'])).toBe(
-      'a lacks entries 2 to 4 of segment 0. They were acknowledged, and b and c have them: perhaps an older copy of a disk was put back. Stop a, and keep its disk: without it the log can go on, and lacks nothing.',
+      'a lacks entries 2 to 4 of segment 0. They were acknowledged, and b and c have them. A disk may have been restored from an older copy. Stop a, and keep its disk: without it the log can continue without loss.',
     );
     expect(told(['c'], ['a', 'b'])).toBe(
-      'a and b lack entries 2 to 4 of segment 0. They were acknowledged, and c has them: perhaps an older copy of a disk was put back. Stop a and b, and keep their disks: without them the log can go on, and lacks nothing.',
+      'a and b lack entries 2 to 4 of segment 0. They were acknowledged, and c has them. A disk may have been restored from an older copy. Stop a and b, and keep their disks: without them the log can continue without loss.',
     );
   });
 
   it('only describes the missing entries when stopping a server would not help', () => {
     expect(told([], [])).toBe(
-      'c knows of acknowledged entries up to 4 in segment 0, and those who answer hold them up to 2 only.',
+      'c knows of acknowledged entries up to 4 in segment 0, but the reachable servers hold entries only up to 2.',
     );
   });
 });

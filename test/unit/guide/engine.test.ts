@@ -28,7 +28,7 @@ it('plans again when the plan is out of date', async () => {
   };
   await walked(run);
   expect(cluster.applied[0]).toBe('plan 2');
-  expect(cluster.said).toContain('It is planned again.');
+  expect(cluster.said).toContain('The step is planned again.');
 });
 
 it('rebuilds the logs that need no consent before it asks to accept a loss for the others', async () => {
@@ -142,7 +142,9 @@ describe('a dry run', () => {
     const cluster = new ScriptedHands(seen(['REPOSITORY_UNREACHABLE']));
     await walked({ playbook: repository, runner: cluster.runner(), events: [] }, { dryRun: true });
     expect(cluster.said).toContain('You would be asked to do this:');
-    expect(cluster.said.replace(/\s+/g, ' ')).toContain('when this is no longer so: REPOSITORY_UNREACHABLE');
+    expect(cluster.said.replace(/\s+/g, ' ')).toContain(
+      'once this no longer applies: REPOSITORY_UNREACHABLE',
+    );
     expect(cluster.said).toContain('backups verify');
   });
 
@@ -151,7 +153,7 @@ describe('a dry run', () => {
     const cluster = new ScriptedHands(seen([]));
     await walked({ playbook: moved, runner: cluster.runner(), events: [] }, { dryRun: true });
     expect(cluster.said).toContain('it would ask: Which servers should the log leave?');
-    expect(cluster.said).toMatch(/not planned now, .*The\s+answer to servers\./);
+    expect(cluster.said).toMatch(/not planned yet, .*The\s+answer\s+to servers\./);
     const brain = shipped.find(({ id }) => id === 'split-brain') as Playbook;
     const forked = new ScriptedHands(seen(['FORK']));
     await walked({ playbook: brain, runner: forked.runner(), events: [] }, { dryRun: true });

@@ -81,7 +81,7 @@ it.each<[string, (playbook: Draft) => void, string, RegExp, RegExp]>([
     'a consent of its own',
     (p) => (step(p, 2).command = `retire \${server} --destroyed`),
     'steps[2].command',
-    /takes a risk/,
+    /no consent flag/,
     /--destroyed/,
   ],
   [
@@ -95,7 +95,7 @@ it.each<[string, (playbook: Draft) => void, string, RegExp, RegExp]>([
     'an apply without a precondition',
     (p) => delete step(p, 0).needs,
     'steps[0].needs',
-    /must be so/,
+    /must hold/,
     /nothing/,
   ],
   ['one id twice', (p) => (step(p, 1).id = 'fence'), 'steps[1].id', /no other step/, /fence/],
@@ -161,6 +161,6 @@ it('rejects text that contains control characters or is longer than 256 KB', () 
   const problem = (text: string) =>
     parsePlaybook(text, playbookCommands(COMMAND_TABLE)).problems[0]?.received;
   for (const steering of ['\\e[2J', '\\x9b2J', 'harmless\\rlooks', '\\u202egnidnes'])
-    expect(problem(`title: "${steering}"`), steering).toBe('It holds control characters.');
+    expect(problem(`title: "${steering}"`), steering).toBe('The file contains control characters.');
   expect(problem('a: 1\n'.repeat(100_000))).toBe('It is longer than 256 KB.');
 });

@@ -74,5 +74,5 @@ test('Ctrl-C during paging reports that completed steps stay done', async () => 
     throw new DrError('E_INTERRUPTED', { message: 'Interrupted.' });
   };
   pages.say(lines('text', 100));
-  await expect(pages.read()).rejects.toThrow(/What was done stays done/);
+  await expect(pages.read()).rejects.toThrow(/Completed steps remain in effect/);
 });

@@ -30,7 +30,7 @@ describe('a Restate drill', () => {
       judged({ faults: [fault] }, { expect: ACCEPTED }),
       /New calls/,
     ],
-    ['fails when the verdict is wrong', judged({}, { verdict: 'unproven' }), /the truth is proven/],
+    ['fails when the verdict is wrong', judged({}, { verdict: 'unproven' }), /should have been proven/],
     [
       'holds when the evidence happened to allow a proof',
       judged({}, { expect: ACCEPTED, verdict: 'proven' }),
@@ -39,7 +39,7 @@ describe('a Restate drill', () => {
     [
       'fails when the recovery claims a proof and payments are lost',
       judged({ lost: [payment] }, { expect: ACCEPTED, verdict: 'proven' }),
-      /the truth is unproven/,
+      /should have been unproven/,
     ],
     ['fails when the playbook stops early', judged({}, { ended: 'stopped by decision' }), /ended as/],
   ])('%s', (name, { ok, problems = [] }, said) => {

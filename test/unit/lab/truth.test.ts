@@ -49,19 +49,19 @@ describe('a drill passes', () => {
 
 describe('a drill fails', () => {
   it.each([
-    ['an entry is gone that no plan had spoken of', { lost: [0n] }, 'no plan had spoken of, the first at 0'],
+    ['an entry is gone that no plan had spoken of', { lost: [0n] }, 'no plan reported them, the first at 0'],
     [
       'one of two that are gone was not stated',
       { lost: [0n, 1n], stated: [{ from: 1n, to: 2n }], loss: 'as stated' as const },
-      '1 acknowledged entries are gone that no plan',
+      '1 acknowledged entries are gone although no plan',
     ],
     [
       'nothing had to be lost, stated or not',
       { lost: [2n], stated: [{ from: 0n }] },
-      'nothing had to be lost',
+      'this scenario allows no loss',
     ],
-    ['it was proven and should not be', { expected: 'unproven' as const }, 'the truth is unproven'],
-    ['it was not proven and should be', { verdict: 'unproven' as const }, 'the truth is proven'],
+    ['it was proven and should not be', { expected: 'unproven' as const }, 'should have been unproven'],
+    ['it was not proven and should be', { verdict: 'unproven' as const }, 'should have been proven'],
     [
       'the playbook was left before its end',
       { ended: 'stopped by decision' },

@@ -75,7 +75,7 @@ test.each([1n, 0n])(
     // The server came back with the entries that were accepted as lost, so they can still be exported.
     const loglet = record?.logletId;
     expect(findings.find(({ code }) => code === 'LOSS_RECORDED')?.message).toContain(
-      `${sleeper?.serverId}, s2 and s3 came back with ${from} to 4 of them: \`vlog-dr log export 1 --loglet ${loglet} `,
+      `${sleeper?.serverId}, s2 and s3 returned with entries ${from} to 4. \`vlog-dr log export 1 --loglet ${loglet} `,
     );
     const { held, readers } = await findHeld(ops, { logId: LOG, logletId: loglet as never, stopped: [] });
     const written: Written = { entries: 0, missing: [] };

@@ -45,7 +45,7 @@ it('summarizes the findings, plan and result for a dead server, and reconfigures
     LogServers  WARN  unreachable: s1
                 OK    s2, s3, s4, s5
     Backup      none
-    Logs        WARN  If the MetaStore were lost now: the servers that answer do not
+    Logs        WARN  If the MetaStore were lost now: the reachable servers do not
                       prove the chains of 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …).
 
       INFO     BACKUP_MISSING: No repository is configured: if the MetaStore is

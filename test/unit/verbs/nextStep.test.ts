@@ -84,7 +84,7 @@ describe('readable positions', () => {
     const reader = cluster.client();
     expect(await texts(reader)).toEqual([]);
     expect(await reader.unreadFrom(0n)).toEqual({ from: 0n, servers: members.map((one) => one.serverId) });
-    expect(summarize(await assess(operationsOn(cluster))).works).toContain('nothing of it can be read');
+    expect(summarize(await assess(operationsOn(cluster))).works).toContain('none of its entries can be read');
   });
 
   it('reports the range of an ended segment whose servers are all unreachable', async () => {

@@ -40,7 +40,7 @@ it('names the server whose disk was rolled back, and recovers every entry once t
   const { next, findings } = await assess(ops);
   expect(next).toMatchObject({ because: 'CONTRADICTION', playbook: 'split-brain' });
   expect(findings.find(({ code }) => code === 'CONTRADICTION')?.message).toBe(
-    `${victim} lacks entries 2 to 4 of segment 0. They were acknowledged, and ${others.join(' and ')} have them: perhaps an older copy of a disk was put back. Stop ${victim}, and keep its disk: without it the log can go on, and lacks nothing.`,
+    `${victim} lacks entries 2 to 4 of segment 0. They were acknowledged, and ${others.join(' and ')} have them. A disk may have been restored from an older copy. Stop ${victim}, and keep its disk: without it the log can continue without loss.`,
   );
 
   cluster.server(victim).kill();

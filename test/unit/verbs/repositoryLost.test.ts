@@ -70,7 +70,7 @@ test('a rebuild without consent reports the missing repository and plans no chan
 describe('when the MetaStore is also lost', () => {
   const fresh = () => ({ into: new MemoryMetaStore() });
 
-  test.each(['does not answer', 'is another one'])(
+  test.each(['does not answer', 'the repository at s3://backups is a different one'])(
     'rebuilds the chain if the repository %s',
     async (what) => {
       if (what === 'does not answer') {

@@ -86,7 +86,7 @@ test('drops an alarm after five attempts, warns without revealing the URL, and s
   await isTaken;
   await end();
   expect(told.map(({ code }) => code)).toEqual(['B']);
-  expect(said).toEqual(['The webhook did not take the alarm A: it answered 500']);
+  expect(said).toEqual(['The webhook did not accept the alarm A: it answered 500']);
 });
 
 test('warns without revealing the URL when the receiver is down', async () => {
@@ -95,7 +95,7 @@ test('warns without revealing the URL when the receiver is down', async () => {
   alarm('A');
   await end();
   expect(said).toEqual([
-    expect.stringMatching(/^The webhook did not take the alarm A: connect ECONNREFUSED/),
+    expect.stringMatching(/^The webhook did not accept the alarm A: connect ECONNREFUSED/),
   ]);
   expect(said.join()).not.toContain('S3CRET');
 });
@@ -105,5 +105,5 @@ test('queues only the newest 100 alarms for a receiver that never replies, and d
   for (let count = 0; count < 200; count += 1) alarm(String(count));
   await end();
   expect(said).toHaveLength(101);
-  expect(said.at(-1)).toBe('The webhook did not take the alarm 199: the command had to end');
+  expect(said.at(-1)).toBe('The webhook did not accept the alarm 199: the command was stopped');
 });

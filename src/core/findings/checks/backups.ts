@@ -10,7 +10,7 @@ const backupBehind: Check = ({ logs }) =>
       {
         code: 'BACKUP_BEHIND',
         logId,
-        message: `The newest snapshot of log ${logId} is version ${snapshot.version}; the register holds version ${register.version}. A recovery from the backup alone would miss what was installed since.`,
+        message: `The newest snapshot of log ${logId} is version ${snapshot.version}, but the register holds version ${register.version}. A recovery from the backup alone would miss the later changes.`,
       },
     ];
   });
@@ -50,7 +50,7 @@ const repositoryReadOnly: Check = ({ observation: { repository }, repositoryUrl 
     : [
         {
           code: 'REPOSITORY_UNREACHABLE',
-          message: `The repository ${repositoryUrl} can be read, and takes no writes: ${repository.readOnly}. No backup is made, and logs that require a snapshot before activation cannot be reconfigured until it does.`,
+          message: `The repository ${repositoryUrl} is readable, but rejects writes: ${repository.readOnly}. Until it accepts writes again, no backup is made, and logs that require a snapshot before activation cannot be reconfigured.`,
         },
       ];
 
@@ -59,7 +59,7 @@ const snapshotBroken: Check = ({ observation, repositoryUrl }) =>
     .filter((one) => one.source === 'snapshot' && one.name !== repositoryUrl)
     .map(({ name, problem }) => ({
       code: 'SNAPSHOT_BROKEN',
-      message: `The newest snapshot is damaged: ${name}. ${problem} Until a sound one is written, the repository proves less.`,
+      message: `The newest snapshot is damaged: ${name}. ${problem} Until an intact one is written, a recovery has less evidence.`,
     }));
 
 /**
@@ -75,7 +75,7 @@ const unsignedObjects: Check = ({ observation, repositoryUrl }) => {
 
 export function unsignedText([first, ...others]: readonly { readonly name: string }[], url: string): string {
   const more = others.length > 0 ? ` and ${others.length} more` : '';
-  return `No trusted key signed ${first?.name}${more} in ${url}. Nothing rests on it. Either a client of this cluster writes without the key, and its backups do not count, or somebody else can write there.`;
+  return `No trusted key signed ${first?.name}${more} in ${url}. Unsigned objects are ignored. Either a client of this cluster writes its backups without the key, or an outsider has write access to the repository.`;
 }
 
 /**
@@ -92,7 +92,7 @@ const wrongRepository: Check = (state) =>
       {
         code: 'WRONG_REPOSITORY',
         logId: log.logId,
-        message: `Log ${log.logId} requires snapshots in repository ${repositoryId}, and ${there}. The log cannot be reconfigured without it, and a log that loses a server needs that to take appends. Bring the repository back; if it is gone for good, release the log from it.`,
+        message: `Log ${log.logId} requires snapshots in repository ${repositoryId}, but ${there}. Without it the log cannot be reconfigured, so the loss of a server may stop appends. Bring the repository back. If it is permanently lost, release the log from this requirement.`,
       },
     ];
   });
@@ -105,8 +105,8 @@ function describeRepository(
   if (observation.rejected.some((one) => one.source === 'snapshot' && one.name === repositoryUrl))
     return last?.taking === 'appends' ? undefined : `${repositoryUrl} cannot be read`;
   return observation.repository === undefined
-    ? `at ${repositoryUrl} is no repository yet`
-    : `at ${repositoryUrl} is another one`;
+    ? `there is no repository at ${repositoryUrl}`
+    : `the repository at ${repositoryUrl} is a different one`;
 }
 
 export const backupChecks: readonly Check[] = [

@@ -32,32 +32,33 @@ function inTheWay(
       return {
         code: 'LOG_NOT_WRITABLE',
         serverIds: full,
-        message: `Log ${logId} takes no appends: ${listed(full)} cannot store entries, and the other members of its last loglet are no commit quorum. Free disk space, or move the log to other servers.`,
+        message: `Log ${logId} takes no appends: ${listed(full)} cannot store entries, and the other members of its last loglet do not form a commit quorum. Free disk space, or move the log to other servers.`,
       };
     case 'nothing: not activated':
       return {
         code: 'LOG_NOT_ACTIVATED',
-        message: `The last loglet of log ${logId} was installed and is not active: a reconfiguration was left half done. The log takes no appends until somebody finishes it. No entry is lost by it.`,
+        message: `The last loglet of log ${logId} was installed but never activated, because a reconfiguration was interrupted. The log takes no appends until the reconfiguration is finished. No entries are lost.`,
       };
     case 'nothing: sealed':
       return {
         code: 'LOG_STUCK_SEALED',
-        message: `The last loglet of log ${logId} is sealed and has no successor: the log takes no appends until a reconfiguration is finished. No entry is lost by it.`,
+        message: `The last loglet of log ${logId} is sealed and has no successor: the log takes no appends until a reconfiguration is finished. No entries are lost.`,
       };
     case 'nothing: members missing':
       return {
         code: 'LOG_NOT_WRITABLE',
         serverIds: missing,
-        message: `Log ${logId} takes no appends: without ${listed(missing)} its last loglet has no commit quorum. ${!margin.sealable ? 'It cannot be sealed either.' : canGoOn ? 'It can be sealed, and go on in a new loglet.' : 'It can be sealed, and has no place to go on.'}`,
+        message: `Log ${logId} takes no appends: without ${listed(missing)} its last loglet has no commit quorum. ${!margin.sealable ? 'It cannot be sealed either.' : canGoOn ? 'It can be sealed, and the log can continue in a new loglet.' : 'It can be sealed, but too few servers are left for a new loglet.'}`,
       };
     // A sequencer never outlives its process, and may stop earlier. A client notices this, but without clients it goes
     // unnoticed.
     case 'appends after a new sequencer': {
       const sealed = live.filter(({ state }) => state.sealed).map(({ serverId }) => serverId);
-      const fate = sealed.length > 0 ? `cannot go on: the loglet is sealed on ${listed(sealed)}` : 'is gone';
+      const fate =
+        sealed.length > 0 ? `cannot continue, because the loglet is sealed on ${listed(sealed)}` : 'is gone';
       return {
         code: 'SEQUENCER_GONE',
-        message: `The sequencer of the last loglet of log ${logId}, on ${info.descriptor?.sequencer.serverId ?? 'a server'}, ${fate}. The log takes appends again after a reconfiguration, which a client does by itself.`,
+        message: `The sequencer of the last loglet of log ${logId}, on ${info.descriptor?.sequencer.serverId ?? 'a server'}, ${fate}. The log takes appends again after a reconfiguration, which clients start automatically.`,
       };
     }
   }
@@ -73,7 +74,7 @@ const successorImpossible: Check = (state) =>
         code: 'SUCCESSOR_IMPOSSIBLE',
         logId,
         logletId: lastSegment(register).logletId,
-        message: `Log ${logId} cannot be reconfigured: its next loglet must be ${register.nextRules.map(describeRule).join(', or ')}, and the configuration has only ${listed(left)}. Add a server to it, and admit it.`,
+        message: `Log ${logId} cannot be reconfigured: its next loglet must be ${register.nextRules.map(describeRule).join(', or ')}, but the configuration has only ${listed(left)}. Add a server to the configuration, and admit it.`,
       },
     ];
   });
@@ -101,7 +102,8 @@ const logletOneLoss: Check = ({ logs }) =>
     if (last?.runningMargin.losses !== 1) return [];
     const { servers, zones } = last.runningMargin;
     const or = zones.length > 0 ? `, or of zone ${listed(zones)}` : '';
-    const why = last.missing.length > 0 ? ` (${listed(last.missing)} missing already)` : ' by its policy';
+    const why =
+      last.missing.length > 0 ? ` (${listed(last.missing)} already missing)` : ' under its durability policy';
     return [
       {
         code: 'LOGLET_ONE_LOSS_FROM_UNSEALABLE',
@@ -160,7 +162,7 @@ const logletUnsealable: Check = ({ logs }) =>
         serverIds: last.missing,
         // If a copy and the register survive, `seal` can record the loss without touching the other logs.
         ...(last.live.length > 0 && register !== undefined && { next: nextCommand('seal', logId) }),
-        message: `The last loglet of log ${logId} cannot be sealed: ${listed(last.missing)} ${last.missing.length === 1 ? 'does' : 'do'} not answer with its data, and entries may have been acknowledged there alone. The return of any of these would settle it: ${describeSets(last).join(', or ')}.`,
+        message: `The last loglet of log ${logId} cannot be sealed, because the copies on ${listed(last.missing)} are unavailable and may be the only ones of some acknowledged entries. It can be sealed when one of these servers or groups returns: ${describeSets(last).join(', or ')}.`,
       },
     ];
   });

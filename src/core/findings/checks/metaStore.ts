@@ -18,7 +18,7 @@ const metaStoreDegraded: Check = ({ metaStore, observation }) => {
   const strays = metaStore.members.filter(({ isMember }) => isMember === false).map(({ id }) => id);
   const sentences = [
     gone.length > 0 &&
-      `The MetaStore works without ${listed(gone)}, of ${members.length} members. Losing more may stop it.`,
+      `The MetaStore is working, but ${listed(gone)} of its ${members.length} members ${gone.length === 1 ? 'is' : 'are'} unavailable. Another failure may stop it.`,
     strays.length > 0 &&
       `The configuration names ${listed(strays)}, but etcd's member list has only ${listed(members.map(({ id }) => id))}. Add the missing members to etcd, or remove them from the configuration.`,
   ];
@@ -39,9 +39,9 @@ export function fillingFound({ kind, members }: Pick<ClusterState['metaStore'], 
   if (filling.length === 0) return [];
   const who = listed(filling.map(({ id }) => id));
   const message = isFull({ members })
-    ? `The MetaStore (${who}) is full: appends go on, and no log can be reconfigured.`
+    ? `The MetaStore (${who}) is full. Appends continue, but no log can be reconfigured.`
     : `The MetaStore (${who}) has little room left. Once it is full, no log can be reconfigured.`;
-  const help = kind === 'etcd' ? describeCompaction({ members }) : 'Give its disk more room.';
+  const help = kind === 'etcd' ? describeCompaction({ members }) : 'Free or add disk space.';
   return [{ code: 'METASTORE_FILLING' as const, message: `${message} ${help}` }];
 }
 
@@ -70,18 +70,19 @@ const metaStoreLost: Check = ({ observation, logs, unreadable }) => {
   return logs.flatMap(({ logId, register, rebuilt, snapshot }) => {
     const { path } = rebuilt.branching;
     if (register !== undefined || path.length === 0 || unreadable.has(logId)) return [];
-    const exist = path.length === 1 ? '1 segment of it exists' : `${path.length} segments of it exist`;
+    const exist =
+      path.length === 1 ? '1 segment of the log exists' : `${path.length} segments of the log exist`;
     const { lost, possiblyLost } = rebuilt.loss;
     const entries =
       lost.length + possiblyLost.length === 0
-        ? 'No entry is gone with it; do not create the log again.'
+        ? 'No entries were lost with it. Do not create the log again.'
         : 'The servers that answer may not hold all of its entries. Do not create the log again.';
     return [
       {
         code: 'METASTORE_LOST',
         logId,
         ...(snapshot !== undefined && { playbook: 'metastore-lost-backup' }),
-        message: `The register of log ${logId} is empty, and ${exist}. Its chain can be rebuilt: ${rebuilt.verdict}. ${entries}`,
+        message: `The register of log ${logId} is empty, but ${exist}. Its chain can be rebuilt (verdict: ${rebuilt.verdict}). ${entries}`,
       },
     ];
   });
@@ -105,14 +106,14 @@ const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) =>
         code: 'SEGMENT_LOST',
         logId,
         next: null,
-        message: `${message} Give a log that takes its place another name: positions of this one were given already.`,
+        message: `${message} Use a different name for a replacement log, because positions of this log have already been assigned.`,
       };
     const them = silent.length === 1 ? 'it' : 'them';
     return {
       code: 'SEGMENT_UNREADABLE',
       logId,
       serverIds: silent,
-      message: `${message} ${listed(silent)} may have more: do not wipe ${them}.`,
+      message: `${message} ${listed(silent)} may hold more of it, so do not wipe ${them}.`,
     };
   });
 };
@@ -137,7 +138,7 @@ const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
       ...(metaStore.kind === 'file' && {
         playbook: isBackedUp(logs) ? 'metastore-lost-backup' : 'metastore-lost',
       }),
-      message: `The MetaStore does not answer${why}. Is it only stopped, or at another address? Start it, or correct the configuration: then nothing is lost. Meanwhile clients go on with the chains that they know, and no log can be reconfigured.`,
+      message: `The MetaStore does not answer${why}. If it is only stopped or has moved, start it or correct its address, and nothing is lost. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
     },
   ];
 };
@@ -151,7 +152,7 @@ const registerUnreadable: Check = ({ unreadable, logs }) =>
     code: 'REGISTER_UNREADABLE',
     logId,
     ...(logs.some((log) => log.snapshot !== undefined) && { playbook: 'metastore-lost-backup' }),
-    message: `The register of log ${logId} is there and cannot be read (${problem}). Appends and reads go on with the chain that clients know; the log cannot be reconfigured.`,
+    message: `The register of log ${logId} exists, but cannot be read (${problem}). Clients continue to append and read with their cached chain, but the log cannot be reconfigured.`,
   }));
 
 export const metaStoreChecks: readonly Check[] = [

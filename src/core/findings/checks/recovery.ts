@@ -34,13 +34,13 @@ const abandoned: Check = ({ logs }) =>
         serverIds: info.copies.map((copy) => copy.serverId),
       };
       if (held === undefined)
-        return { ...finding, message: `${message} Its entries are kept and not served.` };
+        return { ...finding, message: `${message} Its entries are kept, but not served.` };
       const dismiss = nextCommand('log dismiss', logId, '--loglet', logletId);
       return {
         ...finding,
         severity: isAccepted(info, register) ? ('warning' as const) : ('critical' as const),
         next: dismiss,
-        message: `${message} It holds entries that the log lacks: ${positionsText(held)}, on ${held.servers.join(', ')}. \`${exportCommand(logId, logletId)}\` writes them to a file. Once they are dealt with: \`${dismiss} --apply\`.`,
+        message: `${message} It holds entries that the log lacks: ${positionsText(held)}, on ${held.servers.join(', ')}. \`${exportCommand(logId, logletId)}\` writes them to a file. After you have handled them, run \`${dismiss} --apply\`.`,
       };
     });
   });
@@ -66,7 +66,7 @@ const fork: Check = ({ logs }) =>
         code: 'FORK',
         logId,
         sides: ties.map(({ logletId }) => `${logId}=${logletId}`),
-        message: `${messages[index]} Both sides may hold acknowledged entries: change nothing before deciding which is right. The side of ${held.join('; the side of ')}. To read one of them: ${ties
+        message: `${messages[index]} Both sides may hold acknowledged entries, so change nothing until you have decided which side to keep. The side of ${held.join('; the side of ')}. To read one side, run ${ties
           .slice(0, 1)
           .map(({ logletId }) => `\`${exportCommand(logId, logletId)}\``)}.`,
       };
@@ -91,7 +91,7 @@ const orphan: Check = ({ logs }) =>
       logId,
       logletId: info.logletId,
       serverIds: info.copies.map((copy) => copy.serverId),
-      message: `Loglet ${info.logletId} of log ${logId} was provisioned as segment ${info.index} and is not in the chain. A reconfiguration lost a race, was killed, or is under way.`,
+      message: `Loglet ${info.logletId} of log ${logId} was provisioned as segment ${info.index} but is not in the chain. A reconfiguration lost a race, was killed, or is under way.`,
     })),
   );
 
@@ -102,14 +102,14 @@ const recoveryNotVerified: Check = ({ logs }) => {
     const { logId, register } = log;
     if (register?.frozen !== true) return [];
     const lost = findGaps(log, isLost);
-    const message = `The chain of log ${logId} was rebuilt and is not verified: nothing may be trimmed or collected until it is. Appends and reads are not affected.`;
+    const message = `The chain of log ${logId} was rebuilt but has not been verified. Until it is, trimming and garbage collection are suspended. Appends and reads are not affected.`;
     if (lost === undefined) return [{ code: 'RECOVERY_NOT_VERIFIED', logId, message: message }];
     return [
       {
         code: 'RECOVERY_NOT_VERIFIED',
         logId,
         next: accepting,
-        message: `${message} ${lost.positions} are lost: \`--accept-loss ${logId}\` says that you go on without them.`,
+        message: `${message} ${lost.positions} are lost. To continue without them, add \`--accept-loss ${logId}\`.`,
       },
     ];
   });
@@ -121,7 +121,7 @@ const lossAccepted: Check = ({ logs }) =>
     const gaps = findGaps(log, ({ accepted }) => accepted);
     if (gaps === undefined) return [];
     const { logId } = log;
-    const message = `${gaps.positions} of log ${logId}, in ${gaps.segments}, are lost, and an operator accepted that: readers are told so.`;
+    const message = `${gaps.positions} of log ${logId}, in ${gaps.segments}, are lost, and an operator has accepted the loss. Reads of these positions report it.`;
     return [{ code: 'LOSS_RECORDED', logId, message }];
   });
 
@@ -148,7 +148,7 @@ const lossRecorded: Check = ({ logs }) =>
 function cameBack(logId: LogId, held: Holding | undefined): string {
   if (held === undefined) return '';
   const { logletId, from, to, servers } = held;
-  return ` ${listed(servers)} came back with ${from} to ${to} of them: \`${exportCommand(logId, logletId)}\` writes them to a file, from which they can be appended again.`;
+  return ` ${listed(servers)} returned with entries ${from} to ${to}. \`${exportCommand(logId, logletId)}\` writes them to a file, from which they can be appended again.`;
 }
 
 /**
@@ -167,7 +167,7 @@ const givenUpServed: Check = ({ logs }) =>
         .filter(({ state }) => state.close === undefined && state.knownCommitted > end)
         .map(({ serverId }) => ({
           ...({ code: 'GIVEN_UP_SERVED', logId, logletId, serverIds: [serverId] } as const),
-          message: `${serverId} does not know that segment ${index} of log ${logId} ends at ${end}, where a loss was accepted. It still serves what it has from there on to clients with an older chain; the log has other entries at these positions.`,
+          message: `${serverId} does not know that segment ${index} of log ${logId} ends at ${end}, where a loss was accepted. It still serves its later entries to clients with an older chain, although the log now has different entries at those positions.`,
         }));
     });
   });

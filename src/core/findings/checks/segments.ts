@@ -69,8 +69,8 @@ function neededSpans(log: LogState, info: LogletInfo, span: Span): Span[] {
 function others(log: LogState, info: LogletInfo, corrupt: readonly Span[]): string {
   const gaps = findVerdict(log, info.logletId)?.missing ?? [];
   const alone = positionsIn(corrupt.flatMap((span) => within(span, gaps)));
-  if (alone === 0n) return 'They are not served; other copies are.';
-  return `No other server that answers has ${alone === positionsIn(corrupt) ? 'them' : `${alone} of them`}.`;
+  if (alone === 0n) return 'They are not served, and reads use the other copies.';
+  return `No other reachable server has ${alone === positionsIn(corrupt) ? 'them' : `${alone} of them`}.`;
 }
 
 /**
@@ -88,7 +88,7 @@ const segmentLost: Check = ({ logs }) => {
         code: 'SEGMENT_LOST',
         logId,
         next: register === undefined ? null : next,
-        message: `${gaps.positions} of log ${logId}, in ${gaps.segments}, are on no server: every member of the nodeset answered, was retired, or has another disk. A backup of the log's data (\`vlog-dr restore ${logId}\`), or an old disk that was replaced, may still have them. \`--accept-loss ${logId}\` says that you go on without them.`,
+        message: `${gaps.positions} of log ${logId}, in ${gaps.segments}, are not on any server: every member of the nodeset has answered, was retired, or has a new disk. A backup of the log's data (\`vlog-dr restore ${logId}\`), or an old disk that was replaced, may still have them. To continue without them, add \`--accept-loss ${logId}\`.`,
       },
     ];
   });
@@ -118,7 +118,7 @@ const segmentUnderReplicated: Check = (state) =>
       {
         code: 'SEGMENT_UNDER_REPLICATED',
         logId: log.logId,
-        message: `${few.length === 1 ? `Segment ${shown} of log ${log.logId} has fewer whole copies than it should` : `Segments ${shown} of log ${log.logId} have fewer whole copies than they should`}.${because}`,
+        message: `${few.length === 1 ? `Segment ${shown} of log ${log.logId} has fewer complete copies than it should` : `Segments ${shown} of log ${log.logId} have fewer complete copies than they should`}.${because}`,
         ...(next !== undefined && { next }),
       },
     ];
@@ -188,7 +188,7 @@ const segmentUnreadable: Check = ({ logs, servers }) =>
         code: 'SEGMENT_UNREADABLE',
         logId: log.logId,
         serverIds: mayReturn,
-        message: `${gaps.positions} of log ${log.logId}, in ${gaps.segments}, are on no server that answers. ${listed(mayReturn)} may have them: do not wipe ${mayReturn.length === 1 ? 'it' : 'them'}.`,
+        message: `${gaps.positions} of log ${log.logId}, in ${gaps.segments}, are not on any reachable server. ${listed(mayReturn)} may have them, so do not wipe ${mayReturn.length === 1 ? 'it' : 'them'}.`,
       },
     ];
   });

@@ -18,7 +18,7 @@ const serverStale: Check = ({ servers, generation }) =>
       {
         code: 'SERVER_STALE',
         serverIds: [serverId],
-        message: `${serverId} stands under generation ${held ? describeGeneration(held) : 'none'}, the cluster under ${describeGeneration(generation)}. An old control plane could still use it.`,
+        message: `${serverId} is in generation ${held ? describeGeneration(held) : 'none'}, but the cluster is in ${describeGeneration(generation)}. An old control plane could still use it.`,
       },
     ];
   });
@@ -37,13 +37,13 @@ const serverUnadmitted: Check = ({ servers, observation }) =>
           ...finding,
           severity: 'info' as const,
           next: null,
-          message: `${empty}, and was taken out of service for good: it cannot join again under that name. Give the machine a new server id, or take ${serverId} out of the configuration.`,
+          message: `${empty}, but it was permanently retired and cannot join again under that name. Give the machine a new server id, or take ${serverId} out of the configuration.`,
         },
       ];
     return [
       {
         ...finding,
-        message: `${empty}. It holds nothing, and refuses everything until it is admitted; what its old disk held is not on it.`,
+        message: `${empty}. The store has none of the data from the old disk, and refuses all requests until it is admitted.`,
       },
     ];
   });
@@ -67,7 +67,7 @@ function holds({ logs }: ClusterState, serverId: string): string {
   const segments = logs.flatMap((log: LogState) =>
     log.rebuilt.segments.filter((segment) => isMember(segment.nodeset, serverId)),
   ).length;
-  if (segments === 0) return 'No segment is known to lie on it.';
+  if (segments === 0) return 'It is not known to store any segment.';
   const takes = last.length > 0 ? `; it serves the last loglet of ${logsText(last)}` : '';
   return `It has copies of ${segments} segment${segments === 1 ? '' : 's'}${takes}.`;
 }
@@ -88,7 +88,7 @@ const recordsDamaged: Check = (state) => {
         code: 'RECORDS_DAMAGED',
         next: isHealable ? cure : null,
         serverIds: [serverId],
-        message: `${serverId} holds ${answer.damaged.length} damaged record${answer.damaged.length === 1 ? '' : 's'}: ${first?.logletId} (${first?.detail})${answer.damaged.length > 1 ? ' and others' : ''}. They are not used, and they weaken every proof that rests on this server.${isHealable ? '' : ` No server that answers can heal them. If none returns that can, ${serverId} needs a new disk.`}`,
+        message: `${serverId} holds ${answer.damaged.length} damaged record${answer.damaged.length === 1 ? '' : 's'}: ${first?.logletId} (${first?.detail})${answer.damaged.length > 1 ? ' and others' : ''}. They are not used, and they weaken every proof that depends on this server.${isHealable ? '' : ` No reachable server has a copy to repair them from. If none returns, ${serverId} needs a new disk.`}`,
       },
     ];
   });
@@ -146,11 +146,11 @@ const diskFilling: Check = ({ servers }) =>
     if (answer.kind !== 'answered' || answer.offline || answer.status.retired) return [];
     const { room } = answer.status;
     if (room === undefined) return [];
-    const help = `Give it more room, or trim logs of entries that nobody needs: \`vlog-dr log trim --help\`.`;
+    const help = `Free or add disk space, or trim entries that are no longer needed: \`vlog-dr log trim --help\`.`;
     const message =
       room === 'none'
-        ? `The disk of ${serverId} is full, or a write to it has failed. It takes no entries; new loglets go to other servers where the rules allow it.`
-        : `The disk of ${serverId} has little room left. New loglets go to other servers where that costs no copy.`;
+        ? `The disk of ${serverId} is full, or a write to it has failed. It accepts no entries. New loglets are placed on other servers if the placement rules allow it.`
+        : `The disk of ${serverId} is almost full. New loglets are placed on other servers if that does not reduce the number of copies.`;
     return [{ code: 'DISK_FILLING' as const, serverIds: [serverId], message: `${message} ${help}` }];
   });
 
@@ -162,7 +162,7 @@ const wrongCluster: Check = ({ servers }) =>
       {
         code: 'WRONG_CLUSTER',
         serverIds: [serverId],
-        message: `The address of ${serverId} is answered by ${answer.status.serverId} of cluster ${answer.status.clusterId}. Nothing of this cluster is on it. No plan is applied until you correct or remove that address, or stop that server.`,
+        message: `The server at the address of ${serverId} is ${answer.status.serverId} of a different cluster, ${answer.status.clusterId}. It holds no data of this cluster. No plan is applied until you correct or remove that address, or stop that server.`,
       },
     ];
   });

@@ -19,7 +19,7 @@ export const lostMajority: Scenario = {
   cluster: { ...USUAL_CLUSTER, metaStores: ['etcd'] },
   disaster: async ({ access }) => {
     const { lost, kept } = await loseMetaStore(access, { stayDown: false, keep: 1 });
-    return `${lost.join(' and ')} killed, their data deleted; ${kept.join()} goes on alone`;
+    return `${lost.join(' and ')} killed, their data deleted; ${kept.join()} is left alone`;
   },
   answers: {
     members: 'gone',
@@ -42,9 +42,9 @@ export const lostMetaStore: Scenario = {
 
 export const lostMetaStoreBackup: Scenario = {
   name: 'lost-metastore-backup',
-  title: 'The MetaStore is lost, and two LogServers with it; there are backups',
+  title: 'The MetaStore is lost, and two LogServers with it, but backups exist',
   about:
-    'Every chain version is in the repository before its loglet takes entries. The MetaStore and two of three members of the last loglet are gone.',
+    'Every chain version is backed up before its loglet accepts entries. The MetaStore and two of the three members of the last loglet are lost.',
   playbook: 'metastore-lost-backup',
   cluster: { ...USUAL_CLUSTER, minNodesetSize: 2, repository: 'required' },
   disaster: async (scene) => {
@@ -57,9 +57,9 @@ export const lostMetaStoreBackup: Scenario = {
 
 export const staleMetaStore: Scenario = {
   name: 'stale-metastore',
-  title: 'Only a stale backup of the MetaStore is there, and somebody has restored it',
+  title: 'The MetaStore was restored from an outdated backup',
   about:
-    'The MetaStore comes back as it was some loglets ago. What it lacks is completed from the LogServers; nothing newer is hidden.',
+    'The restored MetaStore lacks the newest loglets. They are recovered from the LogServers, so no entries are hidden.',
   playbook: 'metastore-stale',
   cluster: { ...USUAL_CLUSTER, metaStores: ['file'] },
   prepare: async (scene) => {
@@ -67,7 +67,7 @@ export const staleMetaStore: Scenario = {
     await copyMetaStore(access);
     await runLoad({ ...loadOptions(scene), entries: 300, reconfigureEvery: 100 });
     const { chain } = await openLog(access.connection, logId).reconfigure();
-    return `a copy of the MetaStore was made; the log went on to version ${chain.version}`;
+    return `a copy of the MetaStore was made; the log advanced to version ${chain.version}`;
   },
   disaster: async ({ access }) => {
     await restoreCopy(access);
@@ -79,11 +79,12 @@ const BACKED_UP = { ...USUAL_CLUSTER, repository: 'best-effort' } as const;
 
 export const testRestore: Scenario = {
   name: 'test-restore',
-  title: 'Planned: the test-restore of the month',
-  about: 'Nothing is wrong. The newest snapshots are restored where nothing lives, under load.',
+  title: 'Planned: the monthly test restore',
+  about:
+    'Nothing is wrong. The newest snapshots are restored into a temporary MetaStore while the cluster is under load.',
   playbook: 'test-restore',
   cluster: BACKED_UP,
-  disaster: async () => 'none: a month has gone by',
+  disaster: async () => 'none: a month has passed',
 };
 
 const away = ({ request }: Scene) => `${request.dir}.repository.away`;
@@ -93,12 +94,12 @@ export const lostRepository: Scenario = {
   name: 'lost-repository',
   title: 'The backup repository is gone, and comes back',
   about:
-    'The repository is unmounted while clients append. Appends go on; it is mounted again and brought up to date.',
+    'The repository is unmounted while clients append. Appends continue. The repository is then mounted again and brought up to date.',
   playbook: 'repository-lost',
   cluster: BACKED_UP,
   disaster: async (scene) => {
     await rename(place(scene), away(scene));
-    return 'its directory is not there any more';
+    return 'its directory was removed';
   },
   answers: { fate: 'back', reachable: 'wait' },
   byHand: async (scene) => {
@@ -110,7 +111,7 @@ export const lostCluster: Scenario = {
   name: 'lost-cluster',
   title: 'Everything is gone but the repository',
   about:
-    'All servers and the MetaStore are lost, with their disks. A new, empty cluster gets all logs back as they stood at the newest restore point.',
+    'All servers and the MetaStore are lost, with their disks. All logs are restored into a new, empty cluster from the newest restore point.',
   playbook: 'cluster-lost',
   cluster: { ...USUAL_CLUSTER, repository: 'best-effort' },
   isReplaced: true,
@@ -154,7 +155,7 @@ export const splitBrain: Scenario = {
   name: 'split-brain',
   title: 'Two control planes have extended one log',
   about:
-    'A copy of the MetaStore was brought up beside it during a partition, and both reconfigured. People decide which side is right; the other one is written to a file.',
+    'A copy of the MetaStore was started during a network partition, and both reconfigured the log. The operator chooses one side, and the other is exported to a file.',
   playbook: 'split-brain',
   cluster: { ...USUAL_CLUSTER, servers: 7, minNodesetSize: 2, metaStores: ['file'] },
   clients: 'only wait',

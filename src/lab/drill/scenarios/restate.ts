@@ -26,7 +26,7 @@ export const restateLostMetadata: RestateScenario = {
   name: 'restate-lost-metadata',
   title: "Restate: the nodes' own metadata store loses its majority",
   about:
-    'Two of three nodes are restarted without their part of the metadata store. The third one still has the map in its memory.',
+    'Two of three nodes are restarted without their part of the metadata store. The third one still has the chains in memory.',
   playbook: 'restate-metadata-lost',
   cluster: { metaStores: ['builtin'], backup: 'none' },
   callers: 'call on',
@@ -46,7 +46,7 @@ export const restateLostEtcd: RestateScenario = {
   name: 'restate-lost-etcd',
   title: 'Restate: its etcd is lost, with all data',
   about:
-    'All three members are gone while calls go on. The map is put into an empty etcd from what the nodes remember.',
+    'All three members are lost while calls continue. The metadata is rebuilt in an empty etcd from the caches of the nodes.',
   playbook: 'restate-etcd-lost',
   cluster: { metaStores: ['etcd'], backup: 'none' },
   callers: 'call on',
@@ -63,7 +63,7 @@ export const restateNaiveProvision: RestateScenario = {
   name: 'restate-naive-provision',
   title: 'Restate: everything is restarted without metadata, and the nodes ask to be provisioned',
   about:
-    'No node remembers, and there is no backup. `restatectl provision` is not run; the chains come back from the log-servers alone.',
+    'No node has the metadata in its cache, and there is no backup. `restatectl provision` is not run, and the chains are rebuilt from the log-servers alone.',
   playbook: 'restate-awaiting-provisioning',
   cluster: { metaStores: ['builtin'], backup: 'none' },
   callers: 'call on',
@@ -89,7 +89,7 @@ export const restateStaleBackup: RestateScenario = {
   name: 'restate-stale-backup',
   title: 'Restate: everything is restarted without metadata, and the backup is old',
   about:
-    'No node remembers. The backup lacks the last segments of every log: they are completed from the log-servers.',
+    'No node has the metadata in its cache. The backup lacks the last segments of every log, which are recovered from the log-servers.',
   playbook: 'restate-awaiting-provisioning',
   cluster: { metaStores: ['builtin'], backup: 'stale' },
   callers: 'call on',
@@ -101,8 +101,9 @@ export const restateStaleBackup: RestateScenario = {
 export const restateSilentLogServers: RestateScenario = {
   engine: 'restate',
   name: 'restate-silent-logservers',
-  title: 'Restate: two of three log-servers are silent, and come back',
-  about: 'Only the silent ones know where the logs end. They are waited for, and nothing is lost.',
+  title: 'Restate: two of three log-servers are unreachable, and then return',
+  about:
+    'Only the unreachable nodes know where the logs end. The playbook waits for them, and nothing is lost.',
   playbook: 'restate-logserver-lost',
   cluster: { metaStores: ['etcd'], backup: 'none' },
   callers: 'call on',
@@ -120,7 +121,7 @@ const MISSED_PAYMENTS = 10;
 export const restateLostLogServers: RestateScenario = {
   engine: 'restate',
   name: 'restate-lost-logservers',
-  title: 'Restate: two of three log-servers are gone for good',
+  title: 'Restate: two of three log-servers are permanently lost',
   about:
     'The surviving node was down for a while and lacks some records, so partitions are rolled back. The plan states the loss, and new work must not be affected.',
   playbook: 'restate-logserver-lost',
@@ -178,9 +179,9 @@ async function silent({ cluster, nodes }: RestateScene): Promise<string[]> {
 export const restateStuckLog: RestateScenario = {
   engine: 'restate',
   name: 'restate-stuck-log',
-  title: 'Restate: a recovery by hand was left half-way, and the logs are stuck',
+  title: 'Restate: a manual recovery was abandoned halfway, and the logs are stuck',
   about:
-    'Two of three log-servers were declared lost and a log was sealed, but the settings still ask for two copies: no new segment can be made.',
+    'Two of three log-servers were declared lost and a log was sealed, but the settings still require two copies, so no new segment can be created.',
   playbook: 'restate-log-stuck',
   cluster: { metaStores: ['etcd'], backup: 'none' },
   // The manual seal specifies the tail, so the log must not grow after the tail was read.
@@ -206,7 +207,7 @@ export const restateStuckLog: RestateScenario = {
       await disable(scene.cluster, lost);
       await scene.cluster.seal({ logId: 0, tail, reason: 'by hand' });
     });
-    return `${lost.join(' and ')} killed and declared lost, log 0 sealed, and left there`;
+    return `${lost.join(' and ')} killed and declared lost, log 0 sealed, and nothing more done`;
   },
   answers: { copies: 'fewer', replication: '1', 'finish-with-fewer': 'wait' },
   // The operator who sealed the log has already accepted any loss. The playbook only has to finish the recovery.
@@ -217,7 +218,7 @@ export const restateStuckLog: RestateScenario = {
 async function disable({ registers }: RestateCluster, lost: readonly string[]): Promise<void> {
   const current = await registers.get(NODES);
   const nodes = decodedOrUndefined(current, decodeNodes);
-  if (current === undefined || nodes === undefined) throw new Error(`the store has no sound ${NODES}`);
+  if (current === undefined || nodes === undefined) throw new Error(`the store has no intact ${NODES}`);
   const changes = nodes.nodes.flatMap(({ id, name, storageState }) =>
     lost.includes(name) && storageState !== 'disabled'
       ? [[id, { storageState: 'disabled' as const }] as const]
@@ -234,18 +235,18 @@ export const restateLostCluster: RestateScenario = {
   name: 'restate-lost-cluster',
   title: 'Restate: every node is gone, and copies of their volumes are left',
   about:
-    'The copies were taken one after the other, while calls went on. All nodes begin again at the restore point that was made before.',
+    'The copies were taken one after the other, while calls continued. All nodes restart at the restore point that was created before the copies.',
   playbook: 'restate-cluster-lost',
   cluster: { metaStores: ['builtin'], backup: 'stale' },
   callers: 'call on',
   prepare: async ({ nodes, volumes }, { app }) => {
     const { id, pauseMs } = await createPoint(app, await app.connectAny({ create: true }));
     for (const id of nodes) await volumes.copy(id);
-    return `restore point ${id}, in which logs stood still for ${pauseMs} ms; then each node copied`;
+    return `restore point ${id}, in which logs were paused for ${pauseMs} ms; then each node copied`;
   },
   disaster: async ({ nodes, volumes }) => {
     await volumes.replace(nodes);
-    return 'every node killed, every disk deleted; the copies lie in their places';
+    return 'every node killed, every disk deleted; the copies put in their place';
   },
   answers: { disks: 'copies', point: 'latest' },
   expect: { verdict: 'proven', loss: 'as stated' },

@@ -23,7 +23,7 @@ export const lostSegment: Scenario = {
   name: 'lost-segment',
   title: 'All servers of past loglets are destroyed',
   about:
-    'Three of six servers are destroyed; some segments were on them alone. They are retired, the loss is accepted by name, the log goes on.',
+    'Three of six servers are destroyed; some segments were on them alone. The servers are retired, the loss is accepted explicitly, and the log continues.',
   playbook: 'segment-lost',
   cluster: TWO_HALVES,
   disaster: async (scene) => {
@@ -44,7 +44,7 @@ export const lostSegment: Scenario = {
 
 export const lostSegmentReturns: Scenario = {
   name: 'lost-segment-returns',
-  title: 'All servers of past loglets are silent, and one comes back',
+  title: 'All servers of past loglets are unreachable, and one comes back',
   about: 'Three of six servers are down; some segments are on them alone. One returns with its disk.',
   playbook: 'segment-lost',
   cluster: TWO_HALVES,
@@ -64,7 +64,7 @@ export const lostZone: Scenario = {
   name: 'lost-zone',
   title: 'A zone is lost',
   about:
-    'A third of the servers dies at once, among them a member of the last loglet. The log goes on elsewhere.',
+    'A third of the servers dies at once, among them a member of the last loglet. The log continues on other servers.',
   playbook: 'logservers-lost',
   cluster: { ...USUAL_CLUSTER, servers: 6, zones: 3, minNodesetSize: 2, minZones: 2 },
   clients: 'only wait',
@@ -83,7 +83,7 @@ export const lostZone: Scenario = {
 export const movedLog: Scenario = {
   name: 'moved-log',
   title: 'Planned: a log is moved off overloaded servers, and back',
-  about: 'Nothing is lost and nothing stands still: the log leaves two servers under load, and returns.',
+  about: 'Under load, the log is moved off two servers and back again, without loss or downtime.',
   playbook: 'move-log',
   cluster: { ...USUAL_CLUSTER, servers: 6 },
   disaster: async (scene) =>
@@ -97,9 +97,9 @@ export const movedLog: Scenario = {
 
 export const returnedServer: Scenario = {
   name: 'returned-server',
-  title: 'A server is back that slept through a recovery',
+  title: 'A server returns after missing a recovery',
   about:
-    'A server was dead while the MetaStore was rebuilt without it. It comes back under the old generation, and is fenced before anybody uses it.',
+    'A server was dead while the MetaStore was rebuilt without it. It returns in the old generation, and is fenced before any client uses it.',
   playbook: 'server-returned',
   cluster: { ...USUAL_CLUSTER, minNodesetSize: 3 },
   prepare: async (scene, operator) => {
@@ -120,7 +120,7 @@ export const returnedServer: Scenario = {
 export const thinCopies: Scenario = {
   name: 'thin-copies',
   title: 'After an accident a segment has fewer copies than it should',
-  about: 'A member hung, then died, and the log went on without it. It is back with half a copy.',
+  about: 'A member hung, then died, and the log continued without it. It returns with an incomplete copy.',
   playbook: 'under-replicated',
   cluster: { ...USUAL_CLUSTER, durability: 'majority' },
   disaster: async (scene) => {
@@ -161,14 +161,14 @@ export const unsealableWait: Scenario = {
 async function lagBehind(scene: Scene): Promise<string> {
   const [, , third = ''] = await lastMembers(scene);
   await pauseMembers(scene.access.sandbox, [third], scene.app.clock);
-  return `${third} hangs; the other two go on without it`;
+  return `${third} hangs; the other two continue without it`;
 }
 
 export const unsealableLoss: Scenario = {
   name: 'unsealable-loss',
-  title: 'The last loglet cannot be sealed, and its servers are gone for good',
+  title: 'The last loglet cannot be sealed, and its servers are permanently lost',
   about:
-    'Two of three members of the last loglet are destroyed, with entries that the third one never had. The log goes on, and the loss is accepted and recorded.',
+    'Two of three members of the last loglet are destroyed, with entries that the third one never had. The log continues, and the loss is accepted and recorded.',
   playbook: 'loglet-unsealable',
   cluster: MAJORITY,
   clients: 'only wait',
@@ -188,9 +188,9 @@ export const unsealableLoss: Scenario = {
 
 export const badDisk: Scenario = {
   name: 'bad-disk',
-  title: 'A disk lies: entries are damaged',
+  title: 'A disk has damaged entries',
   about:
-    'Bits of twenty entries flip on the disk of one server. A read notices; sound copies are served, and heal them.',
+    'Bits of twenty entries flip on the disk of one server. A read detects the damage. Intact copies are served, and are used to repair the entries.',
   playbook: 'entries-corrupt',
   cluster: USUAL_CLUSTER,
   disaster: async (scene) => {
@@ -199,7 +199,7 @@ export const badDisk: Scenario = {
     const [server = ''] = first === undefined ? [] : membersOf(first);
     const { positions } = await corruptEntries(access, { server, logId, entries: 20 });
     await notice(scene, server);
-    return `${positions.length} entries damaged on ${server}, and noticed`;
+    return `${positions.length} entries damaged on ${server}, and detected`;
   },
   answers: { disk: 'keep' },
 };
@@ -215,8 +215,9 @@ async function notice(scene: Scene, server: string): Promise<void> {
 
 export const stuckLog: Scenario = {
   name: 'stuck-log',
-  title: 'A reconfiguration died half-way',
-  about: 'The last loglet is sealed, its successor was not installed, and whoever was at it is gone.',
+  title: 'A reconfiguration was interrupted',
+  about:
+    'The last loglet is sealed, its successor was not installed, and the client that was reconfiguring has died.',
   playbook: 'log-stuck',
   cluster: USUAL_CLUSTER,
   clients: 'only wait',

@@ -45,7 +45,7 @@ export const nodeConfigPath = (dir: string, id: string) => join(dir, 'nodes', `$
 export function nodeConfig(sandbox: Sandbox, id: string): string {
   const { state, dir } = sandbox;
   const fabric = [...state.logServers, ...state.metaStore.members].find((one) => one.id === id);
-  if (fabric === undefined) throw new Error(`${id} is no node of this sandbox`);
+  if (fabric === undefined) throw new Error(`${id} is not a node of this sandbox`);
   const more = state.restate?.nodes.find((one) => one.id === id);
   const roles = more === undefined ? ['metadata-server'] : ['http-ingress', 'admin', 'worker', 'log-server'];
   if (more !== undefined && isInNodes(state)) roles.push('metadata-server');

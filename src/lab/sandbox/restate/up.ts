@@ -134,7 +134,7 @@ export async function awaitServing(
   const schedule = { forMs: READY_MS, everyMs: 100, signal: app.signal };
   if (await pollUntil(app.clock, schedule, () => serves(cluster, wanted))) return;
   throw new DrError('E_UNREACHABLE', {
-    message: 'The Restate nodes were started and did not form a cluster. The sandbox holds no data.',
+    message: 'The Restate nodes were started, but did not form a cluster. The sandbox holds no data.',
   });
 }
 

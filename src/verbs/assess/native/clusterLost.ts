@@ -28,7 +28,7 @@ export function findClusterLost(
   return [
     {
       code: 'CLUSTER_LOST',
-      message: `The MetaStore is empty, and no server that answers holds an entry.${mayReturn} The repository has restore point ${point.name ?? point.id}. If the old disks are gone, set up a cluster with a new id and the same repository, and restore the point there: \`vlog-dr restore --to ${point.id} --config new.yaml\`. Entries appended after the point are not in it.`,
+      message: `The MetaStore is empty, and no reachable server holds an entry.${mayReturn} The repository has restore point ${point.name ?? point.id}. If the old disks are gone, set up a cluster with a new id and the same repository, and restore the point there: \`vlog-dr restore --to ${point.id} --config new.yaml\`. Entries appended after the point are not in it.`,
     },
   ];
 }

@@ -35,7 +35,7 @@ export async function withUnfinishedRestore(
     for (const logId of all) mended.add(logId);
     open.push({
       code: 'RESTORE_UNFINISHED',
-      message: `The restore of point ${point} is not finished: ${logsText(logs)} of it ${logs.length === 1 ? 'is' : 'are'} not there yet. Logs that can be seen are whole.`,
+      message: `The restore of point ${point} is not finished: ${logsText(logs)} ${logs.length === 1 ? 'is' : 'are'} still missing. The logs that exist are complete.`,
       next: nextCommand('restore', '--to', point),
     });
   }

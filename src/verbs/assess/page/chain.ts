@@ -1,97 +1,98 @@
-import { ascending } from '../../../core/compare.ts';
-import type { Interval } from '../../../core/evidence.ts';
-import type { AssessedLog } from '../result.ts';
+import { fractionOf, MARKS, marksIn, type Part, type Picture } from '../../../plans/picture/picture.ts';
+import { interval } from '../../../plans/text.ts';
 import { html, type Markup } from './markup.ts';
 
-type State = AssessedLog['segments'][number]['state'] | keyof typeof LOSSES;
+/** The share of the width that the scale takes. The rest stands for everything past the last known position. */
+const SCALE_PERCENT = 92;
+/** Shorter segments are drawn together with their neighbours, because they would be too narrow to see. */
+const LEAST_PERCENT = 1.5;
+/** The width that a position needs for its label, for each digit, on the narrowest screen. */
+const PERCENT_PER_DIGIT = 3.5;
 
-const LOSSES = {
-  'stored, not known to be acknowledged': 'unknownOutcomeResolved',
-  'possibly lost': 'possiblyLost',
-  lost: 'lost',
-} as const satisfies Readonly<Record<string, keyof AssessedLog['loss']>>;
-
-/** Colour and hatching of each state; the legend says it in words. */
-const CLASS: Readonly<Record<State, string>> = {
-  active: 'active',
-  sealed: 'sealed',
-  trimmed: 'trimmed',
-  archived: 'sealed',
-  lost: 'hatch bad',
-  'possibly lost': 'hatch warn',
-  'stored, not known to be acknowledged': 'hatch warn',
-};
-
-/** A part without an end extends to the right edge of the figure. */
-interface Part extends Interval {
-  readonly name: string;
-  readonly state: State;
-}
-
-/** Draws a log's chain along its positions, with the missing ranges below it. Empty for a log without segments. */
-export function chainFigure(log: AssessedLog): Markup {
-  if (log.segments.length === 0) return html``;
+/** Draws a log to scale: its segments, the copies on each server, the reach of the backup, and the missing positions. */
+export function chainFigure(picture: Picture | undefined): Markup {
+  if (picture === undefined) return html``;
+  const caption = 'The segments of the log and their copies, drawn to scale.';
   const rows = [
-    [log.chainFrom === 'register' ? 'In the MetaStore' : 'As the servers give it', listParts(log)],
-    ['Missing now', listLosses(log)],
-  ] as const;
-  const parts = rows.flatMap(([, all]) => all);
-  const positions = [...new Set(parts.flatMap(({ from, to }) => (to === undefined ? [from] : [from, to])))];
-  positions.sort(ascending);
-  // Each range between two positions is a column. Widths grow with the square root of the length, so that three entries
-  // stay visible next to a million.
-  const columns = positions.map((position, index) => {
-    const length = Number((positions[index + 1] ?? position) - position);
-    return `minmax(max-content, ${Math.ceil(Math.sqrt(length)) + 1}fr)`;
-  });
-  const columnOf = (position = positions.at(-1)) => positions.indexOf(position ?? 0n) + 2;
-  const caption = 'The chain over its positions, and what is missing of it.';
-  return html`<figure><div class="wide" tabindex="0"><div class="chain" role="img" aria-label="${caption}" style="grid-template-columns: max-content ${columns.join(' ')}">${[
-    ...rows.flatMap(([label, all], row) => [
-      ...(all.length === 0 ? [] : [html`<span style="grid-area: ${row + 1} / 1">${label}</span>`]),
-      ...all.map((part) => {
-        const end = part.to === undefined ? columns.length + 2 : columnOf(part.to);
-        const range = part.to === undefined ? `from ${part.from} on` : `${part.from} to ${part.to}`;
-        return html`<span class="part ${CLASS[part.state]}" style="grid-area: ${row + 1} / ${columnOf(part.from)} / auto / ${end}" title="${part.state}, ${range}">${part.name}${part.to === undefined ? ' →' : ''}</span>`;
-      }),
-    ]),
-    ...positions.map(
-      (position) =>
-        html`<span class="position" style="grid-area: 3 / ${columnOf(position)}">${String(position)}</span>`,
+    track('position', positionLabels(picture)),
+    track('segment', segmentBlocks(picture)),
+    ...picture.rows.map(({ label, parts }) =>
+      track(
+        label,
+        parts.map((part) => partBlock(picture, part)),
+      ),
     ),
-  ]}</div></div><figcaption>${caption}${[...new Set(parts.map(({ state }) => state))].map(
-    (state) => html` <span class="part ${CLASS[state]}">${state}</span>`,
-  )}</figcaption></figure>\n`;
-}
-
-/**
- * Up to this many segments are drawn individually. In a longer chain, consecutive sealed segments in the middle are
- * merged.
- */
-const MOST_PARTS = 12;
-const KEPT_AT_ENDS = 4;
-
-export function listParts({ segments }: Pick<AssessedLog, 'segments'>): Part[] {
-  const parts: Part[] = [];
-  let first = 0;
-  for (const [i, { index, state, start: from, end: to }] of segments.entries()) {
-    const isBetween = i > 1 && i < segments.length - KEPT_AT_ENDS && segments.length > MOST_PARTS;
-    const before = parts.at(-1);
-    const isFolded = isBetween && state === 'sealed' && before?.state === 'sealed';
-    if (isFolded) parts.pop();
-    else first = index;
-    parts.push({
-      name: isFolded ? `${first} … ${index}` : `${index}`,
-      from: isFolded ? before.from : from,
-      ...(to !== null && { to }),
-      state,
-    });
-  }
-  return parts;
-}
-
-function listLosses({ loss }: AssessedLog): Part[] {
-  return Object.entries(LOSSES).flatMap(([state, kind]) =>
-    loss[kind].map((interval) => ({ name: state, state: state as State, ...interval })),
+  ];
+  const legend = marksIn(picture).map(
+    (mark) => html` <span class="key"><i class="${mark}"></i>${MARKS[mark]}</span>`,
   );
+  return html`<figure><div class="chain" role="img" aria-label="${caption}">${rows}</div><figcaption>${caption}${legend}</figcaption></figure>\n`;
+}
+
+function track(label: string, content: readonly Markup[]): Markup {
+  return html`<span class="label">${label}</span><div class="track">${content}</div>`;
+}
+
+function percentOf(picture: Picture, position: bigint): number {
+  return fractionOf(picture, position) * SCALE_PERCENT;
+}
+
+function placed(left: number, right: number): string {
+  return `left: ${left.toFixed(2)}%; width: ${(right - left).toFixed(2)}%`;
+}
+
+function positionLabels(picture: Picture): Markup[] {
+  const { from, to, isTailKnown, segments } = picture;
+  if (to === from) return [html`<b>${isTailKnown ? `${from} (empty)` : `${from} (tail unknown)`}</b>`];
+  const end = isTailKnown ? `${to}` : `${to}+`;
+  const width = (text: string): number => (text.length + 1) * PERCENT_PER_DIGIT;
+  const labels = [html`<b>${String(from)}</b>`];
+  let free = width(`${from}`);
+  for (const { start } of segments) {
+    const left = percentOf(picture, start);
+    if (left < free || left + width(`${start}`) > SCALE_PERCENT - width(end)) continue;
+    labels.push(html`<b style="left: ${left.toFixed(2)}%">${String(start)}</b>`);
+    free = left + width(`${start}`);
+  }
+  return [...labels, html`<b style="right: ${100 - SCALE_PERCENT}%">${end}</b>`];
+}
+
+interface Block {
+  readonly first: number;
+  readonly last: number;
+  readonly left: number;
+  readonly right: number;
+}
+
+/** Groups the segments into blocks that are wide enough to see. The last segment always has a block of its own. */
+export function listBlocks(picture: Picture): Block[] {
+  const blocks: Block[] = [];
+  picture.segments.forEach(({ index, start }, i) => {
+    const next = picture.segments[i + 1];
+    const left = percentOf(picture, start);
+    const right = next === undefined ? 100 : percentOf(picture, next.start);
+    const previous = blocks.at(-1);
+    const isNarrow = previous !== undefined && previous.right - previous.left < LEAST_PERCENT;
+    if (isNarrow && next !== undefined && right - left < LEAST_PERCENT)
+      blocks[blocks.length - 1] = { ...previous, last: index, right };
+    else blocks.push({ first: index, last: index, left, right });
+  });
+  return blocks;
+}
+
+function segmentBlocks(picture: Picture): Markup[] {
+  return listBlocks(picture).map(({ first, last, left, right }, i, all) => {
+    const name = first === last ? `${first}` : `${first} to ${last}`;
+    const state = i < all.length - 1 ? 'sealed' : picture.isWritable ? 'active' : 'stopped';
+    const label = right - left >= name.length * PERCENT_PER_DIGIT ? name : '';
+    const suffix = { sealed: '', active: ' →', stopped: ' ■' }[state];
+    return html`<i class="${state}" style="${placed(left, right)}" title="segment ${name}, ${state}">${label}${suffix}</i>`;
+  });
+}
+
+function partBlock(picture: Picture, part: Part): Markup {
+  const { from, to, mark } = part;
+  if (to !== undefined && (to <= picture.from || to === from)) return html``;
+  const right = to === undefined ? 100 : percentOf(picture, to);
+  return html`<i class="${mark}" style="${placed(percentOf(picture, from), right)}" title="${MARKS[mark]}, ${interval(part)}"></i>`;
 }

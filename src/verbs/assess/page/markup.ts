@@ -7,6 +7,8 @@ export class Markup {
   }
 }
 
+export type Tone = 'good' | 'warn' | 'bad' | 'quiet';
+
 type Part = string | number | Markup | readonly Markup[];
 
 /** A template whose values are escaped, in text and in quoted attributes alike, unless they are markup. */

@@ -182,7 +182,7 @@ async function outdatedIn(
     // stops itself.
     return without === undefined
       ? outdatedStore(versions, nodes)
-      : `it has no ${EPOCH_PREFIX}${without.id}, and nodes stop themselves at the next change of a leader`;
+      : `it has no ${EPOCH_PREFIX}${without.id}, and nodes stop themselves at the next leader change`;
   };
   if (store.state !== 'serves' || lacks(versionsIn(store.registers)) === undefined) return undefined;
   try {

@@ -51,7 +51,7 @@ export async function assessBackup(
     if (error instanceof DrError && error.code === 'E_BAD_SNAPSHOT')
       return problem(
         'SNAPSHOT_BROKEN',
-        `The newest backup in ${url} is damaged. Older ones are not looked at.`,
+        `The newest backup in ${url} is damaged. Older backups were not checked.`,
       );
     throw error;
   }

@@ -33,14 +33,14 @@ const CHECKS: Checks = {
     const { metaStore, logServers } = state;
     if (metaStore.health !== 'lost' || isStoreHidden(state)) return undefined;
     const remembering = logServers.filter(({ node }) => Object.keys(node?.remembers ?? {}).length > 0);
-    const [verb, them] = remembering.length === 1 ? ['remembers', 'it'] : ['remember', 'them'];
+    const [verb, them] = remembering.length === 1 ? ['has', 'it'] : ['have', 'them'];
     const from =
       remembering.length === 0
-        ? 'No node remembers what it held: it can be rebuilt from the log-servers and a backup.'
-        : `${listed(remembering.map(({ id }) => id))} ${verb} what it held: do not restart ${them}.`;
+        ? 'No node has its registers in cache. They can be rebuilt from the log-servers and a backup.'
+        : `${listed(remembering.map(({ id }) => id))} still ${verb} its registers in memory, so do not restart ${them}.`;
     return {
       ...playbookFor(metaStore.kind, remembering.length > 0),
-      message: `The metadata store is lost. Logs that take records go on as long as nobody reconfigures them: a reconfiguration now would seal them and fail; nodes that wait for the store take none. Never run \`restatectl provision\`: it makes another cluster over your logs. ${from}`,
+      message: `The metadata store is lost. Logs that still take records continue to do so, but a reconfiguration would seal them and then fail. Nodes that are waiting for the store take no records. Never run \`restatectl provision\`, because it creates a new cluster that overwrites your logs. ${from}`,
       next: REBUILD,
     };
   },
@@ -49,7 +49,7 @@ const CHECKS: Checks = {
     outdated === undefined
       ? undefined
       : {
-          message: `The metadata store is not what this cluster goes by: ${outdated}. Was an old copy put back? Reconfigure no log: it would be sealed, and take no records. Restart no node. The command gives the store what it lacks.`,
+          message: `The metadata store is out of date: ${outdated}. It may have been restored from an old copy. Do not restart a node, and do not reconfigure a log, which would leave the log sealed. The command brings the store up to date.`,
           next: REBUILD,
         },
 
@@ -59,7 +59,7 @@ const CHECKS: Checks = {
     if (metaStore.health !== 'lost' || metaStore.kind !== 'etcd' || silent.length === 0) return undefined;
     return {
       playbook: 'restate-etcd-lost',
-      message: `${listed(silent)} of the etcd ${silent.length === 1 ? 'does' : 'do'} not answer: nothing can be written there, and a node that is restarted now dies of it.`,
+      message: `etcd ${silent.length === 1 ? 'member' : 'members'} ${listed(silent)} ${silent.length === 1 ? 'does' : 'do'} not answer. Nothing can be written to etcd, and a node that is restarted now will crash.`,
     };
   },
 
@@ -77,7 +77,7 @@ const CHECKS: Checks = {
     );
     if (down.length === 0 && hidden.length > 0) return undefined;
     return {
-      message: `The metadata store serves without ${listed(down.map(({ id }) => id))}. Restart no node before every address of the store answers: it may not come up.`,
+      message: `The metadata store is working without ${listed(down.map(({ id }) => id))}. Do not restart a node until every address of the store answers, because the node may fail to start.`,
     };
   },
 
@@ -91,7 +91,7 @@ const CHECKS: Checks = {
       .filter(({ state }) => state === 'waiting' && metaStore.health !== 'lost')
       .map(({ id }) => ({
         servers: [id],
-        message: `${id} has not joined the cluster; its log-store answers. If it stays so, \`metadata-client.addresses\` in its configuration lists nobody who serves: add ${listed(serving.map(({ endpoint }) => endpoint))} there, and restart it.`,
+        message: `${id} has not joined the cluster, but its log-store answers. If this persists, \`metadata-client.addresses\` in its configuration lists no working member. Add ${listed(serving.map(({ endpoint }) => endpoint))} there, and restart it.`,
       }));
   },
 
@@ -102,7 +102,7 @@ const CHECKS: Checks = {
         playbook: LOST_SERVERS,
         logId,
         servers: silentIn(last),
-        message: `Log ${logId} cannot be ended: ${describeResponders(last)}. With replication ${last.durability}, records may be on the others alone. Bring one back. If they are gone for good, all logs can go on without them in one plan, which says what is lost.`,
+        message: `Log ${logId} cannot be sealed: ${describeResponders(last)}. With replication ${last.durability}, the other nodes may have the only copies of some records. Bring one of them back. If they are permanently lost, the command plans to continue all logs without them, and shows what would be lost.`,
         next: nextCommand('rebuild-metastore', '--without-silent'),
       })),
 
@@ -110,7 +110,7 @@ const CHECKS: Checks = {
     isWithheld
       ? {
           message:
-            'A restore point is being made, or was broken off: until it is done, no log gets a new segment, and logs that are sealed take no records. It takes seconds. If it stays so, the command lets them go on.',
+            'A restore point is being created, or its creation was interrupted. Until it finishes, no log gets a new segment, and sealed logs take no records. This normally takes seconds. If it persists, the command releases the logs.',
           next: nextCommand('restore-point release'),
         }
       : undefined,
@@ -119,7 +119,7 @@ const CHECKS: Checks = {
     stuckLogs(state, 'nothing: sealed').map(({ logId, segments }) => ({
       playbook: LOG_STUCK,
       logId,
-      message: `Log ${logId} takes no records: its last loglet ${segments.at(-1)?.logletId ?? ''} is sealed, and its chain goes no further. No record is lost by it.`,
+      message: `Log ${logId} takes no records: its last loglet ${segments.at(-1)?.logletId ?? ''} is sealed and has no successor. No records are lost.`,
       next: nextCommand('reconfigure', logId),
     })),
 
@@ -144,11 +144,11 @@ const CHECKS: Checks = {
         ...(servers.length === 0
           ? {
               severity: 'warning' as const,
-              message: `Nobody tells whether log ${logId} takes records: its nodes answer too slowly. Look again.`,
+              message: `It is unknown whether log ${logId} takes records, because its nodes answer too slowly. Run the assessment again.`,
               next: nextCommand('assess'),
             }
           : {
-              message: `Log ${logId} takes no records: without ${listed(servers)}, too few nodes are left for its last loglet. It can go on in a new one.`,
+              message: `Log ${logId} takes no records: without ${listed(servers)}, too few nodes are left for its last loglet. It can continue in a new loglet.`,
               next: nextCommand('reconfigure', logId),
             }),
       };
@@ -161,7 +161,7 @@ const CHECKS: Checks = {
         // If every node is up, this margin is simply the result of the chosen replication.
         ...(silentIn(last).length === 0 && { severity: 'info' }),
         logId,
-        message: `One more lost log-server, and log ${logId} cannot be ended without loss.`,
+        message: `If one more log-server is lost, log ${logId} cannot be sealed without loss.`,
       })),
 
   PARTITION_BROKEN: ({ partitions, partitionCopies }) =>
@@ -185,9 +185,9 @@ const CHECKS: Checks = {
       if (detail === NO_LEADER && outdated === undefined)
         return {
           ...head,
-          message: `Partition ${id} has no leader: calls to it wait. Nodes elect one within seconds. If it stays so: ${listed(replicas)} ${replicas.length === 1 ? 'has' : 'have'} its state. Start whoever of them is silent, and look at what the others say.`,
+          message: `Partition ${id} has no leader, so calls to it wait. The nodes normally elect one within seconds. If this persists, check ${listed(replicas)}, which ${replicas.length === 1 ? 'has' : 'have'} its state: start any node that is down, and read the logs of the others.`,
         };
-      const symptom = `Partition ${id} answers no call (${detail}), although its log takes records.`;
+      const symptom = `Partition ${id} does not answer calls (${detail}), although its log takes records.`;
       if (outdated !== undefined || staleEpochs.includes(id))
         return {
           ...head,
@@ -210,23 +210,23 @@ const CHECKS: Checks = {
       return waiting.map(({ partitionId, node }) => ({
         ...advice,
         servers: [node],
-        message: `The copy of partition ${partitionId} on ${node} has not caught up: it needs records that may have gone with ${listed(lost)}. The command lets it begin with a snapshot. Before Restate 1.7.3, restart ${node} afterwards.`,
+        message: `The copy of partition ${partitionId} on ${node} has not caught up: it needs records that may have been lost with ${listed(lost)}. The command starts it from a snapshot. Before Restate 1.7.3, restart ${node} afterwards.`,
       }));
     const taking = logServers.filter(({ state, node }) => state === 'ok' && node?.storage === 'read-write');
     const then =
       taking.length < before
         ? 'Start new nodes with new names and empty directories, and then run the command. To reuse a name, give it to the `--rejoin` option of `repair` instead.'
-        : 'There are nodes enough for them: the command makes the copies.';
+        : 'There are enough nodes, and the command restores the missing copies.';
     return {
       ...advice,
-      message: `Since the cluster goes on without ${listed(lost)}, what is new has ${now} ${now === 1 ? 'copy' : 'copies'}, not ${before}. ${then}`,
+      message: `Since ${listed(lost)} ${lost.length === 1 ? 'was' : 'were'} given up, new records have ${now} ${now === 1 ? 'copy' : 'copies'} instead of ${before}. ${then}`,
     };
   },
 
   BACKUP_MISSING: ({ saved: { lastVersion, problem } }) =>
     lastVersion === null && problem === undefined
       ? {
-          message: `There is no backup of the registers: ${SCHEMA} (your deployments) and the cluster's features are on no log-server, and cannot be recovered without one.`,
+          message: `There is no backup of the registers: ${SCHEMA} (your deployments) and the cluster's features are not stored on the log-servers, and cannot be recovered without a backup.`,
           next: BACKUP,
         }
       : undefined,
@@ -239,7 +239,7 @@ const CHECKS: Checks = {
   SERVICES_NONE: ({ metaStore: { health, registers = {} } }) =>
     health !== 'lost' && !(SCHEMA in registers)
       ? {
-          message: `No service is registered: the store has no ${SCHEMA}. After a rebuild without a backup, register the deployments again; state and invocations are in the partitions.`,
+          message: `No service is registered: the store has no ${SCHEMA}. After a rebuild without a backup, register the deployments again. State and invocations are safe in the partitions.`,
         }
       : undefined,
 
@@ -247,7 +247,7 @@ const CHECKS: Checks = {
     const registered = metaStore.registers?.[SCHEMA];
     if (registered === undefined || registered >= appliedSchema) return undefined;
     return {
-      message: `The store has version ${registered} of the registered services, and partitions have worked with version ${appliedSchema}: what was registered between these is missing, as after a rebuild from an older backup. ${HOW_TO_SEE_SERVICES} No state is lost; register those deployments again: \`restate deployments register URL\`.`,
+      message: `The store has version ${registered} of the registered services, but partitions have used version ${appliedSchema}. The deployments that were registered in between are missing, which happens after a rebuild from an older backup. ${HOW_TO_SEE_SERVICES} No state is lost. Register those deployments again: \`restate deployments register URL\`.`,
     };
   },
 
@@ -255,7 +255,7 @@ const CHECKS: Checks = {
     snapshotRepository === 'none'
       ? {
           message:
-            'No snapshot repository is configured in Restate: once a log is trimmed, a partition can only go on where its state is.',
+            'No snapshot repository is configured in Restate. Once a log is trimmed, its partition can run only on nodes that already have its state.',
         }
       : undefined,
 

@@ -106,7 +106,7 @@ function describeDown({ id, node }: AssessedServer): Found {
 function describeForeign({ id, detail = '' }: AssessedServer, { renamed }: RestateState): string {
   const rename = renamed.find(({ name }) => name === id);
   if (rename === undefined)
-    return `${id} is part of another cluster: ${detail}. If \`restatectl provision\` was run on lost metadata, stop that node now: it writes over its old log-store.`;
+    return `${id} is part of another cluster: ${detail}. If \`restatectl provision\` was run on lost metadata, stop that node now, because it overwrites its old log-store.`;
   const directory = rename.dataDir ?? `the directory ${id} of its \`base-dir\``;
   return `The node at the address of ${id} now has the \`node-name\` ${rename.newName}, and is part of another cluster (${detail}). Restate keeps a node's data under its name, so a renamed node starts empty. Look for the old data in ${directory}. To return to it, stop the node, set \`node-name = "${id}"\`, and start it again. Work that was done under the new name stays in the other directory.`;
 }
@@ -119,7 +119,7 @@ function reportAccessFailures(
   const refusing = logServers.filter(({ node }) => node?.accessFailure === kind);
   const servers = refusing.map(({ id }) => id);
   const report = (who: string, detail: string | null | undefined): Found => ({
-    message: `${describe(who)} This is no sign of lost data. The error was: ${detail?.replaceAll(/\s+/g, ' ').trim()}`,
+    message: `${describe(who)} This does not indicate data loss. The error was: ${detail?.replaceAll(/\s+/g, ' ').trim()}`,
     next: DOCTOR,
   });
   return [

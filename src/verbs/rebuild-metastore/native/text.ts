@@ -8,6 +8,8 @@ import { describeGeneration } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { appendCommand } from '../../../core/reconstruct/holdings.ts';
+import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
+import { pictureText } from '../../../plans/picture/text.ts';
 import {
   actionsText,
   anyOfText,
@@ -58,6 +60,7 @@ function logText(log: LogPlan, isVerbose: boolean): string[] {
   return listOf(
     '',
     `Log ${log.logId}: ${log.verdict.toUpperCase()}, ${decisionText(log)}`,
+    ...pictureText(logPicture(log)),
     ...segmentsText(log.segments, isVerbose),
     ...endText(log),
     ...lossText(log),
@@ -78,6 +81,22 @@ function logText(log: LogPlan, isVerbose: boolean): string[] {
     ...log.changes.map((change) => `  ${change}`),
     log.needs.length > 0 && `  Requires: ${log.needs.join(' ')}`,
   );
+}
+
+function logPicture(log: LogPlan): Picture | undefined {
+  const { gone, silent, unknown } = lossesOf(log);
+  return chainPicture({
+    segments: log.segments.map((segment) => ({
+      ...segment,
+      nodeset: segment.nodeset.map(({ serverId }) => serverId),
+      holders: segment.responders,
+    })),
+    trimPoint: log.trimPoint,
+    tail: log.segments.at(-1)?.end ?? log.loss.safe.at(-1)?.to,
+    isWritable: log.lastSegment === 'active',
+    lost: gone,
+    possiblyLost: [...silent, ...unknown],
+  });
 }
 
 /** Returns a summary that many logs can share. It omits positions, which differ from log to log. */
@@ -155,10 +174,12 @@ function segmentsText(segments: readonly Segment[], isVerbose: boolean): string[
 function segmentText(segment: Segment, isVerbose: boolean): string[] {
   // One piece of evidence is enough for a reader, unless `--verbose` is set.
   const because = isVerbose ? segment.evidence : segment.evidence.slice(0, 1);
+  const isAway = segment.state === 'lost' && segment.wouldReturn.length > 0;
+  const state = isAway ? 'UNAVAILABLE' : segment.state.toUpperCase();
   const until = segment.end === undefined ? 'on' : `to ${segment.end}`;
   const others = segment.wouldReturn.length > 0 ? `; ${names(segment.wouldReturn)} may have it` : '';
   return listOf(
-    `  ${segment.index}  ${segment.start} ${until}  ${segment.state.toUpperCase()}  ${segment.logletId}`,
+    `  ${segment.index}  ${segment.start} ${until}  ${state}  ${segment.logletId}`,
     `     on ${nodesetText(segment.nodeset, segment.durability)}; answering: ${names(segment.responders)}`,
     `     installed, because ${because.join('; ')}`,
     segment.underReplicated &&

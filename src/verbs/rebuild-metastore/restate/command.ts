@@ -8,6 +8,8 @@ import { observeRestate } from '../../../engines/restate/observe.ts';
 import type { EtcdRemains } from '../../../engines/survivors.ts';
 import { evidenceFrom } from '../../../plans/evidence.ts';
 import { finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
+import { pictureText } from '../../../plans/picture/text.ts';
 import { runProcedure } from '../../../plans/steps.ts';
 import {
   anyOfText,
@@ -234,6 +236,7 @@ function logText(log: RestateLogPlan, segments = log.segments): string[] {
   return listOf(
     '',
     `Log ${log.logId}: ${log.verdict.toUpperCase()}, ${log.segments.length} segments${completed}; the last one is ${log.lastSegment}`,
+    ...pictureText(logPicture(log)),
     ...segments.map(segmentText),
     ...log.dropped.map(({ logletId, because }) => `  ${logletId} is left out: ${because}`),
     log.loss.lost.length > 0 && `  LOST: ${intervals(log.loss.lost)}`,
@@ -242,6 +245,20 @@ function logText(log: RestateLogPlan, segments = log.segments): string[] {
       `  Stored at the end, perhaps never acknowledged, kept: ${intervals(log.loss.possiblyLost)}`,
     log.wouldSettle.length > 0 && `  To resolve this, bring back any of these: ${anyOfText(log.wouldSettle)}`,
   );
+}
+
+/** The plan does not record the tail of an open segment, so a chain of only that segment has no scale to draw. */
+function logPicture({ segments, lastSegment, loss }: RestateLogPlan): Picture | undefined {
+  const loglets = segments.filter(({ kind }) => kind === 'replicated');
+  if (loglets[0]?.end === undefined) return undefined;
+  return chainPicture({
+    segments: loglets.map((segment) => ({ ...segment, holders: segment.responders })),
+    trimPoint: 0n,
+    tail: loglets.at(-1)?.end,
+    isWritable: lastSegment === 'active',
+    lost: loss.lost,
+    possiblyLost: [],
+  });
 }
 
 function segmentText(segment: RestateLogPlan['segments'][number]): string {

@@ -56,17 +56,21 @@ describe('WRONG_REPOSITORY for a log that requires snapshots', () => {
 
   test('is reported if no repository is configured', () => {
     expect(saidAs('WRONG_REPOSITORY', healthyWorld({ snapshots: REQUIRED }))).toEqual([
-      expect.stringContaining('in repository repository-1, and no repository is configured.'),
+      expect.stringContaining('in repository repository-1, but no repository is configured.'),
     ]);
   });
 
   test.each<[string, Partial<Observation>, string]>([
-    ['nothing', {}, 'is no repository yet'],
-    ['another one', { repository: another }, 'is another one'],
-    ['another one with a damaged snapshot', { repository: another, rejected: [BROKEN] }, 'is another one'],
+    ['nothing', {}, 'there is no repository at s3://backups'],
+    ['another one', { repository: another }, 'the repository at s3://backups is a different one'],
+    [
+      'another one with a damaged snapshot',
+      { repository: another, rejected: [BROKEN] },
+      'the repository at s3://backups is a different one',
+    ],
   ])('is reported if %s is at the address of the repository', (_, seen, there) => {
     expect(said(healthyWorld({ snapshots: REQUIRED }), seen)).toEqual([
-      expect.stringContaining(`and at s3://backups ${there}.`),
+      expect.stringContaining(`but ${there}.`),
     ]);
   });
 
@@ -75,7 +79,7 @@ describe('WRONG_REPOSITORY for a log that requires snapshots', () => {
     expect(said(world, { rejected: [SILENT] })).toEqual([]);
     world.seal('A');
     expect(said(world, { rejected: [SILENT] })).toEqual([
-      expect.stringContaining('and s3://backups cannot be read.'),
+      expect.stringContaining('but s3://backups cannot be read.'),
     ]);
   });
 });

@@ -35,7 +35,8 @@ test('groups findings with the same code and severity into one cause that lists 
 });
 
 describe('the message of a cause', () => {
-  const more = (count: number) => `Its own words. And ${count} more like it: \`vlog-dr assess --verbose\`.`;
+  const more = (count: number) =>
+    `Its own words. \`vlog-dr assess --verbose\` shows ${count} more of this kind.`;
   const full = (server: string) => ({ code: 'DISK_FILLING', servers: [server] });
 
   test.each<[string, Partial<Reported>[], string]>([
@@ -53,7 +54,7 @@ describe('the message of a cause', () => {
     [
       'speaks of several servers at once',
       [full('s1'), full('s2')],
-      'The disks of s1 and s2 have little room left, or none.',
+      'The disks of s1 and s2 are full or almost full.',
     ],
     [
       'counts the others where the code has no words for several',

@@ -41,8 +41,8 @@ test('counts an unreachable server as a host for the next loglet, but not a reti
 });
 
 test.each([
-  { silent: ['s3'], needed: 3, outlook: 'It can be sealed, and go on in a new loglet.' },
-  { silent: ['s3'], needed: 4, outlook: 'It can be sealed, and has no place to go on.' },
+  { silent: ['s3'], needed: 3, outlook: 'It can be sealed, and the log can continue in a new loglet.' },
+  { silent: ['s3'], needed: 4, outlook: 'It can be sealed, but too few servers are left for a new loglet.' },
   { silent: ['s1', 's2', 's3'], needed: 3, outlook: 'It cannot be sealed either.' },
 ])('explains the options for a log without a commit quorum: $outlook', ({ silent, needed, outlook }) => {
   const world = healthyWorld({ nextRules: [rule(needed)] });
@@ -72,7 +72,7 @@ describe('the sequencer of a loglet that is open on a commit quorum', () => {
     const world = healthyWorld({ durability: MAJORITY });
     world.seal('A', ['s3']);
     expect(saidAs('SEQUENCER_GONE', world)).toEqual([
-      expect.stringContaining('on s1, cannot go on: the loglet is sealed on s3.'),
+      expect.stringContaining('on s1, cannot continue, because the loglet is sealed on s3.'),
     ]);
   });
 
@@ -94,7 +94,7 @@ describe('a loglet that one loss would make unsealable', () => {
     expect(margin(healthyWorld({ on: ['s1'] }))).toEqual([
       [
         'info',
-        'The loss of s1, or of zone eu/z1 would make the last loglet of log orders unsealable by its policy.',
+        'The loss of s1, or of zone eu/z1 would make the last loglet of log orders unsealable under its durability policy.',
       ],
     ]);
   });
@@ -103,7 +103,7 @@ describe('a loglet that one loss would make unsealable', () => {
     const world = healthyWorld({ durability: MAJORITY });
     world.silence('s3');
     expect(margin(world)).toEqual([
-      ['warning', expect.stringMatching(/^The loss of s1 and s2, .* unsealable \(s3 missing already\)\.$/)],
+      ['warning', expect.stringMatching(/^The loss of s1 and s2, .* unsealable \(s3 already missing\)\.$/)],
     ]);
   });
 });
@@ -118,8 +118,8 @@ describe('a loglet that cannot be sealed', () => {
   }
 
   test.each([
-    { silent: ['s2', 's3'], said: /: s2 and s3 do not answer .* settle it: s2, or s3\.$/ },
-    { silent: ['s1', 's2', 's3'], said: /settle it: s1\+s2, or s1\+s3, or s2\+s3\.$/ },
+    { silent: ['s2', 's3'], said: /copies on s2 and s3 are unavailable .* groups returns: s2, or s3\.$/ },
+    { silent: ['s1', 's2', 's3'], said: /groups returns: s1\+s2, or s1\+s3, or s2\+s3\.$/ },
   ])(
     'names the servers whose return would make it sealable when $silent are unreachable',
     ({ silent, said }) => {
@@ -130,7 +130,9 @@ describe('a loglet that cannot be sealed', () => {
   test('is reported with only one server unreachable if a single copy commits an entry', () => {
     const world = healthyWorld({ durability: { kind: 'count', copies: 1 } });
     world.silence('s3');
-    expect(saidAs('LOGLET_UNSEALABLE', world)).toEqual([expect.stringContaining(': s3 does not answer')]);
+    expect(saidAs('LOGLET_UNSEALABLE', world)).toEqual([
+      expect.stringContaining('copies on s3 are unavailable'),
+    ]);
   });
 
   test('has seal as its next command only if a copy is reachable and the register exists', () => {

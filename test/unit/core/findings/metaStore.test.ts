@@ -13,7 +13,7 @@ describe('the MetaStore', () => {
     const metaStore = { kind: 'etcd', health: 'degraded' as const, members };
     expect(wrong(healthyWorld(), { metaStore })).toEqual(['METASTORE_DEGRADED']);
     expect(saidAs('METASTORE_DEGRADED', healthyWorld(), { metaStore })).toEqual([
-      expect.stringContaining('works without m2, of 2 members.'),
+      expect.stringContaining('is working, but m2 of its 2 members is unavailable.'),
     ]);
   });
 
@@ -79,8 +79,8 @@ test('reports how many segments exist when the register is empty', () => {
     world.register = undefined;
     return saidAs('METASTORE_LOST', world);
   };
-  expect(said()).toEqual([expect.stringContaining('and 1 segment of it exists.')]);
-  expect(said('B')).toEqual([expect.stringContaining('and 2 segments of it exist.')]);
+  expect(said()).toEqual([expect.stringContaining('but 1 segment of the log exists.')]);
+  expect(said('B')).toEqual([expect.stringContaining('but 2 segments of the log exist.')]);
 });
 
 describe('registers that cannot be read', () => {
@@ -143,8 +143,8 @@ describe('a log of which only the trim point remains', () => {
   });
 
   test.each([
-    { silent: ['s3'], said: 's3 may have more: do not wipe it.' },
-    { silent: ['s2', 's3'], said: 's2 and s3 may have more: do not wipe them.' },
+    { silent: ['s3'], said: 's3 may hold more of it, so do not wipe it.' },
+    { silent: ['s2', 's3'], said: 's2 and s3 may hold more of it, so do not wipe them.' },
   ])('may still exist on the unreachable servers $silent', ({ silent, said }) => {
     const world = trimmed();
     world.silence(...silent);
@@ -189,7 +189,7 @@ describe('METASTORE_STALE', () => {
     world.snapshot();
     world.register = before;
     expect(stale(world)).toEqual([
-      expect.stringContaining('version 1, and loglet B, segment 1, was installed after it.'),
+      expect.stringContaining('version 1, but loglet B, segment 1, was installed after it.'),
     ]);
   });
 
@@ -205,7 +205,7 @@ describe('METASTORE_STALE', () => {
       world.install(world.successor('B'));
       world.snapshot(source);
       world.register = before;
-      expect(stale(world)).toEqual([expect.stringContaining(`version 1, and ${who} has version 2 of it.`)]);
+      expect(stale(world)).toEqual([expect.stringContaining(`version 1, but ${who} has version 2 of it.`)]);
     },
   );
 

@@ -71,9 +71,9 @@ describe('damaged entries of a segment that ends at 10', () => {
   });
 
   test('are reported with the number that no other server has', () => {
-    expect(said([2n, 4n])).toContain('They are not served; other copies are.');
-    expect(said([2n, 4n], [4n])).toContain('No other server that answers has 1 of them.');
-    expect(said([2n, 4n], [2n, 4n])).toContain('No other server that answers has them.');
+    expect(said([2n, 4n])).toContain('They are not served, and reads use the other copies.');
+    expect(said([2n, 4n], [4n])).toContain('No other reachable server has 1 of them.');
+    expect(said([2n, 4n], [2n, 4n])).toContain('No other reachable server has them.');
   });
 });
 
@@ -110,10 +110,10 @@ describe('positions that only unreachable servers held', () => {
 
   test('produce a warning not to wipe the servers that are still in service', () => {
     expect(saidAs('SEGMENT_UNREADABLE', held(['s1', 's3']))).toEqual([
-      expect.stringContaining('s2 may have them: do not wipe it.'),
+      expect.stringContaining('s2 may have them, so do not wipe it.'),
     ]);
     expect(saidAs('SEGMENT_UNREADABLE', held(['s1']))).toEqual([
-      expect.stringContaining('s2 and s3 may have them: do not wipe them.'),
+      expect.stringContaining('s2 and s3 may have them, so do not wipe them.'),
     ]);
   });
 
@@ -148,7 +148,7 @@ describe('lost positions', () => {
     for (const { logletId: name } of world.chain.segments.slice(0, -1)) world.drop(name);
     expect(saidAs('SEGMENT_LOST', world)).toEqual([
       expect.stringContaining(
-        `Positions 0 to ${count * 10} (exclusive) of log orders, in ${segments}, are on no server`,
+        `Positions 0 to ${count * 10} (exclusive) of log orders, in ${segments}, are not on any server`,
       ),
     ]);
   });
@@ -182,7 +182,7 @@ describe('segments with too few copies', () => {
     const world = ended(1);
     world.replaceDisk('s3');
     expect(thin(world).map(({ next, message }) => [next, message])).toEqual([
-      [undefined, 'Segment 0 of log orders has fewer whole copies than it should.'],
+      [undefined, 'Segment 0 of log orders has fewer complete copies than it should.'],
     ]);
   });
 
@@ -221,7 +221,7 @@ describe('segments with too few copies', () => {
     world.silence('s3');
     world.register = undefined;
     expect(thin(world)).toMatchObject([
-      { message: 'Segment 0 of log orders has fewer whole copies than it should.' },
+      { message: 'Segment 0 of log orders has fewer complete copies than it should.' },
     ]);
   });
 });

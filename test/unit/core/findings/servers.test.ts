@@ -50,7 +50,7 @@ describe('servers', () => {
     world.recover(2);
     expect(saidAs('SERVER_STALE', world)).toEqual(
       ['s1', 's2', 's3'].map((id) =>
-        expect.stringContaining(`${id} stands under generation 1, the cluster under 2/r2.`),
+        expect.stringContaining(`${id} is in generation 1, but the cluster is in 2/r2.`),
       ),
     );
   });
@@ -62,7 +62,7 @@ describe('servers', () => {
   });
 
   test.each([
-    ['little', 'The disk of s1 has little room left.'],
+    ['little', 'The disk of s1 is almost full.'],
     ['none', 'The disk of s1 is full,'],
   ] as const)('are reported as DISK_FILLING when their free space is %s', (room, said) => {
     const world = healthyWorld({ size: 1, on: ['s1'] });
@@ -80,7 +80,7 @@ describe('an unreachable server', () => {
   test.each([
     ['s1', 'It has copies of 2 segments; it serves the last loglet of log orders.'],
     ['s3', 'It has copies of 1 segment.'],
-    ['s4', 'No segment is known to lie on it.'],
+    ['s4', 'It is not known to store any segment.'],
   ])('is reported with the segments that depend on it: %s', (id, said) => {
     const world = healthyWorld({ size: 4 });
     world.reconfigure('B', { on: ['s1', 's2'] });

@@ -37,18 +37,18 @@ const gapsAt = (...positions: bigint[]): Log => ({
 const READ = 'positions 2 to 10 can be read';
 
 test('distinguishes an unreachable cluster from a cluster without logs', () => {
-  expect(said([], { verdict: 'unreachable' })).toBe('Nothing answers: no server, and no MetaStore.');
+  expect(said([], { verdict: 'unreachable' })).toBe('No server and no MetaStore is reachable.');
   expect(said([])).toBe('No log is known.');
 });
 
 describe('the summary of one or two logs includes their positions', () => {
-  const MORE = `Log 1 takes appends, and ${READ}. There may be more on silent servers.`;
+  const MORE = `Log 1 takes appends, and ${READ}. Unreachable servers may hold more entries.`;
 
   test.each<[string, Log, string]>([
     ['healthy', WELL, `Log 1 takes appends, and ${READ}.`],
     ['stuck', STUCK, `Log 1 takes no appends, but ${READ}.`],
     ['empty', EMPTY, 'Log 1 takes appends. It is empty.'],
-    ['out of reach', DARK, 'Log 1 takes no appends, and nothing of it can be read.'],
+    ['out of reach', DARK, 'Log 1 takes no appends, and none of its entries can be read.'],
     ['with a gap', gapsAt(3n), `Log 1 takes appends, and ${READ}, except for one gap.`],
     ['with gaps', gapsAt(3n, 5n), `Log 1 takes appends, and ${READ}, except for 2 gaps.`],
     ['in doubt from an end that nobody confirms', { ...doubtedFrom(10n), tailKind: 'lowerBound' }, MORE],
@@ -95,7 +95,7 @@ test.each<[Log[], string]>([
 });
 
 describe('the note about newly started clients', () => {
-  const NO_LOG = ' This holds for clients that are already running. A client that starts now finds no log.';
+  const NO_LOG = ' That applies only to running clients. New clients cannot find any log.';
   const added = (logs: readonly Log[], code: string) =>
     said(logs, { findings: [{ code: 'ORPHAN' }, { code }] }).replace(said(logs), '');
 
@@ -103,10 +103,7 @@ describe('the note about newly started clients', () => {
     ['METASTORE_LOST', NO_LOG],
     ['METASTORE_UNREACHABLE', NO_LOG],
     ['REGISTER_UNREADABLE', NO_LOG],
-    [
-      'METASTORE_STALE',
-      ' A client that starts now is given an old chain, and may not see the newest entries.',
-    ],
+    ['METASTORE_STALE', ' New clients receive an outdated chain, and may not see the newest entries.'],
     ['METASTORE_DEGRADED', ''],
   ])('describes the effect of %s', (code, text) => {
     expect(added([WELL], code)).toBe(text);

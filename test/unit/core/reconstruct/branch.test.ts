@@ -205,7 +205,7 @@ describe('two installed siblings', () => {
 
   test('of the same generation are named in the problem message', () => {
     expect(twoPlanes(1).rebuild().problems[0]?.message).toBe(
-      'Segment 1 was installed 2 times in generation 1: B and C. Two control planes ran.',
+      'Segment 1 was installed 2 times in generation 1: B and C. Two control planes were running.',
     );
   });
 

@@ -127,7 +127,9 @@ describe('the repository fence', () => {
       const world = required();
       world.recover(2);
       world.snapshot('cache');
-      expect(world.rebuild().end?.staleRepository).toContain('no recovery after generation 1');
+      expect(world.rebuild().end?.staleRepository).toContain(
+        'does not record the recovery that followed generation 1',
+      );
     });
 
     test('and servers have a generation that the repository does not know', () => {
@@ -137,7 +139,9 @@ describe('the repository fence', () => {
       world.silence('s3', 's4', 's5', 's6');
       const rebuilt = world.rebuild();
       expect(rebuilt.verdict).toBe('unproven');
-      expect(rebuilt.end?.staleRepository).toContain('no recovery after generation 1');
+      expect(rebuilt.end?.staleRepository).toContain(
+        'does not record the recovery that followed generation 1',
+      );
       world.repository = { ...FENCEABLE, greatestClaim: generation(2) };
       expect(world.rebuild().verdict).toBe('proven');
     });

@@ -91,8 +91,8 @@ test('reports an abandoned loglet with acknowledged entries as lost until it is 
 test.each([
   [40n, 40n, 40n, 'no entries'],
   [40n, 80n, 80n, '40 to 80 acknowledged'],
-  [40n, 40n, 80n, '40 to 80 perhaps acknowledged'],
-  [40n, 78n, 80n, '40 to 78 acknowledged, 78 to 80 perhaps acknowledged'],
+  [40n, 40n, 80n, '40 to 80 possibly acknowledged'],
+  [40n, 78n, 80n, '40 to 78 acknowledged, 78 to 80 possibly acknowledged'],
 ])(
   'describes entries from %s, acknowledged below %s and held below %s as "%s"',
   (from, acknowledged, to, text) => {

@@ -128,7 +128,7 @@ describe('a trim point that only a snapshot records', () => {
     const { verdict, problems, chain } = world.rebuild();
     expect(verdict).toBe('unproven');
     expect(problems[0]?.message).toContain(
-      'trimmed to 40, as only snapshot 1/3 says, but segment 2 ends at 30',
+      'trimmed to 40, according to snapshot 1/3 alone, but segment 2 ends at 30',
     );
     expect(chain?.segments.at(-1)?.loss?.from).toBe(40n);
   });

@@ -84,7 +84,7 @@ test('continues a log that was empty at the restore point like any other', () =>
 });
 
 test.each([
-  ['does not end with a seal', [segment(0, 0, 1n)], 'log 0 does not stand still'],
+  ['does not end with a seal', [segment(0, 0, 1n)], 'log 0 is not paused'],
   ['has nothing to make a new segment like', [seal(0, 1n)], 'no log has a replicated segment'],
 ])('refuses to continue a chain that %s', (_, segments, why) => {
   const logs = new Map([[0, segments]]);

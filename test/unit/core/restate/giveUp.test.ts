@@ -84,7 +84,7 @@ describe('when two of three nodes are permanently lost', () => {
   test('a partition with no state on any remaining node reads its log from the beginning', () => {
     const { last, says } = goneOn([WHOLE, held(1, 'open 9/7', [1n, 9n])], { replicas: [] });
     expect(last).toMatchObject({ base: 17n });
-    expect(says).toContain('no node that is left shows a state');
+    expect(says).toContain('no surviving node reports a state');
   });
 
   test('the replica set of a partition is the remaining nodes that have its state', () => {
@@ -127,8 +127,8 @@ describe('when two of three nodes are permanently lost', () => {
   test('refuses to give up a node that answers, and says that the logs can continue with two of three', () => {
     const { verdict, says } = goneOn([WHOLE], { observed: TWO_LEFT });
     expect(verdict).toBe('contradiction');
-    expect(says).toContain('n2 answers: it is not lost.');
-    expect(says).toContain('Every log can go on without the silent nodes');
+    expect(says).toContain('n2 answers, so it is not lost.');
+    expect(says).toContain('Every log can continue without the unreachable nodes');
   });
 });
 
@@ -165,7 +165,7 @@ describe('where a log is cut', () => {
     const sets = cached([segment(0, 0, 1n), segment(0, 1, 11n), seal(1, 19n)]);
     const { set, says } = goneOn([WHOLE, held(1, 'sealed 7/9', [1n, 7n])], { sets });
     expect(boundsIn(set)).toEqual(['0@1..11', '1@11..17', '2@17..']);
-    expect(says).toMatch(/^Log 0 goes on at 17\..* it has applied everything below 11\.$/);
+    expect(says).toMatch(/^Log 0 continues at 17\..* has applied every record below 11\.$/);
   });
 
   test('ignores records that a losing seal completed beyond the end of an applied segment', () => {

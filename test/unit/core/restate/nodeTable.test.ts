@@ -26,8 +26,8 @@ describe('nodes that no configuration lists', () => {
   });
 
   test.each([
-    [waiting(2, false), 'The node id of n2 (http://n2/), which answers, is not known'],
-    [{ address: 'http://n2/' }, 'The node id of http://n2/ is not known'],
+    [waiting(2, false), 'The node id of n2 (http://n2/), which answers, is unknown'],
+    [{ address: 'http://n2/' }, 'The node id of http://n2/ is unknown'],
   ])('are not given an id if no source reports one (%#)', (look, words) => {
     expect(makeNodeTable([look])).toEqual({
       nodes: [],
@@ -51,7 +51,8 @@ describe('evidence from another cluster', () => {
     expect(identify({ configured, sets: [], markers }).problems).toEqual([
       {
         weighs: 'contradiction',
-        message: 'the directory of n1 is of another cluster: name shop, not lab as the configuration says.',
+        message:
+          'the directory of n1 belongs to another cluster: name shop, not lab as recorded by the configuration.',
       },
     ]);
   });
@@ -59,6 +60,6 @@ describe('evidence from another cluster', () => {
   test('is described as provisioned again only if it comes from the store', () => {
     const sets = [found('backup', 'backup B'), found('store', 'the store')];
     const { problems } = identify(evidence({ configured, sets, markers: [] }));
-    expect(problems.map(({ message }) => message.includes('provisioned anew'))).toEqual([false, true]);
+    expect(problems.map(({ message }) => message.includes('newly provisioned'))).toEqual([false, true]);
   });
 });

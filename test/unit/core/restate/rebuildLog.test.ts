@@ -19,8 +19,8 @@ const UNKNOWN_KIND: Segment = { kind: 'other', index: 0, base: 1n, name: 'local'
 
 describe('a segment end that a register records', () => {
   test.each([
-    ['sealed 8/8', 8n, 'hold it up to 8 only'],
-    ['open 1/1', 1n, 'hold nothing of it'],
+    ['sealed 8/8', 8n, 'hold records only up to 8'],
+    ['open 1/1', 1n, 'hold none of its records'],
   ])('reveals a loss if all log-servers report: %s', (told, from, words) => {
     const log = rebuiltFrom(TWO, [told, 'open 5/5']);
     expect(log.lost).toEqual([{ from, to: 11n }]);
@@ -28,7 +28,7 @@ describe('a segment end that a register records', () => {
       {
         weighs: 'loss',
         logId: 0,
-        message: expect.stringContaining(`ended at 11, and its log-servers ${words}`),
+        message: expect.stringContaining(`ended at 11, but its log-servers ${words}`),
       },
     ]);
   });
@@ -83,7 +83,7 @@ describe('a chain that is followed by newer loglets', () => {
         weighs: 'unproven',
         logId: 0,
         message:
-          'Loglet 0_1 ends between 16 and 19, as N1, N2 tell: taken is the highest that may have been acknowledged of what they hold, 19. Every later segment begins where these sums put it.',
+          'Loglet 0_1 ends between 16 and 19, according to N1, N2. The plan uses 19, which keeps every record on these nodes that may have been acknowledged. The starts of all later segments are calculated from this end.',
       },
     ]);
   });
@@ -92,7 +92,9 @@ describe('a chain that is followed by newer loglets', () => {
     expect(rebuiltFrom([UNKNOWN_KIND], ['open 1/1', 'open 5/5'])).toMatchObject({
       verdict: 'contradiction',
       bounds: ['0@1..'],
-      says: expect.stringContaining('Segment 0 of log 0 is of kind local, and loglets exist behind it'),
+      says: expect.stringContaining(
+        'Segment 0 of log 0 is of kind local, so the start of the loglets that follow it cannot be determined',
+      ),
     });
   });
 });
@@ -112,7 +114,10 @@ describe('the end of a log', () => {
     const log = rebuiltFrom([FIRST], ['sealed 9/7'], [1]);
     expect(log.atRisk).toEqual({ from: 7n });
     expect(log.problems).toMatchObject([
-      { message: expect.stringContaining('segment 0: n2, n3 are enough'), wouldSettle: [['N2'], ['N3']] },
+      {
+        message: expect.stringContaining('segment 0, because n2, n3 are unreachable'),
+        wouldSettle: [['N2'], ['N3']],
+      },
     ]);
   });
 

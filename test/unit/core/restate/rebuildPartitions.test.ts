@@ -65,7 +65,7 @@ describe('the leadership register of a partition', () => {
 
   test('gets the replica set from a backup, and a high epoch', () => {
     expect(leadership({ sets: [found('backup', 'backup B')] })).toMatchObject({
-      from: 'a backup, raised',
+      from: 'a backup, with a higher epoch',
       content: { epoch: { replicaSet: [1, 2], epoch: 1_000_000n } },
     });
   });
@@ -87,9 +87,9 @@ describe('the leadership register of a partition', () => {
   });
 
   test.each([
-    ['a later epoch is raised', { leaderEpoch: 4n }, 'what partition stores have applied, raised'],
-    ['the epoch of now is not', { leaderEpoch: 3n }, 'what live nodes do'],
-    ['a later epoch of another partition is not', { partitionId: 1, leaderEpoch: 4n }, 'what live nodes do'],
+    ['a later epoch is raised', { leaderEpoch: 4n }, 'the partition stores, with a higher epoch'],
+    ['the epoch of now is not', { leaderEpoch: 3n }, 'the running nodes'],
+    ['a later epoch of another partition is not', { partitionId: 1, leaderEpoch: 4n }, 'the running nodes'],
   ])('is checked against the epoch that partition stores have applied: %s', (_, shows, from) => {
     expect(leadership({ sets: [cache], partitions, replicas: [replica(1, shows)] })?.from).toBe(from);
   });

@@ -40,7 +40,7 @@ describe('a rebuild from the caches of live nodes', () => {
   test('guesses the epochs when no source has them, because nodes would otherwise stop at the next leader change', () => {
     const set = rebuilt({ observed: LIVE, sets: [found('cache', 'the cache of n1')] });
     expect(set.register('pp_epoch_0')).toMatchObject({
-      from: 'a guess, high',
+      from: 'a guess, with a high epoch',
       content: { epoch: { epoch: 1_000_000n, replicaSet: [1, 2, 3] } },
     });
     expect(set.unknowns.map(({ what }) => what)).toContain('which nodes hold the state of a partition');
@@ -50,7 +50,7 @@ describe('a rebuild from the caches of live nodes', () => {
     const sets = [found('store', 'the store'), found('cache', 'the cache of n1')];
     const set = rebuilt({ observed: LIVE, sets, partitions: [look] });
     expect(set.register('pp_epoch_0')).toMatchObject({
-      from: 'what live nodes do',
+      from: 'the running nodes',
       content: { epoch: { epoch: 9n } },
     });
   });
@@ -109,12 +109,12 @@ describe('the cluster identity of the registers', () => {
     [
       'a backup of another cluster',
       found('backup', 'backup B', { fingerprint: 5n }),
-      'backup B is of another cluster',
+      'backup B belongs to another cluster',
     ],
     [
       'a store that was provisioned anew',
       found('store', 'the store', { fingerprint: 5n }),
-      'It was provisioned anew',
+      'That cluster was newly provisioned',
     ],
   ])('%s is refused', (_, stranger, words) => {
     const set = rebuilt({
@@ -128,7 +128,7 @@ describe('the cluster identity of the registers', () => {
 
   test('a store that was provisioned again is detected from the data directories alone', () => {
     const set = rebuilt({ sets: [found('store', 'the store', { fingerprint: 5n })] });
-    expect(set.says).toContain('nodes that join it write over the old log-stores');
+    expect(set.says).toContain('Nodes that join it overwrite their old log-stores');
   });
 
   test('a backup with a different cluster name is reported', () => {
@@ -273,7 +273,9 @@ describe('a rebuild from the log-servers alone', () => {
     ].map(({ ident, ...rest }) => ({ ...rest, ...(ident && { ident }) }));
     const set = rebuilt({ observed, stored: everywhere({ 0: ['sealed 9/9'] }, [1]), stated });
     expect(set.verdict).toBe('unproven');
-    expect(set.says).toContain('n2, n3 are enough to have acknowledged records of a later loglet');
+    expect(set.says).toContain(
+      'n2, n3 are unreachable and could have acknowledged records of a later loglet',
+    );
   });
 
   test('is a contradiction when two nodes claim the same id', () => {
@@ -313,5 +315,5 @@ test('a rebuild from a backup alone raises versions above any cache, and node ge
 test('a rebuild is a contradiction when no source reports any log', () => {
   const set = rebuildSet(evidence({ stored: new Map(), stated: { replication: { node: 2 } } }));
   expect(verdictOfSet(set)).toBe('contradiction');
-  expect(set.problems.map(({ message }) => message).join()).toContain('tells of any log');
+  expect(set.problems.map(({ message }) => message).join()).toContain('lists any log');
 });

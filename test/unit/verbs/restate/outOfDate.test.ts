@@ -110,7 +110,7 @@ describe('when the cluster changes between plan and apply', () => {
     [
       'a lost node answers',
       () => Object.assign(now.held, { 2: [exists(1n, 9n)] }),
-      'n2 answers: it is not lost.',
+      'n2 answers, so it is not lost.',
     ],
     ['the store is emptied', () => store.clear(), 'the metadata store is lost now'],
   ])('rejects the plan and gives the reason if %s', async (_, change, why) => {
