@@ -123,7 +123,7 @@ function describeEffect({ failure }: PortError): string {
     case 'corrupt':
       return 'The damaged data was not used, and nothing was changed.';
     default:
-      return 'The last step was not performed, and no stored data was harmed.';
+      return 'The last step was not performed, and nothing in storage was harmed.';
   }
 }
 

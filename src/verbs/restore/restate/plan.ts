@@ -180,7 +180,7 @@ function strangersIn({ nodes, point }: RestoreState): string[] {
     const { nodeId, fingerprint } = marker;
     if (nodeId !== node.id && (nodeId !== undefined || node.roles.includes('log-server')))
       return [
-        `The directory of ${node.name} is ${nodeId === undefined ? 'empty of logs' : `a copy of N${nodeId}`}, but ${node.name} is N${node.id}. Restore the copy of the node's own volume.`,
+        `The directory of ${node.name} ${nodeId === undefined ? 'has no logs' : `is a copy of N${nodeId}`}, but ${node.name} is N${node.id}. Restore the copy of the node's own volume.`,
       ];
     return fingerprint === undefined || fingerprint === BigInt(point.cluster.fingerprint)
       ? []
