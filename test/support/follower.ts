@@ -27,12 +27,13 @@ export class FollowerProcess {
     });
     const lines = createInterface(this.#child.stdout);
     lines.on('line', (line) => {
-      const said = JSON.parse(line) as { error?: { code: string; message: string } };
+      const said = JSON.parse(line) as { event?: string; error?: { code: string; message: string } };
       if (said.error !== undefined) {
         this.failure = said.error.code;
         this.stderr += line;
       }
-      if (said.error === undefined) this.events.push(followEventSchema.parse(said));
+      // For programs written against the first release, a Restate follower repeats each `registers` event as `set`.
+      if (said.error === undefined && said.event !== 'set') this.events.push(followEventSchema.parse(said));
       this.#changed();
     });
     this.ended = new Promise((resolve) => this.#child.on('close', resolve));
