@@ -1,11 +1,14 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
+import { appendFile, readFile } from 'node:fs/promises';
 import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { stringify } from 'yaml';
 import type { SandboxStatus } from '../src/lab/sandbox/results.ts';
+import { systemClock } from '../src/system/machine.ts';
+import { retry } from '../src/system/retry.ts';
 import type { FollowEvent } from '../src/verbs/backup/follow/status.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { statisticsOf } from './harness/measure.ts';
@@ -27,12 +30,16 @@ export const restateArchive: Benchmark = {
   async run(setting) {
     if (setting.quick) return { lines: [], notes: ['The Restate archive is measured only without --quick.'] };
     const missing = s3Missing();
+    const s3 = missing.length > 0 ? undefined : await startS3(setting);
     const repository =
-      missing.length > 0 ? ['--repo', `file://${setting.dir}/repo`] : (await startS3(setting)).flags;
+      s3 === undefined
+        ? { url: `file://${setting.dir}/repo` }
+        : { url: `s3://${s3.bucket}/dr`, endpoint: s3.endpoint, region: s3.region };
     const dir = join(setting.dir, 'cluster');
     setting.defer(() => vlogDr(['sandbox', 'down', '--dir', dir, '--delete'], { mayFail: true }));
-    const up = ['sandbox', 'up', '--driver', 'restate', '--logs', '4', '--dir', dir, '--json', ...repository];
+    const up = ['sandbox', 'up', '--driver', 'restate', '--logs', '4', '--dir', dir, '--json'];
     const { restate } = JSON.parse((await vlogDr(up)).stdout) as SandboxStatus;
+    await appendFile(join(dir, 'vlog-dr.yaml'), stringify({ repository }));
     const calls = new Calls(restate?.ingress ?? []);
     setting.defer(async () => calls.close());
     const start = (): Promise<Follower> => Follower.start(setting, join(dir, 'vlog-dr.yaml'));
@@ -49,8 +56,15 @@ async function measureUnderLoad(
   calls: Calls,
   start: () => Promise<Follower>,
 ): Promise<Line[]> {
-  await calls.saturate(500);
-  const rate = Math.min(GOAL.callsPerSecond, Math.round(UTILIZATION * (await calls.saturate(2_000))));
+  // An ingress answers 404 until its node has learned of the deployment.
+  await retry(
+    systemClock,
+    { forMs: 60_000, everyMs: 1_000 },
+    () => calls.saturate(6),
+    () => true,
+  );
+  await calls.saturate(300);
+  const rate = Math.min(GOAL.callsPerSecond, Math.round(UTILIZATION * (await calls.saturate(1_000))));
   const [alone, followed, lags]: [number[], number[], number[]] = [[], [], []];
   for (let round = 1; round <= ROUNDS; round += 1) {
     say(`${rate} calls/s, round ${round}`);
