@@ -82,9 +82,9 @@ export async function createApp(
     },
     connectRestateTo: async (file, request) =>
       await connectRestateWith(await loadAnyConfig({ config: file }, {}, io.cwd), request?.create),
-    openRestate: async (address) => {
+    openRestate: async (address, route) => {
       const { restateClusterAt } = await import('./engines/restate/connect.ts');
-      return opened(restateClusterAt(address, readRequestTimeout(values)));
+      return opened(restateClusterAt(address, readRequestTimeout(values), route));
     },
     connect: async (request) => await connectWith(await loadOnce(), request?.create),
     connectTo: async (file, request) =>

@@ -163,7 +163,7 @@ export interface Stores {
 /** Services that are reached by their address alone. */
 export interface Endpoints {
   /** Opens a Restate cluster from a single address, before a configuration exists. */
-  openRestate(address: string): Promise<RestateCluster>;
+  openRestate(address: string, route?: Pick<RestateConfig, 'dial' | 'tls'>): Promise<RestateCluster>;
   /** Opens a LogServer from its address, before a configuration exists. */
   openLogServer(url: string): Promise<LogServer>;
   /** Opens a repository from its address, before a configuration exists. Never creates one. */

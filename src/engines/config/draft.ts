@@ -58,6 +58,7 @@ export function draftRestateConfig(draft: {
   readonly name: string;
   readonly fingerprint?: bigint;
   readonly addresses: readonly string[];
+  readonly access?: Pick<RestateConfigInput, 'dial' | 'caFile' | 'certFile' | 'keyFile'>;
   readonly nodes: readonly { readonly name: string; readonly address: string; readonly dataDir?: string }[];
   readonly metaStore: RestateConfigInput['metaStore'];
   readonly repository?: string;
@@ -67,6 +68,7 @@ export function draftRestateConfig(draft: {
     driver: 'restate',
     cluster: { name, ...(fingerprint === undefined ? {} : { fingerprint: fingerprint.toString() }) },
     addresses,
+    ...draft.access,
     metaStore,
     ...(nodes.length === 0 ? {} : { nodes }),
     ...(repository === undefined ? {} : { repository: { url: repository } }),

@@ -51,8 +51,13 @@ export async function connectRestate(
 }
 
 /** Connects to a cluster through a single address, before a configuration exists. */
-export function restateClusterAt(address: string, requestTimeoutMs: number): RestateCluster {
-  return new GrpcRestateCluster({ addresses: [address], requestTimeoutMs });
+export function restateClusterAt(
+  address: string,
+  requestTimeoutMs: number,
+  route: Pick<RestateConfig, 'dial' | 'tls'> = {},
+): RestateCluster {
+  const tls = credentialsIn(route.tls ?? {});
+  return new GrpcRestateCluster({ addresses: [address], requestTimeoutMs, tls, dial: route.dial ?? {} });
 }
 
 function openCluster(config: RestateConfig): GrpcRestateCluster {

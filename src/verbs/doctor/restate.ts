@@ -5,6 +5,7 @@ import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts';
 import { SCHEMA } from '../../core/restate/values.ts';
+import { describeUnusable, usableAdmins } from '../../engines/restate/adminApi.ts';
 import type { ExpectedOwner } from '../../engines/restate/backup.ts';
 import type { NodeControl, RestateCluster } from '../../engines/restate/Cluster.ts';
 import { assertTakesChains } from '../../engines/restate/extend.ts';
@@ -34,6 +35,8 @@ export async function examineRestate(request: RestateDoctorRequest): Promise<Doc
         : checkNode(request, node.address, node.answer)),
       part: 'server' as const,
     })),
+    ...checkVersions(nodes),
+    await checkAdminApi(request),
     await checkStore(request),
     await checkBackups(request),
     checkProcessControl(request),
@@ -85,6 +88,29 @@ function checkNode(
       detail: 'its log-server has stopped storing records after a write error',
     };
   return { check, state: 'ok', detail: `N${ident.node.id}:${ident.node.generation}, ${ident.status}` };
+}
+
+/** The minor versions on which the recoveries are tested. */
+const TESTED_VERSIONS = /^1\.[678]\.\d+$/;
+
+function checkVersions(observed: readonly NodeEvidence[]): DoctorCheck[] {
+  const versions = observed
+    .flatMap((one) => cachedNodes(one)?.nodes ?? [])
+    .flatMap(({ version }) => version ?? []);
+  const untested = [...new Set(versions)].filter((version) => !TESTED_VERSIONS.test(version));
+  if (untested.length === 0) return [];
+  const detail = `vlog-dr is tested with Restate 1.6 to 1.8, not with ${untested.join(', ')}: run a drill on that version first`;
+  return [{ check: 'Restate version', state: 'warning', detail }];
+}
+
+/** Recoveries and restore points call the partitions through the admin API. */
+async function checkAdminApi({ cluster }: RestateDoctorRequest): Promise<DoctorCheck> {
+  const check = 'Admin API';
+  const admins = await cluster.admins();
+  const usable = usableAdmins(admins);
+  if (usable.length > 0) return { check, state: 'ok', detail: usable.join(', ') };
+  const advice = admins.length > 0 ? '; map one of these addresses with `dial`' : '';
+  return { check, state: 'failed', detail: `${describeUnusable(admins)}${advice}` };
 }
 
 async function checkStore({ cluster }: RestateDoctorRequest): Promise<DoctorCheck> {

@@ -7,6 +7,7 @@ import { initRestate } from './restate.ts';
 /** `init`: writes a configuration file. It never overwrites one. */
 export const initCommand: Command<Cli & Files & Endpoints> = async (app, _, options) => {
   const isRestate = options.oneOf('driver', ['native', 'restate']) === 'restate';
+  if (!isRestate) rejectOptions(options, ['dial', 'certFile', 'keyFile'], 'applies only to --driver restate');
   if (options.flag('new')) {
     if (isRestate) throw usageError('--new applies only to native clusters.');
     rejectOptions(options, ['address', 'fromRepository', 'clusterId'], 'cannot be combined with --new');
@@ -14,7 +15,7 @@ export const initCommand: Command<Cli & Files & Endpoints> = async (app, _, opti
   }
   rejectOptions(options, ['location'], 'requires --new');
   if (!isRestate && options.text('fromRepository') === undefined) return await initFromServer(app, options);
-  rejectOptions(options, ['caFile'], 'applies only to a native cluster, with --address or --new');
+  if (!isRestate) rejectOptions(options, ['caFile'], 'cannot be combined with --from-repository');
   return await (isRestate ? initRestate : initFromRepository)(app, options);
 };
 

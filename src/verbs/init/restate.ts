@@ -1,3 +1,4 @@
+import { basename, dirname } from 'node:path';
 import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { shellText } from '../../core/commandLine.ts';
@@ -10,6 +11,7 @@ import { parseConfigText } from '../../engines/config/parse.ts';
 import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';
 import { mergeNewest } from '../../engines/restate/observeLogs.ts';
 import { listOf } from '../../plans/text.ts';
+import { discoverRoutes, parseAddress, parseRoutes, readTlsFiles } from './restateRoutes.ts';
 
 /**
  * `init --driver restate`: discovers the configuration through one node. Only the repository has to come from the
@@ -18,9 +20,9 @@ import { listOf } from '../../plans/text.ts';
 export async function initRestate(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
   const file = app.absolute(options.text('out') ?? 'vlog-dr.yaml');
   const message = 'Fabric address of any node (http://HOST:5122):';
-  const address = await optionOrAnswer(app, options, { name: 'address', message });
-  const cluster = await app.openRestate(address);
-  const observed = await cluster.observe();
+  const address = parseAddress(await optionOrAnswer(app, options, { name: 'address', message }), '--address');
+  const tls = readTlsFiles(app, options);
+  const { cluster, observed, dial } = await discoverRoutes(app, address, { dial: parseRoutes(options), tls });
   const { name, nodes } = findOwner(address, observed);
   const wanted = options.text('name') ?? name;
   if (wanted !== name) throw usageError(`The cluster at ${address} is named ${name}. Omit --name.`);
@@ -43,11 +45,12 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
   const text = draftRestateConfig({
     name,
     ...(nodes === undefined ? {} : { fingerprint: nodes.fingerprint }),
-    addresses: observed.map((observed) => observed.address),
+    addresses: observed.flatMap(({ address, answer }) => (answer.kind === 'answered' ? address : [])),
+    access: { ...(Object.keys(dial).length > 0 && { dial }), ...tls },
     nodes: (nodes?.nodes ?? []).map((node) => ({
       name: node.name,
       address: node.address.replace(/\/+$/, ''),
-      ...dataDirOf(node, settings),
+      ...dataDirOf(node, settings, observed),
     })),
     metaStore: kind === 'etcd' ? { kind, endpoints: etcd.length > 0 ? etcd : [await ask()] } : { kind },
     ...(repository === undefined ? {} : { repository }),
@@ -71,10 +74,21 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
   return EXIT.done;
 }
 
-/** A node's data directory is the subdirectory of its `base-dir` that has the node's name. */
-function dataDirOf({ id, name }: ClusterNode, settings: readonly NodeSettings[]): { dataDir?: string } {
+/**
+ * A node's data directory is the subdirectory of its `base-dir` that has the node's name. If `base-dir` is unset or
+ * relative, only the path of the node's unix socket shows where that is.
+ */
+function dataDirOf(
+  { id, name }: ClusterNode,
+  settings: readonly NodeSettings[],
+  observed: readonly NodeEvidence[],
+): { dataDir?: string } {
   const baseDir = settings.find(({ nodeId }) => nodeId === id)?.baseDir;
-  return baseDir === undefined ? {} : { dataDir: `${baseDir.replace(/\/+$/, '')}/${name}` };
+  if (baseDir?.startsWith('/')) return { dataDir: `${baseDir.replace(/\/+$/, '')}/${name}` };
+  const [socket = ''] = observed.flatMap(({ answer }) =>
+    answer.kind === 'answered' && answer.ident.node?.id === id ? (answer.ident.fabricSocket ?? []) : [],
+  );
+  return socket.startsWith('/') && basename(dirname(socket)) === name ? { dataDir: dirname(socket) } : {};
 }
 
 /**
@@ -93,7 +107,9 @@ function findOwner(
       .join('; ');
     throw new DrError('E_UNREACHABLE', {
       message: `No Restate node answers at ${address}: ${reason}. No file was written.`,
-      hint: 'Use the fabric address of a node (port 5122 by default), not the address of its admin API.',
+      hint: observed.some(({ answer }) => answer.kind === 'silent' && answer.accessFailure !== undefined)
+        ? 'The server refused the connection. Check --ca-file, --cert-file and --key-file.'
+        : 'Use the fabric address of a node (port 5122 by default), not the address of its admin API.',
     });
   }
   const nodes = decodedOrUndefined(mergeNewest(answers.map(({ caches }) => caches)).get(NODES), decodeNodes);

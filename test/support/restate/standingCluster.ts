@@ -121,6 +121,7 @@ export function standingCluster({
         appliedLsn: tail - 1n,
       })),
     answers: async () => ({ state: 'yes' }),
+    admins: async () => [{ address: 'http://n1:9070' }],
     settings: async () => [],
     sequencers: async () => [],
     snapshotRepository: async () => 'none',

@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest';
+import type { Endpoints } from '../../../../src/cli/app.ts';
+import type { NodeControl } from '../../../../src/engines/restate/Cluster.ts';
+import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
+import { discoverRoutes, parseAddress } from '../../../../src/verbs/init/restateRoutes.ts';
+import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
+
+const cluster = standingCluster({ held: { 1: [exists(1n, 9n)] }, tail: 10n });
+
+test('init accepts host:port and unix sockets, and rejects other schemes', () => {
+  expect(parseAddress('n1:5122', '--address')).toBe('http://n1:5122');
+  expect(parseAddress('unix:/run/fabric.sock', '--address')).toBe('unix:/run/fabric.sock');
+  expect(() => parseAddress('ftp://n1', '--address')).toThrow('--address');
+});
+
+test('init routes the advertised address of a node to the address at which the node answered', async () => {
+  const [first] = await cluster.observe();
+  const app = { openRestate: async () => ({ ...cluster, observeNode: async () => first }) };
+  const { dial } = await discoverRoutes(app as unknown as Endpoints, 'http://127.0.0.1:15122', {
+    dial: {},
+    tls: {},
+  });
+  expect(dial).toEqual({ 'http://n1': 'http://127.0.0.1:15122' });
+});
+
+test('doctor fails when no admin API is reachable', async () => {
+  const checks = await examineRestate({
+    cluster: { ...cluster, admins: async () => [{ address: 'http://n1:9070', problem: 'ENOTFOUND' }] },
+    processControl: { controlledBy: 'tool', locations: [] } as unknown as NodeControl,
+    expected: { name: 'lab' },
+  });
+  expect(checks).toContainEqual(expect.objectContaining({ check: 'Admin API', state: 'failed' }));
+});
