@@ -1,4 +1,4 @@
-import { cp, mkdir, rename, rm } from 'node:fs/promises';
+import { cp, mkdir, realpath, rename, rm } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { DrError, PortError } from '../../core/errors.ts';
@@ -149,16 +149,19 @@ function dataDirOf({ name, dataDir }: NodeLocation): string {
 }
 
 /**
- * Finds `restate-server`: in `VLOG_DR_RESTATE_SERVER`, then in the npm package, then in PATH. The package's binary is
- * used directly, because its launcher would be an extra process between us and the server. Throws `E_PROGRAM_MISSING`.
+ * Finds `restate-server`: in `VLOG_DR_RESTATE_SERVER`, then in an npm package beside vlog-dr or in the current project,
+ * then in PATH. A package's binary is used directly, because stopping its launcher would leave the server running.
+ * Throws `E_PROGRAM_MISSING`.
  */
 export async function serverProgram(): Promise<string> {
   const { VLOG_DR_RESTATE_SERVER: wanted } = process.env;
   if (wanted !== undefined) return wanted;
-  const packaged = packagedProgram();
-  if (packaged !== undefined && (await isProgram(packaged))) return packaged;
+  for (const from of [import.meta.url, join(process.cwd(), 'package.json')]) {
+    const packaged = await packagedProgram(from);
+    if (packaged !== undefined) return packaged;
+  }
   const found = await programInPath(NAME);
-  if (found !== undefined) return found;
+  if (found !== undefined) return await withoutLauncher(found);
   throw new DrError('E_PROGRAM_MISSING', {
     message: 'Cannot find `restate-server`. Nothing was started.',
     hint: 'Install it: `npm install @restatedev/restate-server`, or put the binary into PATH.',
@@ -167,13 +170,20 @@ export async function serverProgram(): Promise<string> {
 
 const NAME = 'restate-server';
 
-function packagedProgram(): string | undefined {
-  const require = createRequire(import.meta.url);
+/** If `program` is the launcher of the npm package, returns the binary that it would start. */
+export async function withoutLauncher(program: string): Promise<string> {
+  const file = await realpath(program);
+  return (/\.[cm]?js$/.test(file) ? await packagedProgram(file) : undefined) ?? program;
+}
+
+async function packagedProgram(from: string): Promise<string | undefined> {
+  const require = createRequire(from);
   try {
     const manifest = require.resolve(
       `@restatedev/restate-server-${process.platform}-${process.arch}/package.json`,
     );
-    return join(dirname(manifest), 'bin', NAME);
+    const program = join(dirname(manifest), 'bin', NAME);
+    return (await isProgram(program)) ? program : undefined;
   } catch {
     return undefined;
   }

@@ -111,12 +111,16 @@ function partitionsText({ partitions = [] }: Assessment): string[] {
   const short = partitions.filter(
     ({ working }) => working !== undefined && working.replicas < working.wanted,
   );
-  const well = partitions.length - leaderless.length - stuck.length;
+  const unknown = partitions.filter(
+    ({ leader, answers }) => isAsked && leader !== null && answers === 'unknown',
+  );
+  const well = partitions.length - leaderless.length - stuck.length - unknown.length;
   const sentences = listOf(
     `${well} of ${partitions.length} ${isAsked ? 'answer calls' : 'have a leader'}`,
     leaderless.length > 0 && `no leader for ${names(leaderless)}`,
     short.length > 0 && `too few working replicas of ${names(short.map(({ id }) => `${id}`))}`,
     stuck.length > 0 && `no answer from ${names(stuck.map(({ id }) => `${id}`))}`,
+    unknown.length > 0 && `could not call ${names(unknown.map(({ id }) => `${id}`))}`,
   );
   return folded(sentences.join('; '), `Partitions  ${sentences.length === 1 ? 'OK  ' : 'WARN'}  `);
 }

@@ -1,6 +1,7 @@
 import { DrError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
+import { describeUnusable, usableAdmins } from '../../../engines/restate/adminApi.ts';
 import { type ExpectedOwner, saveSet, takeSet } from '../../../engines/restate/backup.ts';
 import { type BarrierDeps, pauseLogs } from '../../../engines/restate/barrier.ts';
 import type { BaseDeps } from '../../../engines/restate/base.ts';
@@ -44,6 +45,7 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
       hint: 'Run `vlog-dr assess`.',
     });
   const { cluster } = deps;
+  await assertAdminReachable(deps);
   const { set } = decodeSet('store', 'the store', taken.set);
   const settingWarnings = checkSettings(await cluster.settings(), set);
   const tryPoint = async () => {
@@ -98,6 +100,16 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
     repository: points.repository.url,
     warnings: [...warnings, ...settingWarnings],
   };
+}
+
+/** An idle log gets its next segment only when its partition is called, which needs the admin API. */
+async function assertAdminReachable({ cluster }: BarrierDeps): Promise<void> {
+  const admins = await cluster.admins();
+  if (usableAdmins(admins).length > 0) return;
+  throw new DrError('E_UNREACHABLE', {
+    message: `Cannot create a restore point, because ${describeUnusable(admins)}. No log was sealed.`,
+    hint: 'Map an admin address to one that this machine can reach, with `dial` in the configuration.',
+  });
 }
 
 /**

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Endpoints } from '../../../../src/cli/app.ts';
 import type { NodeControl } from '../../../../src/engines/restate/Cluster.ts';
+import { withoutLauncher } from '../../../../src/engines/restate/local.ts';
 import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
 import { discoverRoutes, parseAddress } from '../../../../src/verbs/init/restateRoutes.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
@@ -30,4 +31,10 @@ test('doctor fails when no admin API is reachable', async () => {
     expected: { name: 'lab' },
   });
   expect(checks).toContainEqual(expect.objectContaining({ check: 'Admin API', state: 'failed' }));
+});
+
+test("npm's launcher of restate-server is replaced by the binary that it starts", async () => {
+  const launcher = new URL('../../../../node_modules/.bin/restate-server', import.meta.url).pathname;
+  expect(await withoutLauncher(launcher)).toMatch(/restate-server-\w+-\w+\/bin\/restate-server$/);
+  expect(await withoutLauncher(process.execPath)).toBe(process.execPath);
 });
