@@ -1,11 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFile, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { stringify } from 'yaml';
 import type { SandboxStatus } from '../src/lab/sandbox/results.ts';
 import { systemClock } from '../src/system/machine.ts';
 import { retry } from '../src/system/retry.ts';
@@ -33,13 +32,12 @@ export const restateArchive: Benchmark = {
     const s3 = missing.length > 0 ? undefined : await startS3(setting);
     const repository =
       s3 === undefined
-        ? { url: `file://${setting.dir}/repo` }
-        : { url: `s3://${s3.bucket}/dr`, endpoint: s3.endpoint, region: s3.region };
+        ? ['--repo', `file://${setting.dir}/repo`]
+        : ['--repo', `s3://${s3.bucket}/dr`, '--repo-endpoint', s3.endpoint, '--repo-region', s3.region];
     const dir = join(setting.dir, 'cluster');
     setting.defer(() => vlogDr(['sandbox', 'down', '--dir', dir, '--delete'], { mayFail: true }));
-    const up = ['sandbox', 'up', '--driver', 'restate', '--logs', '4', '--dir', dir, '--json'];
+    const up = ['sandbox', 'up', '--driver', 'restate', '--logs', '4', '--dir', dir, ...repository, '--json'];
     const { restate } = JSON.parse((await vlogDr(up)).stdout) as SandboxStatus;
-    await appendFile(join(dir, 'vlog-dr.yaml'), stringify({ repository }));
     const calls = new Calls(restate?.ingress ?? []);
     setting.defer(async () => calls.close());
     const start = (): Promise<Follower> => Follower.start(setting, join(dir, 'vlog-dr.yaml'));

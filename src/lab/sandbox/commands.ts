@@ -216,7 +216,20 @@ async function upRestate(app: App, options: Options): Promise<SandboxStatus> {
     metadataNodes,
     partitions: options.count('logs', 1) ?? 2,
     ...(repository === undefined ? {} : { repository }),
+    ...parseS3(options),
   });
+}
+
+function parseS3(options: Options): Pick<UpRequest['policy'], 's3'> {
+  const endpoint = options.text('repoEndpoint');
+  const region = options.text('repoRegion');
+  if (endpoint === undefined && region === undefined) return {};
+  return {
+    s3: {
+      ...(endpoint !== undefined && { endpoint, pathStyle: true }),
+      ...(region !== undefined && { region }),
+    },
+  };
 }
 
 function parseRequest(options: Options): UpRequest {
@@ -227,8 +240,6 @@ function parseRequest(options: Options): UpRequest {
   if (options.text('metadataNodes') !== undefined)
     throw usageError('--metadata-nodes applies only to Restate clusters.');
   const repository = options.text('repo');
-  const endpoint = options.text('repoEndpoint');
-  const region = options.text('repoRegion');
   return {
     dir: options.required('dir'),
     madeWith: madeWith(options),
@@ -247,9 +258,7 @@ function parseRequest(options: Options): UpRequest {
         options.count('minNodesetSize', 1) ?? Math.min(nodesetSize, Math.floor(servers / 2) + 1),
       minZones: 0,
       snapshots: options.oneOf('repoMode', ['required', 'best-effort', 'off']) ?? ('best-effort' as const),
-      ...(endpoint === undefined
-        ? {}
-        : { s3: { endpoint, pathStyle: true, ...(region === undefined ? {} : { region }) } }),
+      ...parseS3(options),
     },
   };
 }

@@ -116,6 +116,14 @@ export const sandboxStateSchema = z.strictObject({
     z.strictObject({ kind: z.literal('builtin'), members: z.array(z.strictObject({ id, port })) }),
   ]),
   repository: z.string().exactOptional(),
+  /** Restate only: how to reach an S3 repository. The configuration is written again when a node is replaced. */
+  s3: z
+    .object({
+      endpoint: z.string().exactOptional(),
+      region: z.string().exactOptional(),
+      pathStyle: z.boolean().exactOptional(),
+    })
+    .exactOptional(),
   logs: z.array(z.string()),
   /** The options that the sandbox was created with. */
   madeWith: z.record(z.string(), z.string()).exactOptional(),

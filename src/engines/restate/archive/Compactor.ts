@@ -4,7 +4,7 @@ import type { Clock, Reporter } from '../../../system/ports.ts';
 
 /** Together these bound the number of batches that a reader downloads, and the memory of readers and writers. */
 const COMPACT_EVERY_MS = 5 * 60_000;
-const COMPACT_BYTES = 16 * 1024 * 1024;
+const COMPACT_BYTES = 8 * 1024 * 1024;
 const MAX_PENDING_BYTES = 3 * COMPACT_BYTES;
 const CHECK_EVERY_MS = 5_000;
 

@@ -121,7 +121,7 @@ export function restateSandboxConfig(sandbox: Sandbox, fingerprint?: bigint): st
       configFile: nodeConfigPath(dir, id),
     })),
     localRunDir: 'run',
-    ...(state.repository === undefined ? {} : { repository: { url: state.repository } }),
+    ...(state.repository === undefined ? {} : { repository: { url: state.repository, ...state.s3 } }),
     timeouts: { requestMs: 5_000 },
     stateDir: 'state',
   });

@@ -25,6 +25,7 @@ interface RestateUpRequest {
   /** Each partition has one log. */
   readonly partitions?: number;
   readonly repository?: string;
+  readonly s3?: NonNullable<SandboxState['s3']>;
   readonly madeWith?: MadeWith;
 }
 
@@ -71,6 +72,7 @@ async function design(app: App, request: RestateUpRequest): Promise<SandboxState
         ? designMetaStore('etcd', free)
         : { kind: 'builtin', members: named('m', request.metadataNodes).map((id) => ({ id, port: take() })) },
     ...(request.repository === undefined ? {} : { repository: request.repository }),
+    ...(request.s3 && { s3: request.s3 }),
     ...(request.madeWith && { madeWith: { ...request.madeWith } }),
     logs: Array.from({ length: request.partitions ?? PARTITIONS }, (_, index) => String(index)),
   };
