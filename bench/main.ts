@@ -18,6 +18,7 @@ import { read } from './read.ts';
 import { rebuild } from './rebuild.ts';
 import { reconfigure } from './reconfigure.ts';
 import { restateArchive } from './restateArchive.ts';
+import { restateRestore } from './restateRestore.ts';
 import { restorePoint } from './restorePoint.ts';
 import { rto } from './rto.ts';
 import { seal } from './seal.ts';
@@ -47,6 +48,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   read,
   dataBackup,
   dataRestore,
+  restateRestore,
   signing,
   restateArchive,
 ];
